@@ -729,7 +729,7 @@ describe('compact and retire', () => {
     expect(folded.base).toBeGreaterThanOrEqual(3);
     expect(await barista(['get', 'k', '--at', a.at])).toMatchObject(done('v\n'));
 
-    // Without the other nothing is folded, and its failure is told of.
+    // Without the other replica nothing is compacted, and its failure is reported.
     b.hang();
     await barista(['put', 'k', 'w', '--at', a.at]);
     const waiting = await barista(['compact', '--timeout', '2s', '--at', a.at]);

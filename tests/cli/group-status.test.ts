@@ -73,7 +73,7 @@ test('a rescue is refused while the group is available, or if another member has
   const low = stateOf(3, { leader: null, members: five, last: 10 });
   const high = stateOf(2, { leader: null, members: five, last: 11 });
   expect(() => rescuePlan(low, report(low, high))).toThrow('b is more up to date than c');
-  // A leader that was cut off may have a long log on which nobody agreed.
+  // A partitioned leader may have a long uncommitted log.
   const later = { ...low, lastEpoch: 2 };
   expect(rescuePlan(later, report(later, { ...high, lastEpoch: 1 })).id).toBe('x');
 });

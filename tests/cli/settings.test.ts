@@ -50,7 +50,7 @@ test('the command line overrides the environment, which overrides the file', asy
     host: 'localhost',
     retryWindowMs: 300_000,
   });
-  // Wherever it stands.
+  // At any position.
   expect(await run(['server', '--config', file, '--host', 'localhost'])).toMatchObject({
     port: 7002,
     host: 'localhost',

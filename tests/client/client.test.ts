@@ -15,7 +15,7 @@ import type { KvOperation } from '../../src/kv/machine/kv.js';
 
 const A: Origin = originOf('a' as ReplicaId, 1);
 
-/** A replica that answers as it is told, and notes what it was asked. */
+/** A replica with scripted replies, which records its requests. */
 class Replica implements ClientConnection<KvOperation, Uint8Array> {
   readonly asked: string[] = [];
   readonly #answer: ErrorCode | 'missing' | 'ok';

@@ -543,7 +543,7 @@ function recordsOf(group: Uint8Array): number {
   return records;
 }
 
-/** Owns a log over several lives, and remembers what it was told. */
+/** Owns a log across restarts, and remembers what was acknowledged. */
 class Owner {
   readonly directory: FaultyDirectory;
   readonly #counting: CountingDirectory;
@@ -597,7 +597,7 @@ class Owner {
     this.#log.close();
   }
 
-  /** What is found must be what was acknowledged, with the group that was under way, whole, or without it. */
+  /** The recovered records must be the acknowledged ones, plus all or none of the group that was in flight. */
   reopen(): void {
     const { log, found } = this.#open();
     const upTo = this.#from + found.length;
@@ -657,7 +657,7 @@ describe('acknowledged records survive any crash, and no record is partial', () 
         } else {
           directory.crash();
         }
-        // The next life may end while it opens.
+        // The next run may crash while it opens.
         if (random.below(4) === 0) directory.crashAt(1 + random.below(8));
         while (goesDown(() => owner.reopen())) directory.crash();
       }

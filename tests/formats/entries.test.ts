@@ -146,7 +146,7 @@ test.each([
   ['[{"key":"a","value":"b"}]\n', 'ERR_SYNTAX line 1: it is not a JSON object'],
   ['{"value":"b"}\n', 'ERR_SYNTAX line 1: it has no key'],
 ])('a parse error is reported with its line: %#', async (file, error) => {
-  // Pieces of 7 bytes are in vain for a mebibyte.
+  // 7-byte chunks add nothing for a mebibyte.
   expect((await read(file)).at(-1)).toBe(error);
 });
 

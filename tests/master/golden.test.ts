@@ -12,10 +12,10 @@ import { CLI } from '../support/barista.js';
 import { isLong } from '../support/length.js';
 
 /*
- * Every script of tests/scripts/ and examples/, in both worlds: what it prints is in the .out file beside it; lines and
- * codes of what it says on standard error, and writes that had no effect, are in the .err file, if it says anything. `npm run golden` writes them anew,
- * to be reviewed as a diff. A script's first comments may give `# options: --tie-break lower`, where {tmp} is a folder of
- * its own, and `# exit: 1`.
+ * Runs every script of tests/scripts/ and examples/ in both worlds. The .out file beside it has its output. The .err
+ * file, if there is one, has the lines and codes of its standard error, and the writes that had no effect. `npm run
+ * golden` regenerates them, to be reviewed as a diff. A script's first comments may give `# options: --tie-break
+ * lower`, where {tmp} is a folder of its own, and `# exit: 1`.
  */
 
 const FOLDERS = ['../scripts', '../../examples'].map((folder) => fileURLToPath(new URL(folder, import.meta.url)));

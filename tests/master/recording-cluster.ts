@@ -7,14 +7,14 @@ import { VersionVector } from '../../src/kv/core/version-vector.js';
 import type { KvOperation } from '../../src/kv/machine/kv.js';
 import type { Plan } from '../../src/lab/sim/plan.js';
 
-/** A cluster that does nothing but note what it is asked, and answers as a test tells it. */
+/** A fake cluster that records its calls, and replies as the test dictates. */
 export class RecordingCluster implements Cluster {
   /** Calls and their ends, in order: `joinServer s1`, `joined s1`, `put c k=v`, ... */
   readonly events: string[] = [];
   readonly values = new Map<string, GetResult>();
   /** Words of calls that fail, with the error. */
   readonly failures = new Map<string, BaristaError>();
-  /** Set: joins wait until the test lets them go on. */
+  /** If set, joins wait until the test releases them. */
   readonly heldJoins = new Map<string, () => void>();
   holdJoins = false;
   closed = false;

@@ -6,7 +6,7 @@ import { fail, promised, succeed } from '../../src/base/outcome.js';
 import type { ScriptLine, ScriptSource } from '../../src/formats/script-source.js';
 import { RecordingCluster } from './recording-cluster.js';
 
-/** A script in pieces: the lines of one are at hand together, and between two the runner waits. */
+/** A script in chunks: the lines of a chunk are available together, and the runner waits between chunks. */
 class Pieces implements ScriptSource {
   readonly #pieces: string[][];
   #atHand: string[] = [];

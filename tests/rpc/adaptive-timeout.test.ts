@@ -55,7 +55,7 @@ describe('while a large message is in transit', () => {
     const patience = known(10);
     for (let now = 1_000, i = 0; i < 20; i++, now += 65_536 / rate) {
       expect(waits(patience, 1_000)).toBeGreaterThan(now);
-      // In two pieces, as it is read.
+      // In two chunks, as it is read.
       patience.received(now, 65_483, true);
       patience.received(now + 1, 53, true);
     }

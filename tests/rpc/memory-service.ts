@@ -11,7 +11,7 @@ import { VersionVector } from '../../src/kv/core/version-vector.js';
 import type { Write } from '../../src/kv/core/write.js';
 import type { KvOperation } from '../../src/kv/machine/kv.js';
 
-/** Of a replica that has folded nothing and knows others. */
+/** Of a replica that has compacted nothing and knows others. */
 export const STANDING: CompactionStatus = { base: 0, floor: 0, clock: 0, members: 2 };
 
 export type KvService = ReplicaService<KvOperation, Uint8Array>;

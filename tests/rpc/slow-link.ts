@@ -7,7 +7,7 @@ export interface LinkManner {
   /** In each direction, of each connection. */
   readonly bytesPerMs: number;
   readonly delayMs?: number;
-  /** The most that is handed on at once; the next comes when this has gone through. */
+  /** The largest chunk that is forwarded at once; the next follows when it has passed. */
   readonly pieceBytes?: number;
 }
 

@@ -20,7 +20,7 @@ import { CLI } from '../support/barista.js';
 import { isLong } from '../support/length.js';
 import { hasTool } from '../support/tools.js';
 
-/* The files of deploy/: their commands run as they stand there, but for the folders. */
+/* The files of deploy/: their commands run as written, except for the folders. */
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const UNITS = join(ROOT, 'deploy/systemd');
@@ -35,7 +35,7 @@ beforeEach(() => {
   return () => rmSync(folder, { recursive: true, force: true });
 });
 
-/** Makes a command of the folder `bin`, which stands first in the path. */
+/** Creates a command in the folder `bin`, which is first in the path. */
 function command(name, script) {
   mkdirSync(join(folder, 'bin'), { recursive: true });
   writeFileSync(join(folder, 'bin', name), `#!/bin/sh\n${script}\n`);

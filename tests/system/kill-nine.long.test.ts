@@ -17,8 +17,8 @@ import { CLI } from '../support/barista.js';
 import { freePort } from '../support/ports.js';
 
 /*
- * Durable replicas in processes of their own, killed with SIGKILL at random moments: while clients write, while they fold
- * what both hold, and while they take over what others folded.
+ * Durable replica processes, killed with SIGKILL at random moments: while clients write, while they compact, and while
+ * they receive a snapshot.
  */
 
 const ROUNDS = Number(process.env['BARISTA_KILLS'] ?? 100);
@@ -85,13 +85,13 @@ async function writeUntilKilled(line: ReplicaConnection, round: number): Promise
   return acknowledged;
 }
 
-/** Has the replica hear from its neighbours what the members attest, and fold what all of them hold. */
+/** Makes the replica get attestations from its neighbours, and compact what all members hold. */
 function compact(line: ReplicaConnection): Promise<StabilizeReply> {
   const request = { peers: null, budgetMs: 10_000, compact: true };
   return promised<StabilizeReply>((done) => line.stabilize(request, 20_000, done));
 }
 
-/** Until each has folded more than it had. */
+/** Until each has compacted further. */
 async function foldMore(lines: readonly ReplicaConnection[]): Promise<void> {
   const bases = async (): Promise<number[]> => Promise.all(lines.map(async (line) => (await statusOf(line)).base));
   const before = await bases();
@@ -144,7 +144,7 @@ test(`every acknowledged write is there after kill -9, ${ROUNDS} times`, { timeo
     expect(await missing(line, [...all.slice(-500), ...sample])).toEqual([]);
     const folding = [line, peerLine].map((each) => compact(each).catch(() => null));
     const writing = writeUntilKilled(line, round);
-    // Often in the middle of folding; now and then it comes to an end before, however slow the machine is.
+    // Often during compaction; sometimes compaction finishes first, however slow the machine is.
     if (round % 10 === 0) await foldMore([line, peerLine]);
     else await delay(random.below(60));
     server.kill('SIGKILL');

@@ -13,9 +13,9 @@ import { CLI } from '../../support/barista.js';
 import { isLong } from '../../support/length.js';
 
 /*
- * The answers to wrong input, whole: each line of wrong-input.txt is a shell's, typed in a folder with the files made below, and wrong-input.out
- * has it with all that it prints and its exit status. wrong-script.txt is a script of `barista master`. `npm run golden` writes the answers anew, to
- * be read line by line as the person who typed it would.
+ * The complete output for invalid input. Each line of wrong-input.txt is a shell command, run in a folder with the
+ * files made below; wrong-input.out has it with its output and exit status. wrong-script.txt is a script for `barista
+ * master`. `npm run golden` regenerates the output; review it line by line, as the user who typed the command would.
  */
 
 const file = (name: string): string => fileURLToPath(new URL(name, import.meta.url));
@@ -141,7 +141,10 @@ afterAll(async () => {
   rmSync(tmp, { recursive: true, force: true });
 });
 
-/** Without what differs from run to run. Where a bundle is cut off rests on the length of its numbers, and these on the time. */
+/**
+ * Masks what varies between runs. Where a bundle is truncated depends on the length of its numbers, which depend on the
+ * time.
+ */
 function steady(text: string): string {
   return text
     .replaceAll(tmp, '/tmp')
@@ -158,8 +161,8 @@ test.runIf(isLong)('invalid input gets the expected error messages', async () =>
   const lines = readFileSync(file('wrong-input.txt'), 'utf8').trimEnd().split('\n');
   const answers: string[] = [];
   /**
-   * By data directory, the last command that named it: the next one waits, since a directory serves one process. So does one that changes links or
-   * rights, or names them in its answer.
+   * By data directory, the last command that named it. The next one waits, since a directory serves one process. So
+   * does a command that changes or prints links or permissions.
    */
   const directories = new Map<string, Promise<unknown>>();
   let next = 0;

@@ -32,7 +32,7 @@ export class ShellOn {
     });
   }
 
-  /** Carries out a text, and returns what it prints. */
+  /** Executes SQL, and returns what it prints. */
   async load(text) {
     this.#printed = '';
     await runSqlScript(this.shell, sourceOf('a.sql', text));

@@ -6,7 +6,7 @@ import type { Replica } from '../../../src/kv/core/replica.js';
 import type { KvOperation } from '../../../src/kv/machine/kv.js';
 
 /**
- * A core as what a bundle is made of, without a driver. `before` is told of each part that is asked for; `keeps` says whether
+ * A core without a driver, as the source of a bundle. `before` is called for each requested part; `keeps` says whether
  * what the core did for it is durable.
  */
 export function sourceOf(

@@ -168,7 +168,7 @@ describe('a signed bundle', () => {
     expect((await imported()).outcome.signer).toEqual({ kind: 'user', name: 'ann' });
     await exported({ cert: `${own.certificate}`, key: keyText(own) });
     await refused('was issued by "O=test, CN=ship authority"');
-    // A user is no authority.
+    // A user is not a CA.
     const user = authority.issue('user', 'eve');
     const forged = issue(CLUSTER, { kind: 'replica', name: 'a' }, Date.now() + DAY_MS, user);
     await exported({ cert: `${forged.certificate}${user.certificate}`, key: keyText(forged) });

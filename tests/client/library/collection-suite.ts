@@ -8,7 +8,7 @@ interface Order {
   readonly shots: number;
 }
 
-/** Collections: what a program may count on, whichever world it lives in. */
+/** The contract of collections, in both worlds. */
 export function runCollectionSuite(make: () => LibraryWorld): void {
   let world: LibraryWorld;
   let a: LibraryReplica;

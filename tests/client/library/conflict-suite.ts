@@ -17,7 +17,7 @@ interface Pair {
   readonly photos: Collection<Uint8Array>;
 }
 
-/** What a program may count on that asks what became of writes, whichever world it lives in. */
+/** The contract of histories and conflicts, in both worlds. */
 export function runConflictSuite(make: () => LibraryWorld): void {
   let world: LibraryWorld;
   let a: LibraryReplica;
@@ -186,7 +186,7 @@ export function runConflictSuite(make: () => LibraryWorld): void {
           },
         ]);
       }
-      // On from where a watch stands.
+      // From the cursor of a watch.
       const cursor = since.cursor ?? '';
       since.close();
       expect(await allOf(ana.conflicts({ prefix: 'conflict/', since: cursor }))).toHaveLength(1);

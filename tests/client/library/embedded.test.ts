@@ -187,7 +187,7 @@ test('is reachable by clients at its listen address', async () => {
   await using client = await connect({ endpoints: [nameOf(replica)] });
   await client.session().put('k', 'v');
   expect(await valueAt(replica, 'k')).toBe('v');
-  // A session goes on from the one world in the other.
+  // A session from one world continues in the other.
   const session = client.session();
   await session.put('k', 'w');
   expect(await replica.session({ token: session.token() }).get('k')).toMatchObject({ value: 'w' });

@@ -27,7 +27,7 @@ export async function expectCode(code: string, call: (limits: CallOptions) => Pr
   }
 }
 
-/** What a program is told when something is wrong with its replica, its clock, its disk or a bundle, whichever world it lives in. */
+/** The errors that a program gets for problems with its replica, clock, disk or a bundle, in both worlds. */
 export function runErrorSuite(make: () => LibraryWorld): void {
   let world: LibraryWorld;
   let a: LibraryReplica;
@@ -94,7 +94,7 @@ export function runErrorSuite(make: () => LibraryWorld): void {
       }
       const table = join(dataDir, 'table', 'data.mdb');
       const bytes = readFileSync(table);
-      // Before a value stands how long it is.
+      // A value is preceded by its length.
       for (let at = bytes.indexOf('these words'); at >= 0; at = bytes.indexOf('these words', at + 1))
         bytes[at - 1] = 99;
       writeFileSync(table, bytes);
@@ -142,7 +142,7 @@ export function runErrorSuite(make: () => LibraryWorld): void {
       hear: () => undefined,
       ask: (ask, { what, deadline }) =>
         deadline.run(what, (done) => {
-          // The first asks what the replica wants, the second brings a part of that.
+          // The first call asks what the replica wants, and the second sends a part of that.
           if (++calls === 2) stopping.abort();
           ask(world.admin(behind), deadline.leftMs, done);
         }),
@@ -214,7 +214,7 @@ function keptIn(folder: string): () => void {
   };
 }
 
-/** Makes a bundle of what two replicas have folded, of several parts. */
+/** Makes a multi-part bundle of what two replicas have compacted. */
 async function exportFolded(file: string): Promise<void> {
   const shop = new EmbeddedWorld();
   try {

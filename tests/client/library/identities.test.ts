@@ -88,7 +88,7 @@ async function expectBothKept(hub: EmbeddedReplica, tills: readonly EmbeddedRepl
   for (const till of tills) {
     const { notices, seen } = await till.status();
     expect(notices).toEqual([expect.stringMatching(/^several machines were started as replica till: .*--id/)]);
-    // They do not go on taking turns.
+    // They stop taking turns.
     expect(seen.size).toBeLessThan(12);
   }
 }

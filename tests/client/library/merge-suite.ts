@@ -6,7 +6,7 @@ import { errorOf, type LibraryReplica, type LibraryWorld, nextMoment, useTwoRepl
 
 const PROCEDURES = fileURLToPath(new URL('./fixtures/procedures.mjs', import.meta.url));
 
-/** Merges: what a program may count on, whichever world it lives in. */
+/** The contract of merges, in both worlds. */
 export function runMergeSuite(make: () => LibraryWorld): void {
   let world: LibraryWorld;
   let a: LibraryReplica;

@@ -6,7 +6,7 @@ import { connect } from '../../../src/client/library.js';
 import { type EmbeddedReplica, type OpenOptions, openReplica } from '../../../src/server/library.js';
 import { errorOf, REACHED } from './world.js';
 
-/** What a program is told only if it opens its replica itself. */
+/** Errors that only a program with an embedded replica gets. */
 export function runOpeningSuite(): void {
   const folder = mkdtempSync(join(tmpdir(), 'barista-opening-'));
   const dataDir = join(folder, 'till');

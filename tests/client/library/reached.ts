@@ -115,7 +115,7 @@ export const METHODS: readonly string[] = (Object.keys(FACES) as Face[]).flatMap
   Reflect.ownKeys(FACES[face]).map((method) => nameOf(face, method)),
 );
 
-/** What the programs of one world have called, and the codes that they were told. */
+/** The methods that the programs of one world called, and the error codes that they got. */
 export class Reached {
   readonly methods = new Set<string>();
   readonly codes = new Set<ErrorCode>();

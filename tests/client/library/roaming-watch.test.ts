@@ -109,7 +109,7 @@ test('whichever replica is killed, a watch delivers each change once, and ends w
     const [one, other] = await Promise.all(ports.map(seenAt));
     return one !== undefined && other !== undefined && one.equals(other);
   });
-  // What this session writes last stands after all else.
+  // This session's last write is ordered after all others.
   await session.put('k/end', 'end');
   await watching;
   const expected = new Map<string, string>();

@@ -27,7 +27,7 @@ const isOrder = (value: unknown): value is Order =>
   'shots' in value &&
   typeof value.shots === 'number';
 
-/** What a program may count on, whichever world it lives in. */
+/** The contract of the library, in both worlds. */
 export function runLibrarySuite(make: () => LibraryWorld): void {
   let world: LibraryWorld;
   let a: LibraryReplica;
@@ -585,7 +585,7 @@ export function runLibrarySuite(make: () => LibraryWorld): void {
   });
 
   describe('a replica that lacks what a session has seen', () => {
-    /** A session that has written `key` at a, and goes on at b. */
+    /** A session that has written `key` at a, and continues at b. */
     const moved = async (key: string, options: object = {}): Promise<Session> => {
       const first = a.sessions.session(options);
       await first.put(key, 'new');

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { binary, type Change, json, type Stamp, type Watch } from '../../../src/server/library.js';
 import { errorOf, type LibraryReplica, type LibraryWorld, nextMoment, useTwoReplicas } from './world.js';
 
-/** The first so many changes of a watch, which goes on. */
+/** The first changes of a watch, which stays open. */
 async function take<V>(changes: AsyncIterator<Change<V>>, count: number): Promise<Change<V>[]> {
   const taken: Change<V>[] = [];
   while (taken.length < count) {
@@ -16,7 +16,7 @@ async function take<V>(changes: AsyncIterator<Change<V>>, count: number): Promis
 
 const through = <V>(watch: Watch<V>): AsyncIterator<Change<V>> => watch[Symbol.asyncIterator]();
 
-/** What a program may count on that watches keys, whichever world it lives in. */
+/** The contract of watches, in both worlds. */
 export function runWatchSuite(make: () => LibraryWorld): void {
   let world: LibraryWorld;
   let a: LibraryReplica;
@@ -40,7 +40,7 @@ export function runWatchSuite(make: () => LibraryWorld): void {
         told.push([change.key, change.value]);
         if (change.value === 'last') break;
       }
-      // What the same session overwrites at once may have gone before it was told.
+      // A write that its session overwrites immediately may be pruned before it is delivered.
       expect(told.slice(-2)).toEqual([
         ['loop/1', undefined],
         ['loop/2', 'last'],
@@ -254,7 +254,7 @@ export function runWatchSuite(make: () => LibraryWorld): void {
       }
       expect(await errorOf(take(through(watch), 1))).toMatchObject({ code: 'ERR_FOLDED' });
       const again = through(c.sessions.watch('k', { from: 'start' }));
-      // Who was told of nothing before is told what is there as well.
+      // A watch that has received nothing yet also gets the existing keys.
       for (const changes of [again, through(early)]) expect(await take(changes, 1)).toMatchObject([{ key: 'k/2' }]);
       await session.put('k/1', 'w');
       expect(await take(again, 1)).toMatchObject([{ key: 'k/1', value: 'w' }]);

@@ -5,7 +5,7 @@ import type { Address } from '../../../src/base/address.js';
 import { expectCode } from './error-suite.js';
 import { errorOf, type LibraryReplica, RemoteWorld } from './world.js';
 
-/** What a program is told only if its replicas are elsewhere. */
+/** Errors that only a program with remote replicas gets. */
 export function runWireSuite(): void {
   let world: RemoteWorld;
   let a: LibraryReplica;
@@ -71,7 +71,7 @@ async function serve(greet: (socket: Socket) => void): Promise<string> {
   return `127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
-/** Stands before a replica, and hands on those frames of its clients that `passes` says, as it leaves them. */
+/** A proxy for a replica. Forwards the client frames that `passes` accepts, with any changes that it made. */
 function relay(to: Address, passes: (frame: Buffer) => boolean): Promise<string> {
   return serve((client) => {
     const replica = connect(to);

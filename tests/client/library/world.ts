@@ -81,7 +81,7 @@ export abstract class LibraryWorld {
     return { ...replica, sessions: this.give(replica.sessions) };
   }
 
-  /** As the program has it: what it calls and is told is noted. It is closed with the world. */
+  /** The program's view, with its calls and error codes recorded. It is closed with the world. */
   protected give<T extends Given>(sessions: T): T {
     const given = this.reached.through('replica', sessions);
     this.#given.push(given);
@@ -146,7 +146,7 @@ export class RemoteWorld extends LibraryWorld {
   readonly #ends: (() => Promise<unknown>)[] = [];
   protected readonly reached = REACHED.remote;
 
-  /** Another client of its replicas, or of what stands before them. */
+  /** Another client of its replicas, or of their proxies. */
   async connect(options: ConnectOptions): Promise<Client> {
     return this.give(await this.reached.opening(connect(options)));
   }
@@ -197,8 +197,8 @@ export class RemoteWorld extends LibraryWorld {
 }
 
 /**
- * Has the tests of a suite run in a world with two replicas, `a` and `b`, which exchange writes only when told to; and holds
- * that no promise is left that rejects with nobody to hear it.
+ * Runs a suite in a world with two replicas, `a` and `b`, which sync only on demand, and checks that there is no
+ * unhandled rejection.
  */
 export function useTwoReplicas(
   make: () => LibraryWorld,

@@ -6,7 +6,7 @@ export const REPLICAS: readonly string[] = [HOME, 'b', 'c'];
 /** What befalls the replicas while sessions go from one to another. */
 export interface Circumstance {
   readonly name: string;
-  /** The period of anti-entropy; null: replicas exchange writes only when told to. */
+  /** The period of anti-entropy; null: replicas sync only on demand. */
   readonly antiEntropyMs: number | null;
   /** Where the sessions go that were at home. */
   readonly elsewhere: readonly string[];

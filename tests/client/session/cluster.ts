@@ -15,7 +15,7 @@ const FOLD_ROUNDS_MAX = 200;
 
 export interface SessionClusterOptions {
   readonly dataDir: string;
-  /** Null: replicas exchange writes only when they are told to. */
+  /** Null: replicas sync only on demand. */
   readonly antiEntropyMs: number | null;
   readonly retryWindowMs: number;
   /** How long a client waits for one replica before it tries the next. */
@@ -65,7 +65,7 @@ export class SessionCluster extends LinkedCluster {
     for (const id of replicas) client.attach(id, this.#world.handle(id).connectClient());
   }
 
-  /** Folds, on these replicas, all that their logs hold. */
+  /** Compacts the whole log of each of these replicas. */
   async fold(...replicas: readonly string[]): Promise<void> {
     for (let round = 0; round < FOLD_ROUNDS_MAX; round++) {
       await this.compact();
@@ -81,7 +81,7 @@ export class SessionCluster extends LinkedCluster {
     throw new Error(`not all was folded: ${standing.join('; ')}`);
   }
 
-  /** Up to which accept time the replica has folded its writes. */
+  /** The accept time up to which the replica has compacted. */
   async base(replica: string): Promise<number> {
     return (await this.#statusOf(replica)).base;
   }

@@ -31,13 +31,13 @@ export interface ClientRecording {
   /** Milliseconds of the observer's clock, never going back. */
   readonly now: () => number;
   readonly record: (event: HistoryEvent) => void;
-  /** True to ask around each read what the replica claims to hold, so that the history can tell. */
+  /** True to query the replica's claims around each read, and record them in the history. */
   readonly asksSeen: boolean;
   /** Set if the replicas have hybrid clocks, whose wall clocks are no further than this from the machine's: how late it is there then. */
   readonly skewMsMax?: number;
 }
 
-/** What one replica answered to the operation under way. */
+/** One replica's reply to the operation in flight. */
 interface Attempt {
   readonly replica: string;
   readonly outcome: Outcome<Reply>;
@@ -181,7 +181,7 @@ export class RecordedClient {
   }
 }
 
-/** Passes everything on, and tells what was answered. */
+/** Forwards every call, and reports the replies. */
 function observed(
   line: ClientLine,
   asksSeen: boolean,

@@ -88,7 +88,7 @@ async function logOf(line: Admin): Promise<Write<KvOperation>[]> {
 
 type StoredEntry = readonly [key: string, value: string, stamp: AcceptStamp, expires: number | undefined];
 
-/** Null if a key changed between its page and the read that tells its stamp. */
+/** Null if a key changed between its page and the read of its stamp. */
 async function storeOf(line: Admin & ScriptConnection): Promise<StoredEntry[] | null> {
   const entries: StoredEntry[] = [];
   const pages = storePages((request) =>

@@ -11,8 +11,8 @@ import { SessionCluster } from './cluster.js';
 import type { RecordedClient } from './recorded-client.js';
 
 /*
- * Many clients, each with drawn guarantees, roam over real replicas on disk while links are cut and mended and replicas
- * killed and restarted: the history of it passes every checker.
+ * Many clients with random guarantees roam over real replicas on disk, while links break and heal and replicas are
+ * killed and restarted. The history must pass every checker.
  */
 
 const REPLICAS = ['a', 'b', 'c', 'd'];
@@ -25,7 +25,7 @@ const THINK_MS_MAX = 15;
 const FAULTS_APART_MS_MAX = 150;
 
 const CASES = [
-  // A client that asks one replica at a time sends nothing twice, so the log can be folded under it at once.
+  // A client that asks one replica at a time sends nothing twice, so the log can be compacted immediately.
   {
     name: 'at one replica at a time, whose logs are folded meanwhile',
     atOnce: 1,
@@ -74,7 +74,7 @@ test.each(CASES)('clients roam $name', async ({ atOnce, retryWindowMs, seed, sho
   }
 });
 
-/** What the client was told, one operation after the other. */
+/** The client's results, in operation order. */
 async function roam(
   cluster: SessionCluster,
   client: RecordedClient,
@@ -98,7 +98,7 @@ async function roam(
   return told;
 }
 
-/** Until it is over; then all links are mended, and all replicas run. */
+/** Runs until the end; then all links are restored, and all replicas run. */
 async function makeFaults(cluster: SessionCluster, random: Random, over: AbortSignal): Promise<void> {
   const draw = (): string => REPLICAS[random.below(REPLICAS.length)] as string;
   for (let fault = 0; !over.aborted; fault++) {

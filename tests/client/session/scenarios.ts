@@ -13,7 +13,7 @@ export interface Cast {
   readonly session: RecordedClient;
   /** Likewise, and another session. */
   readonly friend: RecordedClient;
-  /** Asks for nothing, and so is told what a replica has. */
+  /** Has no guarantees, and so sees whatever a replica has. */
   readonly stranger: RecordedClient;
   /** A key of this cast's own. */
   key(name: string): string;

@@ -10,7 +10,7 @@ import { CLI } from '../../support/barista.js';
 
 /* Servers on this machine, each with a PostgreSQL, as an operator starts them. */
 
-/** One server. Frozen, it is cut off from the others and from its clients, with the PostgreSQL beside it. */
+/** One server. While frozen, it and its PostgreSQL are partitioned from the others and from its clients. */
 class Server {
   #child = null;
   #ports = [];
@@ -79,12 +79,12 @@ class Server {
   }
 }
 
-/** Starts servers, and founds their group. */
+/** Starts servers, and initializes their group. */
 export async function startCluster(size) {
   const folder = mkdtempSync(join(tmpdir(), 'barista-sql-cluster-'));
   const servers = Array.from({ length: size }, (_, n) => new Server(`${n + 1}`, join(folder, `${n + 1}`)));
   await Promise.all(servers.map((server) => server.start()));
-  /** Carries out `barista group`, and returns what it says. */
+  /** Runs `barista group`, and returns its output. */
   const group = async (...words) => {
     const { status, out, error } = await runHere(['group', ...words, '--at', servers.map(({ at }) => at).join()]);
     if (status !== 0) throw new Error(error);

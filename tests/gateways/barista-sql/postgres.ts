@@ -52,7 +52,7 @@ export async function startPostgres({ auth = 'trust', settings = {} } = {}) {
   const server = {
     port,
     process: start(),
-    /** Carries out a statement, on a connection of its own. */
+    /** Executes a statement on its own connection. */
     async ask(text, database = 'postgres') {
       const client = new pg.Client({ host: folder, port, user: 'postgres', database });
       await client.connect();

@@ -75,7 +75,7 @@ test('servers with three configuration files initialize a group, and a restarted
   await settled(['get', '/a'], ['6', 'closed', 'kept']);
   if (!isLong) return;
 
-  // Two have lost their data: the third has it, and goes on.
+  // Two have lost their data: the third has it, and continues.
   start(leader, true);
   await settled(['get', '/a'], ['6', '6', 'kept']);
   await Promise.all([end(0), end(1)]);
@@ -83,7 +83,7 @@ test('servers with three configuration files initialize a group, and a restarted
   start(1, true);
   await settled(['get', '/a'], ['6', '6', 'kept']);
 
-  // All have lost it, and none knows: they begin anew.
+  // All have lost it, and none knows: they start from scratch.
   await Promise.all([end(0), end(1), end(2)]);
   for (const n of [0, 1, 2]) start(n, true);
   await settled(['get', '/a'], ['2', '6', '6']);

@@ -14,7 +14,7 @@ export async function start(...words) {
   return { child, ...JSON.parse(line) };
 }
 
-/** Starts replicas, founds their group, and returns them, the one that leads first. */
+/** Starts replicas, initializes their group, and returns them, leader first. */
 export async function startGroup(ids) {
   const replicas = await Promise.all(
     ids.map((id) => start('server', '--id', id, '--group', 'shop', '--metadr', '0', '--log-level', 'off')),

@@ -122,7 +122,7 @@ test('a statement is cancelled when no client waits for it', async () => {
   });
   const ended = () => [...waiting].flatMap(([text, signal]) => (signal.aborted ? [text] : []));
   await expect.poll(() => waiting.size).toBe(3);
-  // A client whose time is over takes back this call alone.
+  // A client that times out cancels only this call.
   given.close(constants.NGHTTP2_CANCEL);
   await expect.poll(ended).toEqual(['select 1']);
   session.destroy();

@@ -146,7 +146,7 @@ test('the nodes of a session are deleted with it', async () => {
   const session = await client.group.session({ silenceMs: 1_000 });
   await session.tree.create('/here', 'me', { ephemeral: true });
   expect(await tree.get('/here')).toMatchObject({ session: session.id });
-  // It says by itself that it lives.
+  // It sends heartbeats automatically.
   await new Promise((resolve) => setTimeout(resolve, 2_000));
   expect(await tree.get('/here')).toBeDefined();
   await session.close();

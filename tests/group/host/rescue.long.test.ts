@@ -61,7 +61,7 @@ test.each(ORDER_NAMES)('a %s group that has lost two of three disks is rescued f
   expect(await barista('tree', 'create', '/table-5', 'ben', '--at', at('c'))).toBe('');
   await sql('c', "insert into orders values ('cake')");
 
-  // One has a new disk. The other was not lost after all: it hears that the group went on, and both join anew.
+  // One has a new disk. The other was not lost after all: it learns of the rescue, and both rejoin.
   rmSync(join(servers.folder, 'a'), { recursive: true });
   await servers.restart('a');
   await servers.restart('b');

@@ -90,7 +90,7 @@ export class SimMembers {
     this.disks.get(id).crash();
   }
 
-  /** Gives a machine another address. Only the client is told. */
+  /** Gives a machine another address. Only the client is notified. */
   move(id) {
     this.world.network.move(this.world.network.host(id));
     this.lines.set(id, this.world.network.host('client').connect(this.addressOf(id)));

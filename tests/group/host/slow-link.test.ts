@@ -25,7 +25,7 @@ test.each([
   const leader = members.leader();
   for (let i = 0; i < KEYS; i++) members.put(leader, `k${i}`, BYTES);
   const { scheduler } = members.world;
-  // Each piece takes five seconds, ten times as long as an election.
+  // Each chunk takes five seconds, ten times as long as an election.
   const bytesPerSecond = 10_000;
   slowDown(members, 'd', leader, bytesPerSecond);
   members.addLearner('d', leader);

@@ -48,7 +48,7 @@ async function connect(at, options = {}) {
   return client;
 }
 
-/** Carries out one statement at an address, as a new client. */
+/** Executes one statement at an address, as a new client. */
 async function run(at, sql, options) {
   const client = await connect(at, options);
   try {

@@ -60,7 +60,7 @@ test('a member whose disk was wiped is replaced under its own id, and copies the
   await work.add({ host: '127.0.0.1', port: members.running.get(id).port }, 'voter');
   work.close();
   await expectAllTheSame();
-  // The new member counts: with it alone the primary has a majority.
+  // The new member counts: with it alone the primary has a quorum.
   const other = members.ids.find((one) => one !== primary && one !== id);
   members.kill(other);
   await members.query(primary, 'insert into kept values (-1)');
@@ -101,7 +101,7 @@ test('a former primary with a large database is rewound', async ({ skip }) => {
   await members.query(primary, 'alter table large alter t set storage external');
   await members.query(primary, "insert into large select repeat('x', 1000000) from generate_series(1, 270)");
   await members.untilAllServe();
-  // The primary goes on with WAL that nobody else gets, and is killed with it.
+  // The primary writes WAL that no other member gets, and is then killed.
   const session = await members.connect(primary);
   await members.cutOff(primary, 5_000, async () => {
     await session.query('set synchronous_commit = local; insert into kept values (-3)').catch(() => undefined);

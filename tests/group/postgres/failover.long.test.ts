@@ -11,8 +11,9 @@ const CLIENTS = 4;
 const FAULTS = ['member', 'postgres', 'both', 'silence', 'cut', 'stop'];
 
 /*
- * Clients write and read without a pause, and cancel some of their commits, while a member, its PostgreSQL or both are killed, or
- * the member is stopped, silent or cut off for a while. Most faults hit the primary, and some the next member before the last one is back.
+ * Clients write and read continuously, and cancel some of their commits, while a member, its PostgreSQL or both are
+ * killed, or the member is stopped, unresponsive or partitioned for a while. Most faults hit the primary, and some hit
+ * the next member before the last one is back.
  */
 test('no acknowledged row is lost with a primary, and none is duplicated', { timeout: 3_600_000 }, async ({ skip }) => {
   if (MISSING !== null) skip(MISSING);

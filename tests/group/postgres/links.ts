@@ -2,8 +2,8 @@ import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { connect, createServer } from 'node:net';
 
 /**
- * The links between members on this machine. The others reach a member at a host of its own, from which its connections are
- * led on, unless the member is cut off. Clients reach it directly. Only Linux has such hosts.
+ * The links between members on this machine. The others reach a member at a host of its own, which forwards connections
+ * unless the member is partitioned. Clients reach it directly. Only Linux has such hosts.
  */
 export class Links {
   static areThere = process.platform === 'linux';
@@ -12,7 +12,7 @@ export class Links {
     /** By host and port. */
     this.servers = new Map();
     this.connections = new Set();
-    /** The ids of the members that are cut off. */
+    /** The ids of the partitioned members. */
     this.cut = new Set();
     /** The ids of the members by their processes. */
     this.members = new Map();
@@ -46,10 +46,10 @@ export class Links {
     this.servers.set(`${host}:${port}`, server);
   }
 
-  /** Lets a connection go on, or keeps back all that comes: neither side hears that it is cut. */
+  /** Lets a connection flow, or holds back all its data: neither side is notified of the partition. */
   regulate(connection) {
     const { to, near, far } = connection;
-    // This is slow, and most connections end before anybody is cut off.
+    // This is slow, and most connections close before any partition.
     if (this.cut.size > 0) connection.from ??= ownerOf(near.remotePort, this.members);
     const isCut = connection.from !== to && [connection.from, to].some((id) => this.cut.has(id));
     for (const socket of [near, far]) isCut ? socket.pause() : socket.resume();

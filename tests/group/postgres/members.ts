@@ -31,7 +31,7 @@ export class Members extends Servers {
     return at;
   }
 
-  /** Founds the group with addresses whose links can be cut. */
+  /** Initializes the group with addresses whose links can be partitioned. */
   async found() {
     if (this.links === null) return super.found();
     const at = this.ids.map((id, number) => ({ host: this.links.hostOf(number), port: this.running.get(id).port }));
@@ -65,7 +65,7 @@ export class Members extends Servers {
     return client;
   }
 
-  /** Carries out one statement through a member, as a new client, and again if the primary was lost before. */
+  /** Executes one statement through a member, as a new client, and retries if the primary was lost before. */
   async query(id, text, options) {
     for (let tries = 1; ; tries++) {
       let client = null;
@@ -96,7 +96,7 @@ export class Members extends Servers {
       // The file outlives a server that was killed, and its number may be that of another process by now.
       if (pid > 1 && (!existsSync('/proc') || folderOf(pid) === data)) process.kill(pid, 'SIGKILL');
     } catch (error) {
-      // It may end, and its folder be copied anew, at any moment.
+      // It may exit, and its folder be copied again, at any moment.
       if (!['ENOENT', 'ESRCH'].includes(error.code)) throw error;
     }
   }

@@ -297,7 +297,7 @@ test('a dead member is replaced, and successive removals keep the database', asy
   await succeeds('group', 'remove', primary);
   members.ids = [other, 'd'];
   await members.untilAllServe();
-  // One of two voters is no majority, so the primary must hand over while it is still a member.
+  // One of two voters is not a quorum, so the primary must hand over while it is still a member.
   await succeeds('postgres', 'switchover', other);
   await succeeds('group', 'remove', other);
   expect(await members.query('d', 'select count(*) from orders')).toEqual(rows);

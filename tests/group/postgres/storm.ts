@@ -7,7 +7,7 @@ const BACK_MS_MAX = 180_000;
 /** The most recent answered rows that a read must show. */
 const RECENT = 20;
 
-/** Clients that write and read through all members while these fail, and remember what they were told. */
+/** Clients that write and read through all members while these fail, and record their results. */
 export class Storm {
   constructor(members, random) {
     this.members = members;

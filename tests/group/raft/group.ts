@@ -286,7 +286,7 @@ export class Group {
     }
   }
 
-  /** All faults end. True if the group then agrees on a new command within `ms`, and all members apply the same. */
+  /** Ends all faults. True if the group then commits a new command within `ms`, and all members apply the same. */
   heal(ms) {
     this.cuts.clear();
     this.faults.loss = 0;

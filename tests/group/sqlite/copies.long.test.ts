@@ -6,7 +6,7 @@ import { connect } from '../../../src/client/library.js';
 import { CLI } from '../../support/barista.js';
 import { Servers } from '../host/servers.js';
 
-/* Members that lack a part of an SQL database take a copy from one that goes on serving. */
+/* Members that lack part of an SQL database copy it from one that keeps serving. */
 
 const servers = new Servers('copies', ['a', 'b', 'c'], ['--sql']);
 let client = null;
@@ -39,7 +39,7 @@ async function at(address, ask) {
 test('a new member gets data that is no longer in the log', async () => {
   await db.exec(`create table pictures(id integer primary key, data);
     create table notes(id integer primary key, note); insert into notes values (1, 'first')`);
-  // The log is cut after 64 MiB.
+  // The log is compacted after 64 MiB.
   for (let i = 0; i < 36; i++) await db.run('insert into pictures(data) values (randomblob(2000000))', [], PATIENT);
   const added = await servers.run('d', 0);
   const words = ['group', 'replace', 'a', '--by', added, '--at', servers.at];

@@ -139,7 +139,7 @@ test('a digest matches its log index, even if it is requested before the process
   digest(4);
   apply(5);
   digest(6);
-  // A checkpoint has brought entry 3 into the file.
+  // A checkpoint has written entry 3 to the file.
   started[0].open({ flushed: 1, pages: 1, reached: 3 });
   expect(digests).toEqual([[2, null]]);
   expect(started[0].orders.map(({ kind, changes }) => changes?.[0] ?? kind)).toEqual([3, 'digest', 5, 'digest']);

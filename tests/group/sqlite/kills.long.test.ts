@@ -16,7 +16,7 @@ const SEE = 'select list, item from lists order by number';
 const readsIn = (rows) =>
   LISTS.map((read) => ({ read, items: rows.filter(({ list }) => list === read).map(({ item }) => item) }));
 
-/** A client that carries out one transaction after the other, and records what it is told. */
+/** A client that executes transactions one at a time, and records their results. */
 class Recorder {
   constructor(name, db, events) {
     Object.assign(this, { name, db, events, items: 0 });

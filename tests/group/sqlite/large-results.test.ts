@@ -4,7 +4,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { connect } from '../../../src/client/library.js';
 import { Servers } from '../host/servers.js';
 
-/* Answers that are longer than a message: they come in pieces, from one state of the database. */
+/* Results that are longer than a message arrive in chunks, from one state of the database. */
 
 const ROWS = 4_000;
 const TEXT = 4_500;

@@ -166,7 +166,7 @@ test('a crash at any moment leaves the committed state, if no other page has rea
     }
     leader.db.close();
     const agreed = 1 + below(entries.length);
-    // A checkpoint was under way, and some pages of an agreed state have reached the file.
+    // A checkpoint was in progress, and some pages of a committed state have reached the file.
     const reached = files[below(agreed + 1)] as Buffer;
     const torn = Buffer.alloc(Math.max(reached.length, (files[0] as Buffer).length));
     (files[0] as Buffer).copy(torn);

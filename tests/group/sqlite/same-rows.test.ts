@@ -128,7 +128,7 @@ function plainly(db, sql, params) {
   }
 }
 
-/** The code of a statement that fails: SQLite for Node tells it only where no rows are asked for. */
+/** The code of a failing statement. SQLite for Node reports it only if no rows are requested. */
 function codeOf(db, sql, params) {
   try {
     db.prepare(sql).run(...(Array.isArray(params) ? params : [params]));

@@ -10,7 +10,7 @@ import { decodeAnswer, encodeParameters, NO_ANSWER } from '../../../src/group/ma
 import { MemberDatabase } from '../../../src/group/sqlite/member-database.js';
 import { REAL_SYSTEM } from '../../../src/group/sqlite/system.js';
 
-/* A leader's database, whose group agrees when the test says so. */
+/* A leader's database, whose group commits when the test says so. */
 
 let folder = '';
 let parts = null;
@@ -180,7 +180,7 @@ test('no change, or error that depends on one, is returned before it is committe
   expect(heard).toContain('UNIQUE constraint failed: t.v');
 });
 
-/** Counts the rows once the database has begun anew. */
+/** Counts the rows once the database has restarted. */
 async function count() {
   for (;;) {
     const answer = await write(request('select count(*) from t')).catch(() => null);

@@ -130,7 +130,7 @@ describe('a merge that reads other keys', () => {
     const [a, b] = two();
     for (let i = 1; i <= 3; i++) a.accept(put('ana', i, 'table', `${i}`), 0);
     expect(sizes([a])).toEqual([3]);
-    // It stands between the second and the third.
+    // It is ordered between the second and the third.
     b.accept(merge('ben', 1, 'late', 'v', ['table']), 0);
     pull(b, a);
     pull(a, b);

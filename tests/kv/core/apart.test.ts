@@ -8,7 +8,7 @@ const TERMS = { clock: 'hybrid', retryWindowMs: 1_000 } as const;
 const NOW = 1_000_000;
 const MINUTE = 60_000;
 
-/** Two groups that retired each other; what `b`'s has deleted and folded leaves no trace there. */
+/** Two groups that retired each other. What `b`'s group has deleted and compacted leaves no trace there. */
 function apart(): { readonly all: Home[]; readonly groups: readonly (readonly Home[])[] } {
   const all = ['a', 'b', 'c', 'd'].map((id) => homeOf(id, TERMS));
   introduce(all.map(({ replica }) => replica));
@@ -59,7 +59,7 @@ test('a session that wrote at an isolated replica is served by all once that rep
     };
     const value = new TextEncoder().encode(replica.id);
     const own = `only ${replica.id}`;
-    // What is folded of the sum says nothing of its operations one by one.
+    // The compacted sum says nothing of its individual operations.
     for (let i = 0; i < 2; i++) write(own, { kind: 'increment', by: 2 }, NOW);
     write('same', { kind: 'put', value }, NOW);
     fold(replica, NOW + MINUTE);

@@ -67,7 +67,7 @@ function scanned(replica: KvReplica): string {
   return reply.entries.map(({ key, value }) => `${key}=${new TextDecoder().decode(value)}`).join(' ');
 }
 
-/** The next step of a pull of at most one write, after which it is cut. */
+/** The next step of a pull of at most one write, after which it is interrupted. */
 function pullOne(to: KvReplica, from: KvReplica, now = 0): void {
   const request = to.nextPull(from.id, ONE);
   expect(to.integrate(from.id, request, serve(from, request, now), now)).toMatchObject({ kind: 'integrated' });
@@ -175,7 +175,7 @@ describe('a retried batch', () => {
     const reply = a.accept(first, 0);
     a.accept(put('d', 1, 'x', 'other'), 0);
     expect(a.accept(batch('c', 1, { y: '1', x: '1' }), 0)).toEqual(reply);
-    // Of one that was replaced in part the rest tells.
+    // A partly replaced batch is recognized by its remaining parts.
     a.accept(put('c', 2, 'x', '2'), 0);
     expect(a.accept(first, 0)).toEqual(reply);
     expect(together(a, 'x', 'y')).toBe('2 1');
@@ -278,7 +278,7 @@ describe('a batch of an incarnation that has ended', () => {
     for (const { replica } of [a, c]) expect(together(replica, 'x', 'y')).toBe('1 newer');
   });
 
-  /** `b` accepts a batch that `a` gets by a transfer that is cut, and loses its disk. */
+  /** `b` accepts a batch that `a` gets by an interrupted transfer, and loses its disk. */
   function leaveOrphan() {
     const [a, b, c] = ['a', 'b', 'c'].map((id) => replicaOf(id, TERMS)) as [KvReplica, KvReplica, KvReplica];
     introduce([a, b, c]);

@@ -16,7 +16,7 @@ import {
   tryPull,
 } from './replicas.js';
 
-/* A newcomer takes a base store from one member, and continues with another that has compacted less. */
+/* A new replica takes a snapshot from one member, and continues with another that has compacted less. */
 
 /** More than one step of compaction takes. */
 const KEYS = 5_000;
@@ -40,7 +40,9 @@ function expectAll(): void {
   expect(store(late.replica)).toEqual(store(ahead));
 }
 
-/** Of two members one has folded, and has a tail; the other holds as much in its log, but for the tail. */
+/**
+ * One of two members has compacted, and has a tail. The other holds the same writes in its log, except for the tail.
+ */
 beforeEach(() => {
   [ahead, behind] = clusterOf(['a', 'b']) as [KvReplica, KvReplica];
   for (let i = 0; i < KEYS; i++) ahead.accept(put('x', i + 1, `k${i}`, `v${i}`), 0);
@@ -58,7 +60,7 @@ beforeEach(() => {
 
 for (const steps of [1, 2]) {
   test(`a delayed answer completes the transfer after ${steps} batches from a member that has not compacted`, () => {
-    // Both go on with what was cut, and the answers come one after the other.
+    // Both resume the interrupted transfer, and the replies arrive one after the other.
     const request = late.replica.nextPull(ahead.id, LIMITS);
     const rest = serve(ahead, request);
     expect(rest.more).toBe(false);

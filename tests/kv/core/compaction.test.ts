@@ -82,7 +82,7 @@ describe('compaction', () => {
     expect(a.seen().has(d.origin)).toBe(true);
     fold(a);
     expect([a.logSize, a.stable]).toEqual([1, 0]);
-    // The others do not know of it yet, and its write stands after all that they have compacted.
+    // The others do not know of it yet, and its write follows everything that they have compacted.
     fold(b);
     expect(b.logSize).toBe(0);
     d.accept(put('z', 1, 'k', 'late'), 0);
@@ -203,7 +203,7 @@ describe('the retry window', () => {
     // The answer of a was lost.
     late.accept(put('x', 1, 'k', 'mine'), now + 500);
     exchange(replicas, now + 1_010);
-    // One of them would have folded the first stamp by now if it kept it for one window only, the other not yet.
+    // With a retention of only one window, one of them would have compacted the first stamp by now, and the other not.
     fold(a, now + 1_010);
     exchange([a, b, late], now + 1_020);
     expect([a, b, late].map((replica) => get(replica, 'k'))).toEqual(['theirs', 'theirs', 'theirs']);

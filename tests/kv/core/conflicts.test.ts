@@ -50,7 +50,7 @@ function inWords({ key, lost, rule, winner, concurrent }: Conflict<KvOperation>)
   return `${key}: ${nameOf(lost.stamp)} ${lost.client} ${rule} ${to} (${concurrent})`;
 }
 
-/** All that is left to tell, `conflictsMax` at a time. */
+/** All remaining conflicts, `conflictsMax` at a time. */
 function drain(replica: KvReplica, from: ConflictsFrom, prefix = '', conflictsMax = 2) {
   const told: string[] = [];
   for (let next = from; ; ) {
@@ -105,7 +105,7 @@ describe('a conflict', () => {
     a.accept(put('x', 2, 'x', ''), 0);
     a.accept(put('ana', 2, 'k', '2'), 0);
     pull(a, b);
-    // Not pruned, since an operation stands between.
+    // Not pruned, since an operation lies between.
     expect(drain(a, START).told).toEqual(['k: 2@b ben overwritten 3@a ana (yes)']);
   });
 
@@ -145,7 +145,7 @@ describe('a conflict', () => {
     a.accept(add('ana', 2), 0);
     a.accept(claim('ben'), 0);
     a.accept(operationOf('ben', 2, 's', { kind: 'setAdd', member: 'm' }), 0);
-    // It finds what it would bring about.
+    // Its effect already holds.
     a.accept(operationOf('ana', 3, 's', { kind: 'setAdd', member: 'm' }), 0);
     expect(drain(a, START).told).toEqual([
       'k: 2@a ana inapplicable 1@a ana (no)',
@@ -237,7 +237,7 @@ describe('conflicts read from a cursor', () => {
       cursor = more.cursor;
     }
     expect(told).toEqual(['k: 1@a ana overwritten 2@b ben (yes)']);
-    // Another who asks is told of what is there.
+    // Another reader gets the existing conflicts.
     expect(drain(b, START).told).toEqual(['k: 1@a ana overwritten 5@b ben (yes)']);
   });
 
@@ -294,7 +294,7 @@ describe('conflicts read from a cursor', () => {
       if (!more) break;
       next = on(cursor);
     }
-    // Until what they lost to is come to there are none to tell.
+    // There is nothing to report until the scan reaches the winner.
     expect(told).toEqual([0, 0, 4_096, 4_096, 808]);
   });
 

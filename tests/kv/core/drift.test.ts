@@ -146,7 +146,7 @@ describe('a session too far ahead of the wall clock', () => {
     const after = stampAt(NOW + 10_000, fast);
     expect(right.accept(put('c', 1, 'k', 'x', after), NOW)).toMatchObject({ kind: 'refused', code: 'ERR_CLOCK_DRIFT' });
     expect(stampAt(NOW, right)).toBeLessThan((NOW + 1) * TICKS_PER_MS);
-    // The fast one's wall clock was set right; what it gave stands.
+    // The fast replica's wall clock was corrected; its stamps remain.
     expect(stampAt(NOW, fast, after)).toBe(after + 1);
     expect(stampAt(NOW + 9_000, right, after)).toBe(after + 1);
   });

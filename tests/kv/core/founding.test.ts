@@ -20,7 +20,7 @@ import {
   tryPull,
 } from './replicas.js';
 
-/** A replica that nobody has told of another yet, but for `peers`. */
+/** A replica that knows of no other yet, except `peers`. */
 function founderOf(
   id: string,
   { aloneWritesMax = 3, peers = [] as Iterable<string>, retryWindowMs = 0 } = {},
@@ -139,7 +139,7 @@ describe('a replica with peers that it has never heard from', () => {
     for (let i = 1; i <= 9; i++) a.accept(put('y', i, `k${i}`, 'v'), 0);
     exchange([a]);
     const restored = openOver(backup, 'lost', NO_WINDOW, { incarnation: 2 });
-    // It hears of the time up to which others may have folded before it has heard who they are.
+    // It learns the time up to which others may have compacted before it learns who they are.
     for (let i = 1; i <= 2; i++) {
       const request = restored.nextPull(a.id, { writesMax: 1, bytesMax: 1_000, report: false });
       expect(restored.integrate(a.id, request, serve(a, request), 0)).toMatchObject({ more: true });

@@ -120,7 +120,8 @@ describe('a value with a time to live', () => {
       b.accept(put('y', 1, 'other', '1'), 1_010);
       b.accept(request, 1_010);
       pull(d, b, undefined, 1_020);
-      // The value is gone where a client that had seen it overwrites it. The transfer is cut before that write.
+      // The value is dropped where a client that had seen it overwrites it. The transfer is interrupted before that
+      // write.
       const after = first.kind === 'accepted' ? first.stamp.acceptTime : 0;
       a.accept(put('z', 1, 'k', 'new', after), 1_020);
       expect([...a.log(null)].map(({ replaced }) => replaced)).toEqual([true, undefined]);

@@ -16,7 +16,7 @@ test('two replicas that wrote much to one key while partitioned match one that r
   const [a, b, witness] = clusterOf(['a', 'b', 'c']) as [KvReplica, KvReplica, KvReplica];
   for (let i = 1; i <= TIMES; i++) {
     for (const replica of [a, b]) change(replica, i);
-    // In small pieces, none of which stands far from the end.
+    // In small batches, each close to the end.
     if (i % 50 === 0) for (const replica of [a, b]) pull(witness, replica);
   }
   for (const replica of [a, b]) pull(witness, replica);

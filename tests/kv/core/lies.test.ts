@@ -16,7 +16,7 @@ function writeAt(acceptTime: number, key: string, client: string): Write<KvOpera
   return { origin: LIAR, acceptTime, client: client as ClientId, clientTime: acceptTime, key, operation };
 }
 
-/** The replica pulls from the liar, which answers this. */
+/** The replica pulls from the Byzantine peer, which sends this reply. */
 function answer(replica: KvReplica, parts: Partial<PullBatch<KvOperation>>): string {
   const request = replica.nextPull('liar' as ReplicaId, LIMITS);
   const batch: PullBatch<KvOperation> = {

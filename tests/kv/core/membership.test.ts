@@ -27,13 +27,13 @@ import {
   tryPull,
 } from './replicas.js';
 
-/** What is older than a second is folded, once all hold it. */
+/** Writes older than a second are compacted once all members hold them. */
 const SHORT_WINDOW = { clock: 'hybrid', retryWindowMs: 1_000 } as const;
 const NOW = 1_000_000;
-/** When all that came before may be folded. */
+/** The time at which all earlier writes may be compacted. */
 const LATER = NOW + 20_000;
 
-/** All that the members hold is folded. */
+/** Everything that the members hold is compacted. */
 function foldedCluster(ids: readonly string[]): Home[] {
   const homes = ids.map((id) => homeOf(id, SHORT_WINDOW));
   const replicas = homes.map(({ replica }) => replica);
@@ -78,7 +78,7 @@ describe('a member that is retired', () => {
     settle([a.replica, b.replica], LATER);
     tryPull(d, b.replica, LATER);
     expect([a.replica, b.replica, d].map(({ membership }) => membership.retired)).toEqual([['c#1'], ['c#1'], ['c#1']]);
-    // The newcomer has taken the base store, which pauses compaction for a minute.
+    // The new replica has taken the snapshot, which pauses compaction for a minute.
     settle([a.replica, b.replica, d], LATER + 60_000);
     expect([a.replica, b.replica, d].map(({ logSize }) => logSize)).toEqual([0, 0, 0]);
     expect(store(d)).toEqual(['k=w']);
@@ -135,7 +135,7 @@ describe('a member that is retired', () => {
         expect(tryPull(c.replica, a.replica, LATER)).toMatchObject({ kind: 'refused', code: 'ERR_RETIRED' });
         renew(c);
         expect(c.replica.origin).toBe('c#2');
-        // Nothing is folded yet, so that every write is still to be seen.
+        // Nothing is compacted yet, so every write is still visible.
         for (const to of [c, a, b, c]) for (const from of [a, c]) if (to !== from) pullNow(to.replica, from.replica);
         for (const { replica } of [a, c]) expect(store(replica)).toEqual(['other=3', 'own=2']);
         const own = log(a.replica).filter((line) => line.includes('@c#'));
@@ -300,7 +300,7 @@ describe('an interrupted transfer', () => {
     one.replica.interrupted(other.replica.id);
     expect(store(one.replica)).toEqual(['k=old']);
     one.replica.accept(put('y', 1, 'own', 'w'), LATER);
-    // From here on it may be that this one, which is not heard from again, has folded up to a second before.
+    // From here on this replica, which is not heard from again, may have compacted up to a second earlier.
     tryPull(gone.replica, one.replica, LATER);
     tryPull(one.replica, gone.replica, LATER);
     tryPull(gone.replica, one.replica, LATER);
@@ -354,7 +354,7 @@ describe('copy detection', () => {
     serve(a, asked({ life: 2 }));
     serve(a, asked({ life: 2 }));
     expect(a.serve(asked({ life: 1 }), 0)).toMatchObject({ kind: 'refused', code: 'ERR_COPIED' });
-    // The later one goes on.
+    // The later one continues.
     serve(a, asked({ life: 2 }));
   });
 

@@ -51,7 +51,8 @@ test('a new replica joins at a restarted member while another is offline and eve
   for (const each of members) each.accept(put(each.id, 1, `of ${each.id}`, 'v'), 0);
   settle(members);
   for (const each of members) expect([each.logSize, each.base > 0]).toEqual([0, true]);
-  // The member has forgotten what it heard of the others, and has nothing left to fold for which it would ask them.
+  // The member has forgotten what it heard from the others, and has nothing left to compact that would make it ask
+  // them.
   a.replica = openOver(a.storage, 'a', NO_WINDOW, { life: 1 });
   const newcomer = replicaOf('new', NO_WINDOW);
   expect(tryPull(newcomer, a.replica)).toMatchObject({ kind: 'integrated' });
@@ -70,7 +71,7 @@ test('a new replica that is partitioned after its first batch ends no incarnatio
   expect(newcomer.integrate(a.id, request, serve(a, request), 0)).toMatchObject({ more: true });
   newcomer.interrupted(a.id);
   exchange([newcomer, replicaOf('other', NO_WINDOW)]);
-  // It has promised to stamp nothing among the writes of the members. Nobody can have folded by that.
+  // It has promised to stamp nothing among the members' writes. No replica can have compacted on that promise.
   for (const member of members) expect(tryPull(member, newcomer)).toMatchObject({ kind: 'integrated' });
   expect(tryPull(newcomer, b)).toMatchObject({ kind: 'integrated' });
   expect(store(newcomer)).toEqual(['k1=v', 'k2=v', 'k3=v']);

@@ -26,7 +26,7 @@ test('an older snapshot does not replace a newer one during a transfer', () => {
   step(ahead, 2);
   expect(late.base).toBe(ahead.base);
   late.interrupted(ahead.id);
-  // Both go on with what was cut; the one who is behind cannot, and gives its own base store.
+  // Both are asked to resume the interrupted transfer. The one that is behind cannot, and sends its own snapshot.
   const request = late.nextPull(ahead.id, LIMITS);
   const rest = serve(ahead, request);
   expect(rest.more).toBe(false);

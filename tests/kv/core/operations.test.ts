@@ -108,7 +108,7 @@ test('compacted operations become their resulting value, whether some or all are
   expect(sizes([a, b, c])).not.toContain(24);
   for (const replica of [a, b, c])
     expect(['n', 'l', 'p'].map((key) => get(replica, key))).toEqual(['36', '12345678', '8']);
-  // Who comes now has the base store, and the tail, and nothing of what they were made of.
+  // A replica that joins now gets the snapshot and the tail, and none of the original writes.
   const late = replicaOf('late', { retryWindowMs: 2 });
   pull(late, a);
   expect(['n', 'l', 'p'].map((key) => get(late, key))).toEqual(['36', '12345678', '8']);

@@ -22,7 +22,7 @@ const TERMS = { clock: 'hybrid', retryWindowMs: 1_000_000 } as const;
 const NOW = 1_000_000;
 const LATER = NOW + 10_000;
 
-/** `b` accepts two writes, `a` gets the first of them by a transfer that is cut, and `b` loses its disk. */
+/** `b` accepts two writes, `a` gets the first by an interrupted transfer, and `b` loses its disk. */
 function leaveOrphan(): { readonly a: KvReplica; readonly c: KvReplica; readonly b2: KvReplica } {
   const [a, b, c] = ['a', 'b', 'c'].map((id) => replicaOf(id, TERMS)) as [KvReplica, KvReplica, KvReplica];
   introduce([a, b, c]);

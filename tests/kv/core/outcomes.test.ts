@@ -72,7 +72,7 @@ describe('the outcomes of the writes to a key', () => {
       'inapplicable 1 ana',
     ]);
     const claims = [write(2, ['ben', 1], claim('b')), write(3, ['cem', 1], claim('c')), write(4, ['dan', 1], put('d'))];
-    // What has no effect loses none to what stands after it.
+    // A write without effect is not overwritten by later ones.
     expect(told(claims)).toEqual(['overwritten by 4 dan', 'inapplicable 2 ben', 'stands']);
   });
 

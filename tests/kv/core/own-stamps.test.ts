@@ -16,7 +16,7 @@ import {
   tryPull,
 } from './replicas.js';
 
-/* What a replica can tell of copies of its data, and how it goes on beside them. */
+/* How a replica detects copies of its data, and how it continues alongside them. */
 
 const TERMS = { clock: 'hybrid' } as const;
 const NOW = 1_000_000;

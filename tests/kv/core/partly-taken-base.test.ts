@@ -20,7 +20,7 @@ test('a delete holds when a snapshot transfer is interrupted and continues with 
   for (let i = 3; i < 6; i++) a.replica.accept(put('x', i, `k${i}`, 'v'), 0);
   exchange([a.replica, b.replica, c.replica]);
   fold(a.replica);
-  // Its disk is replaced, so it lacks the base store.
+  // Its disk is replaced, so it lacks the snapshot.
   b.replica = openOver(homeOf('b').storage, 'b', NO_WINDOW, { incarnation: 2 });
   const step = (from: KvReplica): void => {
     const request = b.replica.nextPull(from.id, { writesMax: 1, bytesMax: 1_000 });

@@ -2,8 +2,9 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import { clusterOf, exchange, fold, type KvReplica, LIMITS, log, pull, put, replicaOf, serve } from './replicas.js';
 
 /*
- * An operation that two replicas accepted takes effect at its lowest stamp. Once that is folded, the other leaves the log
- * with it; who takes over the base store must come to the same, whatever it has heard from those who have yet to fold.
+ * An operation that two replicas accepted takes effect at its lowest stamp. Once that is compacted, the duplicate
+ * leaves the log too. A replica that receives the snapshot must reach the same state, whatever it got from peers that
+ * have yet to compact.
  */
 
 const TERMS = { retryWindowMs: 200 } as const;
@@ -26,7 +27,7 @@ describe('a duplicate of a write that is compacted elsewhere', () => {
     newcomer = replicaOf('n', TERMS);
   });
 
-  /** What the newcomer comes to once all have folded all they can. */
+  /** The new replica's state once all have compacted as far as they can. */
   const end = (): unknown => {
     for (let round = 0; round < 3; round++) exchange([a, b, newcomer]);
     return newcomer.read({ key: 'k', needs: null }, 0);

@@ -80,8 +80,8 @@ export function renew(home: Home, now = 0): void {
 }
 
 /**
- * From `now` on each hears from each, as drivers would have it, and folds all it can: often for some seconds, and then for
- * so long that no base store is kept for who takes it.
+ * From `now` on, all replicas sync with each other as drivers would, and compact all they can: frequently for some
+ * seconds, then for long enough that no snapshot is still held for a receiver.
  */
 export function meetUp(homes: readonly Home[], now: number): void {
   for (let round = 0; round < 40; round++, now += round < 30 ? 100 : 10_000) {
@@ -97,7 +97,7 @@ export function meetUp(homes: readonly Home[], now: number): void {
   }
 }
 
-/** Opens the storage anew, as after a restart. */
+/** Reopens the storage, as after a restart. */
 export function openOver(
   storage: MemoryStorage<KvOperation>,
   id: string,
@@ -171,12 +171,12 @@ export function exchange(replicas: readonly KvReplica[], now = 0, rounds = 4): v
   }
 }
 
-/** Folds all that can be. */
+/** Compacts as far as possible. */
 export function fold(replica: KvReplica, now = 0): void {
   while (replica.compact(now));
 }
 
-/** Each hears from each, and folds all it can. */
+/** All replicas sync with each other, and compact all they can. */
 export function settle(replicas: readonly KvReplica[], now = 0): void {
   exchange(replicas, now);
   for (const replica of replicas) fold(replica, now);
@@ -198,7 +198,7 @@ export function log(replica: KvReplica): string[] {
 
 export const NO_WINDOW = { retryWindowMs: 0 };
 
-/** `ids` with `terms`, which know each other. */
+/** Replicas `ids` with the cluster settings `terms`, which know each other. */
 export function clusterOf(ids: readonly string[], terms: Partial<ClusterTerms> = NO_WINDOW): KvReplica[] {
   const replicas = ids.map((id) => replicaOf(id, terms));
   introduce(replicas);

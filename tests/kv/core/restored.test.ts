@@ -17,11 +17,14 @@ import {
 } from './replicas.js';
 
 /*
- * A member that was restored from a backup comes back, as a new incarnation, with an older base store than the others have.
- * They have compacted deletes meanwhile.
+ * A member restored from a backup returns as a new incarnation, with an older snapshot than the others. They have
+ * compacted deletes meanwhile.
  */
 
-/** `a` is restored from before `b` deleted something; all had held that, and folded it. `prepare` runs before the delete. */
+/**
+ * `a` is restored from before `b` deleted something; all members had held and compacted that. `prepare` runs before the
+ * delete.
+ */
 function restored(prepare: (homes: readonly [Home, Home]) => void = () => undefined): readonly [Home, Home] {
   const homes = ['a', 'b'].map((id) => homeOf(id, NO_WINDOW)) as [Home, Home];
   const [a, b] = homes;

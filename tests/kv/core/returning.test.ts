@@ -53,7 +53,7 @@ function accept(replica: KvReplica, ...[request, now]: Parameters<KvReplica['acc
   return reply.stamp;
 }
 
-/** They fold until what stands at `stamp` is folded, and little more. Returns what time it is then. */
+/** They compact up to `stamp`, and little further. Returns the time reached. */
 function foldUpTo(homes: readonly Home[], stamp: AcceptStamp): number {
   const replicas = homes.map(({ replica }) => replica);
   let now = NOW + WINDOW_MS;
@@ -66,7 +66,7 @@ function foldUpTo(homes: readonly Home[], stamp: AcceptStamp): number {
 
 test.each([
   ['a write', []],
-  // What is folded of an origin then reaches further than the write itself.
+  // The origin's compacted prefix then extends beyond the write itself.
   ['a write before others that are folded too', [put('z', 1, 'l', 'folded')]],
 ] as const)('%s that the others have overwritten does not reappear when its origin returns', (_, more) => {
   const [a, b, c] = three();
@@ -129,7 +129,7 @@ describe.each([
     pull(a.replica, c.replica, LIMITS, REPEATED);
     const expected = store(a.replica);
     a.replica.retire(c.replica.id);
-    // B attests, and does not fold.
+    // B attests, and does not compact.
     let now = NOW + WINDOW_MS;
     for (; a.replica.base < first.acceptTime; now += 50) {
       exchange([a.replica, b.replica], now, 2);
@@ -195,7 +195,10 @@ test('increments count once if they come in a page of one peer, and then in the 
 });
 
 describe("a retired replica's writes, partly delivered by an interrupted transfer,", () => {
-  /** All have folded something; `a` has one of two increments that `c` accepted since, without its claim. Returns what time it is. */
+  /**
+   * All have compacted something; `a` has one of two increments that `c` accepted since, unclaimed. Returns the current
+   * time.
+   */
   function cutShort(): { readonly homes: [Home, Home, Home]; readonly now: number } {
     const homes = three();
     const [a, , c] = homes;

@@ -99,7 +99,7 @@ describe('a session', () => {
       expect(s.needsOf(`k${i}`)?.covers(i % 2 === 0 ? A : B, i), `k${i}`).toBe(true);
     }
     expect(otherNeeds.highestTime()).toBe(3_000 - keyNeeds.length);
-    // What is written anew needs that alone, and what was never touched all that was put together.
+    // A rewritten key depends only on that write, and an untouched key on all the merged dependencies.
     s.wrote('k1', at(A, 4_000), true);
     expect(needs(s, 'k1')).toBe('a#1:4000');
     expect(needs(s, 'never')).toBe(otherNeeds.toString());

@@ -27,13 +27,13 @@ import {
 
 const MINUTE = 60_000;
 
-/** What came of a base store in one answer. */
+/** The part of a snapshot in one reply. */
 function pageOf(batch: PullBatch<KvOperation>): SnapshotPage<KvOperation> {
   if (batch.store === null) throw new Error('the answer is no part of a base store');
   return batch.store;
 }
 
-/** One step of a pull; what it brought, and whether there is a next one. */
+/** One step of a pull: what it delivered, and whether another follows. */
 function step(to: KvReplica, from: KvReplica, writesMax: number): { keys: string[]; more: boolean } {
   const request = to.nextPull(from.id, { ...LIMITS, writesMax });
   const batch = serve(from, request);
@@ -42,7 +42,7 @@ function step(to: KvReplica, from: KvReplica, writesMax: number): { keys: string
   return { keys: (batch.store?.entries ?? batch.writes).map(({ key }) => key), more: outcome.more };
 }
 
-/** Takes all that is left; the keys it brought. */
+/** Pulls the rest, and returns the keys delivered. */
 function takeRest(to: KvReplica, from: KvReplica, writesMax: number): string[] {
   const keys: string[] = [];
   for (;;) {
@@ -63,7 +63,7 @@ describe('a replica that lacks the snapshot', () => {
     for (const [i, key] of KEYS.entries()) a.accept(put('x', i + 1, key, `v${i}`), 0);
     settle(replicas);
     expect(sizes(replicas)).toEqual([0, 0]);
-    // The same base store, and the same tail.
+    // The same snapshot, and the same tail.
     expect(a.base).toBe(b.base);
     for (let i = 0; i < 4; i++) a.accept(put('y', i + 1, `t${i}`, 'tail'), 0);
     pull(b, a);
@@ -196,7 +196,7 @@ describe('a replica that lacks the snapshot', () => {
     expect(sizes([a, b])).toEqual([0, 0]);
     for (let i = 0; i < 10; i++) {
       tryPull(late.replica, b);
-      // They have nothing to fold, and so ask for no attestation.
+      // They have nothing to compact, and so request no attestation.
       pull(a, b);
       pull(b, a);
     }

@@ -39,14 +39,14 @@ function ask(replica: KvReplica, from: WatchFrom, prefix = '', changesMax = 100)
 const now = (replica: KvReplica): WatchCursor => ask(replica, { kind: 'now' }).cursor;
 const on = (cursor: WatchCursor): WatchFrom => ({ kind: 'cursor', cursor });
 
-/** `key=value`, or `key` if it is absent; what did not stand in brackets behind it; `~` before what was reordered. */
+/** `key=value`, or `key` if it is absent, followed by a losing write in brackets. `~` marks a reordered change. */
 function nameOf({ key, value, stands, reordered, lost }: Change<Uint8Array>): string {
   const text = (bytes: Uint8Array): string => new TextDecoder().decode(bytes);
   const now = value === null ? key : `${key}=${text(value)}`;
   return `${reordered ? '~' : ''}${now}${stands ? '' : `(${lost === null ? '' : text(lost)})`}`;
 }
 
-/** All that is left to tell, a few changes at a time. */
+/** All remaining changes, a few at a time. */
 function drain(replica: KvReplica, from: WatchCursor, prefix = ''): { told: string[]; cursor: WatchCursor } {
   const told: string[] = [];
   for (let cursor = from; ; ) {
@@ -147,7 +147,8 @@ describe('a watch', () => {
     expect([atA.told, atB.told]).toEqual([['k=v'], ['k=v']]);
     pull(a, b);
     pull(b, a);
-    // It took effect at a, and so does nothing at b's stamp; who saw that is told that it stands elsewhere.
+    // It took effect at a, and so does nothing at b's stamp. A watch that saw that stamp is notified of the new
+    // position.
     expect(drain(a, atA.cursor, 'k').told).toEqual([]);
     expect(drain(b, atB.cursor, 'k').told).toEqual(['~k=v']);
   });
@@ -175,7 +176,7 @@ describe('a watch', () => {
 });
 
 describe('a watch of compacted data', () => {
-  /** Two members that have folded all they hold: `k/1` to `k/5`, `k/deleted` and `other`. */
+  /** Two members that have compacted all they hold: `k/1` to `k/5`, `k/deleted` and `other`. */
   function folded(): KvReplica[] {
     const replicas = clusterOf(['a', 'b']);
     const [a] = replicas as [KvReplica];

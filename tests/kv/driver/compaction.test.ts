@@ -14,7 +14,7 @@ import { type Node, TERMS, World } from './world.js';
 const WINDOW_MS = 5_000;
 const HYBRID = { ...TERMS, clock: 'hybrid', retryWindowMs: WINDOW_MS } as const;
 const BY_ITSELF = { antiEntropyMs: 500, compactMs: 1_000 } as const;
-/** For so long after who takes a base store last asked nothing is folded. */
+/** Compaction pauses for this long after the last request for a snapshot page. */
 const PIN_MS = 60_000;
 
 describe('replicas that sync automatically', () => {
@@ -201,7 +201,7 @@ describe('replicas that sync automatically', () => {
     expectEqual([a, b, late, later], keys);
     for (const node of [late, later])
       expect(world.status(node)).toMatchObject({ base: world.status(b).base, writes: 0 });
-    // From then on nothing is folded without them.
+    // From then on nothing is compacted without them.
     put(later, 'new', 100);
     world.sleep(PIN_MS + 4 * WINDOW_MS);
     expect(sizes([a, b, late, later])).toEqual([0, 0, 0, 0]);
@@ -287,8 +287,8 @@ for (const folded of [false, true]) {
       stabilize(late);
       expect(world.status(late).seen.dominates(world.status(a).seen)).toBe(true);
       expect(storage.keyCount).toBe(COUNT);
-      // With each restart a batch may be lost that was not flushed, and up to four that were asked for ahead of it; the tail behind the
-      // base store costs one more, and so does hearing that nothing is new.
+      // Each restart may lose one unflushed batch and up to four prefetched ones. The tail after the snapshot costs one
+      // more, and so does learning that nothing is new.
       expect(world.calls('pull') - pulls).toBeLessThanOrEqual(COUNT / BATCH + 5 * 3 + 3);
     });
 

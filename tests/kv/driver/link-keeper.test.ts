@@ -41,7 +41,7 @@ function storeOf(stored: StoredLinks = { links: [], cut: [] }): LinkStore {
   };
 }
 
-/** `found`: where others are told to look for it; where it listens if that is not said. */
+/** `found`: the address that others are given for it; by default its listen address. */
 function start(
   id: string,
   peers: readonly Peer[],

@@ -30,7 +30,7 @@ describe('news', () => {
     world.sleep(100);
   }
 
-  /** The calls between replicas that `act` leads to, until nothing is under way. */
+  /** The calls between replicas that `act` causes, until nothing is in flight. */
   function callsOf(act: () => void): { readonly news: number; readonly pulls: number } {
     const [news, pulls] = [world.calls('news'), world.calls('pull')];
     act();
@@ -48,7 +48,7 @@ describe('news', () => {
     const [a, b] = start('a', 'b') as [Node, Node];
     linkAll([a, b]);
     world.put(a, 'k');
-    // The put's answer and the news left together; then a request and a batch.
+    // The put's reply and the update notice left together; then a request and a batch.
     world.sleep(3 * DELAY);
     expect(world.has(b, 'k')).toBe(true);
   });
@@ -88,7 +88,7 @@ describe('news', () => {
     linkAll(nodes);
     const calls = callsOf(() => world.put(nodes[0] as Node, 'k'));
     expect(calls.pulls).toBe(19);
-    // By the writer; then by one of each other pair, or by both if they tell before they hear.
+    // By the writer; then by one of each other pair, or by both if their notices cross.
     expect(calls.news).toBeGreaterThanOrEqual(19 + 171);
     expect(calls.news).toBeLessThanOrEqual(19 + 342);
   });
@@ -111,7 +111,7 @@ describe('news', () => {
     // From a to b, in vain, and to c, twice; then from c to b.
     expect(callsOf(() => world.put(a, 'k'))).toEqual({ news: 4, pulls: 2 });
     expect(world.has(b, 'k')).toBe(true);
-    // As long as a has no sign of b, c tells it at once.
+    // While a has not heard from b, c notifies it immediately.
     expect(callsOf(() => world.put(a, 'l'))).toEqual({ news: 2, pulls: 2 });
     expect(world.has(b, 'l')).toBe(true);
   });

@@ -8,7 +8,7 @@ import { type KvOperation, kvOperationCodec } from '../../../src/kv/machine/kv.j
 import { MemoryStorage } from '../../../src/kv/storage/memory.js';
 import { type Node, TERMS, World } from './world.js';
 
-/** Storage whose flushes take until they are told to end. */
+/** Storage whose flushes complete only on demand. */
 class SlowStorage extends MemoryStorage<KvOperation> {
   isSlow = false;
   readonly #waiting: Done<void>[] = [];

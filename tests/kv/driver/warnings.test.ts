@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { TERMS, World } from './world.js';
 
-/* What a replica tells its operator, in its status and log, while what it accepts cannot leave. */
+/* What a replica reports in its status and log while its writes cannot be replicated. */
 
 const SETTINGS = { antiEntropyMs: 100, compactMs: 10_000 };
 const YEAR = 365 * 86_400_000;

@@ -43,7 +43,7 @@ function wait(node: Node, prefix: string, request: Partial<WatchRequest> = {}): 
   return answers;
 }
 
-/** The keys that were told, or how it was answered otherwise. */
+/** The delivered keys, or the other kind of reply. */
 function toldTo(answers: readonly Outcome<Reply>[]): unknown {
   return answers.map((outcome) => {
     if (!outcome.ok) return outcome.error.code;

@@ -55,7 +55,7 @@ describe('an append', () => {
 describe('a set', () => {
   test('is a JSON array of its members, each once, ascending by code point', () => {
     expect(run(null, setAdd('b'), setAdd('a'), setAdd('b'))).toEqual(['["a","b"]', true, true, false]);
-    // By UTF-16 the last two would stand the other way round.
+    // UTF-16 would order the last two the other way round.
     expect(run(null, setAdd('😀'), setAdd('\uffee'), setAdd('z'))[0]).toBe('["z","\uffee","😀"]');
     expect(run('["a","b"]', setRemove('a'), setRemove('a'), setRemove('b'))).toEqual(['[]', true, false, true]);
     expect(run(null, setRemove('a'))).toEqual([null, false]);

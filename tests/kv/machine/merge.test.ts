@@ -194,7 +194,7 @@ describe('an exact merge', () => {
     ],
     ['json-merge-patch@1', '{\n  "a": 1,\n  "b": 2\n}', '{"b":null,"c": 3}', '{\n  "a": 1,\n  "c": 3\n}'],
     ['json-merge-patch@1', '{"\\u0061":1,"b":2}', '{"a":3}', '{"\\u0061":3,"b":2}'],
-    // Of a name that stands there twice the last counts.
+    // Of duplicate names the last one counts.
     ['json-merge-patch@1', '{"a":1,"b":1,"a":2}', '{"c":3}', '{"a":1,"b":1,"a":2,"c":3}'],
     ['json-merge-patch@1', '{"a":1,"b":1,"a":{"x":2}}', '{"a":{"y":3}}', '{"b":1,"a":{"x":2,"y":3}}'],
     ['json-merge-patch@1', '{"a":1,"b":1,"a":2}', '{"a":null}', '{"b":1}'],

@@ -296,7 +296,7 @@ export function runStorageConformance(
         const { key } = next.value;
         seen.push(key);
         storage.remove(key, key === 'k7' ? 1 : 0);
-        // What comes to stand before it is passed.
+        // An entry inserted before its position is skipped.
         if (key === 'k50') storage.insert({ ...write(A, 5, 'k0'), part: true }, 0);
       }
       await settled();

@@ -11,7 +11,7 @@ export const EDGE_KEYS: readonly string[] = [
     const first = String.fromCharCode(code);
     return [first, `${first}table`, first + first];
   }),
-  // Where UTF-8 takes another byte, and where surrogates would stand.
+  // The boundaries at which UTF-8 takes another byte, and those of the surrogate range.
   ...['\u0080', '\u07ff', '\u0800', '\ud7ff', '\ue000', '\ufeff', '\ufffd', '\uffff'],
   // The first and the last character of every other plane.
   ...Array.from({ length: 16 }, (_, i) => (i + 1) * 0x1_0000).flatMap((plane) => [

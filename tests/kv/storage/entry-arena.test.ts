@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { EntryArena } from '../../../src/kv/storage/entry-arena.js';
 
-/** Short ones, one that fills a piece, and some that are longer than any piece is otherwise. */
+/** Short entries, one that fills a chunk, and some that are longer than a normal chunk. */
 const LENGTHS = [0, 1, 100, 65_536, 3, 5_000_000, 7, 1_000_000, 4_200_000, 2, 9_000_000, 5];
 
 function filled(arena: EntryArena, from: number): number[] {

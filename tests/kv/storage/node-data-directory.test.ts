@@ -215,7 +215,7 @@ describe('a data directory', () => {
     bytes.writeUInt8(bytes.readUInt8(60) ^ 1, 60);
     writeFileSync(file, bytes);
     expect(() => open()).toThrow(refusal('ERR_CORRUPT', new RegExp(`^${file}, offset 28: `)));
-    // It is let go of, so that it can be repaired.
+    // It is released, so that it can be repaired.
     expect(() => open()).toThrow(refusal('ERR_CORRUPT', new RegExp(`^${file}, offset 28: `)));
   });
 

@@ -314,7 +314,7 @@ describe('a damaged table', () => {
     expect((await found()).state).toBe(state);
   });
 
-  /** Flips a bit of a text wherever it stands in a page of LMDB, if the page passes. */
+  /** Flips a bit of a string wherever it occurs in an LMDB page that passes the filter. */
   function flipText(text: string, passes: (page: Buffer) => boolean = () => true): void {
     const bytes = readFileSync(table());
     for (let at = bytes.indexOf(text); at >= 0; at = bytes.indexOf(text, at + 1)) {

@@ -437,7 +437,7 @@ describe('the checkers, given a planted fault:', () => {
     const add = { change: 'increment' } as const;
     const lacks = story('read-your-writes').write('d', 'n', '2', B2, add).write('c', 'n', '5', A1, add);
     expect(lacks.read('c', 'n', '2', B2, [B2]).broken()).toEqual(['read-your-writes-set']);
-    // What a put has set that had no answer stands for all before it; what can only be another increment does not.
+    // An unacknowledged put accounts for everything before it; a value that can only be another increment does not.
     const later = (more: Partial<WriteEvent>): Story =>
       story('read-your-writes', 'monotonic-reads')
         .write('c', 'n', '1', A1, add)

@@ -113,7 +113,7 @@ export class NaiveFacts {
     return steps.slice(0, first);
   }
 
-  /** What may stand at a stamp that nothing says whose it is. */
+  /** The operations that may be at a stamp whose owner is unknown. */
   possibleAt(stamp: Stamp): readonly NaiveOperation[] {
     if (this.operationAt(stamp) !== null) return [];
     const sighting = this.sightings.find((it) => same(it.stamp, stamp));
@@ -130,7 +130,7 @@ export class NaiveFacts {
     return known.sort((a, b) => this.order(a, b)).at(-1) ?? null;
   }
 
-  /** True if the operation stands after `shown`, wherever it stands. */
+  /** True if the operation is ordered after `shown`, at any of its possible stamps. */
   isBefore(shown: Stamp, operation: NaiveOperation): boolean {
     if (operation.stamps.length === 0 || operation.stamps.some((stamp) => this.order(shown, stamp) >= 0)) return false;
     if (this.possibleAt(shown).includes(operation)) return false;
@@ -148,7 +148,7 @@ export class NaiveFacts {
     return this.order(shown, stamp) < 0;
   }
 
-  /** True if a delete may stand after the put, or something there, itself or what stands after it, may have expired. */
+  /** True if a delete may follow the put, or if the put or a later write may have expired. */
   mayBeGone(put: NaiveOperation, { by, asOf }: NaiveMoment): boolean {
     return this.operations.some((it) => {
       if (it.key !== put.key || !mayBeThere(it)) return false;
@@ -167,7 +167,10 @@ export class NaiveFacts {
     return possible.length === 0 || possible.some((it) => this.mayBeGone(it, when));
   }
 
-  /** True unless its client was not answered, and wrote the key again: that may stand before it, and then it takes no effect. */
+  /**
+   * True unless its client got no acknowledgement and wrote the key again. That write may precede it, in which case it
+   * has no effect.
+   */
   isSure(operation: NaiveOperation): boolean {
     if (acknowledged(operation) !== null) return true;
     const { client, clientTime, key } = operation;
@@ -181,7 +184,7 @@ export class NaiveFacts {
     return operation === null ? this.possibleAt(stamp).every((it) => this.isSure(it)) : this.isSure(operation);
   }
 
-  /** When what stands there expires: as logs have it, or by its time to live; null if it stays. */
+  /** When the value there expires, according to logs or to its time to live; null if never. */
   endOf(stamp: Stamp): number | null {
     const logged = this.sightings.findLast((it) => same(it.stamp, stamp) && it.isLogged === true);
     if (logged?.expires !== undefined) return logged.expires;
@@ -189,7 +192,7 @@ export class NaiveFacts {
     return ttl === undefined ? null : stamp[0] + ttl;
   }
 
-  /** A stamp that nobody saw stands after what the client knew. */
+  /** An unobserved stamp is later than everything that the client knew. */
   earliestEnd(operation: NaiveOperation): number {
     const { stamps, ttl = 0 } = operation;
     if (isRepeated(operation) || stamps.length === 0) return (this.after(operation)?.[0] ?? 0) + ttl;
@@ -252,7 +255,7 @@ export function isRepeated({ tries }: NaiveOperation): boolean {
   return tries.length > 1 || tries.some(({ repeated }) => repeated === true);
 }
 
-/** The stamp the client was told, and when. */
+/** The stamp that the client received, and when. */
 export function acknowledged({ tries }: NaiveOperation): { readonly stamp: Stamp; readonly at: number } | null {
   const told = tries.filter(({ outcome }) => outcome === 'accepted');
   const [first] = told;

@@ -26,7 +26,7 @@ export function naiveSessions(facts: NaiveFacts): readonly (readonly [CheckName,
   ];
 }
 
-/** Something is shown that had expired by when something else had, as the client was told. */
+/** A value is shown that expired no later than another one that the client has seen expire. */
 function isBack(facts: NaiveFacts, client: string): boolean {
   const steps = facts.steps(client);
   return steps.some((read, at) => {

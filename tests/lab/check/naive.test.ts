@@ -17,8 +17,8 @@ const FIRST_SEED = Number(process.env['BARISTA_FIRST_SEED'] ?? 1);
 const found = new Set<CheckName>();
 
 /**
- * What a name or a stamp stands for twice makes the other checks a matter of taste; so then only that is compared. The
- * naive checks do not put restamped writes back either; operators.test.ts covers that.
+ * If a name or stamp denotes two writes, the other checks are ambiguous, so only that finding is compared. The naive
+ * checks do not put restamped writes back either; operators.test.ts covers that.
  */
 function compare(history: History, seed: string): void {
   const report = checkHistory(history);

@@ -380,7 +380,7 @@ function naiveExpiry(facts: NaiveFacts): boolean {
   );
 }
 
-/** A read of several keys that shows a part of a batch, and beside it, of another key of that, what stands before the batch. */
+/** A multi-key read that shows one part of a batch, and for another key of the batch an earlier value. */
 function naiveAtomicity(facts: NaiveFacts): boolean {
   return facts.clients.some((client) => {
     const steps = facts.steps(client);

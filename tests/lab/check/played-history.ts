@@ -41,8 +41,8 @@ export interface PlayedSpec {
 }
 
 /**
- * A history of real replicas, played step by step: clients that roam, answers that are lost, writes that are sent again
- * elsewhere, transfers that are cut, folding, members that come and go. It is correct, as far as Barista is.
+ * A history of real replicas, played step by step: roaming clients, lost replies, writes retried elsewhere, interrupted
+ * transfers, compaction and membership changes. It is correct if Barista is.
  */
 export function playHistory(spec: PlayedSpec): History {
   return new Player(spec).play();

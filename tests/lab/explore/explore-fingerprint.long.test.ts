@@ -97,8 +97,8 @@ interface Place {
 }
 
 /**
- * Of transfers, the fingerprint has what was received together with `seen`, and nothing of it before there is a target: that
- * is how it is used. Here each is brought into that form.
+ * For transfers, the fingerprint merges what was received with `seen`, and omits it before there is a target, since
+ * that is how it is used. This normalizes each transfer to that form.
  */
 function dumpReplica(replica: Replica<KvOperation, Uint8Array>): string {
   const seen = replica.seen();
@@ -153,7 +153,7 @@ function compare(
   });
   while (!search.advance(1_000));
   const { replicas } = search.world;
-  /** The replica that was opened last stands for the live one. */
+  /** The replica that was opened last represents the live one. */
   const last = (): string => dumpReplica(opened.at(-1) as Cut);
   const merges = Array.from({ length: replicas.size }, (_, state) => state).flatMap((state) =>
     replicas.mergesOf(state).map((merge) => ({ ...merge, state })),
@@ -182,7 +182,8 @@ const TRANSFERS = /cut .* latest/;
 const REACHED = / reached [^|]*/;
 const LIVES = /\| [^|]*$/;
 
-// What was reached, and the lives, say in small worlds as much as the clock and the transfers do: they go with them.
+// In small worlds, what was reached and the run numbers carry the same information as the clock and the transfers, so
+// they are omitted with them.
 test.each([
   ['the clock', [CLOCK, REACHED, LIVES]],
   ['the transfers', [TRANSFERS, REACHED, LIVES]],

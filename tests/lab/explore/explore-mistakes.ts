@@ -23,7 +23,7 @@ class FixedTarget extends Replica<KvOperation, Uint8Array> {
   }
 }
 
-/** An interrupted transfer goes on with any peer, whatever that one claims. */
+/** An interrupted transfer resumes with any peer, whatever that one claims. */
 class ResumesWithAny extends Replica<KvOperation, Uint8Array> {
   override serve(request: PullRequest, now: number): ReturnType<Replica<KvOperation, Uint8Array>['serve']> {
     return super.serve(withoutTarget(request), now);
@@ -44,7 +44,7 @@ function withoutTarget(request: PullRequest): PullRequest {
   return resume === null ? request : { ...request, resume: { ...resume, target: new VersionVector() } };
 }
 
-/** What a batch brought is claimed at once, origin by origin. */
+/** The writes of a batch are claimed immediately, origin by origin. */
 class ClaimsByOrigin extends Replica<KvOperation, Uint8Array> {
   override integrate(
     peer: Parameters<Replica<KvOperation, Uint8Array>['integrate']>[0],

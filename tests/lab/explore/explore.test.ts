@@ -145,7 +145,7 @@ describe('a mistake is found, by a shortest run that shows it', () => {
 });
 
 describe.runIf(isLong)('the search is exhaustive', () => {
-  /** What can be seen of a state from outside: what replicas show, what is under way, what clients know. */
+  /** The observable part of a state: what replicas show, what is in flight, what clients know. */
   function views(options: WorldOptions, depthMax: number): Set<string> {
     const search = explore(options, { ...LIMITS, depthMax });
     expect(search.result().violations).toEqual([]);

@@ -40,7 +40,7 @@ describe('topologies', () => {
 describe('how a write travels', () => {
   test('along a chain it takes as many steps as that has links', () => {
     const [short, long] = [5, 20].map((n) => propagation(spec('chain', n), 1, 60_000));
-    // From the middle: news, a pull and its answer for each link, 10 to 20 ms each.
+    // From the middle: an update notice, a pull and its reply for each link, 10 to 20 ms each.
     expect(short?.allMs).toBeGreaterThanOrEqual(2 * 3 * 10);
     expect(short?.allMs).toBeLessThanOrEqual(2 * 3 * 20 + 10);
     expect(long?.allMs).toBeGreaterThanOrEqual(10 * 3 * 10);

@@ -8,7 +8,7 @@ import { QUIET } from './plans.js';
 
 const DURATION_MS = 30_000;
 
-/** What a client is shown who has seen that something has expired, and goes on to a replica whose clock is behind. */
+/** What a client sees when it has seen a value expire and then moves to a replica whose clock is behind. */
 function play(read: Extract<Action, { kind: 'get' | 'getMany' }>) {
   const client = 'c1';
   const actions: Plan['actions'] = [

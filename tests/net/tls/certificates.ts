@@ -15,7 +15,7 @@ export function freshFolder(): string {
 
 export const keyText = ({ key }: Issued): string => key.export({ type: 'pkcs8', format: 'pem' }).toString();
 
-/** An authority, and the options for what it issues, as PEM. */
+/** A CA, and the options for the certificates that it issues, as PEM. */
 export class TestAuthority {
   readonly issued: Issued;
 

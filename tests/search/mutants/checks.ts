@@ -63,7 +63,7 @@ async function runTests(check: Check & { kind: 'tests' }, { tests }: Lane, { sec
   return { ...verdict, caught: false, says: passed(reply.passed) };
 }
 
-/** Runs these tests of a file, by their full names; or all of it, should one go on from those before it. */
+/** Runs these tests of a file, by their full names; or the whole file, in case one depends on earlier tests. */
 export async function replayTests(
   file: string,
   names: readonly string[],

@@ -21,7 +21,7 @@ export function parseEdits(text: string): readonly Edit[] {
   });
 }
 
-/** Makes an edit. Throws unless its text stands in its function exactly once; white space may differ. */
+/** Makes an edit. Throws unless its text occurs exactly once in its function; white space may differ. */
 export function applyEdit(source: string, { file, within, find, replace }: Edit): string {
   const { start, end } = within === '' ? { start: 0, end: source.length } : declarationNamed(within, source, file);
   const words = find.trim().split(/\s+/);

@@ -2,8 +2,8 @@ import { resolve } from 'node:path';
 import { createVitest, type TestCase } from 'vitest/node';
 
 /*
- * Runs files of tests, one at a time, and stays: node test-process.js SECONDS_MAX, which is for each test. So the runner starts
- * once, and of what the tests import only what has changed is read anew. Each file still gets a process of its own.
+ * A long-lived process that runs test files one at a time: node test-process.js SECONDS_MAX (the limit per test). The
+ * runner starts only once, and reloads only the imports that changed. Each file still gets its own process.
  */
 
 export interface TestRequest {

@@ -18,7 +18,7 @@ export class TestRunner {
     this.#tree = tree;
   }
 
-  /** To be told of each change in the tree. */
+  /** Must be called for each change in the tree. */
   noteChanges(files: readonly string[]): void {
     this.#changed = [...this.#changed, ...files];
   }

@@ -21,7 +21,7 @@ const TERMS: ClusterTerms = {
 };
 const order = stampOrder(TERMS.tieBreak);
 
-/** What it makes of a key tells all that it read, and in which order it came. */
+/** Its result records everything that it read, and in which order. */
 export function tellingProcedures(): Procedures {
   const procedures = new Procedures();
   procedures.add('tell@1', ({ value, current, reads = [] }) => {
@@ -37,9 +37,9 @@ interface Node {
 }
 
 /**
- * A random history of replicas that write operations which read other keys, alone and in batches, pull from each other, fold what is stable, and
- * start again. Whenever one claims all that it holds, and at the end each, its store is what a plain fold of all claimed writes makes of them,
- * one after the other. Returns what went wrong, or null.
+ * A random history of replicas that write cross-key operations, alone and in batches, pull from each other, compact
+ * what is stable, and restart. Whenever a replica claims all that it holds, and at the end, its store must equal a
+ * plain sequential fold of all claimed writes. Returns what went wrong, or null.
  */
 export function runAcross(seed: number, limits: Partial<CoreLimits> = {}): string | null {
   return new History(seed, limits).play();
@@ -171,7 +171,7 @@ class History {
     return null;
   }
 
-  /** All writes, in order; those of one stamp read what stood before any of them. */
+  /** All writes, in order. Writes with one stamp read the state before any of them. */
   #plainFold(writes: readonly Write<KvOperation>[]): ReadonlyMap<string, Uint8Array> {
     let store = new Map<string, Uint8Array>();
     let next = store;

@@ -8,7 +8,9 @@ import type { KvOperation } from '../../../src/kv/machine/kv.js';
 import { introduce, type KvReplica, LIMITS, pull, replicaOf, serve } from '../../kv/core/replicas.js';
 import { searchLength } from '../../support/length.js';
 
-/* Random histories of replicas that write, exchange, and are cut off; and of those who ask for conflicts, here and there. */
+/*
+ * Random histories of replicas that write, sync and are partitioned, and of readers that list conflicts at any of them.
+ */
 
 const value = (text: string): Uint8Array => new TextEncoder().encode(text);
 const operation: fc.Arbitrary<KvOperation> = fc.constantFrom<KvOperation>(
@@ -49,7 +51,7 @@ const step = fc.oneof(
   },
 );
 
-/** Who asks for conflicts, and goes on from where he stood, wherever he can. */
+/** A reader of conflicts that resumes from its cursor at any replica that can serve it. */
 class Poller {
   from: ConflictsFrom = { kind: 'start' };
   readonly losers = new Set<string>();

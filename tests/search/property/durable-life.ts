@@ -25,10 +25,10 @@ const LIVES = 6;
 const SECTOR_BYTES = 64;
 
 /**
- * A replica over durable storage through several lives: it accepts and pulls, flushes and checkpoints, and every life ends
- * with a crash or a kill at any moment, also in the middle of a storage call, or after a failed flush. Each life begins
- * with what was flushed and answered at least, and with what some flush was asked for at most, whole. Meanwhile storage in
- * memory, given the same changes, must show the same. Returns what went wrong, or null.
+ * A replica over durable storage through several runs. It accepts, pulls, flushes and checkpoints, and every run ends
+ * with a crash or kill at any moment, even inside a storage call or after a failed flush. Each run must recover a
+ * complete state: at least the last acknowledged flush, and at most a requested one. In-memory storage, given the same
+ * changes, must show the same. Returns what went wrong, or null.
  */
 export function runLives(seed: number): string | null {
   const random = seededRandom(seed);
@@ -134,7 +134,7 @@ function write(
   if (reply.kind === 'accepted') session.wrote(key, reply.stamp, true);
 }
 
-/** Each learns what the other attests, as far as that is durable, and folds. */
+/** Each learns the other's durable attestation, and compacts. */
 function settle(
   random: Random,
   replica: Replica<KvOperation, Uint8Array>,
@@ -155,7 +155,7 @@ function pullStep(
 ): void {
   const request = replica.nextPull(peer.id, { writesMax: 1 + random.below(3), bytesMax: 1_000_000, report });
   const batch = peer.serve(request, 0);
-  // Before it has heard all that the other holds, one may be behind what that has folded.
+  // Until it has received all that the other holds, one may be behind the other's compaction point.
   if ('kind' in batch && batch.code === 'ERR_BEHIND') return;
   if ('kind' in batch) throw new Error(batch.message);
   const outcome = replica.integrate(peer.id, request, batch, 0);

@@ -63,7 +63,10 @@ function depths({ size, edges }: Graph): number[] {
 /** In how many message delays it is known: a write needs three for each link, the answer one, or three while the link is busy. */
 const delaysMax = (depth: number): number => 5 * depth + 4;
 
-/** How many calls that takes: news and pulls of the write, the survey over each link, and each answer over each link on its way. */
+/**
+ * The calls that this takes: update notices and pulls of the write, the survey over each link, and each reply over each
+ * link on its path.
+ */
 function callsMax(graph: Graph): number {
   return 4 * graph.edges.length + 3 * graph.size + sum(depths(graph));
 }

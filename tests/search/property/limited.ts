@@ -43,12 +43,15 @@ const LINKS = [
   ['thief', 'office'],
   ['thief', 'kiosk'],
 ] as const;
-/** The limits once those of the office have changed. Each replica hears of that at another time. */
+/** The limits after those of the office have changed. Each replica learns of that at a different time. */
 const LATER: View = { ...LIMITS, office: 'ship/' };
 const KEYS = ['ship/log', 'ship/cabin/1', 'ship/cabin/2', 'kiosk/a', 'kiosk/b', 'plan', 'thief/x'];
 const ORDER = stampOrder('higher');
 const WINDOW = 2;
-/** How often all pull from all until they must agree, in turns of 12 rounds; and at most if limits have changed. */
+/**
+ * The number of all-to-all pulls after which replicas must converge, in turns of 12 rounds; and the maximum if limits
+ * have changed.
+ */
 const SETTLING_MIN = 3;
 const SETTLING_MAX = 12;
 
@@ -91,14 +94,14 @@ interface Client {
 }
 
 /**
- * Plays a cluster in which some replicas may write under one prefix alone, and one of them lies. The others must come to
- * the same values, lose none of their writes, and keep the sessions' guarantees. With `areChanged` a replica gets limits
+ * Plays a cluster in which some replicas may write under only one prefix, and one of them is Byzantine. The others must
+ * converge, lose none of their writes, and keep the sessions' guarantees. With `areChanged` a replica gets limits
  * meanwhile. Returns the error; null if there is none.
  */
 export function playLimited(seed: number, areChanged: boolean): string | null {
   const random = seededRandom(seed);
   let isHonest = true;
-  /** The thief begins to lie before this step, after everybody has folded what is there. */
+  /** The thief turns Byzantine before this step, after all replicas have compacted. */
   const turnsAt = random.below(330);
   /** The limits of the office begin to change before this step. */
   const changesAt = random.below(500);
@@ -110,7 +113,7 @@ export function playLimited(seed: number, areChanged: boolean): string | null {
   const latest = new Map<string, AcceptStamp & { readonly value: string }>();
   const core = (id: string): Core => cores.get(id) as Core;
   let now = 1_000;
-  /** Does as the driver does, which heeds no limited peer in this. */
+  /** Acts like the driver, which ignores restricted peers here. */
   const renew = (id: string, peer: string): null => {
     const left = core(id);
     if (left.limitsOf(peer as ReplicaId) !== null) return null;
@@ -127,7 +130,7 @@ export function playLimited(seed: number, areChanged: boolean): string | null {
   const pullFrom = (to: string, from: string, steps: number): string | null => {
     for (let step = 0; step < steps; step++) {
       const limits = { writesMax: 1 + random.below(4), bytesMax: 1_000, report: random.below(2) === 0 };
-      // A write that is withdrawn may have pruned an earlier one, which only a repair brings back.
+      // A withdrawn write may have pruned an earlier one, which only a repair restores.
       const request = core(to).nextPull(from as ReplicaId, { ...limits, compare: areChanged });
       const answer = core(from).serve(request, now);
       if ('kind' in answer && answer.code === 'ERR_BEHIND') return null;
@@ -163,16 +166,16 @@ export function playLimited(seed: number, areChanged: boolean): string | null {
     return null;
   };
 
-  /** Says in what the replicas do not agree, or what one has lost; null if nothing is wrong. */
+  /** Describes how the replicas diverge, or what one has lost; null if nothing is wrong. */
   const disagreement = (isChanged: boolean): string | null => {
-    // The cabin hears of everything through the ship, and may have folded what the ship gives up later.
+    // The cabin gets everything through the ship, and may have compacted what the ship later discards.
     const others = [...cores].filter(([id]) => (isHonest || id !== 'thief') && !(isChanged && id === 'cabin'));
     const [[, first]] = others as [[string, Core]];
     for (const [id, replica] of others) {
       for (const [key, { value: last }] of latest) {
         if (!isHonest && key.startsWith('thief/')) continue;
         const found = textUnder(replica, key, now);
-        // The office has given up what it wrote before it heard of its limits, unless others had it.
+        // The office has discarded what it wrote before it learned of its limits, unless others had it.
         const value = isChanged ? textUnder(first, key, now) : last;
         if (found !== value) return `${id} has ${found} under ${key}, not ${value}`;
       }
@@ -217,7 +220,7 @@ export function playLimited(seed: number, areChanged: boolean): string | null {
       if (client.writes.length === 0) continue;
       const { key, stamp } = pick(client.writes, random);
       if (at === 'thief' || (key.startsWith('thief/') && !isHonest)) continue;
-      // The office may have given up the write, or one that had replaced it.
+      // The office may have discarded the write, or one that had replaced it.
       if ([...views.values()].includes(LATER)) continue;
       const reply = core(at).read({ key, needs: new VersionVector([[stamp.origin, stamp.acceptTime]]) }, now);
       if (reply.kind === 'absent') return `${at} claims ${stamp.acceptTime}@${stamp.origin} and lacks ${key}`;
@@ -233,11 +236,11 @@ export function playLimited(seed: number, areChanged: boolean): string | null {
   }
   const isChanged = [...views.values()].includes(LATER);
   if (isChanged) for (const id of views.keys()) views.set(id, LATER);
-  // A write of a replica that is gone, which only a limited one has, is dropped when every member was heard from. So the operator
-  // retires the thief.
+  // A departed replica's write that only a restricted replica holds is dropped once every member was heard from. So the
+  // operator retires the thief.
   const retired = isHonest ? null : core('shore').retire('thief' as ReplicaId);
   if (retired !== null) return retired.message;
-  // When limits change, one after the other gives up what it may not hold, and takes anew what the others have.
+  // When limits change, the replicas in turn discard what they may not hold, and pull again what the others have.
   for (let time = 1; ; time++) {
     const unsettled = settle();
     if (unsettled !== null) return unsettled;
@@ -262,7 +265,7 @@ function open(id: string, incarnation: number, storage: MemoryStorage<KvOperatio
   });
 }
 
-/** A thief's batch: it writes beyond its rights, and claims, reports and retires whatever it likes. */
+/** A thief's batch: it writes beyond its permissions, and claims, reports and retires whatever it likes. */
 function lie(batch: Batch, random: Random): Batch {
   const seen = batch.seen.clone();
   const shore = originOf('shore' as ReplicaId, 1);

@@ -12,7 +12,7 @@ const order = stampOrder('higher');
 const encoder = new TextEncoder();
 const KEY = 'k';
 
-/** Mostly operations that read the key; now and then a repeat, or one that was accepted anew. */
+/** Mostly operations that read the key; occasionally a duplicate, or a resubmitted one. */
 function draw(random: Random, acceptTime: number, blindShare: number): Write<KvOperation> {
   const client = random.below(4);
   const isRepeat = random.below(12) === 0;

@@ -20,7 +20,10 @@ interface Lying {
   readonly peer: BundlePeer;
 }
 
-/** The bundles of a history: made while things go on, taken whenever, by anyone, again and in parts. */
+/**
+ * The bundles of a history: exported during other activity, and imported at any time, by any replica, repeatedly and in
+ * parts.
+ */
 export class Bundles {
   readonly #random: Random;
   readonly #lying: Lying[] = [];
@@ -51,7 +54,7 @@ export class Bundles {
     this.made += 1;
   }
 
-  /** What a bundle may go on from: nothing, what someone holds, or where another ended. */
+  /** Where a bundle may start: from nothing, from a replica's vector, or where another bundle ended. */
   since(nodes: readonly Node[]): VersionVector {
     const holders = [
       ...nodes.map(({ replica }) => replica.seen()),
@@ -61,7 +64,7 @@ export class Bundles {
     return holders[this.#random.below(holders.length)]?.clone() ?? new VersionVector();
   }
 
-  /** Any bundle that goes on from nothing. */
+  /** Any bundle that starts from nothing. */
   whole(): Lying | undefined {
     const whole = this.#lying.filter(({ bundle }) => bundle.head.since.size === 0);
     return whole[this.#random.below(Math.max(whole.length, 1))];

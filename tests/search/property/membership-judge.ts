@@ -171,7 +171,7 @@ export class Judge {
     return stamp;
   }
 
-  /** The key shows an operation that no other one stands after, whichever of its stamps one takes. */
+  /** The key shows an operation that no other one follows, whichever of its stamps is used. */
   #judgeKey({ replica }: Node, key: string): string | null {
     const all = [...this.#operations.values()].filter((operation) => operation.key === key);
     const reply = replica.read({ key, needs: null }, 0);

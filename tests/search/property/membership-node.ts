@@ -72,7 +72,7 @@ export class Disk {
     });
   }
 
-  /** A checkpoint under way gets on. */
+  /** Advances a checkpoint that is in progress. */
   commit(): void {
     this.#table.held.shift()?.();
   }
@@ -82,7 +82,7 @@ export class Disk {
     this.#directory.crashAt(1 + this.#random.below(4));
   }
 
-  /** What was not flushed is gone, but for a flush that was under way: that is there whole, or not. */
+  /** Unflushed data is lost, except that a flush in flight survives whole or not at all. */
   lose(): void {
     if (this.#random.below(2) === 0) this.#directory.crash();
     else this.#directory.kill();
@@ -100,29 +100,31 @@ export interface NodeParts {
   /** Null: it keeps its data in memory that outlives its process. */
   readonly disk: Disk | null;
   readonly random: Random;
-  /** True if it lets go of every value that is overwritten for good, also of small ones. */
+  /** True if it drops every permanently overwritten value, even small ones. */
   readonly letsGo: boolean;
-  /** True if it is of an earlier version: it lets go of none, and neither says nor hears what writes were written over. */
+  /**
+   * True if it is of an earlier version: it drops no values, and neither sends nor reads what writes have overwritten.
+   */
   readonly isEarlier: boolean;
   /** Whom it is linked with as it starts, by id. */
   readonly peers: readonly string[];
-  /** Told of each stamp that it gave, once that is durable. */
+  /** Called with each stamp that it issued, once that is durable. */
   readonly onStamped: (write: Write<KvOperation>) => void;
 }
 
-/** What a replica finds when it starts, and goes on with: a data directory, or the memory of a machine that is put to sleep. */
+/** The state that a replica starts from: a data directory, or the memory of a suspended machine. */
 interface Data {
   readonly disk: Disk | null;
   readonly storage: FlushedStorage<KvOperation>;
   readonly origin: Origin;
 }
 
-/** A replica, its storage, and the pulls it has under way: its process ends, and starts again over what it kept. */
+/** A replica, its storage, and its pulls in flight. Its process can exit, and restart from what it persisted. */
 export class Node {
   readonly pulls = new Map<Node, Pull | null>();
   /** False while it is away: nothing reaches it, its own clients may. */
   there = true;
-  /** Other data that it was started on, by mistake, and that lies about. */
+  /** Leftover data directories that it was once started on by mistake. */
   readonly #others: Data[] = [];
   /** How often it heard of a later incarnation of its id since its process began. */
   #overtaken = 0;
@@ -167,7 +169,9 @@ export class Node {
     return this.#storage;
   }
 
-  /** The process dies at the end of the step that comes, before its answer leaves. Only where that can take back something. */
+  /**
+   * The process dies at the end of the next step, before its reply is sent. Only where that can roll something back.
+   */
   doom(isDoomed: boolean): void {
     this.#doomed = isDoomed && this.#disk !== null;
   }
@@ -205,7 +209,7 @@ export class Node {
     this.#procedures.add(LATE_PROCEDURE, late);
   }
 
-  /** The incarnation that it has ends, and the next begins, as a driver has it: its process goes on. */
+  /** Ends the current incarnation and starts the next, as a driver does, without restarting the process. */
   renew(now: number): void {
     const overtaken = this.#overtaken + (this.#replica.successor === null ? 0 : 1);
     this.#replica.leave(now);
@@ -222,14 +226,14 @@ export class Node {
     this.#begin(origin);
   }
 
-  /** How much data of it lies about that it does not run on. */
+  /** The number of its leftover data directories that it is not running on. */
   get parked(): number {
     return this.#others.length;
   }
 
   /**
-   * It is started without its data, on an empty disk or none, under the first free incarnation from `incarnation` on. The data
-   * lies about unless `isLeft` is false.
+   * Starts it without its data, on an empty disk or none, under the first free incarnation from `incarnation` on. The
+   * old data is kept as a leftover unless `isLeft` is false.
    */
   startEmpty(disk: Disk | null, incarnation: number, isLeft = true): void {
     this.#end();

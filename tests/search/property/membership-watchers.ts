@@ -16,15 +16,15 @@ const order = stampOrder('higher');
 /** Of one watch, at the end. */
 const STEPS_MAX = 10_000;
 
-/** What one watch was told, as a program gathers it. */
+/** What one watch has received, as a program would collect it. */
 class Watcher {
   readonly #random: Random;
   readonly #prefix: string;
   readonly #isAcross: boolean;
   #cursor: WatchCursor = START;
-  /** What stands under each key by what it was told; absent keys are not in it. */
+  /** The value of each key according to the delivered changes; absent keys are omitted. */
   #values = new Map<string, { readonly text: string; readonly expires: number }>();
-  /** By key, the stamps it was told of, or that stood there when it began. */
+  /** By key, the stamps that were delivered, or that were there when it began. */
   #told = new Map<string, Map<string, AcceptStamp>>();
   /** How often it had to begin again. */
   restarts = 0;
@@ -44,7 +44,7 @@ class Watcher {
     const request = { prefix: this.#prefix, from, needs: null, changesMax, budgetMs: 0, name: null };
     const reply = node.replica.reader.watch(request, now);
     if (reply.kind === 'missing') return { wrong: null, isAtEnd: false };
-    // It goes on once the replica has the procedure.
+    // It continues once the replica has the procedure.
     if (reply.kind === 'refused' && reply.code === 'ERR_PROCEDURE') return { wrong: null, isAtEnd: false };
     if (reply.kind === 'refused') {
       this.#restart();
@@ -54,7 +54,7 @@ class Watcher {
     return { wrong, isAtEnd: reply.changes.length === 0 && !reply.more };
   }
 
-  /** From now on, with all that stood there taken for told. */
+  /** From now on, with all existing writes counted as delivered. */
   beginNow(node: Node, now: number): void {
     this.#restart();
     if (node.replica.isBehind || node.replica.lacks.length > 0) return;
@@ -70,7 +70,7 @@ class Watcher {
     this.#cursor = reply.cursor;
   }
 
-  /** What is wrong with what it was told in all, when there is nothing left to tell. */
+  /** What is wrong with all the delivered changes, once none remain. */
   judge(node: Node, now: number): string | null {
     const there = [...node.replica.reader.entries(null, now)].filter(({ key }) => key.startsWith(this.#prefix));
     const expected = there.map(({ key, value }) => `${key}=${value.join()}`).sort();
@@ -95,7 +95,7 @@ class Watcher {
   }
 
   #take(node: Node, reply: Extract<WatchReply<Uint8Array>, { kind: 'changes' }>): string | null {
-    // The program may end after any of them, and go on from there.
+    // The program may exit after any of them, and resume from there.
     const taken = this.#random.below(4) === 0 ? this.#random.below(reply.changes.length + 1) : reply.changes.length;
     const before = new Map([...this.#told].map(([key, stamps]) => [key, new Map(stamps)]));
     let position = this.#cursor;
@@ -109,7 +109,7 @@ class Watcher {
     return null;
   }
 
-  /** Who stopped within a batch is told it again from its first part. */
+  /** A watch that stopped inside a batch receives it again from its first part. */
   #forgetPart({ changes, cursor }: Extract<WatchReply<Uint8Array>, { kind: 'changes' }>, taken: number): void {
     const next = changes[taken];
     if (next === undefined || cursor.store !== null) return;
@@ -123,7 +123,7 @@ class Watcher {
     const what = `${nameOf(stamp)} of ${key}`;
     if (!key.startsWith(this.#prefix)) return `${what} was told to who watches "${this.#prefix}"`;
     const told = this.#told.get(key) ?? new Map<string, AcceptStamp>();
-    // What others read that has come late is told again where they do.
+    // When a late write changes what other writes read, those are delivered again.
     const isRerun = told.has(nameOf(stamp)) && this.#isAcross && reordered;
     if (told.has(nameOf(stamp)) && !isRerun) return `${what} was told twice`;
     told.set(nameOf(stamp), stamp);
@@ -163,7 +163,7 @@ export class Watchers {
     this.#watchers = prefixes.map((prefix) => new Watcher(random, prefix, isAcross));
   }
 
-  /** How much was told, for who wants to know that it was worth while. */
+  /** The number of delivered changes, to check that the run was not vacuous. */
   get tally(): { readonly changes: number; readonly reordered: number; readonly restarts: number } {
     const sum = (of: 'changes' | 'reordered' | 'restarts') => this.#watchers.reduce((all, it) => all + it[of], 0);
     return { changes: sum('changes'), reordered: sum('reordered'), restarts: sum('restarts') };
@@ -178,7 +178,7 @@ export class Watchers {
     return watcher.ask(node, now).wrong;
   }
 
-  /** When all is calm each is told the rest, by whomever, and then has what is there. */
+  /** Once the cluster is quiet, each watch gets the rest from any replica, and must then match the store. */
   finish(nodes: readonly Node[], now: number): string | null {
     for (const watcher of this.#watchers) {
       for (let steps = 0; ; steps++) {

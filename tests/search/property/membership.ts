@@ -53,19 +53,19 @@ interface Scan {
 export type Exchange = 'pulls' | 'both' | 'bundles';
 
 /**
- * Random histories in which replicas join, some after they wrote alone, fold what is stable, are away, are retired, return
- * and start again, while they pull from each other in steps that are cut and resumed. At the end all are there and pull
- * until nothing changes: then their stores are equal, hold the last of all that was ever accepted, and all that can be
- * folded is. Returns what went wrong, or null.
+ * Random histories in which replicas join (some after writing alone), compact what is stable, go offline, are retired,
+ * return and restart, while they pull from each other in steps that are interrupted and resumed. At the end all are
+ * online and pull until nothing changes. Their stores must then be equal, hold the last of all accepted writes, and be
+ * fully compacted. Returns what went wrong, or null.
  *
- * With even seeds the replicas keep their data on disks: each step is flushed before its answer leaves, and a replica that
- * starts again has lost what was not, since it was killed, or its machine lost power, also in the middle of a flush.
+ * With even seeds the replicas keep their data on disks. Each step is flushed before its reply is sent, and a restarted
+ * replica has lost its unflushed data to a kill or power loss, possibly in the middle of a flush.
  *
- * With `watchers` some ask now this replica, now that one for what has changed; at the end each has been told all, once.
+ * With `watchers`, watches read changes from varying replicas; at the end each must have received every change once.
  *
- * What clients write are puts and deletes; with `operations`, on each key either increments, appends, or any operation. With
- * `batches` they write several keys at once too, and read all keys in one state: nobody is ever shown a part of a batch alone. With `across`
- * nothing is pruned, and merges read other keys than their own.
+ * Clients write puts and deletes; with `operations`, each key gets either increments, appends, or any operation. With
+ * `batches` they also write several keys atomically, and read all keys in one state, which must never show a partial
+ * batch. With `across` nothing is pruned, and merges read other keys than their own.
  */
 export function runMembership(seed: number, clock: 'logical' | 'hybrid', options: HistoryOptions = {}): string | null {
   return new History(seed, clock, options).play();
@@ -79,9 +79,9 @@ export interface HistoryOptions {
   readonly across?: boolean;
   /** Replicas are started by mistake on an empty disk, or on none, at times with a clock that is behind; and then on their own data again. */
   readonly mistakes?: boolean;
-  /** Replicas lose their data, and go on with a backup that any of them made. */
+  /** Replicas lose their data, and continue from a backup that any of them made. */
   readonly backups?: boolean;
-  /** True: some replicas are of an earlier edition, which knows nothing of values that are let go of. */
+  /** True: some replicas are of an earlier edition, which does not know dropped values. */
   readonly mixed?: boolean;
   /** True: at the end, before all are there, one stays away for long. The others must get along without it. */
   readonly away?: boolean;
@@ -99,7 +99,7 @@ class History {
   /** What is drawn of merges: apart, so that all else is as it is without them. */
   readonly #merging: Random;
   readonly #lasting: Random;
-  /** What is drawn of who lets go of which values, and what programs hear of the time. */
+  /** Randomness for which replicas drop which values, and for what programs learn of the time. */
   readonly #letting: Random;
   /** Puts so far: each has a value of its own. */
   #puts = 0;
@@ -205,7 +205,7 @@ class History {
       if (this.#nodes.length < 7) this.#join();
     } else if (falls(this.#mix.leave)) this.#leaveOrReturn(node);
     else this.#pullStep(node, this.#pick(this.#nodes), 1 + this.#random.below(3));
-    // While transfers are under way.
+    // While transfers are in flight.
     return this.#batches && this.#random.below(2) === 0 ? this.#readTogether(node) : null;
   }
 
@@ -219,7 +219,7 @@ class History {
       random: this.#random,
       onStamped: (write) => this.#judge.stamped(write),
       letsGo: this.#letting.below(3) > 0,
-      // All are told of the first one as they start, which is of an earlier version.
+      // At startup all learn of the first replica, which is of an earlier version.
       isEarlier: this.#mixed && (this.#nodes.length === 0 || this.#letting.below(2) === 0),
       peers: this.#mixed && this.#nodes.length > 0 ? ['n0'] : [],
     });
@@ -246,7 +246,7 @@ class History {
     for (let asked = node, isLost = this.#random.below(10) === 0; ; isLost = false) {
       const reply = asked.replica.accept(request, this.#now);
       if (reply.kind === 'refused' && reply.code === 'ERR_PROCEDURE') {
-        // It was told before it could take it, and nobody else was asked yet.
+        // It was notified before it could take it, and no other replica was asked yet.
         if (asked === node) return null;
         asked = node;
         continue;
@@ -374,7 +374,7 @@ class History {
   }
 
   #judged(node: Node, shown: ReadonlyMap<string, AcceptStamp | null>): string | null {
-    // What it has stamped, and what is not durable, the judge does not know of yet.
+    // The checker does not yet know of writes that it has stamped but not made durable.
     if (node.storage.dirty) return null;
     const wrong = this.#judge.judgeTogether(shown);
     return wrong === null ? null : `${node.id} shows a batch in halves: ${wrong}`;
@@ -426,7 +426,7 @@ class History {
     } else node.pulls.delete(peer);
   }
 
-  /** Half of what is asked for is asked of a bundle, if one lies about. */
+  /** Half of the requests go to a bundle, if one is available. */
   #wayFrom(peer: Node, node: Node): BundlePeer | null {
     if (this.#exchange === 'pulls') return null;
     if (this.#exchange === 'both') {
@@ -435,7 +435,7 @@ class History {
     return this.#bundles.wayFrom(peer, node, this.#healing ? 'last' : 'any');
   }
 
-  /** Things go on while it is made. */
+  /** Other activity continues during the export. */
   #makeBundle(node: Node): string | null {
     let wrong: string | null = null;
     const since = this.#bundles.since(this.#nodes);
@@ -482,7 +482,7 @@ class History {
     this.#restart(node, () => node.startEmpty(disk, 1 + this.#mistaking.below(200)));
   }
 
-  /** A replica whose data is lost goes on with a backup. The others have all that it had. */
+  /** A replica that lost its data continues from a backup. The others have all that it had. */
   #loseDisk(node: Node, backups: Bundles): void {
     const others = this.#nodes.filter((other) => other !== node);
     const isKnown = others.every(({ replica }) => !replica.isBehind && replica.seen().dominates(node.replica.seen()));
@@ -507,7 +507,7 @@ class History {
     );
   }
 
-  /** Has a replica that was just founded take a backup, as `barista restore` does. */
+  /** Restores a backup into a newly initialized replica, as `barista restore` does. */
   #restore(node: Node, backup: BundlePeer): void {
     const maker = originOf('backup' as ReplicaId, 1);
     for (let more = true; more; ) {
@@ -562,7 +562,7 @@ class History {
     }
     const stuck = this.#away ? this.#healWithout(this.#nodes[this.#mistaking.below(this.#nodes.length)] as Node) : null;
     if (stuck !== null) return stuck;
-    // All data that lies about is started once more, one after the other, while the other replicas take what it has.
+    // Starts each leftover data directory once more, in turn, while the other replicas pull what it has.
     for (const node of this.#nodes) {
       for (let left = node.parked; left > 0; left--) {
         for (let round = 0; round < HANDING_ON_ROUNDS; round++) this.#healRound();
@@ -585,16 +585,16 @@ class History {
   }
 
   /**
-   * All but one come to hold the same, though they were started again and have forgotten what it attested. A replica with
-   * nothing is founded at the end, and must get in. In half of the histories all is folded before. Returns what went wrong,
-   * or null.
+   * All replicas but one converge, although they restarted and have forgotten its attestations. An empty replica is
+   * initialized at the end, and must be able to join. In half of the histories everything is compacted first. Returns
+   * what went wrong, or null.
    */
   #healWithout(away: Node): string | null {
     for (let left = this.#mistaking.below(2) * HEAL_ROUNDS; left > 0; left--) this.#healRound();
     away.there = false;
     const others = this.#nodes.filter((node) => node !== away);
     for (let round = 0; round < HEAL_ROUNDS; round++) this.#healRound(others);
-    // The writes that they all miss are lost with it, so they are told that it will not return.
+    // The writes that they all miss are lost with it, so they are notified that it will not return.
     if (others.every(({ replica }) => replica.isBehind)) for (const { replica } of others) replica.retire(away.id);
     for (const node of others) this.#restart(node);
     const newcomer = this.#join();
@@ -616,7 +616,7 @@ class History {
     return null;
   }
 
-  /** With `isQuiet` they ask what the members attest only while there is something to fold, as drivers do. */
+  /** With `isQuiet` they request attestations only while there is something to compact, as drivers do. */
   #healRound(nodes: readonly Node[] = this.#nodes, isQuiet = false): void {
     this.#failures = [];
     this.#now += Math.ceil(this.#terms.retryWindowMs / 8) + 1;
@@ -646,7 +646,7 @@ class History {
     for (let steps = 0; steps < 3 || node.pulls.has(peer); steps++) {
       if (steps > 3_000) throw new Error(`the pull of ${node.id} from ${peer.id} does not end`);
       this.#pullStep(node, peer, 3);
-      // A base store that is taken over is of two states.
+      // A snapshot that is being received mixes two states.
       if (this.#batches && node.replica.isBehind) this.#wrong ??= this.#readTogether(node);
       if (steps >= 2 && !node.pulls.has(peer)) return;
     }

@@ -18,8 +18,9 @@ import {
 } from '../../kv/core/replicas.js';
 
 /*
- * Random histories of one newcomer that hears from several members at once, each of which has folded as far as it has:
- * answers under way from all of them, cut, lost and late, base stores that come page by page, and restarts in the middle.
+ * Random histories of one new replica that pulls from several members at once, each compacted to a different point.
+ * Replies from all of them are in flight, interrupted, lost or late; snapshots arrive page by page; restarts happen
+ * midway.
  */
 
 interface UnderWay {
@@ -84,12 +85,12 @@ export function playNewcomer(seed: number): string | null {
     else if (action < 14) tryPull(anyMember(), anyMember(), now);
     else if (action < 16) exchange(members, now);
     else {
-      // At times so much later that no base store is kept for who takes it.
+      // Sometimes so much later that no snapshot is still held for a receiver.
       now += random.below(3) * MINUTE;
       fold(anyMember(), now);
     }
   };
-  // Before it comes some have folded, each another part.
+  // Before it joins, some members have compacted, each to a different point.
   for (let i = 40 + random.below(40); i > 0; i--) live();
   for (let step = 0; step < 60; step++) {
     const action = random.below(100);

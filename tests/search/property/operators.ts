@@ -67,7 +67,7 @@ interface Written {
 
 /**
  * Plays a random history of the core in which operators retire replicas that return, restore backups, clone disks, link
- * clusters that were founded apart, and correct clocks. Every write is judged by the stamp that its client was given.
+ * separately initialized clusters, and correct clocks. Every write is checked by the stamp that its client was given.
  * Returns what went wrong, or null.
  */
 export function runOperators(seed: number, world: World): string | null {
@@ -88,7 +88,7 @@ class History {
   #hasReverted = false;
   #revertedOrigin: string | null = null;
   readonly #skews = new Set<number>();
-  /** The origins whose writes a replica has claimed although their transfer was cut. */
+  /** The origins whose writes a replica has claimed although their transfer was interrupted. */
   readonly #orphaned = new Set<string>();
   /** The own writes that a replica lost with a snapshot. */
   #reverted: readonly Written[] = [];
@@ -215,7 +215,7 @@ class History {
     });
   }
 
-  /** Pulls, and is cut after so many batches of one write. */
+  /** Pulls, and is interrupted after the given number of one-write batches. */
   #pull(machine: Machine, peer: Machine, batches: number): void {
     const [to, from] = [machine.replica, peer.replica];
     // A documented limit: the peer comes to claim these writes without having them.
@@ -280,7 +280,7 @@ class History {
   }
 
   #setClock(machine: Machine, skewMs: number): void {
-    // With a horizon, replicas whose wrong clocks agree would compact the wrong stamps.
+    // With a horizon, replicas whose wrong clocks match would compact the wrong stamps.
     if (this.#world.hasOneWrongClock && (machine !== this.#machines[0] || machine.replica.delivered === 0)) return;
     machine.skewMs = skewMs;
     if (skewMs > 0) this.#skews.add(skewMs);
@@ -301,7 +301,7 @@ class History {
     for (const machine of this.#machines) machine.skewMs = 0;
     const [hub, ...rest] = this.#random.below(2) === 0 ? this.#machines : this.#machines.toReversed();
     for (let round = 0; round < HEAL_ROUNDS; round++) {
-      // In the end for so long that no base store is kept for a peer that takes it.
+      // Finally for long enough that no snapshot is still held for a receiving peer.
       this.#now += round < 4 ? 20 : round < 8 ? WINDOW_MS : 61_000;
       for (const machine of rest) this.#pull(hub, machine, Number.POSITIVE_INFINITY);
       for (const machine of rest) this.#pull(machine, hub, Number.POSITIVE_INFINITY);
@@ -325,7 +325,9 @@ class History {
     return this.#written.filter((write) => write.key === key);
   }
 
-  /** What sessions rest on: a replica shows every increment that it answers for, and no put before one that it does. */
+  /**
+   * What sessions depend on: a replica shows every increment that it claims, and no put older than one that it claims.
+   */
   #judgeClaims({ replica }: Machine): string | null {
     const { losesRecords, revertsDisks, hasWrongClocks } = this.#world;
     if (losesRecords || revertsDisks || hasWrongClocks || replica.isBehind) return null;
@@ -339,7 +341,7 @@ class History {
         if (useOf(key) === 'counter') return times(shown, write) === 0;
         if (useOf(key) !== 'puts' || put?.isRetried || (put !== undefined && order(put.stamp, write.stamp) >= 0))
           return false;
-        // The writes that a cut transfer brought are claimed without those that a lost write had replaced.
+        // The writes of an interrupted transfer are claimed without those that a lost write had replaced.
         return !this.#orphaned.has(write.stamp.origin) || writes.every((it) => covers(seen, it) || it.at < write.at);
       });
       if (lacking !== undefined) return `${replica.origin} claims ${nameOf(lacking)}, and shows ${key}=${shown}`;
@@ -383,7 +385,7 @@ class History {
     }
     const last = kept.at(-1);
     if (last === undefined || last !== all.at(-1) || !isBlind(last) || last.isRetried) return null;
-    // A wrong clock tells only that a write is later than what its replica held.
+    // A wrong clock shows only that a write is later than what its replica held.
     const isSure =
       !hasWrongClocks || all.every((write) => write === last || (!write.isRetried && covers(last.knew, write)));
     const isForgotten =

@@ -20,7 +20,7 @@ const KEYS = ['k', 'l', '__proto__'];
 
 const step: fc.Arbitrary<Step> = fc.record({ kind: fc.nat(99), a: fc.nat(999), b: fc.nat(999), c: fc.nat(999) });
 
-/** Turns steps into script lines, and tells the model of each. Every line is lawful where it stands. */
+/** Turns steps into script lines, and applies each to the model. Every line is valid at its position. */
 function play(steps: readonly Step[], model: Model): string[] {
   const lines: string[] = [];
   const emit = (line: string, act: () => void): void => {

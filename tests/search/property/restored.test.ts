@@ -11,8 +11,8 @@ const STEPS = 60;
 const ROUNDS = 60;
 
 /**
- * Two or three replicas write, pull and fold, go on with backups of their data, and with data that they ran on before. In the
- * end all pull from all. Returns what keeps them apart then; null if they agree.
+ * Two or three replicas write, pull and compact, and continue from backups or from data that they ran on before. At the
+ * end all pull from all. Returns how they then diverge; null if they converge.
  */
 function playRestored(seed: number): string | null {
   const random = seededRandom(seed);

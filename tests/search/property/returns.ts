@@ -23,8 +23,8 @@ const order = stampOrder('higher');
 type Link = readonly [Home, Home];
 
 /**
- * Random histories in which several replicas return at once. Replicas stand in a line, or all reach all. They are retired, or restored
- * from old backups, and most pulls end at once or after one write. Two rules are judged:
+ * Random histories in which several replicas return at once. Replicas form a chain or a full mesh. They are retired, or
+ * restored from old backups, and most pulls end immediately or after one write. Two rules are checked:
  *
  * - After each step, a replica that serves a session shows the write that the session needs, or a later one.
  * - At the end, when every link works, no replica takes a new incarnation any more and all show the same.
@@ -107,7 +107,7 @@ class History {
     Object.assign(home, { storage, replica: openOver(storage, id, TERMS, { incarnation: incarnationOf(origin) + 1 }) });
   }
 
-  /** Pulls a write at a time, and is cut after `batches` of them. */
+  /** Pulls one write at a time, and is interrupted after `batches` of them. */
   #pull(home: Home, { replica: from }: Home, batches: number): void {
     const to = home.replica;
     const limits = {
@@ -147,7 +147,7 @@ class History {
   #heal(): string | null {
     for (let round = 0; round < HEAL_ROUNDS; round++) {
       const before = this.#renewals;
-      // In the end for so long that no base store is kept for a peer that takes it.
+      // Finally for long enough that no snapshot is still held for a receiving peer.
       this.#now += round < HEAL_ROUNDS / 2 ? 100 : 10_000;
       for (const [home, peer] of this.#links) this.#pull(home, peer, Number.POSITIVE_INFINITY);
       for (const { replica } of this.#homes) fold(replica, this.#now);

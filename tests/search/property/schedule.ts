@@ -28,7 +28,7 @@ const COUNTED_MAX = 100;
 /** Of one pull, at the end. */
 const STEPS_MAX = 3_000;
 
-/** Time as a schedule has it: it stands still for logical clocks. */
+/** The time of a schedule. It does not advance with logical clocks. */
 interface Time {
   now: number;
 }
@@ -43,7 +43,7 @@ interface Node {
   readonly storage: MemoryStorage<KvOperation>;
   /** The bundles that were made of it, each with one who answers from it to all. */
   readonly bundles: { readonly bundle: Bundle; readonly peer: BundlePeer }[];
-  /** Pulls under way, by peer: a request on its way, or the batch that answers it; null before the next request. */
+  /** Pulls in flight, by peer: a request, or the batch that answers it; null before the next request. */
   readonly pulls: Map<Node, { readonly request: PullRequest; readonly batch: PullBatch<KvOperation> | null } | null>;
 }
 
@@ -54,15 +54,15 @@ interface Reader {
 }
 
 /**
- * One random schedule over bare cores: accepts, reads, and the steps of pulls (several at a time, cut and resumed with
- * any peer, replies in flight while both sides go on) in any order. With hybrid clocks, wall clocks also are wrong, by less
- * than the bound or by much more, and are set. With bundles, what one asks of another is often answered by a bundle of that one,
- * which is made while writes are accepted and may be old. Returns what went wrong, or null.
+ * One random schedule over bare cores: accepts, reads, and the steps of pulls in any order. Pulls are concurrent, are
+ * interrupted and resumed with any peer, and have replies in flight while both sides continue. With hybrid clocks, wall
+ * clocks are also wrong, by less than the bound or by much more, and get set. With bundles, a pull is often answered by
+ * a bundle of the peer, which is exported while writes are accepted and may be stale. Returns what went wrong, or null.
  */
 export function runSchedule(seed: number, clock: 'logical' | 'hybrid' = 'logical', withBundles = false): string | null {
   const random = seededRandom(seed);
   const time: Time = { now: clock === 'hybrid' ? LONG_MS : 0 };
-  // Some let go of every value that is overwritten, some of none: as those do who keep small ones.
+  // Some replicas drop every overwritten value, and some none, like replicas that keep small values.
   const letting = seededRandom(seed ^ 0x1e7);
   const nodes = range(3 + random.below(2)).map((i) => makeNode(`${i}`, clock, time, letting.below(3) > 0));
   const readers: Reader[] = range(2 + random.below(2)).map((i) => ({

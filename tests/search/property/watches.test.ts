@@ -31,7 +31,7 @@ test.each(MIXES.filter((_, i) => isLong || i % 3 === 0))(
       total.reordered += reordered;
       total.restarts += restarts;
     }
-    // Of each kind there was enough to tell.
+    // Enough changes of each kind were delivered.
     expect(total.changes).toBeGreaterThan(20 * SEEDS);
     expect(total.reordered).toBeGreaterThan(SEEDS / 12);
     expect(total.restarts).toBeGreaterThan(SEEDS / 10);

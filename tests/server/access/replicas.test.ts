@@ -13,7 +13,7 @@ import { codeOf, eventually, put, read, Shop, write } from './shop.js';
 
 const DENIED = { code: 'ERR_DENIED' };
 
-/** A replica that heeds no rights: whoever has stolen its certificate runs what they like. */
+/** A replica that ignores permissions: a thief with its certificate can run any code. */
 function stolen(id: string) {
   const terms = {
     protocol: PROTOCOL_VERSION,
@@ -36,7 +36,7 @@ function stolen(id: string) {
       const request = { client: 'thief', clientTime: time, key, operation, after: 0, needs: null };
       expect(core.accept(request as never, Date.now()).kind).toBe('accepted');
     },
-    /** Brings what it holds, as replicas do whose peers cannot reach them. */
+    /** Pushes what it holds, as replicas do whose peers cannot reach them. */
     bring: (connection, from = core.origin) => {
       const offer = { terms: core.terms, from, since: new VersionVector(), seen: core.seen(), live: true };
       const pull = (request, _ms, done) => done(succeed(core.serve(request, Date.now())));
@@ -75,7 +75,7 @@ describe('a replica', () => {
       'absent',
       'absent',
     ]);
-    // The next writes of its rights' holder count all the same.
+    // The next writes of the legitimate holder still count.
     await write(own, 'plan', put('ours'));
     expect(await read(own, 'plan')).toBe('ours');
   });

@@ -12,7 +12,7 @@ import { addressOf, codeOf, eventually, read } from './shop.js';
 
 const DENIED = 'ERR_DENIED';
 
-/** A hub under the authority `old`, with user ann, a removed user ben, a limited till and a revoked replica. */
+/** A hub under the CA `old`, with user ann, a removed user ben, a restricted till and a revoked replica. */
 async function cluster() {
   const folder = freshFolder();
   const path = (name) => join(folder, name);
@@ -64,7 +64,7 @@ async function cluster() {
       meanwhile();
       hub = await openHub();
     },
-    /** Checks the limits at the hub, and at a till that has never seen the old authority. */
+    /** Checks the limits at the hub, and at a till that has never seen the old CA. */
     expectLimits: async () => {
       const lost = connect({ cert: path('new/replica-lost.crt') });
       expect(await codeOf(promised((done) => lost.status(5_000, done)))).toBe(DENIED);
@@ -106,7 +106,7 @@ test('rotating the CA keeps users, tokens and limits, and is audited', async () 
     ...['lost', 'till', 'ann', 'ben'].map((name) => `rights ${name}`),
     'authority removed',
   ]);
-  // The connection that was opened under the old authority is closed too.
+  // The connection that was opened under the old CA is closed too.
   expect(await eventually(status, (code) => code === 'ERR_TLS')).toBe('ERR_TLS');
 });
 

@@ -23,7 +23,7 @@ export interface RecordOptions extends Partial<Pick<AccessRecord, 'expires' | 'n
   readonly token?: string;
 }
 
-/** A cluster whose replicas have certificates, and the authority that gives them and the rights. */
+/** A cluster whose replicas have certificates, and the CA that issues certificates and permissions. */
 export class Shop {
   readonly authority: Issued = issue('shop', { kind: 'authority', name: 'shop authority' }, Date.now() + HOUR_MS, null);
   #version = 0;
@@ -71,7 +71,7 @@ export class Shop {
     return client;
   }
 
-  /** Opens replicas, and founds a group of them as user `admin`, who may also read and write everything. */
+  /** Opens replicas, and initializes a group of them as user `admin`, who may also read and write everything. */
   async group(ids: readonly string[], more: Partial<OpenOptions> = {}) {
     const members: EmbeddedReplica[] = [];
     for (const id of ids) members.push(await this.open(id, members.slice(0, 1), { group: 'g', ...more }));
@@ -91,7 +91,7 @@ export class Shop {
     };
   }
 
-  /** Gives rights, as `barista user` does. */
+  /** Grants permissions, as `barista user` does. */
   async grant(replica: EmbeddedReplica, ...words: Parameters<Shop['record']>): Promise<AccessRecord> {
     const record = this.record(...words);
     await this.bring(replica, record);

@@ -12,7 +12,7 @@ import { METRICS } from '../../../src/server/metrics/metric-list.js';
 import { CLI } from '../../support/barista.js';
 
 const PATIENCE_MS = 60_000;
-/** Has a server tell whether it has loaded the library for metrics. */
+/** Makes a server report whether it has loaded the metrics library. */
 const PROBE = `data:text/javascript,
   import { createRequire } from 'node:module';
   const { cache } = createRequire('/');

@@ -2,8 +2,8 @@ import { expect, test } from 'vitest';
 import { runChaos } from './chaos.js';
 
 /*
- * Replicas as processes of their own, on disk, and clients over TCP, while everything goes wrong that the system lets go
- * wrong. `npm run chaos -- --minutes 60 --seed 3` runs the same for longer.
+ * Replica processes on disk, and clients over TCP, under every fault that the system can inject. `npm run chaos --
+ * --minutes 60 --seed 3` runs the same for longer.
  */
 
 const SECONDS = Number(process.env['BARISTA_CHAOS_SECONDS'] ?? 60);

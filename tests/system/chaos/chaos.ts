@@ -34,7 +34,7 @@ export interface ChaosOptions {
 }
 
 const REPLICAS = ['a', 'b', 'c', 'd', 'e'];
-/** Joins when the others have folded something; in each phase anew, with an empty disk. */
+/** Joins once the others have compacted something; again in each phase, with an empty disk. */
 const LATECOMER = 'e';
 /** The one whose disk is small. */
 const ON_SMALL_DISK = 'b';
@@ -42,10 +42,10 @@ const SMALL_DISK = 'small-disk';
 const CLIENTS = 20;
 const RETRY_WINDOW_MS = 6_000;
 const ANTI_ENTROPY_MS = 200;
-/** After so much load the faults stop, and the replicas must agree; then it goes on. */
+/** After this much load the faults stop, and the replicas must converge; then the run continues. */
 const PHASE_SECONDS = 120;
 
-/** What the system lets go wrong with disks. */
+/** The disk faults that this system can inject. */
 interface Offers {
   readonly smallDisk: SmallDisk | null;
   readonly fileLimit: boolean;
@@ -53,7 +53,7 @@ interface Offers {
   readonly launcher: readonly string[] | null;
 }
 
-/** All that a run holds while it goes on. */
+/** The state of a run in progress. */
 interface Scene {
   readonly options: ChaosOptions;
   readonly offers: Offers;
@@ -67,8 +67,8 @@ interface Scene {
 }
 
 /**
- * Runs real replicas and clients through all that a seed has in store for them, then has a history of it judged. What was
- * found is in the tally; then the files are kept, in a folder that is printed.
+ * Runs real replicas and clients through a seed's schedule, then checks the history. Findings are in the tally; if
+ * there are any, the files are kept, in a folder that is printed.
  */
 export async function runChaos(options: ChaosOptions): Promise<Tally> {
   const { seed, seconds, print } = options;
@@ -240,7 +240,7 @@ async function playPhase(
   return quietSince;
 }
 
-/** No faults and no load: all must come to agree, and whatever a client knows of be there for it everywhere. */
+/** No faults and no load: all replicas must converge, and serve everything that a client has seen. */
 async function calm(scene: Scene, quietSince: number, isLast: boolean): Promise<void> {
   const { options, cluster, load, monitor, tally, now, record } = scene;
   await cluster.linkAll();

@@ -134,8 +134,8 @@ export class ChaosCluster {
   }
 
   /**
-   * Waits until all claim the same, every pull succeeds, and nobody is still to learn that it was retired; for as long as
-   * anything moves. Rejects saying who stands where.
+   * Waits, while there is progress, until all replicas claim the same, every pull succeeds, and none has yet to learn
+   * that it was retired. Rejects with the position of each replica.
    */
   async converge(): Promise<void> {
     await this.#waitUntil((all) => {

@@ -10,12 +10,12 @@ interface FaultParts {
   readonly cluster: ChaosCluster;
   readonly smallDisk: SmallDisk | null;
   readonly note: (line: string) => void;
-  /** Told of what must not happen. */
+  /** Called for each violation. */
   readonly violation: (message: string) => void;
   readonly done: (fault: Fault) => void;
 }
 
-/** Has faults happen, each for its time and then undone; all that are under way are undone when `signal` says so. */
+/** Injects faults, and undoes each after its duration. `signal` undoes all active ones. */
 export class Faults {
   readonly #parts: FaultParts;
   readonly #signal: AbortSignal;

@@ -28,7 +28,7 @@ export interface LoadOptions {
   readonly rate: number;
   readonly now: () => number;
   readonly record: (event: HistoryEvent) => void;
-  /** Told of each operation that ended. */
+  /** Called for each completed operation. */
   readonly ended: (event: WriteEvent | ReadEvent) => void;
 }
 
@@ -158,7 +158,7 @@ class RoamingClient {
     return makeValue(`${this.#client.id}.${this.#written}`, this.#random.below(most));
   }
 
-  /** Some of the values expire, most of those before they could be folded. */
+  /** Some of the values expire, most of those before they could be compacted. */
   #ttlMs(): number | undefined {
     return this.#random.below(4) === 0
       ? 1 + this.#random.below(TTL_MS_MAX[this.#random.below(TTL_MS_MAX.length)] ?? 1)

@@ -4,7 +4,7 @@ import type { ChaosCluster } from './cluster.js';
 import type { Tally } from './tally.js';
 
 const PERIOD_MS = 250;
-/** One in so many looks also has the replica fold, as an operator would. */
+/** One poll in this many also makes the replica compact, as an operator would. */
 const COMPACT_ONE_IN = 4;
 const COMPACT_MS = 1_000;
 

@@ -9,7 +9,7 @@ export interface Conditions {
   readonly bytesPerSecond: number | null;
   /** True: takes the bytes and passes nothing on, as half of a link does that has lost the other. */
   readonly swallows: boolean;
-  /** `split`: in pieces of a few bytes; `coalesce`: what comes within a moment in one piece. */
+  /** `split`: chunks of a few bytes; `coalesce`: bytes that arrive close together form one chunk. */
   readonly chunks: 'as they come' | 'split' | 'coalesce';
   /** True: the next bytes break off in the middle of a frame, and the connection with them. */
   readonly cutsInFrame: boolean;
@@ -23,20 +23,20 @@ export const CLEAR: Conditions = {
   cutsInFrame: false,
 };
 
-/** A byte that has waited for so long does not arrive any more: the connection is cut. So nothing is taken very late. */
+/** A byte that has waited this long is dropped and the connection closed, so nothing arrives very late. */
 const AGE_MS_MAX = 1_500;
 /** Beyond this no more is read, and the sender's own buffers fill. */
 const QUEUED_BYTES_MAX = 256 * 1024;
 const TICK_MS = 10;
 const SPLIT_BYTES_MAX = 40;
-/** A larger piece is not split finely, or it would take all the time there is. */
+/** A larger chunk is not split finely, which would take too long. */
 const SPLIT_TOTAL_MAX = 4 * 1024;
 const COALESCE_MS = 25;
 
 export interface PipeEvents {
   /** The connection is to end at once. */
   cut(): void;
-  /** A frame was cut in its middle. */
+  /** A frame was truncated. */
   cutInFrame(): void;
 }
 
@@ -104,7 +104,7 @@ export class Pipe {
     }
   }
 
-  /** Takes from the queue what goes in one piece. */
+  /** Takes the next chunk from the queue. */
   #piece(allowed: number, now: number): Buffer {
     const { chunks } = this.#conditions();
     let limit = allowed;

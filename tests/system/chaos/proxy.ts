@@ -14,7 +14,7 @@ interface Connection {
   readonly pipes: Readonly<Record<Direction, Pipe>>;
 }
 
-/** Stands between two ends of a link, at an address that stays, and does to the bytes what networks do. */
+/** A proxy between the two ends of a link, at a fixed address, that injects network faults. */
 export class FaultyProxy {
   readonly address: Address;
   readonly #server: Server;
@@ -55,7 +55,7 @@ export class FaultyProxy {
     this.#conditions[direction] = { ...CLEAR, ...conditions };
   }
 
-  /** Ends what is under way; connections that were robbed of bytes are of no use any more. */
+  /** Ends the active fault; connections that lost bytes are unusable. */
   clear(): void {
     for (const direction of DIRECTIONS) this.#conditions[direction] = CLEAR;
     for (const connection of [...this.#connections]) {

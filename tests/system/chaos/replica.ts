@@ -24,7 +24,7 @@ export interface ReplicaSpec {
   readonly launcher: readonly string[];
   readonly retryWindowMs: number;
   readonly antiEntropyMs: number;
-  /** Told when its process ends without having been killed from here. */
+  /** Called when its process exits without having been killed from here. */
   readonly onDeath: (message: string) => void;
 }
 
@@ -140,7 +140,7 @@ export class ChaosReplica {
     return incarnationOf((await this.status()).origin);
   }
 
-  /** Has it ask its neighbours what the members attest, and fold what all hold. */
+  /** Makes it request attestations from its neighbours, and compact what all members hold. */
   async compact(budgetMs: number): Promise<void> {
     await this.#ask((admin, done) => admin.stabilize({ peers: null, budgetMs, compact: true }, ADMIN_MS, done));
   }

@@ -15,7 +15,7 @@ type ReplicaFault =
   | { readonly kind: 'file-limit'; readonly bytes: number }
   /** The folders of its data take no new files; likewise. */
   | { readonly kind: 'read-only'; readonly killed: boolean }
-  /** Cut off from all others, or killed, it is retired; then it returns. */
+  /** Partitioned from all others, or killed, it is retired; then it returns. */
   | { readonly kind: 'retire'; readonly killed: boolean };
 
 /** Something that a link does for `ms`. */
@@ -83,8 +83,8 @@ const GAP_MS = 300;
 /** Time a replica is given between two faults of its own. */
 const REST_MS = 1_500;
 /**
- * Pauses, the steps of clocks and the absence of who is retired, together with how long a byte may be under way, stay
- * well below the retry window: what is accepted twice further apart than that may take effect twice.
+ * Pauses, clock steps and the absence of a retired replica, plus the maximum network delay, stay well below the retry
+ * window: a write that is accepted twice further apart than that may take effect twice.
  */
 const PAUSE_MS_MAX = 1_500;
 const CLOCK_STEP_MS_MAX = 700;
@@ -127,7 +127,7 @@ class Drawing {
     return this.#faults.sort((a, b) => a.at - b.at);
   }
 
-  /** Late enough for the others to have folded something. */
+  /** Late enough for the others to have compacted something. */
   #join(replica: string): void {
     const at = Math.floor(this.#durationMs * 0.6) + this.#random.below(Math.ceil(this.#durationMs * 0.1));
     this.#faults.push({ kind: 'join', replica, at, ms: 0 });

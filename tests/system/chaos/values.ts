@@ -1,9 +1,6 @@
 import type { HistoryEvent } from '../../../src/lab/check/history.js';
 
-/*
- * Values are names that no two writes share, filled up to a size. A history tells the names: the rest is checked and
- * left out.
- */
+/* Values are unique names, padded to a size. A history records the names; the padding is checked and omitted. */
 
 const FILLING = 'abcdefghijklmnopqrstuvwxyz';
 

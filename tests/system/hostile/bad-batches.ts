@@ -223,7 +223,7 @@ export const PACKED: readonly BadBatch[] = [
   withWrites(
     'a deflated bomb of a gigabyte',
     () => {
-      // Blocks that end on a byte can stand one after the other.
+      // Blocks that end on a byte boundary can be concatenated.
       const part = deflateRawSync(Buffer.alloc(16 * 1024 * 1024), { finishFlush: 3 });
       return Buffer.concat([...Array.from({ length: 64 }, () => part), zeros(1)]);
     },

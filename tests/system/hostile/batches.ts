@@ -19,7 +19,7 @@ export interface PackedWrite {
   readonly part?: boolean;
 }
 
-/** One write as it stands first in a PackedWrites: with its origin, its client and its whole key. */
+/** One write as the first of a PackedWrites: with its origin, its client and its whole key. */
 function firstWrite(write: PackedWrite): Buffer {
   const { client = 'c', clientTime = 1, incarnation = 1, key, value = 'v' } = write;
   const keyBytes = Buffer.from(key);

@@ -35,14 +35,14 @@ async function withClient<T>(run: (client: RawClient) => Promise<T>): Promise<T>
   }
 }
 
-/** The connection goes on: what is sent next on it is answered. */
+/** The connection stays open: the next call on it is answered. */
 async function expectServedOn(client: RawClient): Promise<void> {
   client.send(PROBE);
   const { sequenceId, value } = readReply(await client.frame(), METHODS.get);
   expect([sequenceId, (value as { kind: string }).kind]).toEqual([PROBE_ID, 'found']);
 }
 
-/** The next frame that is no word of how much has arrived: bytes of any kind may ask to be told that. */
+/** The next frame that is not a progress report; arbitrary bytes may request those. */
 async function nextAnswer(client: RawClient): Promise<Buffer | null> {
   for (;;) {
     const payload = await client.frame();

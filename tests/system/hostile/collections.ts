@@ -91,7 +91,7 @@ const absent = answered({ kind: 'absent' });
 
 const nested = (opening: readonly number[], depth: number): Buffer =>
   Buffer.alloc(opening.length * depth, Buffer.from(opening));
-/** What goes on inside each kind of value, so that one stands in the other. */
+/** The opening bytes of each kind of value, for nesting one inside another. */
 const OPENINGS: readonly (readonly [name: string, type: number, opening: readonly number[]])[] = [
   ['structs', WireType.struct, [WireType.struct, 0, 9]],
   ['lists', WireType.list, [WireType.list, 0, 0, 0, 1]],

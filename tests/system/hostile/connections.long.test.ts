@@ -190,7 +190,7 @@ describe('a client that asks and never reads', () => {
     }
     for (let i = 0; i < 10; i++) {
       await delay(100);
-      // Some are told that too much waits.
+      // Some are refused because too many calls wait.
       await expectServed(target);
     }
     await expectAtRestWithout(target, sockets, HELD_MB_MAX + GROWTH_MB_MAX);

@@ -61,7 +61,7 @@ function brokenFields(method: MethodName): readonly BadInput[] {
   });
 }
 
-/** A place in a request where a value of some kind stands. */
+/** The position of a value of some kind in a request. */
 interface Place {
   readonly method: MethodName;
   readonly name: string;
@@ -196,7 +196,7 @@ function wrongText(places: readonly Place[], code: string, bytesMax: number, con
   });
 }
 
-/** Where times stand, and the least that each may be. */
+/** The positions of times, and the minimum of each. */
 const TIMES: readonly (Place & { readonly min: 0 | 1 })[] = [
   { ...place('put', 'clientTime', (value) => ({ 2: value })), min: 0 },
   { ...place('put', 'after', (value) => ({ 5: value })), min: 0 },
@@ -276,7 +276,7 @@ function wrongTimes(): readonly BadInput[] {
 
 const I32_MIN = -(2 ** 31);
 const I32_MAX = 2 ** 31 - 1;
-/** What whole numbers of 32 bits may not be, by where they stand. */
+/** Invalid 32-bit integers, by position. */
 const NUMBERS: readonly (readonly [Place, readonly number[]])[] = [
   [place('pull', 'terms.tieBreak', (value) => ({ 1: terms({ 3: value }) })), [0, 3, -1, I32_MIN, I32_MAX]],
   [place('pull', 'terms.clock', (value) => ({ 1: terms({ 4: value }) })), [0, 3, -1, I32_MIN, I32_MAX]],

@@ -130,7 +130,7 @@ export const FRAMING: readonly BadInput[] = [
   ),
   badInput(
     'get',
-    // Each byte becomes three where such text is mended, and then no client of ours would read the answer.
+    // Repairing such text turns each byte into three, and then no client of ours would read the reply.
     'a method whose name is long and not UTF-8',
     () => frame(message('x'.repeat(256), bytesOf.stop).fill(0x80, 8, 8 + 256)),
     refusedWith('ERR_UNKNOWN_METHOD'),
@@ -153,7 +153,7 @@ export const FRAMING: readonly BadInput[] = [
 
 export const EVERY_METHOD: readonly BadInput[] = METHOD_NAMES.flatMap(ofMethod);
 
-/** The valid call that is cut at every byte: it would change nothing. */
+/** The valid call that is truncated at every byte. It would change nothing. */
 export const WHOLE_CALLS: readonly { readonly method: MethodName; readonly frame: Buffer; readonly body: number }[] =
   METHOD_NAMES.map((method) => ({
     method,

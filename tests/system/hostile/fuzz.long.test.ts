@@ -274,7 +274,7 @@ function expectReplied(payload: Buffer): void {
   if (!isErrorCode(value) || value === 'ERR_INTERNAL') throw new Error(`it answered ${value}`);
 }
 
-/** Sends one frame to a real replica; it must answer, say nothing and go on, or hang up: in time. */
+/** Sends one frame to a real replica, which must in time reply, ignore it, or close the connection. */
 async function sendTo(target: Target, client: RawClient, bytes: Buffer): Promise<'open' | 'closed'> {
   const probeId = 0x7fff_0000;
   const isHonest = bytes.readInt32BE(0) === bytes.length - 4;

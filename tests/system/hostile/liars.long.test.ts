@@ -7,7 +7,9 @@ import { type AskedPull, FakePeer } from './fake-peer.js';
 import { type Dump, TARGET, TARGET_ID, Target } from './target.js';
 import { bool, entry, struct, text, type Value, vector } from './values.js';
 
-/* Peers whose lies a replica cannot see in one batch: what it makes of them, and that it goes on or says why it does not. */
+/*
+ * Byzantine peers that a replica cannot detect from one batch: how it reacts, and that it continues or reports why not.
+ */
 
 const PEER = 'liar';
 
@@ -33,7 +35,7 @@ function oneWrite(time: number, key: string, more: boolean, seen = time, client 
 }
 
 describe('stamps that the replica never issued', () => {
-  // Beyond the last that was given, which is what a copy of its data would bring.
+  // Beyond the last stamp issued, as a copy of its data would send.
   test.each<[string, () => Value]>([
     ['in a vector', () => batch(PEER, { 4: vector(entry(TARGET_ID, timeIn(0))) })],
     [
@@ -147,7 +149,7 @@ describe('replayed batches', () => {
   });
 });
 
-/** The batch, said to go on from what was received. */
+/** The batch, marked as continuing from what was received. */
 function batchResumed({ type, bytes }: Value): Value {
   const changed = Buffer.from(bytes);
   // The second field of the struct, behind the sender: a boolean.
@@ -174,7 +176,7 @@ describe('one stamp given to two writes', () => {
       asked.batch(batch(PEER, { 3: writes, 4: vector(entry(PEER, time + 1)) }));
     });
     expect(await target.pullFrom(PEER)).toBeNull();
-    // Later than two retry windows, so that all can be folded.
+    // Later than two retry windows, so that everything can be compacted.
     clock = timeIn(30_000);
     await put(target, 'now');
     // Writes stay in the log for two retry windows after they arrived.
@@ -238,7 +240,7 @@ describe('a peer that says the replica', () => {
     expect(askers.size).toBe(RENEWALS_MAX + 1);
     expect((await target.status()).seen.size).toBeLessThanOrEqual(2 * RENEWALS_MAX + 2);
     expect((await target.dump()).store).toEqual(before.store);
-    // Started again, it takes writes whatever it was told.
+    // After a restart it accepts writes, whatever the peer claimed.
     await target.kill();
     await target.open();
     await put(target, 'k');

@@ -2,7 +2,7 @@ import type { Random } from '../../../src/base/random.js';
 
 /* What goes wrong with bytes on their way, or is done to them: one or a few changes to a frame that was valid. */
 
-/** Bytes that stand for much: types, lengths, signs, the ends of numbers of 7 bits a byte. */
+/** Bytes with special meaning: types, lengths, signs, and the ends of varints. */
 const TELLING = [0, 1, 2, 8, 10, 11, 12, 13, 14, 15, 0x7f, 0x80, 0xc0, 0xed, 0xfe, 0xff] as const;
 const LENGTHS = [0, 1, -1, 5, 255, 256, 65_535, 65_536, 65_537, 2 ** 24, 2 ** 31 - 1, -(2 ** 31)] as const;
 const LONG = [0n, 1n, -1n, 2n ** 31n, 2n ** 53n - 1n, 2n ** 53n, 2n ** 63n - 1n, -(2n ** 63n)] as const;

@@ -117,7 +117,7 @@ export class Target {
     const died = once(replica, 'exit').then(() => {
       throw new Error(`the replica did not start: ${this.lastWords()}`);
     });
-    // It is told to end some day.
+    // It is shut down eventually.
     died.catch(() => undefined);
     const [line] = (await Promise.race([said, died])) as [string];
     const { host, port } = JSON.parse(line) as { host: string; port: number };
@@ -218,7 +218,7 @@ export class Target {
     return { status: { ...status, seen: status.seen.toString(), stable: 0 }, store, log };
   }
 
-  /** Takes the measures that `expectAtRest` compares with, and begins to watch the peak anew. */
+  /** Takes the baseline that `expectAtRest` compares with, and resets the peak. */
   async rest(): Promise<void> {
     // The control connection stays open, and so is part of it.
     await this.expectAlive();

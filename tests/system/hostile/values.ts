@@ -4,7 +4,7 @@ import { METHODS } from '../../../src/rpc/services.js';
 import { bytesOf, frame, message } from '../../rpc/wire.js';
 import { TARGET_ID, TERMS } from './target.js';
 
-/* Values as they stand on the wire, made by hand: these may be what no codec of ours would write. */
+/* Hand-encoded wire values, including ones that no codec of ours would write. */
 
 export interface Value {
   readonly type: number;
@@ -47,7 +47,7 @@ export const entry = (id: string | Uint8Array, time: number | bigint, incarnatio
 export const vector = (...entries: readonly Value[]): Value => list(WireType.struct, entries);
 export const stamp = (id: string | Uint8Array, time: number | bigint): Value => struct({ 1: i64(time), 2: origin(id) });
 
-/** The terms of the target, as fields. */
+/** The cluster settings of the target, as fields. */
 export const TERMS_FIELDS: Fields = {
   1: i32(TERMS.protocol),
   2: text(TERMS.cluster),

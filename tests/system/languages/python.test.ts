@@ -117,7 +117,7 @@ describe.runIf(hasThrift)('the Python client', () => {
     async () => {
       const target = mkdtempSync(join(tmpdir(), 'barista-python-'));
       try {
-        // A copy, as what is installed is built where it lies.
+        // A copy, since installing builds in place.
         const source = join(target, 'source');
         cpSync(CLIENT, source, { recursive: true });
         const words = ['--no-deps', '--no-build-isolation', '--no-index', '--quiet', '--target', target];

@@ -109,7 +109,7 @@ describe('a damaged data directory', () => {
     expect(await originAt(again.at)).toBe(/^renewed (.*)$/m.exec(repaired.out)?.[1]);
     expect(await originAt(again.at)).not.toBe(before);
     expect(await value('j', again.at)).toBe('value of j');
-    // It is linked as before: `b` brings what was set aside.
+    // It is linked as before: `b` sends what was set aside.
     for (const key of ['k', 'l']) {
       await expect.poll(() => value(key, again.at), { timeout: PATIENCE_MS }).toBe(`value of ${key}`);
     }

@@ -5,7 +5,7 @@ type Command = readonly [file: string, ...args: string[]];
 
 export const MASTER_FIXTURE = fixture('master.mjs');
 
-/** What stands before `server` on the command line of a real replica. */
+/** The arguments before `server` on the command line of a real replica. */
 export const BARISTA: Command = [process.execPath, CLI];
 
 type Misbehaviour =

@@ -20,12 +20,14 @@ import { bytesIn } from '../../client/bundle/memory.js';
 import { RawClient, type RawReply, readReply } from '../../rpc/raw-client.js';
 
 /*
- * What earlier versions left behind and sent: their data opens as it was, their clients are served, their peers and bundles are
- * refused with the reason. Version 2 of the protocol had no operations but put and delete, version 3 no merges and batches, version 4
- * no time to live. `protocol-N/` was made by a version that spoke N: `data.tar.gz` is a data directory with a log, folded writes, one
- * accepted anew and a replica retired, and but for version 3 with a checkpoint and a transfer that was cut; of version 4, with merges
- * and batches in log, checkpoint and transfer, folded and accepted anew. `data.json` is what it showed, `bundle` its bundle;
- * `frames.json` are calls as its client sent them.
+ * Compatibility with earlier versions: their data opens unchanged, their clients are served, and their peers and
+ * bundles are refused with the reason. Version 2 of the protocol had no operations but put and delete, version 3 no
+ * merges and batches, version 4 no time to live.
+ *
+ * `protocol-N/` was made by a version with protocol N. `data.tar.gz` is a data directory with a log, compacted writes,
+ * a resubmitted write and a retired replica. Except for version 3 it also has a checkpoint and an interrupted transfer.
+ * For version 4 it has merges and batches in log, checkpoint and transfer, both compacted and resubmitted. `data.json`
+ * is what it showed, `bundle` its bundle, and `frames.json` the calls as its client sent them.
  */
 
 interface Shown {

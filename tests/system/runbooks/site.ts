@@ -33,7 +33,7 @@ export class Site {
     });
   }
 
-  /** Starts three replicas and founds their group. */
+  /** Starts three replicas and initializes their group. */
   async begin(options = {}) {
     await this.start(IDS, options);
     const rights = ['--read', '--write', '--replicate', '--admin', '--no-token', '--authority', this.certs];

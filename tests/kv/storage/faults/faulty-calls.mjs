@@ -1,7 +1,8 @@
 /*
- * Runs in a process that faulty-calls.c is preloaded into. Plays one workload over a data directory again and again, with the first call to the
- * system failing, then the second, and so on until none is left; and prints a line of JSON for each time that something was lost, or went on
- * neither clearly refused nor as before. Arguments: the errors that the calls fail with, and every how manieth call fails.
+ * Runs in a process with faulty-calls.c preloaded. Repeats one workload over a data directory, failing the first system
+ * call, then the second, and so on until none is left. Prints a line of JSON for each run that lost something, or that
+ * neither failed cleanly nor continued normally. Arguments: the errors that the calls fail with, and the interval
+ * between failing calls.
  */
 import { closeSync, existsSync, openSync, readSync, rmSync, writeSync } from 'node:fs';
 import { join } from 'node:path';

@@ -182,7 +182,7 @@ export function runErrorSuite(make: () => LibraryWorld): void {
       expect(await refused(EARLIER_BUNDLE)).toBe('ERR_VERSION_MISMATCH');
     });
 
-    test('only for other reasons than that its creator was since retired', async () => {
+    test('only for a defect, not because its creator was since retired', async () => {
       const first = await bundleOf('retired');
       await a.sessions.importBundle(first);
       await promised<void>((done) => world.admin(a).retire({ id: 'retired' as ReplicaId }, 10_000, done));

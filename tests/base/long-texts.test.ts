@@ -4,7 +4,7 @@ import { ByteReader, ByteWriter } from '../../src/base/byte-codec.js';
 import { BinaryWriter } from '../../src/net/thrift.js';
 
 const HEAD = new Uint8Array();
-/** Texts around the lengths from which they are written otherwise, some with characters that are no ASCII. */
+/** Strings around the lengths at which the encoding path changes, some with non-ASCII characters. */
 const texts = fc
   .tuple(fc.constantFrom(0, 127, 999, 1_000, 16_384, 20_000, 100_000), fc.string({ unit: 'grapheme', maxLength: 3 }))
   .map(([length, end]) => `${'a'.repeat(length)}${end}`);

@@ -15,7 +15,7 @@ import { VersionVector } from '../../src/kv/core/version-vector.js';
 import { CLI } from '../support/barista.js';
 import { replicaHere, runHere } from './here.js';
 
-/* The commands that speak to running replicas, against real ones. */
+/* The client commands, against real replicas. */
 
 const PATIENCE_MS = 60_000;
 const NOBODY = '127.0.0.1:1';
@@ -49,14 +49,14 @@ const wordsFor = (id: string, options: readonly string[]): readonly string[] => 
   ...(options.length > 0 ? options : ['--anti-entropy', 'off']),
 ];
 
-/** Where it listens, and how to end it before its test does. */
+/** Its address, and a way to stop it before its test ends. */
 async function startServer(id: string, ...options: readonly string[]) {
   const { at, end } = await replicaHere(wordsFor(id, options));
   onTestFinished(end);
   return { at, end };
 }
 
-/** A replica in a process of its own, with a lifeline, so that it ends with the tests however those end. */
+/** A replica process with a lifeline, so that it exits with the tests however those end. */
 async function startProcess(id: string, ...options: readonly string[]) {
   const words = [CLI, 'server', '--lifeline', ...wordsFor(id, options)];
   const server = execa(process.execPath, words, { reject: false, stdin: 'pipe' });
@@ -69,7 +69,7 @@ async function startProcess(id: string, ...options: readonly string[]) {
   return { at: `${host}:${port}`, hang: () => void server.kill('SIGSTOP') };
 }
 
-/** Runs a command to its end, which it must reach by itself. */
+/** Runs a command until it exits by itself. */
 const barista = runHere;
 
 /** Runs a command, which is "$@" in the shell's own. */
@@ -80,7 +80,7 @@ function inShell(script: string, words: readonly string[]) {
 const done = (out = '') => ({ status: 0, out, error: '' });
 
 describe('watch', () => {
-  /** The lines of a watch as they come; it ends with the test. */
+  /** The lines of a watch as they arrive. It stops with the test. */
   function watching(words: readonly string[]): AsyncIterator<string> {
     const watch = execa(process.execPath, [CLI, 'watch', ...words], { reject: false, stdin: 'ignore' });
     onTestFinished(async () => {
@@ -153,7 +153,7 @@ describe('watch', () => {
     const piped = inShell('"$@" | head -n 1', ['watch', '--from', 'start', '--at', at]).finally(() => {
       isOver = true;
     });
-    // It notices when it has more to say.
+    // It notices at its next write.
     while (!isOver) await barista(['put', 'k', 'v', '--at', at]);
     expect(await piped).toMatchObject({ stdout: 'k:v', stderr: '' });
   });
@@ -215,7 +215,7 @@ describe('history', () => {
   });
 });
 
-/** Has the replica take what another one was written meanwhile. */
+/** Makes the replica pull what was written to another one meanwhile. */
 async function takeFromAnother(at: string, command: readonly string[], input?: Uint8Array): Promise<void> {
   const other = await startServer('t');
   const bundle = join(mkdtempSync(join(tmpdir(), 'barista-bundle-')), 'bundle');
@@ -548,7 +548,7 @@ describe('link and unlink', () => {
     await barista(['put', 'k', 'v', '--at', a.at]);
     const linksOfB = async () => (await barista(['status', '--at', b.at])).out.match(/^link .*$/gm) ?? [];
 
-    // To say it at one of them is enough.
+    // Running it at one of them is enough.
     expect(await barista(['link', `a=${a.at}`, '--at', b.at])).toMatchObject(done());
     expect(await linksOfB()).toEqual([`link a=${a.at} -`]);
     await expect.poll(() => barista(['get', 'k', '--at', b.at]), { timeout: PATIENCE_MS }).toMatchObject(done('v\n'));
@@ -568,7 +568,7 @@ describe('link and unlink', () => {
       error: expect.stringContaining(`ERR_IDENTITY: the replica at ${b.at} is b, not hub`),
     });
     expect((await barista(['status', '--at', a.at])).out).not.toMatch(/^link /m);
-    // One that is yet to come is linked all the same.
+    // A replica that has not started yet is still linked.
     const early = await barista(['link', `hub=${NOBODY}`, '--at', a.at]);
     expect(early).toMatchObject({
       status: 0,
@@ -588,7 +588,7 @@ describe('link and unlink', () => {
     await a.end();
     const again = await startServer('a', ...often, ...data);
     await barista(['put', 'k', 'v', '--at', b.at]);
-    // It listens elsewhere than before, and is found all the same.
+    // It listens at a new address, and is still found.
     await barista(['put', 'l', 'w', '--at', again.at]);
     await expect
       .poll(() => barista(['get', 'k', '--at', again.at]), { timeout: PATIENCE_MS })

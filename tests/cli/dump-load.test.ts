@@ -35,7 +35,7 @@ onlyShort('a dump that is loaded into an empty replica gives the same store', as
 
   const { out } = await run(['dump', 'all.csv', '--at', a], { cwd });
   expect(out).toBe(`entries 6\nbytes ${statSync(join(cwd, 'all.csv')).size}\n`);
-  // Excel takes the file for UTF-8 by its mark; programs that read a pipe would take it for a part of the header.
+  // Excel recognizes UTF-8 by the byte-order mark; programs that read a pipe would treat it as part of the header.
   expect(readFileSync(join(cwd, 'all.csv'), 'utf8')).toMatch(/^\ufeffkey,value,/);
   expect((await run(['dump', '--format', 'csv', '--at', a], { cwd })).out).toMatch(/^key,value,/);
   expect(await run(['load', 'all.csv', '--at', b], { cwd })).toEqual(done('entries 6\n'));
@@ -59,7 +59,7 @@ onlyShort('a load that met a bad line goes on there once it is mended', async ()
   expect(cut.error).toMatch(/^barista: ERR_SYNTAX: shop.jsonl, line 301: it is not valid JSON\n/);
   expect(cut.error).toContain('Loaded 300 entries (through line 300). Run the command again to resume.');
 
-  // Somebody changes what is loaded; that is not undone.
+  // Another client changes a loaded key; that is not undone.
   await run(['put', 'k9', 'changed', '--at', at]);
   writeFileSync(file, readFileSync(file, 'utf8').replace('"late"', '"late","value":"x"}'));
   const rest = await run(['load', 'shop.jsonl', '--at', at], { cwd });
@@ -125,7 +125,7 @@ test.runIf(isLong)('a killed dump resumes where it stopped', async () => {
   expect(existsSync(progress)).toBe(false);
 });
 
-/** Where the replica is reached until it has sent so many bytes, and then nothing is. */
+/** A proxy to the replica that stops working after the given number of bytes. */
 async function reachedUntil(at, bytesMax) {
   const [host, port] = at.split(':');
   const sockets = [];
@@ -172,7 +172,7 @@ onlyShort('two dumps do not write one file', async () => {
 });
 
 onlyShort('a dump outlasts the state that it began with', async () => {
-  /** Gives some keys, and then has lost its state. */
+  /** Returns some keys, and then loses its state. */
   const scanOf = (keys, isLost) => ({
     kind: 'scan',
     cursor: '',

@@ -10,7 +10,8 @@ import { Procedures } from '../../src/kv/machine/procedures.js';
 import { type RunningReplica, startReplica } from '../../src/server/replica.js';
 
 /*
- * Commands and replicas in the process of the tests, one command at a time: it takes a thirtieth of the time that a process for each does.
+ * Runs commands and replicas in the test process, one command at a time. That is 30 times faster than a process for
+ * each.
  */
 
 const elsewhere = (request) => Promise.reject(new Error(`this needs a process of its own: ${JSON.stringify(request)}`));
@@ -21,7 +22,7 @@ const ELSEWHERE = {
   cluster: elsewhere,
 };
 
-/** Runs a command that serves nobody, with bytes or text for its standard input. Returns its output and its exit status. */
+/** Runs a non-server command, with bytes or text as its standard input. Returns its output and its exit status. */
 export async function runHere(words, { input = '', env = {}, cwd = '.', isTerminal = false } = {}) {
   const [out, error] = [new Printed(), new Printed()];
   if (isTerminal) Object.assign(out, { isTTY: true, columns: 200 });
@@ -33,7 +34,7 @@ export async function runHere(words, { input = '', env = {}, cwd = '.', isTermin
   ];
   const before = { ...process.env };
   const folder = process.cwd();
-  // The environment of whoever runs the tests is none of a command's.
+  // Commands must not inherit the environment of whoever runs the tests.
   for (const name of Object.keys(before)) if (name.startsWith('BARISTA_')) delete process.env[name];
   Object.assign(process.env, env);
   process.chdir(cwd);
@@ -49,7 +50,7 @@ export async function runHere(words, { input = '', env = {}, cwd = '.', isTermin
   }
 }
 
-/** Starts a replica from the words that follow `barista server`. Returns where it listens, and what ends it. */
+/** Starts a replica from the arguments of `barista server`. Returns its address, and a way to stop it. */
 export async function replicaHere(words) {
   let replica: RunningReplica | undefined;
   let said = '';

@@ -3,7 +3,7 @@ import { Job } from '../../src/cli/group/hold-run.js';
 
 test('a child of the shell that outlives its command is terminated', async () => {
   const kill = process.kill.bind(process);
-  // The shell alone gets the first signal.
+  // Only the shell gets the first signal.
   const killing = vi.spyOn(process, 'kill').mockImplementationOnce((group, signal) => kill(-group, signal));
   const job = new Job('sleep 1000; true', {});
   job.stop();

@@ -4,7 +4,7 @@ import { freshFolder } from '../net/tls/certificates.js';
 import { Shop } from '../server/access/shop.js';
 import { runHere } from './here.js';
 
-/* `barista user` and `barista limit`, to people who mistype. */
+/* `barista user` and `barista limit` with mistyped input. */
 
 let at: string;
 let certs: string;

@@ -3,11 +3,11 @@ import { onTestFinished } from 'vitest';
 import { CLI } from '../support/barista.js';
 import { replicaHere, runHere } from './here.js';
 
-/* Commands, and replicas for them, which end with their test. */
+/* Commands, and replicas for them, which stop with their test. */
 
 export const PATIENCE_MS = 120_000;
 
-/** The environment of whoever runs the tests is none of a command's. */
+/** Commands must not inherit the environment of whoever runs the tests. */
 const CLEAN = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('BARISTA_')));
 
 /** Where a new replica listens. */
@@ -17,7 +17,7 @@ export async function replica(...options) {
   return at;
 }
 
-/** Begins a command in a process of its own, where it must end by itself. */
+/** Starts a command in its own process, where it must exit by itself. */
 export function start(words, { input, env = {}, cwd, ...rest } = {}) {
   return execa(process.execPath, [CLI, ...words], {
     reject: false,

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { runProgram } from '../../src/cli/program.js';
 
-/* How the settings of a file, of the environment and of the command line come together. */
+/* How settings from a file, the environment and the command line are combined. */
 
 let file = '';
 const before = { ...process.env };

@@ -13,7 +13,7 @@ const hasTerminal =
   process.platform === 'linux' &&
   hasTool(spawnSync('script', ['--version']).status === 0, 'script: apt install bsdutils');
 
-/** Runs a command in a terminal; what it has shown, once that matches. */
+/** Runs a command in a terminal, and returns its output once that matches. */
 async function shown(words: readonly string[], awaited: RegExp): Promise<string> {
   const line = [process.execPath, CLI, ...words].map((word) => `'${word}'`).join(' ');
   const running = execa('script', ['-qfec', `exec ${line}`, '/dev/null'], { reject: false, stdin: 'pipe' });

@@ -5,7 +5,7 @@ import { Procedures } from '../../src/kv/machine/procedures.js';
 import { startReplica } from '../../src/server/replica.js';
 import { run } from './running.js';
 
-/* `barista verify`, at replicas in this process that exchange nothing by themselves. */
+/* `barista verify`, on in-process replicas that do not sync automatically. */
 
 async function replica(id, incarnation = 1) {
   const started = await startReplica({
@@ -56,7 +56,7 @@ async function link(one, other) {
   }
 }
 
-/** Has `to` pull from its neighbours. */
+/** Makes `to` pull from its neighbours. */
 const pull = (to) => promised((done) => to.driver.stabilize({ peers: null, budgetMs: 60_000, compact: false }, done));
 
 const verify = async (...at) => {
@@ -111,7 +111,7 @@ test('a lagging replica is distinguished from a divergent one', async () => {
   });
 });
 
-/** Two replicas that took different writes for the same, since two machines gave the same stamps. */
+/** Two replicas that hold different writes under the same stamps, since two machines issued them. */
 async function diverged(writes, others) {
   const taken = await Promise.all(
     [writes, others].map(async (entries, at) => {

@@ -33,7 +33,7 @@ function run(program: string, through: readonly string[] = []): ChildProcess {
   return child;
 }
 
-/** A process that holds the lock until it is ended. */
+/** A process that holds the lock until it is killed. */
 async function holder(): Promise<ChildProcess> {
   const child = run(`lockDirectory(path); console.log('locked'); process.stdin.resume();`);
   await once(child.stdout as NodeJS.EventEmitter, 'data');
@@ -47,7 +47,9 @@ function lockFiles(): string[] {
     .sort();
 }
 
-/** A process that runs, and a lock as earlier versions write it, which says that it holds it, or what `change` makes of that. */
+/**
+ * A running process, and a lock in the format of earlier versions that names it as the holder, modified by `change`.
+ */
 async function earlierHolder(change: object = {}): Promise<ChildProcess> {
   const child = run(`console.log('runs'); process.stdin.resume();`);
   await once(child.stdout as NodeJS.EventEmitter, 'data');

@@ -74,7 +74,7 @@ describe('a directory of files', () => {
     expect(sizes[0]).toBeGreaterThan(1_000);
     expect(sizes[1]).toBe(sizes[0]);
     expect(file.length).toBe(6);
-    // As after a crash: the room is still there.
+    // As after a crash: the preallocated space is still there.
     expect(Buffer.from(directory.read('x')).toString()).toBe('onetwo');
     const again = directory.open('x');
     expect(again.length).toBe(6);

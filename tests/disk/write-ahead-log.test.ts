@@ -101,7 +101,7 @@ describe('a write-ahead log', () => {
   test('takes pre-encoded records, in order and in the next group', () => {
     const directory = new FaultyDirectory(1);
     const { log } = open(directory);
-    // Two and two that lie one behind the other, each behind its length.
+    // Two pairs of adjacent records, each prefixed with its length.
     const bytes = new Uint8Array([0, 1, 0, 0, 0, 97, 2, 0, 0, 0, 98, 98, 0, 1, 0, 0, 0, 99, 1, 0, 0, 0, 100]);
     const lie = (start: number, end: number): void => log.appendDeferred({ bytes, start, end });
     log.append(bytesOf('first'));
@@ -553,7 +553,7 @@ class Owner {
   /** All that was ever appended and may be there; the log has them from `#from` on. */
   readonly #records: string[] = [];
   #from = 0;
-  /** How many records groups were made of so far, and how many of them are certain. */
+  /** The number of records written in groups so far, and how many of them are certainly durable. */
   #submitted = 0;
   #durable = 0;
   #firstSegment = FIRST_SEGMENT;

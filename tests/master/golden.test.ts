@@ -20,7 +20,7 @@ import { isLong } from '../support/length.js';
 
 const FOLDERS = ['../scripts', '../../examples'].map((folder) => fileURLToPath(new URL(folder, import.meta.url)));
 
-/** Plays a script of a folder as a shell has it played. */
+/** Runs a script of a folder as from a shell. */
 async function play(words, cwd) {
   const { stdout, stderr, exitCode } = await execa(process.execPath, [CLI, 'master', ...words], {
     cwd,
@@ -30,7 +30,7 @@ async function play(words, cwd) {
   return { out: stdout, error: stderr, status: exitCode };
 }
 
-/** Plays one on virtual time without a process of its own, which takes longer to start than most scripts to play. */
+/** Runs a script on virtual time in this process, since starting one takes longer than most scripts. */
 async function playHere(words, cwd) {
   let out = '';
   let error = '';
@@ -73,7 +73,7 @@ for (const folder of FOLDERS) {
       const exit = Number(/^# exit: (\d)$/m.exec(text)?.[1] ?? 0);
       const expected = (ending: string): string => path.replace(/\.txt$/, ending);
 
-      // Real processes take long to start: the short run has them play every tenth script, and virtual time the others.
+      // Real processes start slowly: the short run uses them for every tenth script, and virtual time for the others.
       for (const world of isLong ? ['simulated', 'processes'] : [i % 10 === 0 ? 'processes' : 'simulated']) {
         test.concurrent(`in the ${world} world`, async ({ expect, onTestFinished }) => {
           const tmp = mkdtempSync(join(tmpdir(), 'barista-golden-'));

@@ -7,7 +7,7 @@ import { PROTOCOL_VERSION } from '../../src/kv/core/messages/messages.js';
 import { DEFAULT_SETTINGS } from '../../src/kv/driver/settings.js';
 import { isLong } from '../support/length.js';
 
-/* Elections go by chance, and what a script prints must not: random scripts print the same whatever the chance. */
+/* Elections are random, but a script's output must not be: random scripts print the same with any seed. */
 
 const SCRIPTS = isLong ? 300 : 12;
 const LINES = 40;
@@ -24,7 +24,7 @@ const SPEC = {
   settings: { ...DEFAULT_SETTINGS, antiEntropyMs: null, compactMs: null },
 };
 
-/** Draws a script about a group, with cuts, kills and pauses. */
+/** Draws a script about a group, with partitions, kills and pauses. */
 function drawScript(seed) {
   const random = seededRandom(seed);
   const servers = ['a', 'b', 'c', 'd', 'e'].slice(0, 3 + random.below(3));
@@ -61,7 +61,7 @@ function drawScript(seed) {
   return lines;
 }
 
-/** Plays a script in a world whose chance has this seed. Returns all that it says. */
+/** Runs a script in a world with this seed. Returns all its output. */
 async function play(lines, seed) {
   const said = [];
   const output = { print: (line) => said.push(line), drained: () => undefined, flush: () => undefined };

@@ -11,7 +11,7 @@ const SHAPES = {
   ring: (a, b, count) => b === a + 1 || (a === 1 && b === count),
 };
 
-/** A script in which a running server is retired that has a write which no other has. */
+/** A script that retires a running server with an unreplicated write. */
 function scriptOf(count, isLinked, retired) {
   const ids = Array.from({ length: count }, (_, i) => i + 1);
   const pairs = ids.flatMap((a) => ids.filter((b) => b > a).map((b) => [a, b]));

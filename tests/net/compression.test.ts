@@ -40,7 +40,7 @@ interface Packed {
   readonly bytes: Buffer;
 }
 
-/** The writes of a batch and of a page as a stock client gets them; `says` is what it says of itself. */
+/** The writes of a batch and of a page as a stock client gets them; `says` is what the client declares. */
 async function pulled(says: { inflates?: boolean }, compressReplies?: CompressReplies): Promise<readonly Packed[]> {
   const { address } = await startServer(compressReplies === undefined ? { service } : { service, compressReplies });
   const client = stockClient(address);

@@ -13,7 +13,7 @@ const SERVER =
 
 afterEach(() => void vi.restoreAllMocks());
 
-/** From now on every name leads to these. */
+/** From now on every name resolves to these. */
 function named(...addresses: readonly string[]): void {
   const found = addresses.map((address) => ({ address, family: 4 }));
   vi.spyOn(dns, 'lookup').mockImplementation(((_host: string, _options: object, done: (...words: unknown[]) => void) =>

@@ -17,7 +17,7 @@ test('frames come out whole and in order, however the stream is chunked', () => 
       const splitter = new FrameSplitter(100_000);
       const reader = new BinaryReader();
       const found: Buffer[] = [];
-      // One buffer for all chunks, as a socket may read into: nothing may be looked at after it is overwritten.
+      // One buffer for all chunks, as a socket may use: nothing may be read after it is overwritten.
       const shared = Buffer.alloc(65_536);
       let at = 0;
       for (let i = 0; at < stream.length; i++) {

@@ -80,7 +80,7 @@ test('a client with one request is served before a client with very many has fin
 });
 
 describe('calls that arrive faster than they can be served', () => {
-  /** Has clients make calls of a millisecond each, all at once. Returns how the calls of each client ended. */
+  /** Makes clients send one-millisecond calls, all at once. Returns the outcomes of each client's calls. */
   async function overwhelm(clientsCount: number, calls: number) {
     const service = memoryService({
       read: (_, done) => {

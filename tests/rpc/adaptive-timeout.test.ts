@@ -4,7 +4,7 @@ import { STALL_MS_MAX } from '../../src/net/limits.js';
 
 const T = 2_000;
 
-/** Until when a call that was sent at `sentAt` waits. */
+/** The deadline of a call that was sent at `sentAt`. */
 const waits = (patience: AdaptiveTimeout, sentAt: number, large = 0, isTold = false): number =>
   patience.deadlineOf({ sentAt, timeoutMs: T }, large, isTold);
 

@@ -149,7 +149,7 @@ describe('a call that is not answered', () => {
       expect(await getError(replica, timeoutMs)).toMatchObject({ code: 'ERR_TIMEOUT' });
       order.push(timeoutMs);
     };
-    // Those that never end are to be missed before the test is given up.
+    // Calls that never complete must be noticed before the test times out.
     await Promise.race([Promise.all([call(150), call(10), call(80)]), delay(5_000, null, { ref: false })]);
     expect(order).toEqual([10, 80, 150]);
   });
@@ -340,7 +340,7 @@ test('a failure of the service comes back as its error', async () => {
 });
 
 describe('a server that stalls a call', () => {
-  /** How a call ends that hears `next` every few milliseconds. */
+  /** The outcome of a call that receives `next` every few milliseconds. */
   async function trickle(first: Uint8Array, next: (count: number) => Uint8Array): Promise<string> {
     const { address } = await fakeServer((socket) => {
       let count = 0;

@@ -9,7 +9,7 @@ import { RawClient, readReply } from './raw-client.js';
 import { connectTo, get, startServer } from './replica.js';
 import { bytesOf, callFrame, frame, message } from './wire.js';
 
-/* What a server answers to bytes no client should send. After each, it must serve the next client as ever. */
+/* How a server replies to bytes that no client should send. After each, it must serve the next client normally. */
 
 let address: Address;
 let client: RawClient;
@@ -34,7 +34,7 @@ async function answerTo(bytes: Uint8Array, method = METHODS.get as (typeof CALLS
   return value;
 }
 
-/** The code of the server's last word before it ends the connection. */
+/** The code of the server's last reply before it closes the connection. */
 async function lastWordTo(bytes: Uint8Array): Promise<unknown> {
   client.send(bytes);
   const { type, value } = readReply(await client.frame(), METHODS.get);

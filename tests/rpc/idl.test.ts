@@ -6,8 +6,8 @@ import { bundleEnd, bundleHead, bundlePart } from '../../src/rpc/kv/bundle-codec
 import { METHODS } from '../../src/rpc/services.js';
 
 /*
- * barista.json is what Thrift's compiler makes of barista.thrift. The schemas of src/rpc are written by hand; here each
- * is held against it, field by field, so that the two cannot drift apart.
+ * barista.json is generated from barista.thrift by Thrift's compiler. The schemas of src/rpc are not generated; each is
+ * compared with it here, field by field, so that the two cannot drift apart.
  */
 
 interface IdlType {

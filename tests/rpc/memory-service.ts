@@ -25,7 +25,7 @@ export const TERMS: ClusterTerms = {
 };
 export const ORIGIN: Origin = originOf('r1' as ReplicaId, 1);
 
-/** A replica in memory that answers at once and has no peers. Single methods can be put in the place of its own. */
+/** An in-memory replica that replies immediately and has no peers. Individual methods can be overridden. */
 export function memoryService(overrides: Partial<KvService> = {}): KvService {
   const writes: Write<KvOperation>[] = [];
   const links = new Map<ReplicaId, Status['links'][number]>();

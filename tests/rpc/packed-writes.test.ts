@@ -164,7 +164,7 @@ describe('packed writes that were corrupted', () => {
     fc.assert(
       fc.property(arbitrary.writes(30), fc.array(change, { minLength: 1, maxLength: 5 }), (writes, changes) => {
         const bytes = harm(encoded(writes), changes);
-        // What is no FieldError is thrown on; so is a value that may not leave again.
+        // Errors other than FieldError are rethrown, as is the error of a value that cannot be encoded again.
         if (verdictOf(() => decode(packedWrites, bytes)) === 'ok') pack(decode(packedWrites, bytes));
       }),
       cases(500),

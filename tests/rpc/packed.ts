@@ -1,6 +1,6 @@
 /*
- * The format of PackedWrites, written once more from nothing but the comment in barista.thrift, as one would in another
- * language: what src/rpc writes and reads is held against it.
+ * An independent implementation of PackedWrites, from only the comment in barista.thrift, as one would write it in
+ * another language. What src/rpc writes and reads is compared with it.
  */
 
 export interface PlainWrite {
@@ -34,7 +34,7 @@ export function string(text: string | Uint8Array): Buffer {
   return Buffer.concat([number(bytes.length), bytes]);
 }
 
-/** Reads writes; bytes that are not what they should be give nonsense or a plain error. */
+/** Reads writes. Invalid bytes give nonsense or a plain error. */
 export function unpack(bytes: Buffer): PlainWrite[] {
   let at = 0;
   const take = (length: number): Buffer => {

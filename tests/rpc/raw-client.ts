@@ -4,7 +4,7 @@ import { BinaryReader, MessageHeader, MessageType } from '../../src/net/thrift.j
 import { applicationException } from '../../src/rpc/failure-codec.js';
 import type { ReplyForm } from '../../src/rpc/services.js';
 
-/** A TCP connection that sends any bytes and cuts what comes back into frames. */
+/** A TCP connection that sends arbitrary bytes and splits the replies into frames. */
 export class RawClient {
   readonly socket: Socket;
   #received: Buffer = Buffer.alloc(0);

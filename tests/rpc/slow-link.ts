@@ -11,13 +11,13 @@ export interface LinkManner {
   readonly pieceBytes?: number;
 }
 
-/** A slow way to an address, which counts what it carries and can forget its connections, as a NAT does. */
+/** A slow proxy to an address, which counts its bytes and can forget its connections, as a NAT does. */
 export interface SlowLink {
   readonly address: Address;
   /** Bytes to the target, and from it. */
   readonly carried: { to: number; from: number };
   readonly connections: number;
-  /** Connections there are by now carry nothing any more, without a word. New ones do. */
+  /** Existing connections silently stop carrying data. New ones work. */
   silence(): void;
 }
 

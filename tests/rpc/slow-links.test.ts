@@ -7,7 +7,7 @@ import { memoryService } from './memory-service.js';
 import { connectTo, errorOf, get, putRequest, reply, startServer } from './replica.js';
 import { slowLink } from './slow-link.js';
 
-/* Times are those of calls, so that what takes longer works only if bytes that move count. */
+/* The timeouts are those of calls, so a longer transfer works only if progress extends them. */
 
 const TIMEOUT_MS = 300;
 

@@ -23,7 +23,7 @@ async function startWith(overrides: Partial<KvService>): Promise<void> {
   onTestFinished(() => client.end());
 }
 
-/** Numbers and text in the place of Thrift's objects and buffers. */
+/** Numbers and strings instead of Thrift's objects and buffers. */
 function plain(value: unknown): unknown {
   if (Buffer.isBuffer(value)) return value.toString();
   if (Array.isArray(value)) return value.map(plain);

@@ -1,8 +1,8 @@
 import { fileURLToPath } from 'node:url';
 
 /**
- * The program that tests run as `barista`: the one that is shipped, which starts faster than what the compiler makes of each source file.
- * Another can be named, seen from the root of the repository.
+ * The program that tests run as `barista`: the shipped bundle, which starts faster than the compiled modules. Another
+ * can be named, relative to the root of the repository.
  */
 export const CLI = fileURLToPath(
   new URL(`../../${process.env['BARISTA_CLI'] ?? 'dist/src/bin/main.cjs'}`, import.meta.url),

@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process';
 
-/** Has the program that tests run be made of the source as it is. */
+/** Rebuilds the program that tests run from the current source. */
 export default function setup(): void {
   if (process.env['BARISTA_CLI'] === undefined)
     execFileSync(process.execPath, ['scripts/bundle.mjs'], { stdio: 'inherit' });

@@ -18,7 +18,7 @@ export default function setup(): () => Promise<void> {
       .flatMap((runs) => readdirSync(join(folder, runs)).map((record) => join(folder, runs, record)));
 
   return async () => {
-    // A watchdog may still be at it.
+    // A watchdog may still be cleaning up.
     for (let waited = 0; records().length > 0 && waited < PATIENCE_MS; waited += 100) await delay(100);
     const left = records();
     if (left.length > 0) throw new Error(`replica processes were left behind; their records: ${left.join(', ')}`);

@@ -2,8 +2,8 @@ import { once } from 'node:events';
 import { createServer } from 'node:net';
 
 /*
- * Ports for servers that come back where they were. A port that the system has picked may go to any other socket while its
- * server is away. These are below the ports that systems pick, and each worker of a run has a block of its own.
+ * Ports for servers that restart at the same address. An ephemeral port may go to any other socket while its server is
+ * down. These are below the ephemeral range, and each worker of a run has its own block.
  */
 
 const FIRST = 20_000;

@@ -9,7 +9,7 @@ import { CLI } from '../support/barista.js';
 import { freePort } from '../support/ports.js';
 import { eventually, isRunning, processesWith } from './processes/process-table.js';
 
-/* The command line as a user meets it: real masters, real replicas, signals, pipes and ports. */
+/* The command line as a user sees it: real masters, real replicas, signals, pipes and ports. */
 
 const PATIENCE_MS = 60_000;
 

@@ -57,7 +57,10 @@ function typed(line: string) {
   });
 }
 
-/** Wrong words are answered without a process of their own, which takes as long as all else. Null if the command begins its work. */
+/**
+ * Invalid arguments are handled in process, since starting one would take as long as all the rest. Null if the command
+ * starts its work.
+ */
 async function refused(line: string) {
   if (!/^barista [\w .,:/@#-]*$/.test(line)) return null;
   let all = '';

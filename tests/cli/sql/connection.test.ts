@@ -7,7 +7,7 @@ import { logicError, TAKES_LONGER } from '../../../src/group/machine/sql-values.
 const RUN = { changes: 1, lastInsertRowid: 1 };
 const busy = () => new BaristaError('ERR_OUTCOME', 'the statement is still being carried out');
 
-/** Fails when the signal fires, and answers never. */
+/** Never replies, and fails when the signal fires. */
 const never = (_sql, _params, { signal }) =>
   new Promise((_, reject) => {
     signal.addEventListener('abort', () => reject(new BaristaError('ERR_ABORTED', 'the caller aborted')));

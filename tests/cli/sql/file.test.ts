@@ -12,7 +12,7 @@ beforeEach(() => {
   shell = new ShellOn(database);
 });
 
-/** Has a database lose the next transactions when they come to a text like this, or to their end. */
+/** Makes a database lose the next transactions when they reach matching SQL, or their end. */
 function losing(database, pattern, losses) {
   const { begin } = database;
   database.begin = async (...options) => {

@@ -84,7 +84,7 @@ test('lines queued after a lost transaction are not executed outside it', async 
   expect((await shell.query('select * from t')).rows).toEqual([]);
 
   let isLost = false;
-  // A file does not have a transaction begin again whose rows somebody has read.
+  // A file does not restart a transaction whose rows were already read.
   database.begin = async (options) => {
     const transaction = await begin.call(database, options);
     const exec = async (text) => {

@@ -10,7 +10,7 @@ function sourceOf(name, text) {
   return { name, chunks, bytes: null, progress };
 }
 
-/** A shell on a database, with files by their names, which says what it prints. */
+/** A shell on a database, with files by name, that returns its output. */
 export class ShellOn {
   /** The messages beside the results. */
   notes = '';

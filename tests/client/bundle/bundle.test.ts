@@ -20,7 +20,7 @@ function offerOf({ head, end }: Bundle) {
   return { ...head, seen: end.seen };
 }
 
-/** Two that have never met. */
+/** Two replicas that have never synced. */
 function strangers(): { readonly world: World; readonly a: Node; readonly b: Node } {
   const world = new World();
   return { world, a: world.start('a'), b: world.start('b') };
@@ -38,7 +38,7 @@ function seenOf(world: World, node: Node): string {
   return world.status(node).seen.toString();
 }
 
-/** A way that goes through a bundle, but for some of its answers. */
+/** A route through a bundle, with some of its replies replaced. */
 function through(bundle: Bundle, change: (place: number) => Outcome<PullBatch<KvOperation>> | null): BundlePeer {
   const peer = new BundlePeer(bundle);
   const pull = peer.pull.bind(peer);
@@ -450,7 +450,7 @@ describe('a file', () => {
   });
 });
 
-/** What a newcomer would ask of the bundle first. */
+/** The first request that a new replica would send to the bundle. */
 function requestOf(world: World, bundle: Bundle): Outcome<NonNullable<ImportReply['request']>> {
   const { bundles } = world.start('n').driver;
   const reply = good(world.answer<ImportReply>((answer) => bundles.beginImport(offerOf(bundle), answer)));

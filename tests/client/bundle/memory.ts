@@ -41,7 +41,7 @@ export function bytesIn(buffer: Buffer): BundleBytes {
   };
 }
 
-/** The outcome of a call that answers before it returns. */
+/** The outcome of a call that completes synchronously. */
 export function now<T>(call: (done: Done<T>) => void): Outcome<T> {
   const answers: Outcome<T>[] = [];
   call((outcome) => answers.push(outcome));
@@ -50,7 +50,7 @@ export function now<T>(call: (done: Done<T>) => void): Outcome<T> {
   return answer;
 }
 
-/** The value of an outcome that is to be good. */
+/** The value of an outcome that must be a success. */
 export function good<T>(outcome: Outcome<T>): T {
   if (!outcome.ok) throw outcome.error;
   return outcome.value;

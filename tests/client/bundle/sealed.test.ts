@@ -28,7 +28,7 @@ const changed = join(folder, 'changed');
 const exported = (passphrase = null, to = path) =>
   promised((done) => exportBundleTo(to, source, new VersionVector(), done, { passphrase }));
 
-/** The offers that a replica was made by the import. */
+/** The offers that the import made to a replica. */
 async function imported(from, passphrase = null) {
   const offers = [];
   const target = {

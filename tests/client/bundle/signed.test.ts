@@ -35,7 +35,7 @@ async function exported(options = authority.options('replica', 'a'), more = {}) 
   return readFileSync(path);
 }
 
-/** The outcome of an import, and the offers that a replica was made by it. */
+/** The outcome of an import, and the offers that it made to a replica. */
 async function imported(demand = { ca: authority.ca }, more = {}, ask = null) {
   const offers = [];
   const target = {

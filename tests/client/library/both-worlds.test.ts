@@ -13,7 +13,10 @@ import { runWatchSuite } from './watch-suite.js';
 import { runWireSuite } from './wire-suite.js';
 import { EmbeddedWorld, REACHED, RemoteWorld } from './world.js';
 
-/* The same program, with its replica in its own process and with replicas over the wire. The long run plays all suites there, and the short one the first. */
+/*
+ * The same program, with an embedded replica and with remote ones. The long run plays all suites remotely, and the
+ * short run the first.
+ */
 
 describe.skipIf(isLong)('embedded', () => runLibrarySuite(() => new EmbeddedWorld()));
 describe('remote', () => runLibrarySuite(() => new RemoteWorld()));
@@ -30,7 +33,7 @@ describe.runIf(isLong)('remote, errors', () => runErrorSuite(() => new RemoteWor
 describe.skipIf(isLong)('embedded, opening', runOpeningSuite);
 describe('remote, over the wire', runWireSuite);
 
-/* The last: what all of the above came to. */
+/* Runs last: checks what all the suites above covered. */
 describe.each([isLong ? ('remote' as const) : ('embedded' as const)])('%s, all together', (world) => {
   const { methods, codes } = REACHED[world];
 

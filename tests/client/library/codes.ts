@@ -2,7 +2,7 @@ import { ERROR_CODES, type ErrorCode } from '../../../src/base/errors.js';
 
 type Reasons = Readonly<Partial<Record<ErrorCode, string>>>;
 
-/** Codes that no call of the library ends with, and why. */
+/** Codes that no library call fails with, and why. */
 const OF_OTHERS: Reasons = {
   ERR_INVALID_TIME: 'times come to the library in stamps, vectors and tokens, which are refused as such',
   ERR_DENIED: 'said by replicas with certificates',
@@ -47,7 +47,7 @@ const OF_THE_OTHER_WORLD: Readonly<Record<World, Reasons>> = {
 
 export type World = 'embedded' | 'remote';
 
-/** The codes that a program can meet in a world: all there are, but for those that are named here with a reason. */
+/** The codes that a program can get in a world: all except those listed here with a reason. */
 export function codesOf(world: World): readonly ErrorCode[] {
   return ERROR_CODES.filter((code) => !(code in OF_OTHERS) && !(code in OF_THE_OTHER_WORLD[world]));
 }

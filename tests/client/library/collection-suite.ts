@@ -228,7 +228,7 @@ export function runCollectionSuite(make: () => LibraryWorld): void {
       await session.write('shop/by-name', { kind: 'addToSet', member: 'b' });
       await session.write('shop/by-name', { kind: 'removeFromSet', member: 'a' });
       expect(await session.get('shop/by-name')).toMatchObject({ value: '["b"]' });
-      // A write that was begun is no part.
+      // A write that was already started is not a batch part.
       const begun = orders.put('9', doppio);
       expect(await errorOf(session.batch([begun as never]))).toMatchObject({ code: 'ERR_BATCH' });
       await begun;

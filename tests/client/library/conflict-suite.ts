@@ -338,7 +338,7 @@ export function runConflictSuite(make: () => LibraryWorld): void {
       expect(write).toMatchObject({ kind: 'accepted', key: 'restore/put' });
       expect(write.kind === 'accepted' && write.stamp.acceptTime).toBeGreaterThan(winner.acceptTime);
       expect(await ana.get('restore/put')).toMatchObject({ value: 'espresso' });
-      // A delete too, though nothing is there to be read of it.
+      // A delete too, although it has no value to read.
       const deleted = await stampOf(ana.delete('restore/put'));
       await ben.put('restore/put', 'back');
       await ben.restore('restore/put', deleted);

@@ -220,7 +220,7 @@ test.each([
   { procedures: {} },
   { log: {} },
   { log: () => undefined },
-  // As of a variable that is not set: its data would lie where the program happens to run.
+  // As from an unset variable: its data would land in the working directory.
   { dataDir: '' },
 ])('%j is refused', async (options) => {
   expect(await errorOf(openReplica({ id: 'till', ...options } as OpenOptions))).toMatchObject({ code: 'ERR_OPTION' });

@@ -17,8 +17,8 @@ import { EmbeddedWorld, errorOf, eventually, type LibraryReplica, type LibraryWo
 const EARLIER_BUNDLE = fileURLToPath(new URL('../../system/releases/protocol-4/bundle', import.meta.url));
 
 /**
- * Holds that a call ends with `code`. A client tries until the time of a call is over; so that is short, but longer again if it was too
- * short for any answer.
+ * Asserts that a call fails with `code`. A client retries until the call's timeout, so that is short, and is lengthened
+ * if it was too short for any reply.
  */
 export async function expectCode(code: string, call: (limits: CallOptions) => Promise<unknown>): Promise<void> {
   for (let timeoutMs = 250; ; timeoutMs *= 2) {
@@ -69,7 +69,8 @@ export function runErrorSuite(make: () => LibraryWorld): void {
         if (scan.kind === 'missing') throw new Error(scan.code);
         const entries = scan[Symbol.asyncIterator]();
         expect(await entries.next()).toMatchObject({ value: { key: 'full/1' } });
-        // Node has this signal ignored, unless somebody in the process has listened to it, as who ends its children does.
+        // Node ignores this signal unless something in the process has listened to it, such as code that stops its
+        // children.
         const ignore = (): void => undefined;
         process.on('SIGXFSZ', ignore);
         limitFiles(a.pid, 0);
@@ -164,7 +165,7 @@ export function runErrorSuite(make: () => LibraryWorld): void {
   });
 
   describe('a bundle is refused', () => {
-    /** What a replica that nobody is connected with has made. */
+    /** A bundle made by a replica that is connected to no other. */
     const bundleOf = async (id: string, options: Partial<OpenOptions> = {}): Promise<string> => {
       await using replica = await openReplica({ id, ...options });
       await replica.session().put('bundled', id);
@@ -191,7 +192,7 @@ export function runErrorSuite(make: () => LibraryWorld): void {
     });
   });
 
-  // The last: it ends them.
+  // Runs last, since it closes them.
   test('using something that has ended or is closed fails with an error', async () => {
     await promised<void>((done) => world.admin(b).shutdown(10_000, done));
     const { code } = await errorOf(b.sessions.session().get('k', { timeoutMs: 1_000 }));
@@ -201,7 +202,10 @@ export function runErrorSuite(make: () => LibraryWorld): void {
   });
 }
 
-/** Reads all files of a folder; what writes them back in place, as a copy of the disk would be, and removes what came since. */
+/**
+ * Reads all files of a folder. Returns a function that writes them back in place, like a disk snapshot, and removes
+ * newer files.
+ */
 function keptIn(folder: string): () => void {
   const files = (): string[] =>
     readdirSync(folder, { recursive: true, encoding: 'utf8' })

@@ -71,7 +71,7 @@ test('an in-memory replica whose clock was behind at startup has its writes acce
   await eventually('the till has what it wrote before', async () => (await valueAt(till, 'a')) === '1');
 });
 
-/** Both write all the while; in the end each has all that both accepted, and says that there are two. */
+/** Both write continuously. In the end each has all that both accepted, and reports the duplicate id. */
 async function expectBothKept(hub: EmbeddedReplica, tills: readonly EmbeddedReplica[], before: number): Promise<void> {
   let sales = before;
   const areApart = (): boolean => new Set(tills.map(({ origin }) => origin.split('#')[0])).size === tills.length;
@@ -112,7 +112,7 @@ onlyLong('so do two on images of one disk, of which neither tells that it is a c
   const identity = JSON.parse(readFileSync(join(image, 'replica.json'), 'utf8')) as object;
   const mark = { inode: `${ino}`, bornNs: `${birthtimeNs}` };
   writeFileSync(join(image, 'replica.json'), JSON.stringify({ ...identity, mark }));
-  // Each is used, and started again, before it meets the others.
+  // Each is used, and restarted, before it syncs with the others.
   for (const dataDir of [original, image, original, image]) {
     const alone = await open({ id: 'till', dataDir });
     await alone.session().increment('sales', 1);

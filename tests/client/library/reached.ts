@@ -12,7 +12,7 @@ import type {
   WriteProgress,
 } from '../../../src/client/library.js';
 
-/** What a program has of a replica, in either world. */
+/** A program's handle to a replica, in either world. */
 export type Given = Sessions & Bundles & AsyncDisposable & { close(): Promise<void> };
 
 type Face =
@@ -28,7 +28,7 @@ type Face =
   | 'loop';
 
 type MethodsOf<T> = { [K in keyof T]-?: T[K] extends (...args: never[]) => unknown ? K : never }[keyof T];
-/** Each method of an interface, with what it gives that has methods itself. */
+/** Each method of an interface, with the interface that it returns, if any. */
 type Gives<T> = { readonly [K in MethodsOf<T>]: Face | null };
 
 const REPLICA: Gives<Given> = {
@@ -120,7 +120,7 @@ export class Reached {
   readonly methods = new Set<string>();
   readonly codes = new Set<ErrorCode>();
 
-  /** The same object, through which all is noted that is asked of it, and of what it gives. */
+  /** A proxy that records every call to the object and to the objects that it returns. */
   through<T>(face: Face, given: T): T {
     if (typeof given !== 'object' || given === null) return given;
     return new Proxy(given, {

@@ -51,7 +51,7 @@ function counting(respond: Partial<KvService> = {}) {
   return { service, asked };
 }
 
-/** Answers everything so much later. */
+/** Delays every reply by this much. */
 function farAway(service: KvService, ms: number): KvService {
   const later =
     <Args extends unknown[]>(call: (...args: Args) => void) =>

@@ -15,7 +15,7 @@ import { isLong } from '../../support/length.js';
 import { freePort } from '../../support/ports.js';
 import { eventually } from './world.js';
 
-/* Watches over real replicas that are killed in turn, and start again over what they flushed. */
+/* Watches over real replicas that are killed in turn, and restart from their flushed data. */
 
 const KILLS = isLong ? 6 : 2;
 
@@ -70,7 +70,7 @@ test('whichever replica is killed, a watch delivers each change once, and ends w
   let repeats = 0;
   let cursor: string | null = null;
   let isOver = false;
-  /** Begins again from its cursor now and then, as another process would. */
+  /** Occasionally restarts from its cursor, as another process would. */
   const watching = (async () => {
     while (!isOver) {
       const watch: Watch<string> = client.watch('k/', { from: cursor ?? 'start' });

@@ -54,7 +54,7 @@ export function runWireSuite(): void {
   });
 }
 
-/** Listens until the test ends; where, as `host:port`. */
+/** Listens until the test ends. Returns the address as `host:port`. */
 async function serve(greet: (socket: Socket) => void): Promise<string> {
   const sockets = new Set<Socket>();
   const server = createServer((socket) => {

@@ -23,10 +23,10 @@ const PATIENCE_MS = 30_000;
 /** Lets every clock pass what any replica has stamped: writes stamped within one millisecond may be ordered by their replicas' names. */
 export const nextMoment = (): Promise<void> => delay(5);
 
-/** Replicas with their data on disk, and what a program reaches each through. */
+/** Replicas with their data on disk, and a program's handle to each. */
 export interface LibraryReplica {
   readonly id: string;
-  /** As the program has it: the replica itself, or a client of it alone. */
+  /** The program's view: the replica itself, or a client of only that replica. */
   readonly sessions: Given;
   readonly address: Address;
   /** The process that it runs in. */
@@ -34,7 +34,7 @@ export interface LibraryReplica {
 }
 
 export interface ReplicaSettings {
-  /** Null, and so the default: replicas exchange writes only when `sync` has them. */
+  /** Null, the default: replicas exchange writes only on `sync`. */
   readonly antiEntropyMs?: number | null;
   readonly cluster?: string;
   readonly retryWindowMs?: number;
@@ -47,7 +47,7 @@ export interface ReplicaSettings {
 /** What all programs of this test file have reached. */
 export const REACHED: Readonly<Record<World, Reached>> = { embedded: new Reached(), remote: new Reached() };
 
-/** One of the two worlds that a program may live in. */
+/** One of the two worlds that a program may run in: embedded or remote. */
 export abstract class LibraryWorld {
   readonly folder = mkdtempSync(join(tmpdir(), 'barista-library-'));
   readonly #admins = new Map<string, ReplicaConnection>();
@@ -72,7 +72,7 @@ export abstract class LibraryWorld {
     return { replica, address };
   }
 
-  /** Ends what is left when all that programs were given is closed. */
+  /** Stops what is left once all the programs' handles are closed. */
   protected abstract end(): Promise<void>;
 
   /** Its data is in the folder of its id. */
@@ -98,7 +98,7 @@ export abstract class LibraryWorld {
     }
   }
 
-  /** `to` takes over what `from` holds. */
+  /** `to` pulls what `from` holds. */
   async sync(from: LibraryReplica, to: LibraryReplica, compact = false): Promise<void> {
     const request = { peers: [from.id as ReplicaId], budgetMs: PATIENCE_MS, compact };
     const until = performance.now() + PATIENCE_MS;
@@ -108,7 +108,7 @@ export abstract class LibraryWorld {
       );
       const error = outcomes.find((outcome) => outcome.error !== null)?.error ?? null;
       if (error === null) return;
-      // A replica may be slow to answer where much else is to be done.
+      // A replica may be slow to reply on a busy machine.
       if (error.code !== 'ERR_TIMEOUT' || performance.now() > until) throw new Error(`${error.code}: ${error.message}`);
     }
   }
@@ -235,7 +235,7 @@ export async function errorOf(call: Promise<unknown>): Promise<{ readonly code: 
   throw new Error(`not rejected with a coded error: ${outcome}`);
 }
 
-/** Waits until `holds`, which may be asked again and again. */
+/** Polls until `holds`. */
 export async function eventually(what: string, holds: () => boolean | Promise<boolean>): Promise<void> {
   const until = performance.now() + PATIENCE_MS;
   while (!(await holds())) {

@@ -3,18 +3,18 @@ import type { SessionCluster } from './cluster.js';
 export const HOME = 'a';
 export const REPLICAS: readonly string[] = [HOME, 'b', 'c'];
 
-/** What befalls the replicas while sessions go from one to another. */
+/** What happens to the replicas while sessions move from one to another. */
 export interface Circumstance {
   readonly name: string;
   /** The period of anti-entropy; null: replicas sync only on demand. */
   readonly antiEntropyMs: number | null;
-  /** Where the sessions go that were at home. */
+  /** The replicas that sessions move to from home. */
   readonly elsewhere: readonly string[];
-  /** All know the same; from here on the others are not to hear of what happens at home. */
+  /** All replicas are in sync. From here on the others must not receive what happens at home. */
   part(cluster: SessionCluster): Promise<void>;
-  /** It happened, and the sessions are about to go. */
+  /** The event has happened, and the sessions are about to move. */
   leave(cluster: SessionCluster): Promise<void>;
-  /** All may hear of it again. */
+  /** Replication may resume. */
   meet(cluster: SessionCluster): Promise<void>;
 }
 

@@ -86,7 +86,7 @@ export class SessionCluster extends LinkedCluster {
     return (await this.#statusOf(replica)).base;
   }
 
-  /** Writes down what the replica shows. */
+  /** Records what the replica shows. */
   async recordState(replica: string, final: boolean): Promise<StateEvent> {
     const line = new ReplicaConnection({ address: await this.#world.handle(replica).ready });
     try {
@@ -143,7 +143,7 @@ class ObservedWorld extends ProcessWorld {
 
   override startReplica(id: ReplicaId, incarnation: number, onDeath: (error: BaristaError) => void): ReplicaHandle {
     const handle = super.startReplica(id, incarnation, onDeath);
-    // Until then clients go where it was before, in vain.
+    // Until then clients try its old address, and fail.
     handle.ready.then(
       () => this.#handles.set(id, handle),
       () => undefined,

@@ -5,7 +5,7 @@ import { type Circumstance, HOME } from './circumstances.js';
 import type { SessionCluster } from './cluster.js';
 import type { Cast, Scenario, Sight } from './scenarios.js';
 
-/** One playing of a scenario: its sessions have `guarantees`. */
+/** One run of a scenario, whose sessions have `guarantees`. */
 export interface Play {
   readonly scenario: Scenario;
   readonly guarantees: readonly Guarantee[];
@@ -14,11 +14,11 @@ export interface Play {
   readonly elsewhere: string;
   /** What was seen there, while it lacked what happened at home; null before. */
   apart: Sight | null;
-  /** At each replica once all have met, home too. */
+  /** At each replica, including home, once all have synced. */
   readonly met: Sight[];
 }
 
-/** Has every scenario played, `copies` times with its guarantees and without, in one course of the circumstance. */
+/** Runs every scenario `copies` times, with and without its guarantees, in one course of the circumstance. */
 export async function runCourse(
   cluster: SessionCluster,
   circumstance: Circumstance,

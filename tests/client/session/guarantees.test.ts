@@ -10,9 +10,9 @@ import { asIfAsked, type Play, runCourse } from './course.js';
 import { SCENARIOS } from './scenarios.js';
 
 /*
- * Each guarantee, and all four together, over real replicas on disk: the scenario that breaks a store without it, in each
- * circumstance, for one client after the other and for many at once. Without the guarantee the anomaly must show, or the
- * scenario would prove nothing; with it there is ERR_DEP, or what is right.
+ * Each guarantee, and all four together, over real replicas on disk. Runs the scenario that breaks a store without the
+ * guarantee, in each circumstance, for sequential and for concurrent clients. Without the guarantee the anomaly must
+ * show, or the scenario would prove nothing. With it the result is ERR_DEP or the right value.
  */
 
 const CASES = CIRCUMSTANCES.flatMap((circumstance, i) => {

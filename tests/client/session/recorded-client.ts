@@ -19,11 +19,11 @@ type Read = ReadReply<Uint8Array>;
 type ReadMany = ReadManyReply<Uint8Array>;
 type Reply = Read | ReadMany | WriteReply;
 
-/** A connection that can also be asked for the replica's status, and answers in the order in which it is asked. */
+/** A connection that can also query the replica's status, and replies in request order. */
 export type ClientLine = Connection & { status(timeoutMs: number, done: Done<Status>): void };
 
 export interface ClientRecording {
-  /** Its own in the whole history. */
+  /** Unique in the whole history. */
   readonly id: string;
   readonly guarantees: readonly Guarantee[];
   /** How long it waits for one replica before it tries the next. */
@@ -33,7 +33,10 @@ export interface ClientRecording {
   readonly record: (event: HistoryEvent) => void;
   /** True to query the replica's claims around each read, and record them in the history. */
   readonly asksSeen: boolean;
-  /** Set if the replicas have hybrid clocks, whose wall clocks are no further than this from the machine's: how late it is there then. */
+  /**
+   * Set if the replicas have hybrid clocks: the most by which their wall clocks differ from the machine's. It bounds
+   * the time there.
+   */
   readonly skewMsMax?: number;
 }
 
@@ -54,7 +57,7 @@ const NOTHING_WRITTEN: ReadonlySet<ErrorCode> = new Set([
   'ERR_OVERLOADED',
 ]);
 
-/** The real client, each of its operations written down for a history. Values are text. */
+/** The real client, with each operation recorded for a history. Values are text. */
 export class RecordedClient {
   readonly #recording: ClientRecording;
   readonly #client: Client;
@@ -145,7 +148,7 @@ export class RecordedClient {
     return this.#recorded({ type: 'write', key, value, ...ttlOf(ttlMs), ...written });
   }
 
-  /** At which accept time a read was answered that began at `since` and has just ended. */
+  /** The accept time at which a read was served that began at `since` and has just ended. */
   #asOf(since: number): Pick<ReadEvent, 'asOf'> {
     const { skewMsMax } = this.#recording;
     return skewMsMax === undefined ? {} : { asOf: readingSince(since, skewMsMax) };
@@ -155,7 +158,7 @@ export class RecordedClient {
     this.#clientTime += 1;
     const clientTime = this.#clientTime;
     const { outcome, seen: _, ...rest } = await this.#operate<WriteReply>(start);
-    // It may be at a replica that was tried in vain, whatever the last one says.
+    // It may be at a replica whose attempt failed, whatever the last one says.
     const failed = this.#attempts.flatMap((attempt) => (attempt.outcome.ok ? [] : [attempt.outcome.error.code]));
     const sure = failed.every((code) => NOTHING_WRITTEN.has(code));
     const repeated = sure ? {} : ({ repeated: true } as const);
@@ -169,7 +172,7 @@ export class RecordedClient {
     this.#attempts = [];
     const begin = this.#recording.now();
     const outcome = await new Promise<Outcome<T>>(start);
-    // Who answered is who gave the very reply, or refusal, that the client passes on.
+    // The answering replica is the one whose reply or refusal the client passes on.
     const last = this.#attempts.find((attempt) => contentOf(attempt.outcome) === contentOf(outcome));
     const end = last === undefined ? null : this.#recording.now();
     return { client: this.id, begin, end, replica: last?.replica ?? null, outcome, seen: last?.seen ?? null };
@@ -211,8 +214,8 @@ function observed(
 }
 
 /**
- * Asks for the status before and after the read, all in one go. The replica takes its steps in the order asked for, and
- * what it claims never goes back: if it claims the same both times, it did so when it answered the read.
+ * Pipelines a status request before and after the read. The replica handles them in order, and its claims never go
+ * back: if they are equal both times, they held when it served the read.
  */
 function readAndAsk(
   line: ClientLine,
@@ -245,7 +248,7 @@ function operationOf(value: string | null, ttlMs?: number): KvOperation {
   return { kind: 'put', value: new TextEncoder().encode(value), ...(ttlMs === undefined ? {} : { ttlMs }) };
 }
 
-/** As histories have it. */
+/** In the format of histories. */
 export function ttlOf(ttlMs: number | undefined): Pick<WriteEvent, 'ttl'> {
   return ttlMs === undefined ? {} : { ttl: acceptTimeSpan('hybrid', ttlMs) };
 }
@@ -277,7 +280,7 @@ function readOutcome(outcome: Outcome<Read>): Pick<ReadEvent, 'outcome' | 'value
   return { outcome: 'found', value: new TextDecoder().decode(reply.value), stamp: stampOf(reply.stamp), ...end };
 }
 
-/** `sure`: no replica that was tried may have it, unless it said so. */
+/** `sure`: no replica that was tried can have it, unless it said so. */
 function writeOutcome(
   outcome: Outcome<WriteReply>,
   sure: boolean,

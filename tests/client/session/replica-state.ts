@@ -21,8 +21,8 @@ export interface StateRecording {
 }
 
 /**
- * All that a replica shows, as it was in one step: taken page by page until nothing has changed meanwhile, and nothing is
- * there of a transfer that has not ended.
+ * A consistent view of all that a replica shows. It is read page by page, repeatedly, until nothing has changed
+ * meanwhile and no transfer is incomplete.
  */
 export async function stateOf(
   line: Admin & ScriptConnection,

@@ -19,7 +19,7 @@ const REPLICAS = ['a', 'b', 'c', 'd'];
 const CLIENTS = 8;
 const OPERATIONS = 120;
 const KEYS = 5;
-/** A replica that runs answers sooner, also on a machine that has much else to do. */
+/** A running replica replies sooner, even on a busy machine. */
 const TIMEOUT_MS = 5_000;
 const THINK_MS_MAX = 15;
 const FAULTS_APART_MS_MAX = 150;
@@ -62,7 +62,7 @@ test.each(CASES)('clients roam $name', async ({ atOnce, retryWindowMs, seed, sho
     for (const id of REPLICAS) await cluster.recordState(id, true);
     const { header, events } = cluster;
     expect(checkHistory({ header, events }).violations).toEqual([]);
-    // It was no idle walk.
+    // The run was not vacuous.
     const told = new Set(happened.flat().map(({ type, outcome }) => `${type} ${outcome}`));
     expect([...told]).toEqual(expect.arrayContaining(['read found', 'write accepted', ...shows]));
     const repeated = happened.flat().filter((event) => event.type === 'write' && event.repeated === true);
@@ -116,7 +116,7 @@ async function makeFaults(cluster: SessionCluster, random: Random, over: AbortSi
       for (const id of REPLICAS) if (id !== one) await cluster.breakConnection(one, id);
     } else {
       for (const id of REPLICAS) if (id !== one) await cluster.createConnection(one, id);
-      // A pull that ran into a cut link is no failure of this.
+      // A pull that hit a broken link is not a failure of this test.
       await cluster.compact().catch(() => undefined);
     }
     await delay(random.below(FAULTS_APART_MS_MAX));

@@ -7,7 +7,7 @@ import type { RecordedClient } from './recorded-client.js';
  */
 export type Sight = 'anomaly' | 'refused' | 'right';
 
-/** Who takes part, and where: clients are at one replica at a time. */
+/** The participants, and where they are: clients are at one replica at a time. */
 export interface Cast {
   /** Has the guarantees that are tried. */
   readonly session: RecordedClient;
@@ -20,8 +20,8 @@ export interface Cast {
 }
 
 /**
- * What breaks a store without the guarantee. All are at home first, where something happens that no other replica hears
- * of; then all go to a replica that lacks it.
+ * A scenario that breaks a store without the guarantee. All clients start at home, where something happens that is not
+ * replicated; then all move to a replica that lacks it.
  */
 export interface Scenario {
   readonly name: string;
@@ -50,7 +50,7 @@ async function see(client: RecordedClient, key: string, value: string): Promise<
   if (read.value !== value) throw new Error(`the get of ${key} by ${client.id}: ${JSON.stringify(read)}`);
 }
 
-/** What a read says that should be of the new value. */
+/** The verdict on a read that should return the new value. */
 function sightOf({ outcome, value, code }: ReadEvent): Sight {
   if (outcome === 'failed') throw new Error(`a read failed: ${code}`);
   if (outcome === 'missing') return 'refused';
@@ -62,7 +62,10 @@ function wasRefused({ outcome, code }: WriteEvent): boolean {
   return outcome === 'missing';
 }
 
-/** Whether who sees the later of two writes sees the earlier, too. Looks in that order: what comes meanwhile is no matter. */
+/**
+ * Whether a reader that sees the later of two writes also sees the earlier. Reads in that order, so writes that arrive
+ * meanwhile do not matter.
+ */
 async function sightOfBoth({ stranger, key }: Cast, later: string, earlier: string): Promise<Sight> {
   await see(stranger, key(later), NEW);
   return sightOf(await stranger.get(key(earlier)));

@@ -7,7 +7,7 @@ import { Program, startMember } from './servers.js';
 /** The end of a request that commits. */
 const COMMIT = 'commit\0';
 
-/** Leads to PostgreSQL, and can lose what that says to a request that holds some word. */
+/** A proxy to PostgreSQL that can drop the reply to a request that contains a given word. */
 async function startLine(postgres) {
   const line = { losesAfter: null, lost: 0 };
   const server = createServer((client) => {
@@ -65,7 +65,7 @@ describe.runIf(MISSING === null)('failures', () => {
       line.lost = 0;
       const { rows } = await program.sql(`insert into ${name} default values returning a`, { seq });
       expect(line.lost).toBe(1);
-      // A number that was taken in vain is not given again.
+      // A number that was taken but not used is not issued again.
       expect(await postgres.ask(`select max(a), count(*)::int from ${name}`)).toEqual([
         [Number(rows[0][0]), word === COMMIT ? 2 : 1],
       ]);

@@ -5,7 +5,7 @@ import { MISSING } from '../../group/postgres/installed.js';
 import { startCluster } from './cluster.js';
 import { Program } from './servers.js';
 
-/* The promises of Barista SQL, each by its number, against five servers. Some were broken by its own servers. */
+/* The guarantees of Barista SQL, by number, against five servers. Its own servers broke some of them. */
 
 describe.runIf(MISSING === null)('five servers', () => {
   let cluster = null;
@@ -38,7 +38,7 @@ describe.runIf(MISSING === null)('five servers', () => {
     return one;
   }
 
-  /** The orders as the service of a server says, after a new start of the program. */
+  /** The orders according to a server, after a restart of the program. */
   async function orders(at, from = program) {
     return (await from.sql('select what from orders order by id', { at })).rows.flat();
   }
@@ -206,7 +206,7 @@ describe.runIf(MISSING === null)('five servers', () => {
     const before = await orders(0, one);
     const seq = ++one.seq;
     const insert = (at) => one.sql("insert into orders (what) values ('jam')", { at, seq });
-    // Its server ends at some moment while it works on the call.
+    // Its server dies at some moment while it works on the call.
     const first = insert(1).catch(() => 'lost');
     await pause(20);
     await servers[1].kill();

@@ -84,7 +84,7 @@ function reader(bytes) {
   return { take, value, length: () => at };
 }
 
-/** What a call came to: its result, or the error. */
+/** The outcome of a call: its result, or the error. */
 export function readReply(bytes) {
   const { take, value, length } = reader(bytes);
   const type = take(4)[3];
@@ -122,7 +122,7 @@ export class Client {
     this.socket.destroy();
   }
 
-  /** What `read` makes of the next bytes; it throws as long as it needs more. Null once the connection has ended. */
+  /** The result of `read` on the next bytes; `read` throws while it needs more. Null once the connection has closed. */
   async next(read) {
     for (;;) {
       try {

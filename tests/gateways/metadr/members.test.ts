@@ -20,7 +20,10 @@ async function answers(...words) {
   return (await Promise.all(clients.map((client) => client.call(...words)))).map(String);
 }
 
-/** Waits until one member leads and the others say so. Returns the place of the leader. A busy machine may change it at any time. */
+/**
+ * Waits until one member leads and the others say so. Returns the index of the leader. On a busy machine it may change
+ * at any time.
+ */
 async function leader() {
   let at = -1;
   const look = async () => {

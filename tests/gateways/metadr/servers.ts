@@ -85,7 +85,7 @@ export class Client {
     return this.answer();
   }
 
-  /** The status of a reply, and all behind it. */
+  /** The status of a reply, and the bytes after it. */
   async rpc(program, version, procedure, ...argument) {
     const header = [++this.#xid, 0, 2, program, version, procedure, 0, 0, 0, 0].map(word);
     const answer = await this.ask(record(...header, ...argument));

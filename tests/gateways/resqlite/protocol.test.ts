@@ -80,7 +80,7 @@ test('a transaction is rolled back when its client vanishes', async () => {
   const link = await slowLink(address, { bytesPerMs: 1_000 });
   const far = new Caller(link.address.port);
   await far.command('create table u(v); begin; insert into u values(1);');
-  // A client that only thinks answers pings.
+  // A client that is merely idle answers pings.
   for (let seconds = 0; seconds < 120; seconds += 10) {
     const { to } = link.carried;
     vi.advanceTimersByTime(10_000);

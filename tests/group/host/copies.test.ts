@@ -16,7 +16,7 @@ const PIECE = { copy: 7, index: 3, length: 2 };
 const NEW = { database: 'shop', copy: 0, offset: 0 };
 const SECOND = { database: 'shop', copy: 7, offset: 1 };
 
-/** Another member, which answers `copySql`, and `statesMax` calls for its state: with any answer it shows that it is there. */
+/** Another member, which answers `copySql` and `statesMax` state requests. Any reply shows that it is alive. */
 async function otherMember(copySql, statesMax = Number.POSITIVE_INFINITY) {
   const calls = { copies: 0, states: 0 };
   const group = {

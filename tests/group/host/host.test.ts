@@ -99,7 +99,7 @@ test('a witness joins a group whose log comes in several messages', () => {
   const { host } = hosts.members.get(4);
   for (let passed = 0; passed < 2_000; passed++) {
     hosts.pass(1);
-    // From the first entry on, though it learns its part with the last one.
+    // From the first entry on, although it learns its role only from the last one.
     expect(host.isWitness).toBe(host.applied > 0);
   }
   expect(host.applied).toBeGreaterThanOrEqual(index);

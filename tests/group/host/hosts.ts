@@ -15,7 +15,7 @@ const LIMITS = {
   messageBytes: 200,
 };
 
-/** Members on virtual time, each with a disk, and calls between them that take a while or are lost. */
+/** Members on virtual time, each with a disk, and calls between them that are delayed or lost. */
 export class Hosts {
   /** `parts` replace those that each member would have. */
   constructor(seed, count = 3, parts = {}) {

@@ -6,8 +6,8 @@ const ROUNDS = Number(process.env['BARISTA_KILLS'] ?? 8);
 const CLIENTS = 8;
 
 /*
- * Clients create numbered nodes without a pause, while one leader after the other is killed. Each node that was answered is there
- * once, and so is each that was sent again.
+ * Clients create sequential nodes continuously while one leader after the other is killed. Each acknowledged node
+ * exists exactly once, and so does each retried one.
  */
 test.each(ORDER_NAMES)(
   'with %s no acknowledged change is lost with a leader, and none is applied twice',

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { PowerLoss } from '../../../src/lab/sim/disk/faulty-directory.js';
 import { SimMembers } from './sim-members.js';
 
-/* A rescue on virtual time: with every loss of power on its way, and with members that come back after it. */
+/* A rescue on virtual time: with power loss at every step, and with members that return after it. */
 
 /** Returns a group whose third member is alone, and knows it. */
 function aloneGroup() {

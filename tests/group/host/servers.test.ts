@@ -104,7 +104,7 @@ test('a node is held while a command runs, and no longer', async () => {
   holder.kill('SIGTERM');
   expect((await holder).exitCode).toBe(143);
 
-  // All that the command has started ends with it: what is left would keep the output open.
+  // Everything that the command started exits with it, since a leftover process would keep the output open.
   const words = [...job, '--while', 'echo begun; sleep 1000; echo late'];
   const ended = execa(process.execPath, [CLI, ...words], { reject: false, env: { BARISTA_AT: at }, stdin: 'ignore' });
   await once(createInterface({ input: ended.stdout }), 'line');

@@ -5,7 +5,7 @@ import { IDS, SimMembers } from './sim-members.js';
 const KEYS = 30;
 const BYTES = 10_000;
 
-/** Gives the links between two replicas a pace. */
+/** Limits the bandwidth of the links between two replicas. */
 function slowDown({ world: { network } }, a, b, bytesPerSecond, delayMs = 50) {
   const [one, other] = [a, b].map((id) => network.host(id));
   for (const wire of [network.wire(one, other), network.wire(other, one)]) wire.pace = { bytesPerSecond, delayMs };

@@ -6,7 +6,7 @@ import { Hosts } from './hosts.js';
 
 const PART = { database: 'shop', isFirst: false, isLast: false, outcomes: [], changes: new Uint8Array(1_000) };
 
-/** A member alone, whose databases flush when the test says so. */
+/** A single member, whose databases flush when the test says so. */
 function member() {
   const flushes = [];
   const nothing = () => undefined;

@@ -50,7 +50,7 @@ test('LoopBack passes the same of its own tests as with PostgreSQL', { timeout: 
     const words = ['--reporter', 'json', '--reporter-option', `output=${report}`, '--timeout', '60000', '--exit'];
     await execa(process.execPath, [MOCHA, ...words, 'loopback.cjs'], { cwd: FOLDER, env, reject: false });
     const { stats, failures } = JSON.parse(readFileSync(report, 'utf8'));
-    // The connector has not all that the tests ask for.
+    // The connector lacks some features that the tests need.
     const expected = JSON.parse(readFileSync(join(FOLDER, 'loopback.failing.json'), 'utf8'));
     expect(failures.map(({ fullTitle }) => fullTitle)).toEqual(expected);
     expect(stats.passes).toBeGreaterThan(700);

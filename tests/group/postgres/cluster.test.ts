@@ -98,7 +98,7 @@ test('psql copies a table in and out, and a query is cancelled', async () => {
   expect(stdout).toBe(rows);
   const client = await connect(doors[0]);
   const asleep = client.query('select pg_sleep(60)');
-  // The client speaks to the first replica, and asks another one to cancel.
+  // The client is connected to the first replica, and sends the cancel request to another.
   cancel(singleAddress(doors[1]).port, client);
   await expect(asleep).rejects.toMatchObject({ code: '57014' });
   await client.end();

@@ -22,7 +22,7 @@ export class Links {
     return `127.0.0.${11 + number}`;
   }
 
-  /** Leads from the host of a member to its port. */
+  /** Forwards from the host of a member to its port. */
   async lead(id, number, port) {
     const host = this.hostOf(number);
     if (this.servers.has(`${host}:${port}`)) return;

@@ -80,7 +80,7 @@ export class Members extends Servers {
     }
   }
 
-  /** The id of the member whose PostgreSQL leads; undefined for now if there is none. */
+  /** The id of the member whose PostgreSQL is the primary; undefined if there is none yet. */
   async primary() {
     const states = await Promise.all(
       this.connections.map((connection) => this.ask(connection, 'groupState').catch(() => null)),
@@ -101,7 +101,7 @@ export class Members extends Servers {
     }
   }
 
-  /** Cuts a member off from the others for a while, and does `meanwhile`. Its clients still reach it. */
+  /** Partitions a member from the others for a while, and runs `meanwhile`. Its clients still reach it. */
   async cutOff(id, ms, meanwhile = () => undefined) {
     if (this.links === null) return this.silence(id, ms);
     this.links.set(id, true);
@@ -110,7 +110,7 @@ export class Members extends Servers {
     this.links.set(id, false);
   }
 
-  /** Stops a member for a while: it hears nobody, and nobody hears it. */
+  /** Suspends a member for a while: it neither sends nor receives. */
   async silence(id, ms) {
     const { child } = this.running.get(id);
     child.kill('SIGSTOP');
@@ -128,7 +128,7 @@ export class Members extends Servers {
   async end() {
     await super.end();
     this.links?.close();
-    // What watches over PostgreSQL ends it a moment after the replica.
+    // The supervisor stops PostgreSQL a moment after the replica exits.
     await pause(500);
   }
 }

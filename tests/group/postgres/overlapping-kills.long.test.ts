@@ -52,7 +52,7 @@ async function expectNothingLost() {
   await expect.poll(() => members.contents('storm'), { timeout: 60_000 }).toHaveLength(1);
 }
 
-/** Has the primary lose power with WAL that no standby has, and return after the failover. */
+/** Makes the primary lose power with WAL that no standby has, and return after the failover. */
 async function returnWithDivergentWal() {
   const session = await members.connect(primary);
   signal(processesOf(members, primary, /walsender/), 'SIGSTOP');

@@ -19,7 +19,7 @@ beforeEach(({ skip }) => {
   members.said = [];
 });
 
-/** Has a member stop as a signal asks it to, and start again. */
+/** Stops a member with a signal, and starts it again. */
 async function stopAndStart(id) {
   members.running.get(id).child.kill('SIGTERM');
   await members.restart(id);

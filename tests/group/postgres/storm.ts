@@ -4,7 +4,7 @@ import { cancel } from './cancel.js';
 /** How long a client may take to find PostgreSQL again, also when a majority was killed on a machine that has much else to do. */
 const BACK_MS_MAX = 180_000;
 
-/** The most recent answered rows that a read must show. */
+/** The most recent acknowledged rows that a read must show. */
 const RECENT = 20;
 
 /** Clients that write and read through all members while these fail, and record their results. */
@@ -15,20 +15,20 @@ export class Storm {
     this.acknowledged = new Set();
     this.unknown = new Set();
     this.seen = new Set();
-    /** The rows that were answered last. */
+    /** The rows that were acknowledged last. */
     this.answered = [];
-    /** The answered rows that a later read did not show. */
+    /** The acknowledged rows that a later read did not show. */
     this.stale = [];
     /** The milliseconds from each failure to the next success of the same client. */
     this.gaps = [];
-    /** The codes of the errors that clients have heard. */
+    /** The codes of the errors that clients received. */
     this.codes = new Map();
     this.isOver = false;
     this.hasFailed = false;
     this.next = 0;
   }
 
-  /** Makes the table, and has clients work until `stop`. */
+  /** Creates the table, and runs clients until `stop`. */
   async begin(clients) {
     const [first] = this.members.ids;
     await this.members.query(first, 'create table storm (id int, client int); create index on storm (id)');
@@ -77,7 +77,7 @@ export class Storm {
     await client?.end().catch(() => undefined);
   }
 
-  /** Reads the newest rows, among which all must be that any client has an answer for. */
+  /** Reads the newest rows, which must include all that were acknowledged to any client. */
   async read(client) {
     const recent = [...this.answered];
     const from = Math.min(this.next - 10 * RECENT, ...recent);

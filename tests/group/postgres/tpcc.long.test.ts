@@ -15,7 +15,7 @@ const LIMIT_MS = 1_800_000;
 /** How long a terminal may take to be served again. */
 const BACK_MS_MAX = 300_000;
 
-/** Has a terminal work through all members in turn until `isOver`, and notes the orders that were answered. */
+/** Runs a terminal through all members in turn until `isOver`, and records the acknowledged orders. */
 async function work(members, number, answered, isOver) {
   const home = { warehouse: (number % SCALE.warehouses) + 1, district: number + 1 };
   const terminal = new Terminal(SCALE, home, seededRandom(number));

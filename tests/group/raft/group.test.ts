@@ -22,7 +22,7 @@ test.each([
     confirmed += group.confirmed;
     epochs += group.leaders.size;
   }
-  // The search has seen what it is about.
+  // The search was not vacuous.
   expect(agreed).toBeGreaterThan(SEEDS.length * 20);
   expect(confirmed).toBeGreaterThan(SEEDS.length);
   expect(epochs).toBeGreaterThan(SEEDS.length * 2);

@@ -106,7 +106,7 @@ class Host {
     for (const read of lostReads) this.reads.delete(read);
   }
 
-  /** The disk gets on. */
+  /** Advances the disk. */
   flush() {
     while (this.waiting.length > 0 && this.waiting[0].at <= this.world.now) this.waiting.shift().answer();
     if (!this.isWorking) return;
@@ -142,7 +142,7 @@ export class Group {
       [1, 2, 3, 4, 5].slice(0, 3 + 2 * this.random.below(2)).map((number) => [number, as('voter')]),
     );
     this.log = [];
-    /** By epoch, who led it. */
+    /** The leader of each epoch. */
     this.leaders = new Map();
     this.answered = 0;
     this.confirmed = 0;
@@ -197,7 +197,7 @@ export class Group {
     return this.cuts.has(a) !== this.cuts.has(b);
   }
 
-  /** One millisecond: mail arrives, disks get on, clocks tick. */
+  /** One millisecond: messages arrive, disks advance, clocks tick. */
   pass() {
     this.now += 1;
     const due = this.mail.filter(({ at }) => at <= this.now);
@@ -222,7 +222,7 @@ export class Group {
     }
   }
 
-  /** Something happens that users or their machines do. */
+  /** Performs a random user action or machine fault. */
   happen() {
     const hosts = [...this.hosts.values()];
     const host = hosts[this.random.below(hosts.length)];
@@ -271,7 +271,7 @@ export class Group {
     const dice = this.random.below(4);
     if (dice === 0 && members.size < 6) members.set(Math.max(...this.hosts.keys()) + 1, as('learner'));
     else if (dice === 1 && members.get(number)?.part === 'learner') {
-      // A learner that is far behind would keep the group from agreeing.
+      // A learner that is far behind would keep the group from committing.
       if ((member.matches?.get(number) ?? 0) + 5 < member.last.index) return;
       members.set(number, as('voter'));
     } else if (dice === 2 && (members.get(number)?.part === 'learner' || voters.length > 3)) members.delete(number);

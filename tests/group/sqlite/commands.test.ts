@@ -9,7 +9,7 @@ import { executeCommands } from '../../../src/group/sqlite/process/commands.js';
 import { Database } from '../../../src/group/sqlite/process/database.js';
 import { decodeSqlCommands, encodeSqlCommands, frameSplitter } from '../../../src/group/sqlite/process/messages.js';
 
-/* The orders of a member, as the process of its database carries them out. */
+/* The commands of a member, as its database process executes them. */
 
 const LOG_FRAMES = 20;
 const FRAME_BYTES = 4_120;

@@ -7,7 +7,10 @@ import { SILENT_LOG } from '../../../src/base/log.js';
 import { succeed } from '../../../src/base/outcome.js';
 import { DatabaseCopier } from '../../../src/group/sqlite/database-copier.js';
 
-/** Has a member whose file reaches up to an entry take a copy as of entry 7. Returns the contents of the files that remain. */
+/**
+ * Makes a member whose file reaches up to an entry take a copy as of entry 7. Returns the contents of the files that
+ * remain.
+ */
 function afterCopy({ reached, isDamaged = false, cut = 0 }) {
   const folder = mkdtempSync(join(tmpdir(), 'barista-copy-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));

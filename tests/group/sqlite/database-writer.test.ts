@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { DatabaseWriter } from '../../../src/group/sqlite/database-writer.js';
 
-/* The orders that a member gives to the process of its database, with a process that the test plays. */
+/* The commands that a member sends to its database process, which the test fakes. */
 
 const ANSWER = Uint8Array.of(1);
 

@@ -10,7 +10,7 @@ import { MemberDatabase } from '../../../src/group/sqlite/member-database.js';
 import { isOfDisk } from '../../../src/group/sqlite/process/disk-fault.js';
 import { COPIES_MAX, ServedCopies } from '../../../src/group/sqlite/served-copies.js';
 
-/* A member whose disk is full, with a process that the test plays. */
+/* A member whose disk is full, with a fake database process. */
 
 const FULL = encodeFailure({ message: 'database or disk is full', errcode: 13, errstr: 'full', offset: 0 });
 

@@ -24,10 +24,10 @@ afterAll(async () => {
   await servers.end();
 });
 
-/** For a machine that has much else to do. */
+/** For a busy machine. */
 const PATIENT = { timeoutMs: 60_000 };
 
-/** The rows that each member has by itself. */
+/** The rows of each member's local copy. */
 async function everywhere(name, statement) {
   const answers = [];
   for (const id of servers.ids) {
@@ -73,7 +73,7 @@ test('statements return the same results as in SQLite', async () => {
 });
 
 test('a waiting statement does not block the thousand after it', async () => {
-  // Processes that read are slow to start on a busy machine, and a transaction whose client is silent for long is rolled back.
+  // Reader processes start slowly on a busy machine, and a transaction whose client is idle for long is rolled back.
   await everywhere('shop', 'select 1');
   const transaction = await db.begin(PATIENT);
   onTestFinished(() => transaction.rollback().catch(() => undefined));

@@ -72,8 +72,8 @@ class Recorder {
 }
 
 /*
- * Clients append to lists and move money without a pause, while one leader after the other is killed. Their transactions
- * took effect one after the other, no money is made or lost, and all members have the same.
+ * Clients append to lists and move money continuously while one leader after the other is killed. Their transactions
+ * must be serializable, no money may be made or lost, and all members must be equal.
  */
 test.each(ORDER_NAMES)(
   '%s: transactions stay strictly serializable while leaders die',

@@ -5,7 +5,7 @@ import { EndpointPool } from '../../../src/client/endpoint-pool.js';
 import { SqlClient } from '../../../src/client/sql/sql-client.js';
 import { encodeAnswer, NO_COUNTS, TAKES_LONGER } from '../../../src/group/machine/sql-values.js';
 
-/* A query that takes longer than one request, at members that the test plays. After each request another one is nearest. */
+/* A query that takes longer than one request, at fake members. After each request another one is nearest. */
 
 const ROWS = succeed({ index: 1, answer: encodeAnswer([{ name: 'n', type: null }], [[7n]], () => NO_COUNTS, 1024) });
 const NOT_YET = fail(new BaristaError('ERR_SQL_BUSY', TAKES_LONGER, { reason: 'still-executing' }));

@@ -7,7 +7,7 @@ import { connect } from '../../../src/client/library.js';
 import { openReplica } from '../../../src/server/library.js';
 import { onlyLong } from '../../support/length.js';
 
-/* Mistakes of programs that come from plain SQLite, and answers that say what is right. */
+/* Mistakes of programs written for plain SQLite, and the errors that explain them. */
 
 let replica = null;
 let client = null;

@@ -11,7 +11,7 @@ import { readDatabaseChunks } from '../../../src/client/sql/sql-files.js';
 import { NO_GROUP } from '../../../src/group/host/calls.js';
 import { encodeAnswer, NO_ANSWER, TAKES_LONGER } from '../../../src/group/machine/sql-values.js';
 
-/* Calls about whole databases, which may take an hour, where nobody serves them. */
+/* Calls on whole databases, which may take an hour, when no member serves them. */
 
 const folder = mkdtempSync(join(tmpdir(), 'barista-reach-'));
 afterAll(() => rmSync(folder, { recursive: true }));

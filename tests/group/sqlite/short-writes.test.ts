@@ -5,7 +5,7 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { decodeAnswer, encodeParameters } from '../../../src/group/machine/sql-values.js';
 import { Database } from '../../../src/group/sqlite/process/database.js';
 
-/* A disk with little room left takes a part of what is written, and says so in nothing but a count. */
+/* A nearly full disk accepts part of a write, and reports that only in the count. */
 
 vi.mock('node:fs', async (original) => {
   const fs = await original();

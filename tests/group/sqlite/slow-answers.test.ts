@@ -142,7 +142,7 @@ test('a commit that was sent to another leader before has the outcome that comes
   });
   await until(() => proposed.length === 2 || isAnswered);
   expect(isAnswered).toBe(false);
-  // The other leader's entry was on its way.
+  // The other leader's entry was in flight.
   const { client, clientTime } = made;
   const outcomes = [{ client, clientTime, answered: 0, answer: NO_ANSWER }];
   state.apply(1, { database: 'shop', isFirst: true, isLast: true, outcomes, changes: new Uint8Array() });

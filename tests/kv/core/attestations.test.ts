@@ -12,7 +12,7 @@ import {
   tryPull,
 } from './replicas.js';
 
-/** Writes so many keys of its own. */
+/** Writes this many keys of its own. */
 function write(replica: KvReplica, count: number): void {
   for (let i = 1; i <= count; i++) replica.accept(put(`of ${replica.id}`, i, `${replica.id}${i}`, 'x'), 0);
 }
@@ -36,7 +36,7 @@ describe("a member's attestation", () => {
     const { storage, replica: a } = homeOf('a', NO_WINDOW);
     const [b] = clusterOf(['b']) as [KvReplica];
     b.accept(put('x', 1, 'k', 'v', 99), 0);
-    // It passes the clock of who asks, and attests that.
+    // It advances past the requester's clock, and attests that.
     const batch = serve(a, b.nextPull(a.id, { ...LIMITS, report: true }));
     const clock = batch.report?.attestations.find(({ origin }) => origin === a.origin)?.clock ?? 0;
     expect(clock).toBeGreaterThanOrEqual(100);

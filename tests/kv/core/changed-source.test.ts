@@ -26,7 +26,7 @@ let ahead: KvReplica;
 let behind: KvReplica;
 let late: Home;
 
-/** One step of a pull; whether there is a next one. */
+/** One step of a pull. Returns whether another follows. */
 function step(from: KvReplica, writesMax: number): boolean {
   const request = late.replica.nextPull(from.id, { ...MANY, writesMax });
   const outcome = late.replica.integrate(from.id, request, serve(from, request), 0);

@@ -14,7 +14,7 @@ const clockOf = (maxDriftMs: number | null = MINUTE) => new AcceptClock('hybrid'
 const inMs = (acceptTime: number): number => acceptTime / HYBRID_TICKS_PER_MS;
 const isOver = (clock: AcceptClock, end: number): boolean => clock.reading(now()) >= end;
 
-/** Accepts a write that ends after `ttlMs`. Returns when that is. */
+/** Accepts a write that expires after `ttlMs`. Returns the expiry time. */
 function accept(clock: AcceptClock, ttlMs: number): number {
   return clock.after(clock.next(0, now()) ?? 0, ttlMs, now());
 }

@@ -178,7 +178,7 @@ describe('the retry window', () => {
     expect(b.accept(put('x', 1, 'k', 'mine', 5), 0)).toMatchObject({ stamp: { origin: b.origin, acceptTime: 6 } });
     exchange(replicas);
     expect([get(a, 'k'), get(b, 'k')]).toEqual(['theirs', 'theirs']);
-    // Only the first two are due, and the repeat is younger than the base.
+    // Only the first two are due, and the duplicate is younger than the base.
     a.accept(put('z', 1, 'l', 'clock', 22), 0);
     for (let upTo = 0; upTo < 20 && a.base < 2; upTo++) {
       exchange(replicas, 0, 1);

@@ -122,7 +122,7 @@ describe('a conflict', () => {
     pull(a, c);
     a.accept(remove('eve', 1, 'k'), 0);
     expect(drain(a, START).told).toEqual([]);
-    // What was written apart is one, also once somebody has written over both.
+    // Concurrent writes are a conflict, even after both were overwritten.
     b.accept(put('fay', 1, 'k', '4'), 0);
     pull(a, b);
     a.accept(put('gus', 1, 'k', '5'), 0);

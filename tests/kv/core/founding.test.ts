@@ -78,7 +78,7 @@ describe('a replica with peers that it has never heard from', () => {
     for (const replica of [a, b]) fold(replica);
     expect([a.base, b.base, a.stable, b.stable]).toEqual([0, 0, 0, 0]);
     expect([a.membership.unmet, b.membership.waitsFor()]).toEqual([['hub.example:7070'], [a.origin]]);
-    // It was not to be one of them after all.
+    // It turned out not to be a member.
     peers.delete('hub.example:7070');
     settle([a, b]);
     expect([a.logSize, b.logSize, a.membership.unmet]).toEqual([0, 0, []]);

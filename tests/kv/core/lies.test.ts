@@ -7,7 +7,7 @@ import type { Write } from '../../../src/kv/core/write.js';
 import type { KvOperation } from '../../../src/kv/machine/kv.js';
 import { get, type KvReplica, LIMITS, log, put, replicaOf } from './replicas.js';
 
-/* Peers that say what no replica of ours would. */
+/* Byzantine peers, which send what no replica of ours would. */
 
 const LIAR = originOf('liar' as ReplicaId, 1);
 

@@ -46,7 +46,7 @@ interface Made {
   readonly give: () => boolean;
 }
 
-/** `ids` that know each other; those of `lacking` have not the procedure longest@1 until they are given it. */
+/** Replicas `ids` that know each other. Those in `lacking` lack the procedure longest@1 until they are given it. */
 function replicasOf(ids: readonly string[], lacking: readonly string[]): readonly Made[] {
   const made = ids.map((id) => {
     const procedures = new Procedures();
@@ -171,7 +171,7 @@ describe('beside a replica of edition 1', () => {
   const patched = (client: string, clientTime: number) =>
     merge([client, clientTime], 'order', 'json-merge-patch@1', '{"paid":true}');
 
-  /** `to` takes over what `from` has; neither `released` says which edition it runs, nor passes on what others run. */
+  /** `to` pulls from `from`. A `released` replica reports neither its own edition nor those of others. */
   function exchangeWith(to: KvReplica, from: KvReplica, released: readonly KvReplica[]): void {
     const { edition: _, ...silent } = to.nextPull(from.id, { ...LIMITS, report: true });
     const request = released.includes(to) ? silent : { ...silent, edition: 2 };

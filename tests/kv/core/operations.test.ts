@@ -122,7 +122,7 @@ test('what a retired replica wrote counts once, though only one member had recei
   introduce(homes.map(({ replica }) => replica));
   c.replica.accept(increment('x', 1, 'k', 5), 0);
   c.replica.accept(append('x', 2, 'l', 'c;'), 0);
-  // B has them from it; a, which retires it, has not.
+  // B has them from it; a, which retires it, does not.
   pull(b.replica, c.replica);
   a.replica.accept(increment('y', 1, 'k', 100), 0);
   a.replica.retire(c.replica.id);

@@ -46,7 +46,7 @@ test("writes delivered only by an interrupted transfer survive the loss of their
   expect([a, c, b2].map((replica) => store(replica))).toEqual([['k=orphan'], ['k=orphan'], ['k=orphan']]);
   expect(log(a)).toEqual(log(c));
   expect(c.seen().equals(a.seen())).toBe(true);
-  // A repeat of the operation is still the same one.
+  // A retry of the operation is still the same one.
   expect(b2.accept(put('x', 1, 'k', 'orphan'), LATER)).toMatchObject({ stamp: { origin: 'b#1' } });
 });
 

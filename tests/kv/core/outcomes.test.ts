@@ -188,7 +188,7 @@ describe('compared with the fold', () => {
           const isAfter = fate.by !== null && fate.by.stamp.acceptTime > (history[at] as KvWrite).acceptTime;
           expect(isAfter).toBe(fate.kind === 'overwritten' || fate.rule === 'anew');
           if (fate.kind === 'no-effect' && (fate.rule === 'met' || fate.rule === 'inapplicable')) {
-            // It still keeps its own repeats from taking effect: only those it leaves alone are compared.
+            // It still deduplicates its own retries, so only those that it leaves alone are compared.
             const { client } = history[at] as KvWrite;
             if (history.filter((other) => other.client === client).length > 1) continue;
             expect(known(foldHistory(null, history.toSpliced(at, 1), RULES))?.value).toEqual(value);

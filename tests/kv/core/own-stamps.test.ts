@@ -58,7 +58,7 @@ test('a replica sends the writes that a copy of it has hidden from its peer, and
   pull(hub.replica, till.replica, LIMITS, NOW);
   tryPull(till.replica, hub.replica, NOW);
   const copied = copyOf(till.storage);
-  // The hub has not this, and something that a copy has accepted after it.
+  // The hub lacks this write, and has one that a copy accepted after it.
   count('b', NOW + 10);
   till.replica.accept(put('c', 1, 'own', 'v'), NOW + 11);
   const copy = openOver(copied, 'till', TERMS, { life: 1 });

@@ -28,7 +28,7 @@ test('a delete holds when a snapshot transfer is interrupted and continues with 
   };
   step(a.replica);
   b.replica.interrupted(a.replica.id);
-  // Who answers next has lost its disk, and holds nothing yet.
+  // The next responder has lost its disk, and holds nothing yet.
   const empty = homeOf('d', NO_WINDOW);
   step(empty.replica);
   expect(b.replica.seen().get(a.replica.origin)).toBe(0);

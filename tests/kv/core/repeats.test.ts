@@ -34,7 +34,7 @@ describe('a duplicate of a write that is compacted elsewhere', () => {
   };
 
   test('from an interrupted transfer is dropped when the snapshot arrives', () => {
-    // So that the transfer cannot be gone on with at a.
+    // So that the transfer cannot resume at a.
     b.accept(put('y', 2, 'new', 'w'), 0);
     const request = newcomer.nextPull(b.id, { ...LIMITS, writesMax: 2 });
     expect(newcomer.integrate(b.id, request, serve(b, request), 0)).toMatchObject({ more: true });

@@ -142,7 +142,7 @@ export function serve(replica: KvReplica, request: PullRequest, now = 0): PullBa
   return batch;
 }
 
-/** `to` takes over all that `from` has. */
+/** `to` pulls all that `from` has. */
 export function pull(to: KvReplica, from: KvReplica, limits = LIMITS, now = 0): number {
   for (let steps = 1; ; steps++) {
     const request = to.nextPull(from.id, limits);
@@ -152,7 +152,7 @@ export function pull(to: KvReplica, from: KvReplica, limits = LIMITS, now = 0): 
   }
 }
 
-/** How a pull ended that asks what the members attest: well, or how it failed. */
+/** The outcome of a pull that requests attestations: success, or how it failed. */
 export function tryPull(to: KvReplica, from: KvReplica, now = 0): Integrated | DeferredPull | Refused | Renewal {
   for (let steps = 0; ; steps++) {
     if (steps > 1_000) throw new Error(`the pull of ${to.id} from ${from.id} does not end`);
@@ -164,7 +164,7 @@ export function tryPull(to: KvReplica, from: KvReplica, now = 0): Integrated | D
   }
 }
 
-/** Each hears from each what the members attest. */
+/** Each replica gets the attestations from every other. */
 export function exchange(replicas: readonly KvReplica[], now = 0, rounds = 4): void {
   for (let round = 0; round < rounds; round++) {
     for (const to of replicas) for (const from of replicas) if (to !== from) tryPull(to, from, now);

@@ -88,7 +88,7 @@ describe.each([
   ['a put', put('x', 1, 'k', '1')],
   ['an increment', INCREMENT],
 ] as const)('%s that was sent twice, and compacted with its duplicate', (_, request) => {
-  /** A has the first of it, which `c` has not, and both have what `c` accepted of it when it was sent again. */
+  /** A has the first copy, which `c` lacks, and both have the retry that `c` accepted. */
   function sentTwice(): { readonly homes: [Home, Home, Home]; readonly first: AcceptStamp } {
     const homes = three();
     const [a, , c] = homes;

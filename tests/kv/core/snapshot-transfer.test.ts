@@ -158,7 +158,7 @@ describe('a replica that lacks the snapshot', () => {
     test(`loses at most one page when a reply is lost after step ${at} and it is reopened`, () => {
       const brought: string[] = [];
       for (let i = 0; i < at; i++) brought.push(...step(late.replica, a, 3).keys);
-      // One more is on its way, and nobody is there to take it.
+      // One more is in flight, with no receiver.
       const lost = serve(a, late.replica.nextPull(a.id, { ...LIMITS, writesMax: 3 }));
       late.replica = openOver(late.storage, 'late', NO_WINDOW, { life: 1 });
       const rest = takeRest(late.replica, b, 3);

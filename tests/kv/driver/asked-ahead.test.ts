@@ -8,7 +8,10 @@ import { DEFAULT_SETTINGS } from '../../../src/kv/driver/settings.js';
 import type { KvOperation } from '../../../src/kv/machine/kv.js';
 import { type KvReplica, LIMITS, put, replicaOf, serve, store } from '../core/replicas.js';
 
-/** What a link does to pull five writes, two a batch. `isTaken`: false for a batch that the replica had to leave, to ask again. */
+/**
+ * What a link does to pull five writes, two per batch. `isTaken`: false for a batch that the replica had to discard and
+ * request again.
+ */
 function pullFive(isTaken: (batch: number) => boolean): { readonly events: readonly string[]; readonly to: KvReplica } {
   const [from, to] = [replicaOf('from'), replicaOf('to')];
   let batches = 0;

@@ -259,7 +259,7 @@ for (const folded of [false, true]) {
         expect(done).toBeGreaterThan(last);
         expect(done).toBeLessThan(COUNT);
         expect(done % BATCH).toBe(0);
-        // A batch takes 2 to 6 milliseconds, there and back; up to four are on their way at a time.
+        // A batch takes 2 to 6 milliseconds per round trip; up to four are in flight.
         expect(perSecond).toBeGreaterThan((BATCH * 1_000) / 12);
         expect(perSecond).toBeLessThan((4 * BATCH * 1_000) / 1);
         last = done;

@@ -21,7 +21,7 @@ describe('the flush gate', () => {
   let gate: FlushGate;
   let answers: string[];
   let failures: string[];
-  /** What was put off to the end of the turn. */
+  /** The work deferred to the end of the turn. */
   let turn: (() => void)[];
   const endTurn = (): void => {
     for (const run of turn.splice(0)) run();

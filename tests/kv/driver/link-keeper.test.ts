@@ -12,7 +12,7 @@ import { type KvOperation, kvOperationCodec } from '../../../src/kv/machine/kv.j
 import { MemoryStorage } from '../../../src/kv/storage/memory.js';
 import { type Node, TERMS, World } from './world.js';
 
-/* Who looks after links, over replicas on virtual time. */
+/* The link keeper, over replicas on virtual time. */
 
 const NOWHERE: Address = { host: 'simulated', port: 60_000 };
 const OFTEN = { antiEntropyMs: 1_000, heartbeatMs: HEARTBEAT_MS, compactMs: 10_000 };
@@ -68,7 +68,7 @@ function start(
     timers: process,
     log: { info: say, warn: say },
   });
-  // As a server has it: requests for links come to the keeper.
+  // As in a server, link requests go to the keeper.
   Object.assign(driver, { link: driver.link.bind(driver), unlink: driver.unlink.bind(driver) });
   const own = driver as { link: typeof driver.link };
   const direct = own.link;

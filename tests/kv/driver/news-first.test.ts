@@ -13,7 +13,7 @@ import { TERMS } from './world.js';
 
 test('an update notice is sent before the flush starts, which may block the thread', () => {
   const done: string[] = [];
-  /** What is put off to the end of the turn: flushes, and what a connection has to send. */
+  /** The work deferred to the end of the turn: flushes, and a connection's sends. */
   const turn: (() => void)[] = [];
   const timers: Timers = { after: () => () => undefined, soon: (run) => void turn.push(run) };
   let isDirty = false;

@@ -108,7 +108,7 @@ describe('news', () => {
     const [a, b, c] = start('a', 'b', 'c') as [Node, Node, Node];
     linkAll([a, b, c]);
     world.answer<void>((done) => b.line.unlink({ peer: a.id }, 1_000, done));
-    // From a to b, in vain, and to c, twice; then from c to b.
+    // From a to b, unsuccessfully, and to c, twice; then from c to b.
     expect(callsOf(() => world.put(a, 'k'))).toEqual({ news: 4, pulls: 2 });
     expect(world.has(b, 'k')).toBe(true);
     // While a has not heard from b, c notifies it immediately.
@@ -182,7 +182,7 @@ describe('news', () => {
     world.put(a, 'k');
     world.sleep(100);
     a.host.end();
-    // It hears of both, asks a, in vain, and then c.
+    // It is notified by both, asks a without success, and then c.
     const calls = callsOf(() => b.host.process.resume());
     expect(world.has(b, 'k')).toBe(true);
     expect(calls.pulls).toBe(2);

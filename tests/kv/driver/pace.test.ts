@@ -41,7 +41,7 @@ describe('batches', () => {
   const rates = [2, 10, 20, 125, 1_000, 10_000];
   const delays = [0, 10, 100, 500, 2_000];
 
-  // More than four of the largest batches are never on their way.
+  // At most four of the largest batches are in flight.
   const links = rates.flatMap((perMs) => delays.map((delayMs) => [perMs, delayMs] as const));
   test.each(links.filter(([perMs, delayMs]) => 2 * delayMs * perMs < 4 * 1024 * 1024))(
     'saturate a link of %i kB/s with %i ms of delay, and are a small part of its traffic',

@@ -64,7 +64,7 @@ describe('while a flush is in flight', () => {
     storage.isSlow = true;
   });
 
-  /** Makes a call and gives what it has been answered so far. */
+  /** Makes a call, and returns its replies so far. */
   function begin<T>(call: (done: Done<T>) => void): readonly Outcome<T>[] {
     const answers: Outcome<T>[] = [];
     call((outcome) => answers.push(outcome));

@@ -62,7 +62,7 @@ test('writes that a peer pulls but never accepts are reported differently from w
   expect(world.status(till).notices).toEqual([
     expect.stringContaining('replica hub requests them, but has accepted none'),
   ]);
-  // The write gets a new stamp when the clock is set right.
+  // The write gets a new stamp when the clock is corrected.
   till.host.skewMs = 0;
   world.sleep(25_000);
   expect([world.has(hub, 'k'), world.status(till).notices ?? []]).toEqual([true, []]);

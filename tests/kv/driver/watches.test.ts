@@ -36,7 +36,7 @@ function begin(node: Node): WatchCursor {
   return outcome.value.cursor;
 }
 
-/** A watch that waits for 20 seconds, or as long as is said. */
+/** A watch that waits for 20 seconds by default. */
 function wait(node: Node, prefix: string, request: Partial<WatchRequest> = {}): Outcome<Reply>[] {
   const answers = ask(node, { prefix, from: { kind: 'cursor', cursor: begin(node) }, budgetMs: 20_000, ...request });
   world.sleep(20);

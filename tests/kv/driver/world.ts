@@ -36,11 +36,11 @@ export const TERMS: ClusterTerms = {
   retryWindowMs: 600_000,
 };
 
-/** Replicas on virtual time; each message takes 1 to 3 milliseconds, if nothing else is said. */
+/** Replicas on virtual time. By default each message takes 1 to 3 milliseconds. */
 export class World {
   readonly scheduler = new Scheduler();
   readonly network: ReplicaNetwork;
-  /** What replicas said, as `id: message`. */
+  /** The replicas' log lines, as `id: message`. */
   readonly said: string[] = [];
   readonly #calls = new Map<string, number>();
   #clientTime = 0;

@@ -6,7 +6,7 @@ const encoder = new TextEncoder();
 const bytes = (text: string): Uint8Array => encoder.encode(text);
 const MAX = Number.MAX_SAFE_INTEGER;
 
-/** What the operations come to, one after the other, and which of them took effect. */
+/** The result of applying the operations in order, and which of them took effect. */
 function run(before: string | null, ...operations: readonly KvOperation[]): readonly [string | null, ...boolean[]] {
   const folding = kvMachine.begin(before === null ? undefined : bytes(before));
   const effects = operations.map((operation) => folding.apply(operation, 0));

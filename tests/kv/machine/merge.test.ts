@@ -230,7 +230,7 @@ describe('an exact merge', () => {
     expect(run(before, accepted(merge(procedure, value)))).toBe(after);
   });
 
-  // Numbers are texts to it that it does not look into: so it does with them what the other does with texts that are as many.
+  // It treats numbers as opaque strings, so it must handle them as the other merge handles the same number of strings.
   test('gives the same values as a merge that parses them', () => {
     const number = fc.constantFrom('0', '-0', '9007199254740993', '1e400', '-1.50', '0.1E+1');
     const document = fc.letrec((tie) => ({

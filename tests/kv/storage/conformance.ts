@@ -38,8 +38,8 @@ function walked(storage: FlushedStorage<KvOperation>, after: string | null, reve
 type Storage = FlushedStorage<KvOperation>;
 
 /**
- * What every storage adapter must do. `make` gives an empty one. `settle` is called between changes and a look at what they came to: it may have the storage
- * put everything where it stays, and give another one over the same data.
+ * The contract of every storage adapter. `make` returns an empty one. `settle` is called between changes and the check
+ * of their result; it may make the storage persist everything, and return another one over the same data.
  */
 export function runStorageConformance(
   name: string,

@@ -86,7 +86,7 @@ function open(random: Random, directory: FaultyDirectory, table: MemoryTable): D
   return new DurableStorage({ ...config, limits: { checkpointLogBytes, commitKeys }, logOptions });
 }
 
-/** One flush at a time, as the gate of the driver has it. */
+/** One flush at a time, as with the driver's flush gate. */
 function flush(storage: DurableStorage<KvOperation>, allowed: string[]): void {
   if (allowed.length > 1) return;
   allowed.push(dump(storage));

@@ -20,7 +20,7 @@ function keys(count: number, prefix = 'key'): string[] {
   return Array.from({ length: count }, (_, i) => `${prefix}-${i}`);
 }
 
-/** Which of `keys` are there. Looking may let some of them go, if there are many. */
+/** Which of `keys` are cached. The lookups may evict some of them, if there are many. */
 function held(cache: EntryCache<null>, keys: readonly string[]): string[] {
   return keys.filter((key) => cache.get(key) !== undefined);
 }

@@ -11,7 +11,7 @@ import { hasTool } from '../../support/tools.js';
 const ENOSPC = 28;
 const EIO = 5;
 const CUT_SHORT = 0;
-/** Every how manieth call fails; 1 takes half an hour. */
+/** The interval between failing calls; 1 takes half an hour. */
 const STEP = `${searchLength('BARISTA_FAULTY_STEP', 1_199, 53)}`;
 
 const isThere =

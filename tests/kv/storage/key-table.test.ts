@@ -25,7 +25,7 @@ describe('a table of keys', () => {
   });
 
   test('takes keys that all collide, and finds each at once', () => {
-    // From the end 31 * 'a' + 'b' is 31 * 'b' + 'C': so are all texts made of the two alike.
+    // 31 * 'a' + 'b' equals 31 * 'b' + 'C', so all strings made of these two pairs collide.
     const keyOf = (i: number): string =>
       [...i.toString(2).padStart(14, '0')].map((bit) => (bit === '0' ? 'ba' : 'Cb')).join('');
     for (const count of [8, 16_384]) {

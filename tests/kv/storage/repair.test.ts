@@ -122,7 +122,7 @@ function openingFails(): BaristaError {
   throw new Error('it opened');
 }
 
-/** Every file with its bytes; but not who uses the directory, which only a look at it changes. */
+/** Every file with its bytes, except the record of who uses the directory, which merely opening it changes. */
 function contents(): Record<string, string> {
   const names = readdirSync(path, { recursive: true, encoding: 'utf8' }).sort();
   const files = names.filter((name) => !/^lock\.|lock\.mdb$/.test(name) && statSync(join(path, name)).isFile());

@@ -26,7 +26,7 @@ describe('a valid history passes', () => {
       expect(report.violations, `seed ${seed}`).toEqual([]);
       for (const { check, looked: count } of report.checks) if (count > 0) looked.add(check);
     }
-    // Replicas alone are no group: group.test.ts and transactions.test.ts have its histories.
+    // Replicas alone are not a group: group.test.ts and transactions.test.ts have group histories.
     expect(CHECKS.filter((check) => !looked.has(check))).toEqual(['linearizable', 'serializable']);
   });
 
@@ -111,7 +111,7 @@ describe('a valid history passes', () => {
   });
 });
 
-/** Each breaks one promise, and no other. */
+/** Each breaks one guarantee, and no other. */
 const PLANTED: readonly (readonly [name: string, check: CheckName, story: Story, retryWindow?: number])[] = [
   ['a value that nobody wrote', 'operations', story().write('c', 'k', 'x', A1).read('d', 'k', 'z', A2)],
   [
@@ -362,7 +362,7 @@ describe('the checkers, given a planted fault:', () => {
       ['changes'],
       ['changes'],
     ]);
-    // One that was not answered may have counted, and may not.
+    // An unacknowledged one may or may not have counted.
     const unsure = (shown: string): Story =>
       story()
         .write('c', 'n', '5', A1, add)

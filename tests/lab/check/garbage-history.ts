@@ -14,8 +14,8 @@ interface Made {
 }
 
 /**
- * A history of chance: writes that have names and stamps of their own, and anything at all that is read and shown of them.
- * Most of these break most promises.
+ * A random history: writes with unique names and stamps, and arbitrary reads and states. Most of these break most
+ * guarantees.
  */
 export function makeGarbage(seed: number): History {
   const random = seededRandom(seed);

@@ -96,7 +96,7 @@ export function playGroupHistory(seed, { steps = 40, clients = 3, keys = 2, hasT
 
   for (let step = 0; step < steps || busy.size > 0; step++) {
     time += 1 + random.below(3);
-    // A session whose client is silent ends.
+    // A session without heartbeats expires.
     if (sessions.size > 0 && random.below(20) === 0) {
       const client = pick([...sessions]);
       sessions.delete(client);
@@ -120,7 +120,7 @@ export function playGroupHistory(seed, { steps = 40, clients = 3, keys = 2, hasT
     if (answer.type === 'groupChange' && answer.parts[0].path !== undefined && random.below(100) < unanswered) {
       const { index: _, nodes: __, fault: ___, ...asked } = answer;
       events.push({ ...asked, end: null, outcome: 'unknown' });
-      // The client is another one from now on, as it does not know what became of the operation.
+      // The client gets a new identity, since it does not know the outcome of the operation.
       free.push(`${name}'`);
     } else {
       events.push({ ...answer, end: time });
@@ -146,7 +146,7 @@ function belowOf(nodes, { space, path }) {
     .filter((name) => !name.includes('/'));
 }
 
-/** Changes one answer, so that it is seldom lawful. */
+/** Changes one reply, which usually makes it invalid. */
 export function spoilt(events, seed) {
   const random = seededRandom(seed);
   const at = random.below(events.length);

@@ -9,7 +9,7 @@ import type {
   Vector,
 } from '../../../src/lab/check/history.js';
 
-/** The history with one thing in it changed: often one that breaks a promise. */
+/** The history with one mutation, which often breaks a guarantee. */
 export function mutate({ header, events }: History, random: Random): History {
   const all = [...events];
   const at = random.below(all.length);

@@ -11,9 +11,7 @@ import type {
   WriteEvent,
 } from '../../../src/lab/check/history.js';
 
-/*
- * What a history says, looked up by going through all of it each time: slow, and easy to compare with the definitions.
- */
+/* Facts of a history, looked up by a full scan each time: slow, but easy to compare with the definitions. */
 
 export interface NaiveOperation {
   readonly client: string;

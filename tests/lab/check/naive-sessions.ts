@@ -4,7 +4,7 @@ import { acknowledged, covers, momentOf, type NaiveFacts, type NaiveOperation } 
 
 type Step = WriteEvent | ReadEvent;
 
-/** The session guarantees as their definitions say them. */
+/** The session guarantees, implemented literally from their definitions. */
 export function naiveSessions(facts: NaiveFacts): readonly (readonly [CheckName, boolean])[] {
   const asking = (...all: readonly GuaranteeName[]): string[] =>
     facts.clients.filter((client) => all.every((guarantee) => facts.guarantees(client).includes(guarantee)));

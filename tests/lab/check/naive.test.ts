@@ -59,7 +59,7 @@ describe('the fast checks and the naive ones agree', () => {
   });
 
   test('on histories that made each check fail at least once', () => {
-    // These are of operations that these histories have not. Other tests here break them.
+    // These concern operations that these histories lack. Other tests here break them.
     expect(CHECKS.filter((check) => !found.has(check))).toEqual(['changes', 'linearizable', 'serializable']);
   });
 });

@@ -29,7 +29,7 @@ import { naiveSessions } from './naive-sessions.js';
 
 const ANY_TIME: Reading = [0, Number.POSITIVE_INFINITY];
 
-/** Each check as its definition says it, going through all there is; true: the history breaks it. */
+/** Each check, implemented literally from its definition by a full scan. True: the history breaks it. */
 export function checkNaively(history: History): ReadonlyMap<CheckName, boolean> {
   const facts = new NaiveFacts(history);
   const shown = naiveShown(facts);

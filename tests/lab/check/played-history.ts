@@ -30,7 +30,7 @@ export interface PlayedSpec {
   readonly keys: number;
   /** True if replicas also come, are retired, and return. */
   readonly membersChange: boolean;
-  /** True for some keys that operations change which read them. */
+  /** True to change some keys with read-modify-write operations. */
   readonly changes?: boolean;
   /** With `changes`, true for merges that read other keys: nothing is pruned. */
   readonly across?: boolean;
@@ -51,7 +51,7 @@ export function playHistory(spec: PlayedSpec): History {
 class Player {
   readonly #spec: PlayedSpec;
   readonly #random: Random;
-  /** What times to live are drawn from: apart, so that all else is as it is without them. */
+  /** A separate random source for times to live, so that all other draws are unaffected. */
   readonly #lasting: Random;
   readonly #terms: ClusterTerms;
   readonly #nodes: Node[] = [];

@@ -23,7 +23,7 @@ export const ALL: readonly GuaranteeName[] = [
 
 export const MERGES = mergesOf(new Procedures());
 
-/** Small histories, written by hand: each call is the next event, a millisecond later. */
+/** Small explicit histories: each call is the next event, a millisecond later. */
 export class Story {
   readonly events: HistoryEvent[] = [];
   readonly #times = new Map<string, number>();

@@ -69,7 +69,7 @@ describe('transactions', () => {
   });
 });
 
-/** Up to five transactions on two lists, at times of chance, with answers that are right but for one, or all. */
+/** Up to five transactions on two lists, at random times, with all results right or all but one. */
 function play(random) {
   const state = new Map([...'ab'].map((list) => [list, []]));
   const count = 2 + random.below(4);

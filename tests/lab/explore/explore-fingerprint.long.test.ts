@@ -8,9 +8,9 @@ import { Search } from '../../../src/lab/explore/search.js';
 import type { WorldOptions } from '../../../src/lab/explore/world.js';
 
 /*
- * The search takes replicas with equal fingerprints for one. So whatever a part of the core keeps must show in its
- * fingerprint. Here the private fields of replicas are read through the debugger: of two that came to one fingerprint on
- * different ways, all fields must be equal.
+ * The search treats replicas with equal fingerprints as one, so all state of the core must show in its fingerprint.
+ * This reads the private fields of replicas through the debugger: two that reached one fingerprint by different paths
+ * must have equal fields.
  */
 
 /** Made from other fields when it is asked for. */
@@ -114,7 +114,9 @@ function dumpReplica(replica: Replica<KvOperation, Uint8Array>): string {
 
 type Scope = Parameters<Replica<KvOperation, Uint8Array>['fingerprint']>[0];
 
-/** Compares replicas that came to one fingerprint on two ways: how many pairs, and the first that differs. */
+/**
+ * Compares replicas that reached one fingerprint by two paths. Returns the number of pairs, and the first that differs.
+ */
 function compare(
   replicaCount: number,
   pairsMax: number,

@@ -75,7 +75,7 @@ class IgnoresSession extends Replica<KvOperation, Uint8Array> {
   }
 }
 
-/** Needs of sessions are not looked at. */
+/** Session dependencies are ignored. */
 class IgnoresNeeds extends Replica<KvOperation, Uint8Array> {
   override read(
     request: Parameters<Replica<KvOperation, Uint8Array>['read']>[0],
@@ -92,7 +92,7 @@ class ClaimsUnsent extends Replica<KvOperation, Uint8Array> {
   }
 }
 
-/** Calls the storage, but for what `changes` has instead. */
+/** Delegates to the storage, except for the methods in `changes`. */
 function changed(
   storage: ReplicaStorage<KvOperation>,
   changes: Partial<ReplicaStorage<KvOperation>>,
@@ -105,7 +105,7 @@ function changed(
   });
 }
 
-/** A write is dropped behind a later one as soon as that is here, whether or not it may be claimed. */
+/** A write is pruned as soon as a later one arrives, whether or not that may be claimed. */
 function prunesEarly(config: Config): Replica<KvOperation, Uint8Array> {
   const { storage } = config;
   const insert = (write: Write<KvOperation>, position: number): void => {
@@ -118,7 +118,7 @@ function prunesEarly(config: Config): Replica<KvOperation, Uint8Array> {
   return new Replica({ ...config, storage: changed(storage, { insert }) });
 }
 
-/** What it stamped is not kept: after a restart the same stamps are given again. */
+/** Its stamps are not persisted, so it reissues them after a restart. */
 function forgetsItsStamps(config: Config): Replica<KvOperation, Uint8Array> {
   const { storage, origin } = config;
   for (const write of [...ownWrites(config)]) {

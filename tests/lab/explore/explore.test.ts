@@ -47,7 +47,7 @@ function expectSound(options: WorldOptions, states: number): void {
   const result = resultOf(options);
   expect(result.violations).toEqual([]);
   expect(result.complete).toBe(true);
-  // A change of the protocol changes this; what must not be is a search that finds nothing to do.
+  // A protocol change may change this number. What matters is that the search is not vacuous.
   expect(result.states).toBeGreaterThan(states);
 }
 
@@ -176,7 +176,7 @@ describe.runIf(isLong)('the search is exhaustive', () => {
     return seen;
   }
 
-  /** A replica of which no two states are taken for one, unless the same was done with it in the same order. */
+  /** A replica whose states are equal only if it went through the same operations in the same order. */
   const remembersAll: OpenReplica = (config) => {
     const replica = new Replica(config);
     const done = (histories.get(config.storage) ?? []).concat('opened');

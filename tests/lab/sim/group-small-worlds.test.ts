@@ -22,7 +22,7 @@ test.each(ORDERS)(
       agreed += result.agreed;
       replaced += result.replaced;
     }
-    // The search has seen what it is about.
+    // The search was not vacuous.
     expect(led).toBeGreaterThan(1_000);
     expect(agreed).toBeGreaterThan(100);
     expect(replaced).toBeGreaterThan(100);

@@ -123,7 +123,7 @@ function actions(clients: readonly string[], replicas: readonly string[]): fc.Ar
   );
 }
 
-/** Any plan that names nobody who is not there. */
+/** Any plan that names only existing replicas and clients. */
 export const anyPlan: fc.Arbitrary<Plan> = fc
   .uniqueArray(id, { minLength: 3, maxLength: 8 })
   .chain(([first = '', second = '', ...others]) => {

@@ -24,7 +24,7 @@ function verdictOf(seed: number, options: Partial<GenerateOptions> = {}): Verdic
   return checkPlan(generatePlan(seed, { ...SHORT, ...options }), PORTS);
 }
 
-/** Runs seeds, from 1 on, until one is found wrong; what was found. */
+/** Runs seeds from 1 until one fails, and returns the finding. */
 function search(seeds: number, options: Partial<GenerateOptions>): string | null {
   for (let seed = 1; seed <= seeds; seed++) {
     const [first] = verdictOf(seed, options).violations;

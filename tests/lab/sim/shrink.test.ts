@@ -13,7 +13,7 @@ const upTo =
     runs < max;
 const RUNS = upTo(2000);
 
-/** Five replicas, twenty clients, and much that has nothing to do with anything. */
+/** Five replicas, twenty clients, and many irrelevant actions. */
 function busyPlan(seed: number, count: number): Plan {
   const random = seededRandom(seed);
   const replicas = ['1', '2', '3', '4', '5'];

@@ -9,7 +9,7 @@ const WRITES = 300;
 const BYTES = 1_500;
 const BEGUN_MS = 30_000;
 
-/** How many seconds a newcomer takes to have 450 kB over a link of so many bytes a second. */
+/** The seconds that a new replica takes to get 450 kB over a link of the given bytes per second. */
 function secondsFor(bytesPerSecond: number): number | null {
   const client = 'c1';
   const actions: PlannedAction[] = [

@@ -6,7 +6,7 @@ import { type Holder, type Issued, issue } from '../../../src/net/tls/issue.js';
 
 const DAY_MS = 24 * 3_600_000;
 
-/** A folder that ends with the test. */
+/** A folder that is removed after the test. */
 export function freshFolder(): string {
   const folder = mkdtempSync(join(tmpdir(), 'barista-tls-'));
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }));

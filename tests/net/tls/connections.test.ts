@@ -66,7 +66,7 @@ describe('a server with certificates', () => {
       { kind: 'user', name: 'alice' },
       { kind: 'user', name: 'alice' },
     ]);
-    // The second time both sides spare their certificate.
+    // The second time neither side sends its certificate.
     expect(carried[1]).toBeLessThan((carried[0] as number) - 700);
   });
 

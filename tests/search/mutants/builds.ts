@@ -6,7 +6,7 @@ import { compile, outputOf, plant, pull } from './tree.js';
 /** A mutant as the compiler sees it. A mutant must compile: what the compiler refuses needs no other check. */
 export interface Build {
   readonly mutant: Mutant;
-  /** Of each file that it changes what that compiles to; empty if it does not. */
+  /** The compiled output of each file that it changes; empty if it does not compile. */
   readonly scripts: ReadonlyMap<string, string>;
   /** Why it cannot be planted, or does not compile; null if it can and does. */
   readonly failure: string | null;
@@ -28,8 +28,8 @@ export function apart(mutants: readonly Mutant[]): readonly (readonly Mutant[])[
 }
 
 /**
- * Compiles mutants that change different files, at once if that says of each what it would alone: if all compiles, and each file
- * declares to others what it declares without a bug.
+ * Compiles mutants that change different files. They are compiled together if that gives each the same result as alone:
+ * if everything compiles, and each file's declarations are unchanged by its bug.
  */
 export async function build(mutants: readonly Mutant[], root: string, tree: string): Promise<readonly Build[]> {
   const builds: Build[] = [];
@@ -60,7 +60,10 @@ function declaresAnew({ changes }: Mutant, root: string, tree: string): boolean 
   return changes.some((file) => declared(root, file) !== declared(tree, file));
 }
 
-/** Puts what the compiler made of the bug into a tree that was compiled without: most of what is run is that, and not the source. */
+/**
+ * Copies the bug's compiled output into a tree that was compiled without it, since most checks run that output and not
+ * the source.
+ */
 export function install({ scripts }: Build, tree: string): void {
   for (const [file, script] of scripts) writeFileSync(join(tree, outputOf(file)), script);
 }

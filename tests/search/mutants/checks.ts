@@ -15,11 +15,11 @@ export interface Verdict {
 
 export interface Budget {
   readonly seedsMax: Readonly<Record<SearchName, number>>;
-  /** Of processor time, for a search; a test that takes so long by the clock hangs. */
+  /** Processor time for a search. A test that takes this long in wall time counts as hung. */
   readonly secondsMax: number;
 }
 
-/** What a check may take by the clock, on a machine that is busy and to end its last seed, before it is ended. */
+/** The extra wall time that a check gets, for a busy machine and to finish its last seed, before it is killed. */
 const CLOCK_RATIO_MAX = 5;
 const GRACE_SECONDS = 30;
 
@@ -36,7 +36,7 @@ export function runCheck(check: Check, lane: Lane, budget: Budget): Promise<Verd
   return runSearch(search, seed === null ? all : `${seed},${all}`, lane, budget);
 }
 
-/** Plays these seeds alone, up to one that is wrong. */
+/** Plays only these seeds, up to the first that fails. */
 export function replaySeeds(name: SearchName, seeds: readonly number[], lane: Lane, budget: Budget): Promise<Verdict> {
   return runSearch(name, seeds.join(), lane, budget);
 }
@@ -52,7 +52,7 @@ async function runSearch(name: SearchName, seeds: string, { tree }: Lane, { seco
 
 async function runTests(check: Check & { kind: 'tests' }, { tests }: Lane, { secondsMax }: Budget): Promise<Verdict> {
   const begun = performance.now();
-  // What hangs is to be said by the test, before it is ended here.
+  // The test should report a hang before it is killed here.
   const reply = await tests.run(check.file, check.only, secondsMax, CLOCK_RATIO_MAX * secondsMax + GRACE_SECONDS);
   const verdict = { check, seeds: null, seconds: (performance.now() - begun) / 1_000 } as const;
   if (typeof reply === 'string') return { ...verdict, caught: false, says: reply };

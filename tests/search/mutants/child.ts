@@ -1,11 +1,11 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 
 export interface Ended {
-  /** Null if it was ended by a signal, or ran into its time limit. */
+  /** Null if it was killed by a signal, or reached its time limit. */
   readonly status: number | null;
   readonly timedOut: boolean;
   readonly seconds: number;
-  /** The end of what it said on both streams. */
+  /** The tail of its output on both streams. */
   readonly output: string;
 }
 
@@ -13,7 +13,7 @@ const OUTPUT_MAX = 1_000_000;
 
 const running = new Set<ChildProcess>();
 
-/** Runs a command, which is ended at the time limit. */
+/** Runs a command, and kills it at the time limit. */
 export function run(command: string, args: readonly string[], cwd: string, secondsMax: number): Promise<Ended> {
   const begun = performance.now();
   const child = spawn(command, args, { cwd, detached: true, stdio: ['ignore', 'pipe', 'pipe'] });
@@ -34,8 +34,8 @@ export function run(command: string, args: readonly string[], cwd: string, secon
 }
 
 /**
- * Sees to it that a child, which leads a process group of its own, is ended with all that it began. Returns what gives the end of
- * what it said so far.
+ * Ensures that a child, which leads its own process group, is killed with all its descendants. Returns a function that
+ * gives the tail of its output so far.
  */
 export function watch(child: ChildProcess): () => string {
   running.add(child);
@@ -56,11 +56,11 @@ export function endAll(): void {
   for (const child of running) end(child);
 }
 
-/** Ends its process group whole. */
+/** Kills its whole process group. */
 export function end({ pid }: ChildProcess): void {
   try {
     if (pid !== undefined) process.kill(-pid, 'SIGKILL');
   } catch {
-    // All of the group have ended.
+    // All processes of the group have exited.
   }
 }

@@ -1,4 +1,4 @@
-/** One place of a bug: text inside a function, and the text that takes its place. */
+/** One edit of a bug: text inside a function, and its replacement. */
 export interface Edit {
   /** The source file, from the root of the repository. */
   readonly file: string;
@@ -8,7 +8,9 @@ export interface Edit {
   readonly replace: string;
 }
 
-/** A block is a line `FILE NAME`, then the lines to find behind `-` and the lines that take their place behind `+`. */
+/**
+ * A block is a line `FILE NAME`, then the lines to find, prefixed with `-`, and their replacement, prefixed with `+`.
+ */
 export function parseEdits(text: string): readonly Edit[] {
   return text.split(/\n\n+/).map((block) => {
     const [head = '', ...lines] = block.trimEnd().split('\n');

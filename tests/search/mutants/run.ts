@@ -100,7 +100,7 @@ async function compileAll(lanes: readonly Lane[]): Promise<void> {
   }
 }
 
-/** What saw a bug must pass without one, or it would see one anywhere: each of those tests, and each seed. */
+/** A check that saw a bug must pass without one, or it would see one anywhere: each of those tests, and each seed. */
 async function checkUnmutated(trials: readonly Trial[], lanes: readonly Lane[], budget: Budget): Promise<boolean> {
   const tests = new Map<string, Set<string>>();
   const seeds = new Map<SearchName, Set<number>>();

@@ -9,9 +9,9 @@ import { runSchedule } from '../property/schedule.js';
 import type { SearchName } from './mutant.js';
 
 /*
- * Runs one search, in a process of its own: node search.js NAME SEEDS SECONDS_MAX, where the seeds are such as 1-800 or 3,17.
- * Says in one line of JSON how far it came, and what it found. The seconds are of processor time, so that it comes as far on a
- * machine that is busy.
+ * Runs one search in its own process: node search.js NAME SEEDS SECONDS_MAX, with seeds such as 1-800 or 3,17. Prints
+ * one line of JSON with its progress and findings. The seconds are processor time, so that it gets as far on a busy
+ * machine.
  */
 
 export interface Found {
@@ -59,7 +59,7 @@ function transact(seed: number): string | null {
   return violations[0] === undefined ? null : `${violations[0].check}: ${violations[0].message}`;
 }
 
-/** What breaks the search itself, such as an assertion of the core, is wrong too. */
+/** An exception in the search itself, such as an assertion of the core, is a finding too. */
 function attempt(search: (seed: number) => string | null, seed: number): string | null {
   try {
     return search(seed);

@@ -7,7 +7,7 @@ interface Running {
   readonly output: () => string;
 }
 
-/** Runs files of tests in a tree, by a process that stays until a file takes too long. */
+/** Runs test files in a tree, in a process that is reused until a file takes too long. */
 export class TestRunner {
   readonly #tree: string;
   /** Since the last run. */
@@ -24,8 +24,8 @@ export class TestRunner {
   }
 
   /**
-   * What came of a file, of which only the tests are run whose names match the pattern `only`, if that is not empty. Or why there is no
-   * answer within `secondsMax`, of which one test may take `testSecondsMax`.
+   * The result of a file, running only the tests whose names match the pattern `only` (all if it is empty), or why
+   * there is no result within `secondsMax`. One test may take `testSecondsMax`.
    */
   run(file: string, only: string, testSecondsMax: number, secondsMax: number): Promise<TestReply | string> {
     const request: TestRequest = { file, only, changed: this.#changed };
@@ -49,7 +49,7 @@ export class TestRunner {
     });
   }
 
-  /** Ends the process, and waits for that. */
+  /** Stops the process, and waits for its exit. */
   close(): Promise<void> {
     const child = this.#running?.child;
     if (child === undefined) return Promise.resolve();

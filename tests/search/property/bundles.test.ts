@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { onlyLong, searchLength } from '../../support/length.js';
 import { runMembership } from './membership.js';
 
-/** Of the two kinds: where replicas meet by bundles alone, each healing makes hundreds of them. */
+/** For both kinds. Where replicas sync only by bundles, each healing makes hundreds of them. */
 const SEEDS = {
   both: searchLength('BARISTA_HISTORIES', 1, 120),
   bundles: searchLength('BARISTA_HISTORIES', 1, 12),

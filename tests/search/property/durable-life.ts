@@ -111,7 +111,7 @@ function live(
   return null;
 }
 
-/** One flush at a time, as the gate of the driver has it. */
+/** One flush at a time, as with the driver's flush gate. */
 function flush(storage: DurableStorage<KvOperation>, allowed: string[]): void {
   if (allowed.length > 1) return;
   const state = dump(storage);

@@ -106,7 +106,7 @@ class Fleet {
   }
 }
 
-/** Has a replica take part as one that knows of no surveys. */
+/** Makes a replica act as one that does not support surveys. */
 function forgetSurveys({ driver }: Node): void {
   const news = driver.news.bind(driver);
   driver.news = ({ surveys: _, ...known }: UpdateNotice, done) => news(known, done);

@@ -11,12 +11,12 @@ import { sourceOf } from '../../client/bundle/bare-replica.js';
 import { good, MemorySink, now, opened } from '../../client/bundle/memory.js';
 import type { Node } from './membership-node.js';
 
-/** Bundles that lie about; older ones are lost. */
+/** The number of bundles kept; older ones are lost. */
 const KEPT_MAX = 8;
 
 interface Lying {
   readonly bundle: Bundle;
-  /** One for all who take it: each may be anywhere in it. */
+  /** Shared by all importers, each of which may be at any position. */
   readonly peer: BundlePeer;
 }
 
@@ -34,7 +34,7 @@ export class Bundles {
     this.#random = random;
   }
 
-  /** Makes one of what `node` has, part by part, with `meanwhile` before each; in vain if it dies. */
+  /** Exports what `node` has, part by part, with `meanwhile` before each. Yields nothing if the node dies. */
   make(node: Node, since: VersionVector, at: () => number, keeps: () => boolean, meanwhile: () => void): void {
     const source = sourceOf(() => node.replica, at, meanwhile, keeps);
     const sink = new MemorySink();
@@ -84,7 +84,7 @@ export class Bundles {
   }
 }
 
-/** What a bundle answers; or why its maker would not. */
+/** A bundle's reply, or why its creator would refuse. */
 export function answerOf(way: BundlePeer, request: PullRequest): PullBatch<KvOperation> | Refused {
   const outcome = now<PullBatch<KvOperation>>((done) => way.pull(request, 1_000, done));
   return outcome.ok ? outcome.value : refused(outcome.error.code, outcome.error.message);

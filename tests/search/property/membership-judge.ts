@@ -26,12 +26,12 @@ interface Operation {
   readonly stamps: AcceptStamp[];
 }
 
-/** Knows every stamp that was ever given, and says what replicas must show at the end, when all have heard from all. */
+/** Knows every stamp that was ever issued, and decides what replicas must show at the end, when all have synced. */
 export class Judge {
   readonly #operations = new Map<string, Operation>();
   readonly #retryWindow: number;
   readonly #apart = new Set<string>();
-  /** When the puts with a time to live end, by stamp and key, as the replicas said that accepted them. */
+  /** The expiry of each put with a time to live, by stamp and key, as reported by the accepting replica. */
   readonly #ends = new Map<string, number>();
 
   /** `retryWindow`: in accept times. */
@@ -62,7 +62,9 @@ export class Judge {
     }
   }
 
-  /** Says which put in the log of the replica ends at another time than where it was accepted; null if none does. */
+  /**
+   * Names a put in the replica's log whose expiry differs from that at the accepting replica; null if there is none.
+   */
   judgeEnds({ id, storage }: Node): string | null {
     if (this.#ends.size === 0) return null;
     for (const write of [...storage.keys()].flatMap((key) => storage.history(key))) {
@@ -74,7 +76,7 @@ export class Judge {
     return null;
   }
 
-  /** True if who had seen `last` was shown something older. */
+  /** True if a client that had seen `last` was shown something older. */
   isOlder(shown: AcceptStamp, last: AcceptStamp): boolean {
     return order(shown, this.#effective(last)) < 0;
   }

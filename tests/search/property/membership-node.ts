@@ -126,7 +126,7 @@ export class Node {
   there = true;
   /** Leftover data directories that it was once started on by mistake. */
   readonly #others: Data[] = [];
-  /** How often it heard of a later incarnation of its id since its process began. */
+  /** How often it learned of a later incarnation of its id since its process started. */
   #overtaken = 0;
   readonly #parts: NodeParts;
   readonly #taken: Set<Origin>;
@@ -177,8 +177,8 @@ export class Node {
   }
 
   /**
-   * The end of a step, whose answer may leave if this is true: what it changed is durable. Otherwise the process has died,
-   * what it changed is there or not, and `restart` is due.
+   * Ends a step. True if its changes are durable, so its reply may be sent. Otherwise the process has died, its changes
+   * may or may not have survived, and `restart` is due.
    */
   keep(): boolean {
     const { random } = this.#parts;
@@ -219,7 +219,7 @@ export class Node {
     this.#begin(this.#replica.origin);
   }
 
-  /** The process ends and starts again over what it kept; under a new incarnation if it has left. */
+  /** The process exits and restarts from its persisted data, under a new incarnation if it has left. */
   restart(): void {
     const { origin } = this.#replica;
     this.#end();
@@ -321,7 +321,7 @@ export class Node {
   }
 }
 
-/* How a replica of an earlier version and others hear each other, that knows nothing of PackedWrites.known. */
+/* How messages look to and from a replica of an earlier version, which does not know PackedWrites.known. */
 
 /** What the request of one says. */
 export function askedByEarlier({ edition: _, ...request }: PullRequest): PullRequest {

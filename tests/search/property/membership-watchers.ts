@@ -37,7 +37,7 @@ class Watcher {
     this.#isAcross = isAcross;
   }
 
-  /** Asks a replica for what comes next, and takes some of it, or all. What is wrong with it; null if nothing. */
+  /** Asks a replica for the next changes, and takes some or all of them. Returns what is wrong; null if nothing is. */
   ask(node: Node, now: number): { readonly wrong: string | null; readonly isAtEnd: boolean } {
     const changesMax = 1 + this.#random.below(5);
     const from = { kind: 'cursor', cursor: this.#travelled() } as const;
@@ -151,7 +151,7 @@ class Watcher {
   }
 }
 
-/** Who watches the replicas of a history, now at one of them, now at another. */
+/** The watchers of a history, which move between its replicas. */
 export class Watchers {
   readonly #random: Random;
   readonly #watchers: readonly Watcher[];

@@ -27,7 +27,7 @@ const HEAL_ROUNDS = 60;
 const HANDING_ON_ROUNDS = 10;
 const encoder = new TextEncoder();
 
-/** How often things happen, of a hundred steps; what is left are pulls. */
+/** The frequency of each event per hundred steps; the remaining steps are pulls. */
 interface Mix {
   readonly accept: number;
   readonly read: number;
@@ -83,7 +83,7 @@ export interface HistoryOptions {
   readonly backups?: boolean;
   /** True: some replicas are of an earlier edition, which does not know dropped values. */
   readonly mixed?: boolean;
-  /** True: at the end, before all are there, one stays away for long. The others must get along without it. */
+  /** True: near the end one replica stays offline for long, and the others must make progress without it. */
   readonly away?: boolean;
 }
 
@@ -96,14 +96,14 @@ class History {
   readonly #readers: Reader[];
   readonly #keys: string[];
   readonly #judge: Judge;
-  /** What is drawn of merges: apart, so that all else is as it is without them. */
+  /** A separate random source for merges, so that all other draws are unaffected. */
   readonly #merging: Random;
   readonly #lasting: Random;
   /** Randomness for which replicas drop which values, and for what programs learn of the time. */
   readonly #letting: Random;
   /** Puts so far: each has a value of its own. */
   #puts = 0;
-  /** Why pulls failed of late. */
+  /** The reasons of recent pull failures. */
   #failures: string[] = [];
   #now = 1_000_000;
   readonly #exchange: Exchange;
@@ -116,9 +116,9 @@ class History {
   readonly #mistakes: boolean;
   readonly #mixed: boolean;
   readonly #away: boolean;
-  /** Backups that lie about; null: there are none. */
+  /** The available backups; null if there are none. */
   readonly #backups: Bundles | null;
-  /** What is drawn of mistakes: apart, so that all else is as it is without them. */
+  /** A separate random source for mistakes, so that all other draws are unaffected. */
   readonly #mistaking: Random;
   readonly #taken = new Set<Origin>();
   #healing = false;
@@ -158,7 +158,7 @@ class History {
       operations ? `${this.#pick(['n', 'n', 'l', 'm'])}${i}` : `k${i}`,
     );
     const founders = range(2 + this.#random.below(3)).map(() => this.#join());
-    // Most know each other from the start. Others write alone, or in groups, before they meet.
+    // Most know each other from the start. Others write alone, or in groups, before they sync.
     if (this.#random.below(4) === 0) return;
     for (const node of founders) {
       for (const peer of founders) node.replica.meet(peer.replica.origin);
@@ -193,7 +193,7 @@ class History {
         this.#restart(node);
         return null;
       }
-      // It does not live to answer what comes next.
+      // It dies before it answers the next request.
       node.doom(true);
       dice = this.#random.below(100 - this.#mix.restart);
     }
@@ -228,7 +228,7 @@ class History {
     return node;
   }
 
-  /** True if what the node did is durable; otherwise it has died, and begun again. */
+  /** True if the node's changes are durable; otherwise it has died and restarted. */
   #keeps(node: Node): boolean {
     if (node.keep()) return true;
     this.#restart(node);
@@ -284,7 +284,7 @@ class History {
     );
   }
 
-  /** Half of the values have a time to live. It ends within the history only where anything is written. */
+  /** Half of the values have a time to live. It expires within the history only on keys that take any operation. */
   #limited(key: string, operation: KvOperation): KvOperation {
     if (operation.kind !== 'put' && operation.kind !== 'putIfAbsent') return operation;
     if (this.#lasting.below(2) === 0) return operation;
@@ -292,7 +292,9 @@ class History {
     return { ...operation, ttlMs };
   }
 
-  /** Now and then, where anything is written, a merge; by a procedure that some have not yet, too. */
+  /**
+   * Occasionally a merge, on keys that take any operation; sometimes with a procedure that some replicas still lack.
+   */
   #merged(key: string): KvOperation | null {
     if (useOf(key) !== 'any' || this.#merging.below(3) > 0) return null;
     const value = encoder.encode(`${this.#merging.below(50)}`);

@@ -123,7 +123,7 @@ function getsWhole(late: Home, peers: readonly KvReplica[], now: number): boolea
   return !late.replica.isBehind;
 }
 
-/** All hear from all; then all must show the same. */
+/** All replicas sync with each other; then all must show the same. */
 function judge(members: readonly KvReplica[], late: Home, now: number): string | null {
   for (let round = 0; round < 20; round++) {
     for (const to of [...members, late.replica]) {

@@ -13,7 +13,7 @@ const HEAL_ROUNDS = 60;
 const order = stampOrder('higher');
 const [encoder, decoder] = [new TextEncoder(), new TextDecoder()];
 
-/** What operators do in each world, in addition to partitions, absences, restarts and transfers that are cut. */
+/** What operators do in each world, in addition to partitions, absences, restarts and interrupted transfers. */
 export const WORLDS = {
   near: { horizonMs: null },
   away: { horizonMs: 1_500 },
@@ -446,7 +446,7 @@ function times(value: string | null, { operation }: Written): number {
   return (value ?? '').split(';').filter((part) => `${part};` === decoder.decode(operation.bytes)).length;
 }
 
-/** The value that the writes come to in the order of their stamps. */
+/** The value that results from the writes in stamp order. */
 function replay(writes: readonly Written[], now: number): string | null {
   const folding = kvMachine.begin(undefined);
   for (const { operation, stamp } of writes.toSorted((a, b) => order(a.stamp, b.stamp))) {

@@ -36,7 +36,7 @@ function playRestored(seed: number): string | null {
     home.replica.leave(now);
     open(home, home.storage, Math.max(home.latest, home.replica.membership.latestOf(home.replica.id)) + 1);
   };
-  /** Does as drivers do. Returns why the pull was refused, or null. */
+  /** Acts like a driver. Returns why the pull was refused, or null. */
   const pull = (to, from) => {
     const request = to.replica.nextPull(from.replica.id, LIMITS);
     to.replica.interrupted(from.replica.id);

@@ -41,7 +41,7 @@ interface Node {
   highestLimit: number;
   readonly replica: Replica<KvOperation, Uint8Array>;
   readonly storage: MemoryStorage<KvOperation>;
-  /** The bundles that were made of it, each with one who answers from it to all. */
+  /** Its exported bundles, each with one responder for all importers. */
   readonly bundles: { readonly bundle: Bundle; readonly peer: BundlePeer }[];
   /** Pulls in flight, by peer: a request, or the batch that answers it; null before the next request. */
   readonly pulls: Map<Node, { readonly request: PullRequest; readonly batch: PullBatch<KvOperation> | null } | null>;
@@ -75,7 +75,7 @@ export function runSchedule(seed: number, clock: 'logical' | 'hybrid' = 'logical
     const node = pick(random, nodes);
     const reader = pick(random, readers);
     const key = pick(random, keys);
-    // A program's sessions hear from each other how late it is.
+    // A program's sessions share their knowledge of the time.
     if (letting.below(3) === 0) reader.session.heard(pick(letting, nodes).replica.seen().highestTime());
     if (clock === 'hybrid') {
       time.now += random.below(100);

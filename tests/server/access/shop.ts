@@ -41,7 +41,7 @@ export class Shop {
     return this.authority.certificate.toString();
   }
 
-  /** Opens a replica in this process, which listens and exchanges writes often. */
+  /** Opens a replica in this process, which listens and syncs often. */
   async open(id: string, peers: readonly EmbeddedReplica[] = [], more: Partial<OpenOptions> = {}) {
     const replica = await openReplica({
       id,
@@ -130,7 +130,7 @@ export function codeOf(call: Promise<unknown>): Promise<string> {
   );
 }
 
-/** Waits until `look` gives what is expected, and returns what it gave last. */
+/** Polls `look` until it returns what is expected, and returns its last result. */
 export async function eventually<T>(look: () => Promise<T>, isDue: (found: T) => boolean): Promise<T> {
   for (let tries = 0; ; tries++) {
     const found = await look();

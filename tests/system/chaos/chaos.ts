@@ -49,7 +49,7 @@ const PHASE_SECONDS = 120;
 interface Offers {
   readonly smallDisk: SmallDisk | null;
   readonly fileLimit: boolean;
-  /** What replicas are started through; null if their folders cannot be made read-only. */
+  /** The command prefix for starting replicas; null if their folders cannot be made read-only. */
   readonly launcher: readonly string[] | null;
 }
 
@@ -198,7 +198,7 @@ async function play(scene: Scene): Promise<void> {
   }
 }
 
-/** Resolves with when the faults were called off. */
+/** Resolves with the time at which the faults were stopped. */
 async function playPhase(
   { options, offers, cluster, load, monitor, tally }: Scene,
   phase: number,

@@ -6,7 +6,7 @@ import type { LifeEvent } from '../../../src/lab/check/history.js';
 import { FaultyProxy } from './proxy.js';
 import type { ChaosReplica } from './replica.js';
 
-/** While nothing at all moves for so long, nothing will any more. */
+/** After this long without any progress, none is expected. */
 const STUCK_MS = 90_000;
 const POLL_MS = 100;
 
@@ -18,10 +18,10 @@ interface ClusterParts {
   readonly onCutInFrame: () => void;
 }
 
-/** Replicas, and a proxy for every way that one reaches another. */
+/** Replicas, and a proxy for each direction between any two. */
 export class ChaosCluster {
   readonly replicas: ReadonlyMap<string, ChaosReplica>;
-  /** By `a>b`: from who makes the connection to whom. Those of clients are here too. */
+  /** By `a>b`, from the connecting side to its target. Includes those of clients. */
   readonly proxies = new Map<string, FaultyProxy>();
   readonly #parts: ClusterParts;
   /** Those that have joined, whether they run or not. */
@@ -71,7 +71,7 @@ export class ChaosCluster {
     for (const other of this.#joined) {
       if (other === id) continue;
       await replica.link(other, this.proxy(id, other).address);
-      // Who does not run links all when it is started again.
+      // A replica that is down links with all others when it restarts.
       await this.#link(other, id).catch(() => undefined);
     }
   }
@@ -86,7 +86,7 @@ export class ChaosCluster {
     this.#life(id, this.#incarnations.get(id) ?? 0, 'end');
   }
 
-  /** Has another replica say that this one will not return. False if none could. */
+  /** Asks another replica to retire this one. False if none could. */
   async retire(id: string): Promise<boolean> {
     for (const other of this.#joined) {
       if (other === id || !this.replica(other).isRunning) continue;
@@ -101,7 +101,7 @@ export class ChaosCluster {
     return false;
   }
 
-  /** Takes a replica out for good, disk and all; under its name a newcomer can join. */
+  /** Removes a replica permanently, with its disk. A new replica can join under its name. */
   async remove(id: string): Promise<void> {
     await this.kill(id);
     if (!(await this.retire(id))) throw new Error(`nobody could retire ${id}`);
@@ -150,7 +150,7 @@ export class ChaosCluster {
     });
   }
 
-  /** Waits until all has left the logs. */
+  /** Waits until the logs are fully compacted. */
   async foldAll(): Promise<void> {
     await this.#waitUntil((all) => all.every(({ writes }) => writes === 0), true);
   }

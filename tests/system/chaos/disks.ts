@@ -4,9 +4,7 @@ import { join } from 'node:path';
 import { messageOf } from '../../../src/base/errors.js';
 import { LOG_FOLDER, TABLE_FOLDER } from '../../../src/kv/storage/node/data-directory.js';
 
-/*
- * Faults of disks, as far as the system lets a test make them: each offer says in words why there is none.
- */
+/* Disk faults, as far as the system lets a test inject them. Each one that is unavailable gives the reason. */
 
 const SMALL_DISK_MIB = 256;
 const SMALL_DISK_NAME = 'barista-chaos';
@@ -77,7 +75,7 @@ export function limitFiles(pid: number, bytes: number | null): void {
   run('prlimit', ['--pid', `${pid}`, `--fsize=${bytes ?? 'unlimited'}:`]);
 }
 
-/** What a program is to be started through so that `setWritable` means something to it; or why there is nothing. */
+/** The command prefix that makes `setWritable` affect a program, or why there is none. */
 export function launcherForReadOnly(): readonly string[] | string {
   if (!isRoot) return [];
   const [file = '', ...args] = AS_A_USER;

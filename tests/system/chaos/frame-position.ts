@@ -1,6 +1,6 @@
 const LENGTH_BYTES = 4;
 
-/** Follows a stream of frames, each with its length before it, so that it can be said where one ends. */
+/** Tracks frame boundaries in a stream of length-prefixed frames. */
 export class FramePosition {
   #length = 0;
   #lengthBytes = 0;

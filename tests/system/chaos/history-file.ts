@@ -4,7 +4,7 @@ import type { Header, History, HistoryEvent } from '../../../src/lab/check/histo
 const BUFFERED_MAX = 64 * 1024;
 const READ_BYTES = 1024 * 1024;
 
-/** A history on disk as it grows: nothing of it stays in memory. */
+/** A history that is streamed to disk, and not kept in memory. */
 export class HistoryFile {
   readonly path: string;
   readonly #header: Header;
@@ -23,7 +23,7 @@ export class HistoryFile {
     this.#write(event);
   }
 
-  /** What was recorded so far; read from the file as it is gone through. */
+  /** The events recorded so far, read lazily from the file. */
   history(): History {
     this.flush();
     const { path } = this;

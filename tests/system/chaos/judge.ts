@@ -1,7 +1,7 @@
 import { checkHistory } from '../../../src/lab/check/check.js';
 import type { History } from '../../../src/lab/check/history.js';
 
-/** What the checkers find in the history; how much each looked at is printed. */
+/** The checkers' findings for the history. Prints how much each examined. */
 export function judge(history: History, print: (line: string) => void): string[] {
   const { reads, writes, states, checks, violations } = checkHistory(history);
   const count = (n: number): string => n.toLocaleString('en');

@@ -32,7 +32,7 @@ export interface LoadOptions {
   readonly ended: (event: WriteEvent | ReadEvent) => void;
 }
 
-/** Clients that write and read, each with guarantees of its own, and go from replica to replica. */
+/** Clients that write and read, each with its own guarantees, and move between replicas. */
 export class Load {
   readonly #clients: readonly RoamingClient[];
 
@@ -40,12 +40,12 @@ export class Load {
     this.#clients = clientIds(options.clients).map((id, i) => new RoamingClient(cluster, options, id, i));
   }
 
-  /** Done when every client has ended what it was at, once `signal` says so. */
+  /** Resolves when every client has finished its current operation after `signal` fires. */
   async run(signal: AbortSignal): Promise<void> {
     await Promise.all(this.#clients.map((client) => client.run(signal)));
   }
 
-  /** Has every client read what it knows at every replica, all of which are there: returns what was refused. */
+  /** Makes every client read its known keys at every replica, all of which must be up. Returns what was refused. */
   async readAll(): Promise<string[]> {
     const refused = await Promise.all(this.#clients.map((client) => client.readAll()));
     return refused.flat();
@@ -116,7 +116,7 @@ class RoamingClient {
     this.#client.close();
   }
 
-  /** A machine that has much else to do may be late with an answer. */
+  /** A busy machine may reply late. */
   async #readWell(key: string): Promise<ReadEvent> {
     for (let tries = 1; ; tries++) {
       const event = await this.#client.get(key);

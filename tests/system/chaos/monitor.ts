@@ -8,7 +8,7 @@ const PERIOD_MS = 250;
 const COMPACT_ONE_IN = 4;
 const COMPACT_MS = 1_000;
 
-/** Looks at one replica after the other, as an operator does, and counts what it sees. */
+/** Polls one replica after the other, as an operator does, and counts what it sees. */
 export class Monitor {
   readonly #cluster: ChaosCluster;
   readonly #tally: Tally;

@@ -5,9 +5,9 @@ import { FramePosition } from './frame-position.js';
 /** What a link does to the bytes of one direction. */
 export interface Conditions {
   readonly delayMs: number;
-  /** Null: as many as come. */
+  /** Null: unlimited. */
   readonly bytesPerSecond: number | null;
-  /** True: takes the bytes and passes nothing on, as half of a link does that has lost the other. */
+  /** True: drops all bytes, like one direction of a half-open link. */
   readonly swallows: boolean;
   /** `split`: chunks of a few bytes; `coalesce`: bytes that arrive close together form one chunk. */
   readonly chunks: 'as they come' | 'split' | 'coalesce';
@@ -34,7 +34,7 @@ const SPLIT_TOTAL_MAX = 4 * 1024;
 const COALESCE_MS = 25;
 
 export interface PipeEvents {
-  /** The connection is to end at once. */
+  /** The connection must close immediately. */
   cut(): void;
   /** A frame was truncated. */
   cutInFrame(): void;
@@ -42,7 +42,7 @@ export interface PipeEvents {
 
 /** One direction of a connection through the proxy. */
 export class Pipe {
-  /** True once it took bytes that it never passed on: what follows could not be understood any more. */
+  /** True once it has dropped bytes, after which the stream cannot be parsed. */
   hasSwallowed = false;
   readonly #from: Socket;
   readonly #to: Socket;

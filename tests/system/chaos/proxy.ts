@@ -64,7 +64,7 @@ export class FaultyProxy {
     }
   }
 
-  /** Cuts every connection, and lets no new one through until as many `unblock`s. */
+  /** Closes every connection, and blocks new ones until a matching number of `unblock` calls. */
   block(): void {
     this.#blocks += 1;
     this.cut();

@@ -20,7 +20,7 @@ export interface ReplicaSpec {
   readonly dataDir: string;
   /** Where its log and the step of its clock are. */
   readonly folder: string;
-  /** What its process is started through. */
+  /** The command prefix of its process. */
   readonly launcher: readonly string[];
   readonly retryWindowMs: number;
   readonly antiEntropyMs: number;
@@ -96,7 +96,7 @@ export class ChaosReplica {
     await this.#process?.kill();
   }
 
-  /** Loses its disk, while it does not run: it will come back as a newcomer. */
+  /** Wipes its disk while it is down, so that it returns as a new replica. */
   wipe(incarnation: number): void {
     rmSync(this.dataDir, { recursive: true });
     mkdirSync(this.dataDir, { mode: 0o700 });
@@ -111,7 +111,7 @@ export class ChaosReplica {
     this.#process?.resume();
   }
 
-  /** Has its wall clock be so much ahead of the machine's. */
+  /** Sets its wall clock this far ahead of the machine's. */
   stepClock(ms: number): void {
     writeFileSync(this.#clockFile, `${ms}`);
     if (this.#process?.pid !== undefined && this.isRunning) process.kill(this.#process.pid, 'SIGUSR2');
@@ -171,7 +171,7 @@ export class ChaosReplica {
   }
 }
 
-/** A program that has the wall clock of its process step by what `file` says, at each SIGUSR2. */
+/** A program that steps the wall clock of its process by the amount in `file`, at each SIGUSR2. */
 function steppedClock(file: string): string {
   return `import { readFileSync } from 'node:fs';
 const now = Date.now;

@@ -59,7 +59,7 @@ export interface World {
   readonly clientLinks: readonly string[];
 }
 
-/** How often each kind is drawn, against the others. */
+/** The relative weight of each kind. */
 const WEIGHTS: Readonly<Record<Exclude<FaultKind, 'join'>, number>> = {
   kill: 10,
   pause: 8,
@@ -90,7 +90,7 @@ const PAUSE_MS_MAX = 1_500;
 const CLOCK_STEP_MS_MAX = 700;
 const RETIRED_MS_MAX = 1_500;
 
-/** All that is to go wrong, drawn from the seed alone. */
+/** The whole fault schedule, drawn from the seed alone. */
 export function drawSchedule(seed: number, durationMs: number, world: World): Fault[] {
   return new Drawing(seededRandom(seed), durationMs, world).draw();
 }
@@ -100,7 +100,7 @@ class Drawing {
   readonly #durationMs: number;
   readonly #world: World;
   readonly #faults: Fault[] = [];
-  /** Until when a replica or link has its hands full. */
+  /** Until when a replica or link is busy with a fault. */
   readonly #busy = new Map<string, number>();
   readonly #kinds: readonly FaultKind[];
 

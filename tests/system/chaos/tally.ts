@@ -1,7 +1,7 @@
 import type { ReadEvent, WriteEvent } from '../../../src/lab/check/history.js';
 import type { Fault } from './schedule.js';
 
-/** What a run comes to, counted. */
+/** The counters of a run. */
 export class Tally {
   readonly violations: string[] = [];
   folds = 0;

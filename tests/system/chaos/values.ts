@@ -8,7 +8,7 @@ export function makeValue(name: string, bytes: number): string {
   return `${name}|${bytes}|${FILLING.repeat(Math.ceil(bytes / FILLING.length)).slice(0, bytes)}`;
 }
 
-/** The name; the value as it is, with a word to the reader, if it is not one that was made. */
+/** The name; or, for a value that was never generated, the value itself with a note. */
 export function nameOf(value: string): string {
   const [name = '', bytes = ''] = value.split('|', 2);
   return value === makeValue(name, Number(bytes)) ? name : `damaged: ${value}`;

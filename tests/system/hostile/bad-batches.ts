@@ -10,7 +10,7 @@ import { type AskedPull, replyFrame } from './fake-peer.js';
 import { LARGE_KEY, SPECIAL_NAMES, TARGET_ID } from './target.js';
 import { bool, entry, type Fields, i32, i64, list, origin, struct, text, vector } from './values.js';
 
-/** What a peer should not answer to a pull, and the code that the pull ends with. */
+/** An invalid reply to a pull, and the code that the pull fails with. */
 export interface BadBatch {
   readonly name: string;
   readonly answer: (peer: string, asked: AskedPull) => void;
@@ -113,7 +113,7 @@ const plain = (peer: string, time = 1, key = 'k'): { origin: string; time: numbe
   time,
   key,
 });
-/** One write of which some part was put in the place of what it should be. */
+/** One write with some part replaced by invalid bytes. */
 const write = (
   parts: Partial<Record<'origin' | 'client' | 'time' | 'clientTime' | 'key' | 'operation', Uint8Array>>,
 ): Buffer =>
@@ -127,7 +127,7 @@ const write = (
     parts.key ?? Buffer.concat([number(0), string('k')]),
     parts.operation ?? Buffer.concat([number(3), Buffer.from('v')]),
   ]);
-/** What they are made of, which nothing is wrong with. */
+/** The valid write that they are derived from. */
 export const GOOD_WRITE = write({});
 const operation = (kind: number, body: string | Uint8Array): Buffer =>
   write({ operation: Buffer.concat([number(1), number(kind), string(body)]) });
@@ -255,7 +255,7 @@ const pageOf = (peer: string, fields: Partial<Parameters<typeof page>[0]>): Fiel
   7: page({ time: T(), vector: vector(entry(peer, T())), entries: NO_WRITES, ...fields }),
 });
 
-/** Batches that can be read, and say what cannot be. Nothing of them is kept. */
+/** Batches that decode but are semantically invalid. Nothing of them is kept. */
 export const LIES: readonly BadBatch[] = [
   batchWith('from another', 'ERR_IDENTITY', () => ({ 1: origin('another') })),
   batchWith('from who asks', 'ERR_IDENTITY', () => ({ 1: origin(TARGET_ID) })),

@@ -4,8 +4,8 @@ import type { MethodName } from './values.js';
 export type ServiceName = 'client' | 'replication' | 'admin';
 
 /**
- * What the server does about it: answers the call with a code and serves on; says a code and ends the connection; answers
- * as it would any call that changes nothing; or says nothing and serves on.
+ * The server's reaction: it fails the call with a code and keeps serving; sends a code and closes the connection;
+ * replies as to any call that changes nothing; or sends nothing and keeps serving.
  */
 export type Expected =
   | { readonly kind: 'refused'; readonly code: string }
@@ -13,11 +13,11 @@ export type Expected =
   | { readonly kind: 'answered'; readonly value?: unknown }
   | { readonly kind: 'unanswered' };
 
-/** Bytes that no client, peer or operator should send, and what becomes of them. */
+/** Bytes that no client, peer or operator should send, and their expected outcome. */
 export interface BadInput {
   readonly name: string;
   readonly service: ServiceName;
-  /** Whose reply the answer is read as. */
+  /** The method as whose reply the response is decoded. */
   readonly method: MethodName;
   readonly bytes: () => Uint8Array;
   readonly expected: Expected;

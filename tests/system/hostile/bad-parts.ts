@@ -2,7 +2,7 @@ import { WireType } from '../../../src/base/thrift-types.js';
 import { type BadInput, badInput, refusedWith } from './bad-input.js';
 import { callWith, i64, list, struct, text, type Value } from './values.js';
 
-/* Batches of clients that are none. */
+/* Invalid client batches. */
 
 const PUT = (value: string | Uint8Array = 'v'): Value => struct({ 1: struct({ 1: text(value) }) });
 const part = (key: string | Uint8Array, operation = PUT()): Value => struct({ 1: text(key), 2: operation });

@@ -7,8 +7,8 @@ import { type Dump, Target } from './target.js';
 import { entry, vector } from './values.js';
 
 /*
- * A real replica pulls from peers that answer what no peer should. The pull ends with its code; nothing of the answer is
- * kept, and the replica serves on.
+ * A real replica pulls from peers that send invalid replies. The pull fails with its code, nothing of the reply is
+ * kept, and the replica keeps serving.
  */
 
 const TRIES_MAX = 10;
@@ -24,7 +24,7 @@ beforeAll(async () => {
 
 afterAll(() => target.stop());
 
-/** Has the replica pull from a peer that gives this answer; how that ends. Each peer is another. */
+/** Makes the replica pull from a peer that sends this reply, and returns the outcome. Each call uses a new peer. */
 async function pullFrom(answer: (peer: string, asked: AskedPull) => void): Promise<string | null> {
   const id = `peer ${++peers}`;
   const peer = await FakePeer.listen((asked) => answer(id, asked));
@@ -46,7 +46,7 @@ describe.each<[string, readonly BadBatch[]]>([
 
   test.each(cases.map((it) => [it.name, it] as const))('%s', async (_name, { answer, code }) => {
     let found = await pullFrom(answer);
-    // The replica gives a neighbour two seconds, in which a busy machine may not come to what is large.
+    // The replica gives a neighbour two seconds, which may be too short for a large reply on a busy machine.
     for (let tried = 1; found === 'ERR_TIMEOUT' && code !== found && tried < TRIES_MAX; tried++) {
       found = await pullFrom(answer);
     }

@@ -9,8 +9,8 @@ import { WHOLE_CALLS } from './framing.js';
 import { type Dump, LARGE_KEY, SPECIAL_NAMES, Target } from './target.js';
 
 /*
- * Each bad input of the catalogue, sent to a real replica. After each, the replica serves on; after each family its data,
- * its vector and its status are what they were, no connection is left open, and its memory has kept within its bound.
+ * Each bad input of the catalogue, sent to a real replica. After each, the replica keeps serving. After each family its
+ * data, vector and status are unchanged, no connection is left open, and its memory has stayed within its bound.
  */
 
 let target: Target;

@@ -15,7 +15,7 @@ import {
   vector,
 } from './values.js';
 
-/* Lists that are not as long as they say, and very long ones; what nests deep; fields that nobody knows. */
+/* Lists with false lengths, very long lists, deep nesting, and unknown fields. */
 
 const PROTOCOL = refusedWith('ERR_PROTOCOL');
 const MILLIONS = 15_000_000;
@@ -84,7 +84,7 @@ function vectors({ method, name, with: withVector }: VectorPlace): readonly BadI
   ];
 }
 
-/** A get with a field more, that nobody knows. */
+/** A get with an extra, unknown field. */
 const getWith = (type: number, bytes: Uint8Array, id = 50): Buffer =>
   call('get', structWith({ 1: text('k') }, bytesOf.field(type, id, bytes)));
 const absent = answered({ kind: 'absent' });

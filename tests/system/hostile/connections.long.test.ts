@@ -24,7 +24,7 @@ async function startTarget(): Promise<Target> {
   return target;
 }
 
-/** Sockets that end with the test. What becomes of them is the server's to say. */
+/** Sockets that close with the test. The server may close them earlier. */
 function open(target: Target, count: number, allowHalfOpen = false): Promise<readonly Socket[]> {
   const sockets = Array.from({ length: count }, () => {
     const socket = connect({ ...target.address, allowHalfOpen });
@@ -42,7 +42,7 @@ function get(key: string, sequenceId = 1): Buffer {
   return callFrame(METHODS.get, { key, needs: null }, sequenceId);
 }
 
-/** A client that comes now is served, if it comes again when it is turned away. */
+/** A new client is served, if it retries when it is rejected. */
 async function expectServed(target: Target): Promise<void> {
   const attempt = async (): Promise<string | null> => {
     try {

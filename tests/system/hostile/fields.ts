@@ -307,7 +307,7 @@ const BOOLS: readonly Place[] = [
   place('stabilize', 'compact', (value) => ({ 3: value })),
 ];
 
-/** Names that mean something to the language, where they can be said without changing anything. */
+/** Names that are special in JavaScript, in fields where they change nothing. */
 function specialNames(name: string): readonly BadInput[] {
   const absent = [text(`${name} `)] as const;
   return [
@@ -352,7 +352,7 @@ const FAR: readonly (readonly [string, () => number])[] = [
   ['2^53 - 1', () => Number.MAX_SAFE_INTEGER],
 ];
 
-/** Numbers that may be, but mean what cannot be; and those that may be. */
+/** Well-formed numbers with an invalid meaning, and valid ones. */
 const EDGES: readonly BadInput[] = [
   ...FAR.map(([name, time]) =>
     badInput(
@@ -505,7 +505,7 @@ const EDGES: readonly BadInput[] = [
   badInput('retire', 'itself', () => callWith('retire', { 1: text(TARGET_ID) }), refusedWith('ERR_IDENTITY')),
 ];
 
-/** Of another cluster, version or identity, or with claims of what was never given. */
+/** Of another cluster, version or identity, or with claims of stamps that were never issued. */
 function strangers(
   method: 'pull' | 'news',
   claim: (entry: Value) => Readonly<Record<number, Value>>,

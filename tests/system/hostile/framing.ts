@@ -15,7 +15,7 @@ import {
   text,
 } from './values.js';
 
-/* Frames, headers and messages that cannot be, and those of every method. */
+/* Invalid frames, headers and messages, and those of every method. */
 
 const random = (length: number): Buffer => Buffer.from(Array.from({ length }, (_, i) => (i * 167 + 13) & 0xff));
 const GET_HEAD = message('KeyValue:get', Buffer.alloc(0));

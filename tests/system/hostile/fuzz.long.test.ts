@@ -30,8 +30,8 @@ import { PATIENCE_MS, TARGET, Target, TERMS } from './target.js';
 import { bool, call, entry, METHOD_NAMES, REQUESTS, struct, vector } from './values.js';
 
 /*
- * Valid frames with something changed. Whatever comes of it, nothing may throw, hang or get through that breaks a bound;
- * `npm run fuzz -- --frames N --seed S` plays more of it. Frame i of a seed is always the same.
+ * Mutations of valid frames. Nothing may throw, hang, or get through that breaks a bound. `npm run fuzz -- --frames N
+ * --seed S` runs more. Frame i of a seed is always the same.
  */
 
 const FRAMES = Number(process.env['BARISTA_FUZZ_FRAMES'] ?? 1_000_000);
@@ -119,7 +119,7 @@ function batchFrames(now: number): readonly Buffer[] {
   ].map((it) => replyFrame(it, 1));
 }
 
-/** Frame `i`: each is drawn by itself, so that it can be had again without those before. */
+/** Frame `i`. Each is drawn independently, so that it can be reproduced without the earlier ones. */
 function frameAt(i: number, from: readonly Buffer[]): Buffer {
   const random = seededRandom(SEED * 1_000_003 + i);
   const any = (): Buffer => from[random.below(from.length)] as Buffer;
@@ -131,7 +131,7 @@ function found(bytes: Buffer, what: unknown): Error {
   return new Error(`${text}\nnpm run fuzz -- --frame ${bytes.toString('hex')}`);
 }
 
-/** What may be said of every frame: it is one, or it is refused as none. */
+/** The invariant for every frame: it decodes, or is refused as invalid. */
 function openFrame(bytes: Buffer): { readonly reader: BinaryReader; readonly header: MessageHeader } | null {
   const splitter = new FrameSplitter(FRAME_BYTES_MAX);
   const reader = new BinaryReader();
@@ -297,7 +297,7 @@ async function sendTo(target: Target, client: RawClient, bytes: Buffer): Promise
   }
 }
 
-/** Whatever is changed in them, these call for nothing outside the replica, and do not end it. */
+/** However they are mutated, these calls reach nothing outside the replica, and do not shut it down. */
 const SAFE_CALLS = CALL_FRAMES.filter(
   (bytes) => !/Admin:(?:shutdown|link|stabilize|retire)/.test(bytes.toString('latin1')),
 );

@@ -2,7 +2,7 @@ import { answered, type BadInput, badInput, refusedWith } from './bad-input.js';
 import { TARGET_ID } from './target.js';
 import { callWith, entry, i32, stamp, struct, text, type Value, vector } from './values.js';
 
-/** Requests for what became of writes that may be, but mean what cannot be; and those that may be. */
+/** Well-formed requests for write outcomes with an invalid meaning, and valid ones. */
 export const HISTORY_EDGES: readonly BadInput[] = [
   badInput(
     'history',

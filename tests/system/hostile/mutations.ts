@@ -1,6 +1,6 @@
 import type { Random } from '../../../src/base/random.js';
 
-/* What goes wrong with bytes on their way, or is done to them: one or a few changes to a frame that was valid. */
+/* Accidental or deliberate corruption: one or a few changes to a valid frame. */
 
 /** Bytes with special meaning: types, lengths, signs, and the ends of varints. */
 const TELLING = [0, 1, 2, 8, 10, 11, 12, 13, 14, 15, 0x7f, 0x80, 0xc0, 0xed, 0xfe, 0xff] as const;
@@ -85,8 +85,8 @@ const MUTATIONS: readonly Mutation[] = [
 ];
 
 /**
- * A frame with one to four changes behind its length, which says the truth about what is left but once in sixteen times.
- * `other` is what parts are taken of.
+ * A frame with one to four changes after its length prefix, which is correct in 15 of 16 cases. `other` is the source
+ * of spliced parts.
  */
 export function mutated(frame: Buffer, other: Buffer, random: Random): Buffer {
   let payload: Buffer = Buffer.from(frame.subarray(LENGTH_BYTES));

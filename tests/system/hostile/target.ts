@@ -55,7 +55,7 @@ export const TERMS: ClusterTerms = {
 export const LARGE_KEY = 'large';
 
 const KEYS = 200;
-/** Names that are special to the language, and must be to nothing else. */
+/** Names that are special in JavaScript, and must not be special to Barista. */
 export const SPECIAL_NAMES = ['__proto__', 'constructor', 'toString', 'hasOwnProperty', 'valueOf'] as const;
 
 /** Everything a hostile peer or client could have changed. */
@@ -125,7 +125,7 @@ export class Target {
     this.#control = new ReplicaConnection({ address: this.#address });
   }
 
-  /** Ends the process at once, as a crash would; its data stays. */
+  /** Kills the process, as a crash would; its data stays. */
   async kill(): Promise<void> {
     this.#control?.close();
     this.#control = null;
@@ -173,7 +173,7 @@ export class Target {
     return this.ask((replica, timeoutMs, done) => replica.unlink({ peer: peer as ReplicaId }, timeoutMs, done));
   }
 
-  /** Has it pull from `peer`; the code of how that ended, null if well, 'unfinished' if not within `budgetMs`. */
+  /** Makes it pull from `peer`. Returns the error code, null on success, or 'unfinished' after `budgetMs`. */
   async pullFrom(peer: string, budgetMs = PATIENCE_MS / 2, compact = false): Promise<string | null> {
     const request = { peers: [peer as ReplicaId], budgetMs, compact };
     const { outcomes } = await this.ask<StabilizeReply>((replica, timeoutMs, done) =>
@@ -184,7 +184,7 @@ export class Target {
     return outcome.error?.code ?? (outcome.done ? null : 'unfinished');
   }
 
-  /** The server answers who behaves. */
+  /** The server answers a well-behaved client. */
   async expectAlive(): Promise<void> {
     expect([this.#process?.exitCode, this.#process?.signalCode], this.lastWords()).toEqual([null, null]);
     const reply = await this.read('key 7');
@@ -237,12 +237,12 @@ export class Target {
     writeFileSync(`/proc/${this.pid}/clear_refs`, '5');
   }
 
-  /** By how many MB its memory has been above what it took at rest, at most, since the peak is watched. */
+  /** Its peak memory above the baseline, in MB, since the peak was reset. */
   get grownMb(): number {
     return this.#statusMb('VmHWM') - this.#rssAtRest;
   }
 
-  /** No connection is left but those of rest, and memory stayed within its bound. */
+  /** Only the baseline connections are left, and memory stayed within its bound. */
   async expectAtRest(growthMbMax = GROWTH_MB_MAX): Promise<void> {
     for (let waited = 0; this.fds > this.#fdsAtRest && waited < PATIENCE_MS; waited += 50) await delay(50);
     expect(this.fds, `open files: ${this.#openFiles()}`).toBeLessThanOrEqual(this.#fdsAtRest);
@@ -261,7 +261,7 @@ export class Target {
     );
   }
 
-  /** What its open files and connections are, for who must find out which of them stayed. */
+  /** Describes its open files and connections, for finding a leak. */
   #openFiles(): string {
     const links = readdirSync(`/proc/${this.pid}/fd`).map((fd) => {
       try {

@@ -13,7 +13,10 @@ import { CLI } from '../../support/barista.js';
 import { isLong } from '../../support/length.js';
 import { hasTool } from '../../support/tools.js';
 
-/* The small programs of clients/barista-sql, made and run by the commands of their README, against a real cluster, and in the short run a member alone. */
+/*
+ * The small programs of clients/barista-sql, built and run by the commands of their README, against a real cluster (a
+ * single member in the short run).
+ */
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 const folder = mkdtempSync(join(tmpdir(), 'barista-sql-clients-'));

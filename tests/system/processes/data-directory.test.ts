@@ -8,7 +8,7 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { runHere } from '../../cli/here.js';
 import { BARISTA } from './fixture-commands.js';
 
-/* Replicas as processes over directories that were damaged or copied, as an operator meets them. */
+/* Replica processes over damaged or copied directories, as an operator sees them. */
 
 const [NODE, ...CLI] = BARISTA;
 const PATIENCE_MS = 60_000;

@@ -20,7 +20,7 @@ interface MasterFixture {
   readonly replicas: readonly number[];
   /** The processes of its run that are no replicas, as they are now. */
   watchdogs(): readonly number[];
-  /** Resolves with what ended it. */
+  /** Resolves with its exit status or signal. */
   readonly exited: Promise<NodeJS.Signals | number | null>;
   /** Resolves when it has printed the next line. */
   nextLine(): Promise<string>;
@@ -53,7 +53,7 @@ export function killAll(pids: readonly number[]): void {
     try {
       process.kill(pid, 'SIGKILL');
     } catch {
-      // It ended by itself.
+      // It has already exited.
     }
   }
 }

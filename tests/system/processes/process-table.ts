@@ -14,7 +14,7 @@ export async function eventually(what: string, holds: () => boolean): Promise<vo
   }
 }
 
-/** The processes that have the text on their command line. Ended ones that nobody has taken note of do not count. */
+/** The processes that have the text on their command line. Zombies do not count. */
 export function processesWith(text: string): readonly number[] {
   return commandLines()
     .filter(({ args }) => args.includes(text))

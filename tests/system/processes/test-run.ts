@@ -10,7 +10,7 @@ export interface TestRun {
   readonly directory: string;
   open(basePort?: number | null): Run;
   start(run: Run, spec?: Partial<ReplicaSpec>): ReplicaProcess;
-  /** Has `end` called when the test is over, however it went. */
+  /** Calls `end` after the test, whether it passed or failed. */
   finally(end: () => unknown): void;
 }
 

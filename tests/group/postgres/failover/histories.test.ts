@@ -20,7 +20,7 @@ test('no acknowledged commit is lost, one primary serves, and a majority recover
     acknowledgements += history.acknowledgements;
     for (const step of history.crashSteps) crashed.add(step);
   }
-  // The search has seen what it is about.
+  // The search was not vacuous.
   expect(epochs).toBeGreaterThan(3 * COUNT);
   expect(acknowledgements).toBeGreaterThan(20 * COUNT);
   if (COUNT >= 1_000) expect([...crashed]).toEqual(expect.arrayContaining(STEPS));

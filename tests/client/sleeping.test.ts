@@ -13,7 +13,7 @@ afterEach(async () => {
   for (const close of closers.splice(0).reverse()) await close();
 });
 
-/** Forwards connections to the port. With `isCut`, the next reply is lost, and its connection with it. */
+/** Forwards connections to the port. While `cut.onAnswer` is set, the next reply is lost, and its connection with it. */
 async function lineTo(port: number, cut: { onAnswer: (() => void) | null; requests: number }): Promise<number> {
   const sockets = new Set<Socket>();
   const server: Server = createServer((client) => {

@@ -106,7 +106,7 @@ describe('the schemas are those of barista.thrift', () => {
     expect(shapes.get(name)).toEqual({ kind: 'enum', name, members: mapValues(keyBy(members, 'name'), 'value') });
   });
 
-  test('and include no others', () => {
+  test('with none missing or extra', () => {
     const names = [...idl.structs, ...idl.enums].map(({ name }) => name);
     expect([...shapes.keys()].sort()).toEqual(names.sort());
   });
@@ -132,7 +132,7 @@ describe('the methods are those of barista.thrift', () => {
     );
   }
 
-  test('and include no others', () => {
+  test('with none missing or extra', () => {
     const names = idl.services.flatMap((service) => service.functions.map(({ name }) => `${service.name}:${name}`));
     expect(methods.map(({ service, name }) => `${service}:${name}`).sort()).toEqual(names.sort());
   });

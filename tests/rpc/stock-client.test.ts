@@ -413,7 +413,7 @@ describe('what a stock client sends arrives as our request', () => {
     });
   });
 
-  test('news', async () => {
+  test('an update notice', async () => {
     const request = stock('NewsRequest', {
       terms: WIRE_TERMS,
       sender: { id: 'r2', incarnation: 4 },

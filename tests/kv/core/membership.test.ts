@@ -119,7 +119,7 @@ describe('a member that is retired', () => {
   });
 
   for (const folded of [false, true]) {
-    describe(`and returns when the others have ${folded ? 'folded all' : 'all in their logs'}`, () => {
+    describe(`and returns when the others have ${folded ? 'compacted everything' : 'everything in their logs'}`, () => {
       const retireAndGoOn = (): void => {
         a.replica.retire(c.replica.id);
         exchange([a.replica, b.replica], NOW);

@@ -227,7 +227,7 @@ describe('replicas that sync automatically', () => {
 });
 
 for (const folded of [false, true]) {
-  describe(`a pull of many ${folded ? 'keys that are folded' : 'writes'}`, () => {
+  describe(`a pull of many ${folded ? 'compacted keys' : 'writes'}`, () => {
     const COUNT = 2_000;
     const BATCH = 10;
     let world: World;

@@ -9,7 +9,7 @@ const HOUR = 3_600_000;
 /** The longest a message takes in the world of these tests. */
 const DELAY = 3;
 
-describe('news', () => {
+describe('an update notice', () => {
   let world: World;
   beforeEach(() => {
     world = new World();

@@ -19,7 +19,7 @@ export interface Budget {
   readonly secondsMax: number;
 }
 
-/** The extra wall time that a check gets, for a busy machine and to finish its last seed, before it is killed. */
+/** The wall time allowed per second of processor time before a check is killed: for load, and its last seed. */
 const CLOCK_RATIO_MAX = 5;
 const GRACE_SECONDS = 30;
 

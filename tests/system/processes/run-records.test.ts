@@ -40,7 +40,7 @@ test('only its user can read a record, or make one', () => {
   record.remove();
 });
 
-test('a planted link is not followed: the run goes on without a record', () => {
+test('a planted link is not followed: the run continues without a record', () => {
   const elsewhere = join(current.directory, 'elsewhere');
   mkdirSync(elsewhere);
   symlinkSync(elsewhere, recordsDirectory());

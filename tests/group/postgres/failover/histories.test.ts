@@ -10,7 +10,7 @@ const STEPS = Object.entries({ copy: 4, rewind: 3, promote: 3, initdb: 3, start:
   ([name, count]) => Array.from({ length: count }, (_, at) => `${name} ${at}`),
 );
 
-test('no acknowledged commit is lost, one primary serves, and a majority recovers', { timeout: 3_600_000 }, () => {
+test('no acknowledged commit is lost, one primary serves, and a quorum recovers', { timeout: 3_600_000 }, () => {
   let [epochs, acknowledgements] = [0, 0];
   const crashed = new Set();
   for (let seed = FIRST_SEED; seed < FIRST_SEED + COUNT; seed++) {

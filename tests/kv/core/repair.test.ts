@@ -48,6 +48,15 @@ describe('the comparison of digests', () => {
     expect([a.get('k33'), b.get('k33')]).toEqual(['133', '133']);
   });
 
+  test('finds values that differ under the same stamp', () => {
+    const { a, b, compare } = compacted();
+    b.storage.setBase('k33', { ...b.storage.base('k33'), operation: b.storage.base('k34').operation });
+    b.restart();
+    expect([a.get('k33'), b.get('k33')]).toEqual(['33', '34']);
+    compare();
+    expect(b.get('k33')).toBe(a.get('k33'));
+  });
+
   test('restores a write that is missing from the log', () => {
     const { sites, a, b, compare } = compacted();
     a.write('k33', put('new'));

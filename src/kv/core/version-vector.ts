@@ -123,6 +123,11 @@ export class VersionVector {
     return true;
   }
 
+  /** Removes the entry of `origin`. */
+  forget(origin: Origin): void {
+    this.#share(new VersionVector([...this.entries()].filter(([other]) => other !== origin)));
+  }
+
   merge(other: VersionVector): void {
     if (other.#times === this.#times) return;
     if (this.size === 0) return this.#share(other);

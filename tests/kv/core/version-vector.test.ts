@@ -69,3 +69,15 @@ test('an origin that is given twice appears once, with its last time', () => {
   ];
   expect(`${new VersionVector(twice)}`).toBe(`${a}:2 ${b}:4`);
 });
+
+test('forget removes one entry, and leaves clones unchanged', () => {
+  const [a, b] = ORIGINS;
+  const vector = new VersionVector([
+    [a, 1],
+    [b, 2],
+  ]);
+  const clone = vector.clone();
+  vector.forget(a);
+  vector.raise(b, 3);
+  expect([`${vector}`, `${clone}`]).toEqual([`${b}:3`, `${a}:1 ${b}:2`]);
+});

@@ -125,7 +125,7 @@ test('a primary whose group is rescued continues alone', async ({ skip }) => {
   const work = new GroupAdmin({ at, timeoutMs: 10_000, tls: null });
   // The member first has to notice that it waits for the others.
   const rescue = () => work.rescue(true).then(String, String);
-  await expect.poll(rescue, { timeout: 60_000 }).toContain(`from ${primary} alone`);
+  await expect.poll(rescue, { timeout: 60_000 }).toContain(`${primary} is now the only member`);
   work.close();
   await members.query(primary, 'insert into kept values (-5)');
   expect(await members.query(primary, 'select count(*)::int from kept')).toEqual([[count + 1]]);

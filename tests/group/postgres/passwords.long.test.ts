@@ -73,7 +73,7 @@ test('repeated failures of a handshake are logged once', async () => {
       'error',
     );
   }
-  await expect.poll(() => members.said.filter((line) => line.includes('was refused'))).toHaveLength(1);
+  await expect.poll(() => members.said.filter((line) => line.includes('rejected a client'))).toHaveLength(1);
 });
 
 test.for([

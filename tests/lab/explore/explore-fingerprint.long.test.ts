@@ -102,7 +102,7 @@ interface Place {
  */
 function dumpReplica(replica: Replica<KvOperation, Uint8Array>): string {
   const seen = replica.seen();
-  for (const field of privateFields(privateFields(replica).get('#transfers') as object).values()) {
+  for (const field of privateFields(privateFields(replica).get('#parts').transfers).values()) {
     const held = (field instanceof Map ? [...field.values()] : [field]) as (Partial<Place> | null)[];
     for (const place of held) {
       place?.received?.merge(seen);

@@ -73,7 +73,7 @@ interface OwnStampsParts {
 
 /** Tracks which of this replica's stamps peers may hold. Any other claim comes from a copy of its data. */
 export class OwnStamps {
-  readonly #parts: OwnStampsParts;
+  readonly #parts: Pick<OwnStampsParts, 'begun' | 'hasWriteAt'>;
   /** Ascending. */
   readonly #claimed: number[] = [];
   /** The accept time up to which its own writes are known to have reached a peer. */
@@ -88,10 +88,10 @@ export class OwnStamps {
   /** The value of `delivered` that was stored last, and the wall clock at that time. */
   #stored = { delivered: 0, at: Number.NEGATIVE_INFINITY };
 
-  constructor(parts: OwnStampsParts) {
+  constructor({ delivered, gaps, ...parts }: OwnStampsParts) {
     this.#parts = parts;
-    this.delivered = Math.min(parts.delivered ?? parts.begun, parts.begun);
-    this.gaps = parts.gaps;
+    this.delivered = Math.min(delivered ?? parts.begun, parts.begun);
+    this.gaps = gaps;
     this.forkedAt = parts.begun;
   }
 

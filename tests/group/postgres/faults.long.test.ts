@@ -121,6 +121,8 @@ test('a database that is serializable by default fails over', async () => {
   await expectFailover();
   await members.query(standbys[0], 'alter database postgres reset all; alter role barista reset all');
   await members.restart(primary);
+  const isolation = (id) => members.query(id, 'show default_transaction_isolation', HERE);
+  for (const id of members.ids) await expect.poll(() => isolation(id), SOON).toEqual([['read committed']]);
 });
 
 test('a standby that is promoted by hand sets its data aside, and follows again', async () => {

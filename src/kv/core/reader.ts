@@ -228,9 +228,7 @@ export class Reader<Op, Value> {
   /** The claimed writes, including the former stamps of moved ones. */
   claims(): VersionVector {
     const { seen, replaced } = this.#parts.log;
-    const claims = seen.clone();
-    claims.merge(replaced);
-    return claims;
+    return seen.join(replaced);
   }
 
   /** Visits the stored keys after `after`, with their values as of `asOf`, until `visit` returns false. */

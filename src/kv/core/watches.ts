@@ -174,8 +174,7 @@ export class Watches<Op, Value> {
     }
     if (told.highestTime() > 0) return walk.compacted('this cursor');
     pin(now);
-    const within = target.clone();
-    within.merge(baseVector);
+    const within = target.join(baseVector);
     const isWhole = !this.hasUnclaimed;
     const page = new Page<Value>(limits);
     let after = store?.after ?? null;

@@ -115,8 +115,7 @@ export class Surveyor {
   #begin({ writes, stable }: Awaited, { origin, seen, knowsAll }: SurveyState, now: number): Survey {
     const id = hashText(`${origin} ${now} ${++this.#named}`);
     const collected = this.#collected;
-    const whole = seen.clone();
-    if (collected !== null) whole.merge(collected.seen);
+    const whole = seen.join(collected?.seen);
     const survey = stable === null || !knowsAll ? { id, writes } : { id, writes, whole };
     const [since, time] = [now, seen.highestTime()];
     this.#last = { survey, since, time, collected, answered: new Set(), seen: whole.clone(), waitsFor: null };

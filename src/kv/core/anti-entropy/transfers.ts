@@ -54,8 +54,7 @@ export class Transfers {
       this.#active.set(peer, { received: seen, target: null, waits });
       return null;
     }
-    const received = from.received.clone();
-    received.merge(seen);
+    const received = from.received.join(seen);
     this.#active.set(peer, { received, target: from.target, waits });
     return { received, target: from.target };
   }
@@ -92,9 +91,7 @@ export class Transfers {
     // Normalize as `resume` does: it adds `seen` to `received`, and ignores `received` without a target.
     const describe = (it: Omit<Transfer, 'waits'> | null): string => {
       if (it?.target == null) return 'none';
-      const received = it.received.clone();
-      received.merge(seen);
-      return `${received} to ${it.target}`;
+      return `${it.received.join(seen)} to ${it.target}`;
     };
     const active = [...this.#active].map(([peer, it]) => `${peer} ${describe(it)} ${it.waits}`);
     const latest = restarts ? this.#latest : null;

@@ -211,7 +211,7 @@ struct PutRequest {
   4: required binary value
   /** The highest accept time that the session has read or written. The new write gets a later one. Absent: 0. */
   5: optional i64 after
-  /** The writes that the replica must have before it accepts this one (writes-follow-reads, monotonic-writes). */
+  /** The dependencies of the write: the replica must have them first (writes-follow-reads, monotonic-writes). */
   6: optional VersionVector needs
 }
 
@@ -458,7 +458,7 @@ struct FromNow {
 union WatchFrom {
   1: FromNow now
   /**
-   * Starts with the writes ordered after this one, and all writes that the replica's version vector does not cover yet.
+   * Starts with the writes ordered after this stamp, and all that the replica's version vector does not cover yet.
    */
   2: AcceptStamp stamp
   /** Resumes from a cursor. */
@@ -667,7 +667,7 @@ union ConflictsFrom {
   /** Skips the existing conflicts. The reply has the cursor to resume from. */
   2: FromNow now
   /**
-   * Starts with conflicts of writes ordered after this one, and of writes that the replica's version vector does not
+   * Starts with conflicts of writes ordered after this stamp, and of writes that the replica's version vector does not
    * cover yet.
    */
   3: AcceptStamp stamp
@@ -849,7 +849,7 @@ struct PullRequest {
   6: optional StoreCursor store
   /** True to ask for the members' attestations. */
   7: required bool report
-  /** The requester will assign no further accept time at or below this one; 0 if unspecified. */
+  /** The requester's clock: every accept time that it assigns later is higher. 0 if unspecified. */
   8: required i64 clock
   /**
    * Increases with each start of the requester's process. Alternating values reveal two processes on copies of one
@@ -942,7 +942,7 @@ struct PackedWrites {
    * `after`, plus 2 if an `over`, plus 4 if it is `replaced`, plus 8 if an `overToo`; then these, in this order.
    *
    *  - `after`: this operation and all later ones of its client are ordered after this accept time, wherever they are
-   *    accepted. Encoded as the write's accept time minus this one, a number.
+   *    accepted. Encoded as a number: the write's accept time minus `after`.
    *  - `over`: the blind write that was current for the key when this blind write was accepted, within the replica's
    *    version vector. If it was of the same client: the write that that one overwrote. Encoded as the index of its
    *    origin, as for writes (a new origin is followed by its id and incarnation), then the write's accept time minus
@@ -976,7 +976,7 @@ struct Standing {
   1: required i64 base
   /** The responder accepts writes of an unknown origin only above this accept time. */
   2: required i64 floor
-  /** The responder will assign no further accept time at or below this one. */
+  /** The responder's clock: every accept time that it assigns later is higher. */
   3: required i64 clock
   /** The number of members that the responder knows, including itself. */
   4: required i32 members
@@ -1042,7 +1042,7 @@ struct Comparison {
 /** A member's report of its own state, which other members forward. The one with the higher `clock` is newer. */
 struct Attestation {
   1: required Origin origin
-  /** The member will assign no further accept time at or below this one. */
+  /** The member's clock: every accept time that it assigns later is higher. */
   2: required i64 clock
   /** The member durably has every write of every member up to this accept time; 0 if unknown. */
   3: required i64 held
@@ -1292,7 +1292,7 @@ struct StabilizeReply {
 
 /** A page of the store. */
 struct StoreRequest {
-  /** Keys after this one; absent: from the first. */
+  /** The exclusive lower bound of the keys. Absent: from the first key. */
   1: optional string after
   /** The maximum number of entries, from 1, capped at 65,536. A page is also limited to about 1 MiB. */
   2: required i32 entriesMax
@@ -1663,7 +1663,7 @@ struct NodeRequest {
   4: required i32 budgetMs
   /** Omits the names of the children. */
   5: optional bool alone
-  /** Lists only the names after this one. Members before 0.2.0 ignore this field and the next two. */
+  /** The exclusive lower bound of the names. Members before 0.2.0 ignore this field and the next two. */
   6: optional string after
   /** The most names in the reply, which may have fewer. Absent: all names, or ERR_FRAME_TOO_LARGE. */
   7: optional i32 limit

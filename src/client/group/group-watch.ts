@@ -3,6 +3,7 @@ import { BaristaError } from '../../base/errors.js';
 import type { NodeReply, NodeRequest } from '../../group/host/calls.js';
 import type { Events, WatchedEvent } from '../../group/host/events.js';
 import type { Space } from '../../group/machine/group-codec.js';
+import { anySignal } from '../any-signal.js';
 import { checkOptions, Deadline, decodeValue, type OptionNames } from '../session/arguments.js';
 import { WATCH_SLICE_MS, WATCH_TIMEOUT_MS } from '../session/limits.js';
 import type { Route } from '../session/route.js';
@@ -84,7 +85,7 @@ class NodeWatch<V> implements GroupWatch<V> {
     this.#watched = watched;
     this.#isRecursive = isDeep;
     this.#timeoutMs = timeoutMs;
-    this.#signal = signal === undefined ? this.#closing.signal : AbortSignal.any([signal, this.#closing.signal]);
+    this.#signal = signal === undefined ? this.#closing.signal : anySignal([signal, this.#closing.signal]);
     // Each concurrent read, and the background request, listens to the signal.
     setMaxListeners(2 * READS_MAX, this.#signal);
     this.#present = from === 'start' ? new Map() : null;

@@ -5,7 +5,7 @@ import type { Row } from './measure.js';
 /*
  * `npm run bench -- document` writes the latest results into two pages, and leaves tables without results unchanged. In
  * docs/internals/measurements.md each benchmark's table is between `<!-- bench NAME -->` and the next `<!-- end -->`.
- * docs/PERFORMANCE.md has a few rows, between `<!-- headlines -->` and `<!-- end -->`.
+ * docs/PERFORMANCE.md has a few rows, after `<!-- headlines -->`, and those of `--quick` after `<!-- targets -->`.
  */
 
 const ALL = fileURLToPath(new URL('../../docs/internals/measurements.md', import.meta.url));
@@ -33,6 +33,21 @@ const HEADLINES: readonly (readonly [label: string, name: string, measure: strin
   ['sync after a partition, 100,000 writes per side', 'merge', 'a healed cut, 100,000 writes', []],
   ['restart after kill -9 until the first get, 1 million keys', 'opening', 'open after kill -9', ['sqlite', 'lmdb']],
   ['disk usage after overwriting every key ten times', 'growth', 'bytes on disk, barista, one client', ['live']],
+];
+
+/** The rows of `--quick` in docs/PERFORMANCE.md: the label, the prefix of the row, and its target. */
+const TARGETS: readonly (readonly [label: string, measure: string, target: string])[] = [
+  ['first 20,000 operations of a script', 'master: operations, the first', '2'],
+  ['the same with a `stabilize` every 1,000', 'master: operations, a stabilize', '1.5'],
+  ['gets over the network, 64 in flight', 'network: get, 64', '1.3'],
+  ['durable puts over the network, 64 in flight', 'network: durable put, 64', '1.3'],
+  ['gets over the network, one at a time', 'network: get, 1 ', '1'],
+  ['durable puts over the network, one at a time', 'network: durable put, 1 ', '1'],
+  ['puts in a group of three, 64 in flight', 'group: agreed put, 64', '0.6'],
+  ['puts in a group of three, 1,000 in flight', 'group: agreed put, 1000', '0.6'],
+  ['SQL inserts in a group of three, 64 in flight', 'sql: insert, 64', '0.7'],
+  ['restart after kill -9 until the first get, 1 million keys', 'opening: open', 'at most 2'],
+  ['resident memory after 11 clients have written every key', 'growth: resident memory', 'at most 150 MB'],
 ];
 
 interface Result {
@@ -68,6 +83,19 @@ function headlines(): string {
   return ['| Measure | Barista | Baseline | Command |', '|---|---:|---:|---|', ...lines, '', ''].join('\n');
 }
 
+/** The table of `--quick`; null if there is no result. */
+function targets(): string | null {
+  if (!existsSync(pathOf('quick'))) return null;
+  const { date, machine, rows } = resultOf('quick');
+  const lines = TARGETS.map(([label, begin, target]) => {
+    const row = rows.find(({ measure }) => measure.startsWith(begin));
+    if (row === undefined) throw new Error(`quick has no such row: ${begin}`);
+    return `| ${label} | ${row.barista} | ${row.beside} | ${row.ratio} | ${target} |`;
+  });
+  const head = ['| Measure | Barista | Baseline | Ratio | Target |', '|---|---:|---:|---:|---:|'];
+  return [`${date.slice(0, 10)}, ${machine}:`, '', ...head, ...lines, '', ''].join('\n');
+}
+
 function rewrite(path: string, pattern: RegExp, table: (name: string) => string | null): void {
   const page = readFileSync(path, 'utf8');
   writeFileSync(
@@ -80,4 +108,5 @@ function rewrite(path: string, pattern: RegExp, table: (name: string) => string 
 }
 
 rewrite(ALL, /(<!-- bench ([\w-]+) -->\n)[\s\S]*?(?=<!-- end -->)/g, tableOf);
+rewrite(FEW, /(<!-- targets -->\n)[\s\S]*?(?=<!-- end -->)/g, targets);
 rewrite(FEW, /(<!-- headlines -->\n)[\s\S]*?(?=<!-- end -->)/g, headlines);

@@ -5,7 +5,8 @@ import { binary } from '../src/client/session/arguments.js';
 import { openReplica } from '../src/server/embedded.js';
 import { type EtcdGroup, startEtcdGroup } from './etcd-group.js';
 import { KEY_BYTES, keyOf, VALUE_BYTES, valueFor } from './load.js';
-import { type Row, rateRows, report } from './measure.js';
+import { loneRow, type Row, rateRows, report } from './measure.js';
+import { IS_QUICK } from './quick.js';
 import { startRaw } from './raw-server.js';
 import { type Call, roundTripRates, roundTrips } from './round-trips.js';
 import { freshPath } from './scratch.js';
@@ -18,12 +19,14 @@ import { type Server, startServer } from './servers.js';
  * program that embeds the leader, and waits for one.
  */
 
-const IN_FLIGHT = [1, 64, 1_000];
+const IN_FLIGHT = IS_QUICK ? [64, 1_000] : [1, 64, 1_000];
+const KINDS: readonly Kind[] = IS_QUICK ? ['put'] : ['put', 'get'];
 const KEYS = 10_000;
 /** With one put in flight, JIT warm-up takes thousands of them. */
-const WARM_UP_MS = 5_000;
+const WARM_UP_MS = IS_QUICK ? 2_000 : 5_000;
 /** The request and reply sizes of a put. */
 const PUT_BYTES = [190, 40] as const;
+const UNREPLICATED = 'append + fdatasync, one round trip';
 const BARE = 'the same of three processes that do nothing else';
 
 type Kind = 'put' | 'get';
@@ -93,42 +96,44 @@ async function startLeader(): Promise<Running> {
   };
 }
 
+/** The put of a program that embeds the leader. */
+async function embeddedRows(raw: Call): Promise<readonly Row[]> {
+  const leader = await startLeader();
+  const calls = new Map([
+    ['barista', leader.put],
+    [UNREPLICATED, raw],
+  ]);
+  const measured = await roundTripRates(calls, 1, WARM_UP_MS);
+  await leader.close();
+  return rateRows('agreed put of the leader itself, 1 in flight', measured);
+}
+
 async function main(): Promise<void> {
   const barista = await startBarista();
-  const etcd: EtcdGroup | string = await startEtcdGroup(3);
+  const etcd: EtcdGroup | string | null = IS_QUICK ? null : await startEtcdGroup(3);
   const raw = await startRaw(...PUT_BYTES, freshPath('raw'), true);
-  const limit = 'append + fdatasync, one round trip';
   const followers = await Promise.all([1, 2].map((i) => startRaw(...PUT_BYTES, freshPath(`raw-${i}`), true)));
   const ports = followers.map(({ port }) => port);
   const bare = await startRaw(...PUT_BYTES, freshPath('raw-leader'), true, ports);
   const sides = new Map<string, Side>([['barista', barista]]);
-  if (typeof etcd !== 'string') sides.set('etcd', calls(etcd.put, etcd.get));
+  if (etcd !== null && typeof etcd !== 'string') sides.set('etcd', calls(etcd.put, etcd.get));
   // Every key must exist before it is read, even on a slow disk.
   for (const side of sides.values()) await roundTrips(KEYS, 64, side.put);
   const rows: Row[] = [];
-  for (const kind of ['put', 'get'] as const) {
+  for (const kind of KINDS) {
     for (const inFlight of IN_FLIGHT) {
       const calls = new Map([...sides].map(([name, side]) => [name, side[kind]]));
-      if (kind === 'put') calls.set(limit, raw.call).set(BARE, bare.call);
+      if (kind === 'put' && !IS_QUICK) calls.set(UNREPLICATED, raw.call);
+      if (kind === 'put') calls.set(BARE, bare.call);
       const measured = await roundTripRates(calls, inFlight, WARM_UP_MS);
       const measure = `agreed ${kind}, ${inFlight} in flight (${KEY_BYTES} B key, ${VALUE_BYTES} B value)`;
       rows.push(...rateRows(measure, measured));
-      if (typeof etcd === 'string') rows.push({ measure, barista: '', beside: etcd, ratio: '' });
+      if (typeof etcd === 'string') rows.push(loneRow(measure, measured, etcd));
     }
   }
   await barista.close();
-  const leader = await startLeader();
-  const alone = await roundTripRates(
-    new Map([
-      ['barista', leader.put],
-      [limit, raw.call],
-    ]),
-    1,
-    WARM_UP_MS,
-  );
-  rows.push(...rateRows('agreed put of the leader itself, 1 in flight', alone));
-  await leader.close();
-  if (typeof etcd !== 'string') await etcd.close();
+  if (!IS_QUICK) rows.push(...(await embeddedRows(raw.call)));
+  if (typeof etcd !== 'string') await etcd?.close();
   for (const server of [raw, bare, ...followers]) await server.close();
   report('group', rows);
 }

@@ -10,8 +10,9 @@ import { seededRandom } from '../src/base/random.js';
 import { ScriptBytes } from '../src/formats/script-bytes.js';
 import { pingPong, startEcho } from './echo.js';
 import { median, type Row, report, seconds } from './measure.js';
+import { IS_QUICK } from './quick.js';
 
-const RUNS = 5;
+const RUNS = IS_QUICK ? 3 : 5;
 const REPLICAS = 5;
 const CLIENTS = 25;
 const OPERATIONS = 20_000;
@@ -98,7 +99,7 @@ async function operations(): Promise<Row[]> {
     for (let run = 0; run < RUNS; run++) {
       await withCluster(async (cluster) => {
         await runLines(cluster, joins());
-        for (const rates of [fresh, warm, compiled]) {
+        for (const rates of IS_QUICK ? [fresh] : [fresh, warm, compiled]) {
           const lines = randomOperations(run + 1, every);
           if (rates === compiled) {
             for (let before = 0; before < COMPILED_AFTER; before += OPERATIONS) await runLines(cluster, lines);
@@ -113,6 +114,7 @@ async function operations(): Promise<Row[]> {
       ['20,000 more', warm],
       ['20,000 after 240,000', compiled],
     ] as const) {
+      if (rates.length === 0) continue;
       rows.push({
         measure: `${name}, ${when}`,
         barista: perSecond(median(rates)),
@@ -212,4 +214,6 @@ function milliseconds(time: number): string {
   return `${(time * 1_000).toFixed(0)} ms`;
 }
 
-report('master', [...(await operations()), ...(await startUp(5)), ...(await startUp(20)), ...(await merges())]);
+const rows = await operations();
+if (!IS_QUICK) rows.push(...(await startUp(5)), ...(await startUp(20)), ...(await merges()));
+report('master', rows);

@@ -1,6 +1,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { cpus, release, type } from 'node:os';
 import { fileURLToPath } from 'node:url';
+import { IS_QUICK } from './quick.js';
 
 /** One result row: a figure, its baseline, and their ratio. */
 export interface Row {
@@ -25,9 +26,17 @@ export function rateRow(
   theirs: readonly number[],
   unit = 's',
 ): Row {
-  const rate = (values: readonly number[]): string => `${Math.round(median(values)).toLocaleString('en')}/${unit}`;
   const ratio = median(ours.map((value, i) => value / (theirs[i] as number))).toFixed(2);
-  return { measure, barista: rate(ours), beside: `${name} ${rate(theirs)}`, ratio };
+  return { measure, barista: rate(ours, unit), beside: `${name} ${rate(theirs, unit)}`, ratio };
+}
+
+function rate(values: readonly number[], unit: string): string {
+  return `${Math.round(median(values)).toLocaleString('en')}/${unit}`;
+}
+
+/** The rate of `barista` beside a peer that is missing. */
+export function loneRow(measure: string, measured: ReadonlyMap<string, readonly number[]>, missing: string): Row {
+  return { measure, barista: rate(measured.get('barista') ?? [], 's'), beside: missing, ratio: '' };
 }
 
 /** Compares the rates of `barista` with those of every other side. */
@@ -61,9 +70,21 @@ export function printRows(rows: readonly Row[]): void {
   }
 }
 
-/** Prints the rows, and saves them with the date and the machine in bench/results/. */
+const quickRows: Row[] = [];
+
+/** Prints the rows and saves them. Those of a quick run are saved together, by `saveQuick`. */
 export function report(name: string, rows: readonly Row[]): void {
   printRows(rows);
+  if (IS_QUICK) quickRows.push(...rows.map((row) => ({ ...row, measure: `${name}: ${row.measure}` })));
+  else save(name, rows);
+}
+
+export function saveQuick(): void {
+  save('quick', quickRows);
+}
+
+/** Saves the rows with the date and the machine in bench/results/. */
+function save(name: string, rows: readonly Row[]): void {
   const machine = `${cpus().length} x ${cpus()[0]?.model ?? 'unknown'}, ${type()} ${release()}, Node ${process.version}`;
   const folder = fileURLToPath(new URL('../../bench/results/', import.meta.url));
   mkdirSync(folder, { recursive: true });

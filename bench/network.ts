@@ -3,8 +3,9 @@ import { ReplicaConnection } from '../src/rpc/client.js';
 import { pingPong, startEcho } from './echo.js';
 import { type KeyValuePeer, startEtcd, startRedis } from './key-value-peers.js';
 import { KEY_BYTES, keyOf, putRequest, VALUE_BYTES, valueFor } from './load.js';
-import { type Row, rateRow, rateRows, report, seconds } from './measure.js';
+import { loneRow, type Row, rateRow, rateRows, report, seconds } from './measure.js';
 import { startProxy } from './proxy.js';
+import { IS_QUICK } from './quick.js';
 import { startRaw } from './raw-server.js';
 import { type Call, roundTripRate, roundTripRates, roundTrips } from './round-trips.js';
 import { freshPath } from './scratch.js';
@@ -18,7 +19,7 @@ import { type Server, startServer } from './servers.js';
 
 const IN_FLIGHT = [1, 64];
 const KEYS = 10_000;
-const WARM_UP_MS = 1_000;
+const WARM_UP_MS = IS_QUICK ? 500 : 1_000;
 const ECHOED = 10_000;
 const ECHO_ROUNDS = 5;
 const TIMEOUT_MS = 60_000;
@@ -109,18 +110,16 @@ async function main(): Promise<void> {
   await roundTripRate(ours.put, 64, WARM_UP_MS);
   const certificates = freshPath('certificates');
   initFolder(certificates, 'bench', [{ kind: 'replica', name: 'a' }], 1);
-  const secure = await startServer({ id: 'a', dataDir: freshPath('secure'), certificates });
-  const sides = new Map<string, Side>([
-    ['barista', ours],
-    ['over TLS', { ...barista(secure.connection), close: () => secure.kill() }],
-    ['raw', await raw(server, false)],
-    ['raw, gathered', await raw(server, true)],
-  ]);
+  const sides = new Map<string, Side>([['barista', ours]]);
+  const peers = new Map([['redis', await startRedis()]]);
+  if (!IS_QUICK) {
+    const secure = await startServer({ id: 'a', dataDir: freshPath('secure'), certificates });
+    sides.set('over TLS', { ...barista(secure.connection), close: () => secure.kill() });
+    sides.set('raw', await raw(server, false)).set('raw, gathered', await raw(server, true));
+    peers.set('etcd', await startEtcd());
+  }
   const absent = new Map<string, string>();
-  for (const [name, peer] of [
-    ['redis', await startRedis()],
-    ['etcd', await startEtcd()],
-  ] as const) {
+  for (const [name, peer] of peers) {
     if (typeof peer === 'string') absent.set(name, peer);
     else sides.set(name, keyValue(peer));
   }
@@ -134,11 +133,11 @@ async function main(): Promise<void> {
       const what = kind === 'put' ? 'durable put' : 'get';
       const measure = `${what}, ${inFlight} in flight (${KEY_BYTES} B key, ${VALUE_BYTES} B value)`;
       rows.push(...rateRows(measure, measured));
-      for (const why of absent.values()) rows.push({ measure, barista: '', beside: why, ratio: '' });
+      for (const why of absent.values()) rows.push(loneRow(measure, measured, why));
     }
   }
   for (const side of sides.values()) await side.close();
-  rows.push(await bareTls(certificates));
+  if (!IS_QUICK) rows.push(await bareTls(certificates));
   report('network', rows);
 }
 

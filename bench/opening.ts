@@ -3,6 +3,7 @@ import { fill, get, keyOf, put, valueFor } from './load.js';
 import { median, type Row, report, seconds } from './measure.js';
 import type { OpenAsk } from './open-worker.js';
 import { hasPackage, notInstalled } from './peers.js';
+import { IS_QUICK } from './quick.js';
 import { freshPath } from './scratch.js';
 import { type Server, startServer } from './servers.js';
 import { startWorker } from './worker.js';
@@ -13,7 +14,7 @@ import { startWorker } from './worker.js';
  */
 
 const KEYS = 1_000_000;
-const RUNS = 5;
+const RUNS = IS_QUICK ? 3 : 5;
 /** Written before each kill, so that there is something to recover. This is more than a checkpoint sometimes leaves. */
 const MORE_WRITES = 50_000;
 
@@ -73,7 +74,7 @@ function ms(times: readonly number[]): string {
 const measure = `open after kill -9 and a first get, ${KEYS.toLocaleString('en')} keys`;
 const barista = await ours();
 const rows: Row[] = [];
-for (const kind of ['lmdb', 'sqlite'] as const) {
+for (const kind of IS_QUICK ? (['lmdb'] as const) : (['lmdb', 'sqlite'] as const)) {
   if (kind === 'sqlite' && !hasPackage('better-sqlite3')) {
     rows.push({ measure, barista: ms(barista), beside: notInstalled('better-sqlite3'), ratio: '' });
     continue;

@@ -1,19 +1,33 @@
 import { execFileSync } from 'node:child_process';
 import { createRequire } from 'node:module';
 import { fileURLToPath } from 'node:url';
+import { IS_QUICK } from './quick.js';
 
 /*
  * The systems that Barista is compared with. None is needed to build or run Barista: packages have their own
- * package.json in bench/peers, servers are looked up on the PATH, and a row whose peer is missing says so.
+ * package.json in bench/peers, servers are looked up on the PATH, and a run lists the missing ones before it starts.
  */
 
 const require = createRequire(fileURLToPath(new URL('../../bench/peers/package.json', import.meta.url)));
 
-export const INSTALL_PACKAGES = 'npm ci --prefix bench/peers';
+const INSTALL_PACKAGES = 'npm ci --prefix bench/peers';
 const INSTALL_SERVERS: Readonly<Record<string, string>> = {
-  etcd: 'apt-get install etcd-server',
-  'redis-server': 'apt-get install redis-server',
+  etcd: 'apt-get install etcd-server, or conda install -c conda-forge etcd',
+  'redis-server': 'apt-get install redis-server, or conda install -c conda-forge redis-server',
 };
+
+type Needs = Readonly<Record<string, readonly string[]>>;
+
+/** The servers and packages that each benchmark compares with. */
+const NEEDS: Needs = {
+  durable: ['better-sqlite3'],
+  network: ['redis-server', 'etcd', 'etcd3'],
+  catchup: ['pouchdb-adapter-leveldb', 'yjs', 'loro-crdt', '@automerge/automerge'],
+  growth: ['yjs', 'loro-crdt', '@automerge/automerge'],
+  opening: ['better-sqlite3'],
+  group: ['etcd'],
+};
+const QUICK_NEEDS: Needs = { network: ['redis-server'] };
 
 /** A package of bench/peers, null if it is not installed. The caller knows its type. */
 export function peerPackage<Module>(name: string): Module | null {
@@ -45,5 +59,16 @@ export function hasServer(command: string): boolean {
 
 /** The row text for a peer that is not installed. */
 export function notInstalled(name: string): string {
-  return `${name} is not installed: ${INSTALL_SERVERS[name] ?? INSTALL_PACKAGES}`;
+  return `${name} is not installed`;
+}
+
+/** One line for each peer that these benchmarks need and that is not installed, with the command that installs it. */
+export function missingPeers(benches: readonly string[]): string[] {
+  const needs = IS_QUICK ? QUICK_NEEDS : NEEDS;
+  return [...new Set(benches.flatMap((bench) => needs[bench] ?? []))].flatMap((peer) => {
+    const command = INSTALL_SERVERS[peer];
+    if (command === undefined ? hasPackage(peer) : hasServer(peer)) return [];
+    const users = benches.filter((bench) => needs[bench]?.includes(peer)).join(', ');
+    return [`${notInstalled(peer)} (for ${users}): ${command ?? INSTALL_PACKAGES}`];
+  });
 }

@@ -1,4 +1,5 @@
 import type { Socket } from 'node:net';
+import { IS_QUICK } from './quick.js';
 
 /** Makes one round trip. */
 export type Call = (done: () => void) => void;
@@ -33,7 +34,7 @@ export function roundTripRate(call: Call, inFlight: number, durationMs: number):
 }
 
 const ROUNDS = 5;
-const ROUND_MS = 1_000;
+const ROUND_MS = IS_QUICK ? 400 : 1_000;
 
 /** Measures the rate of each side in several rounds, once all are warm. */
 export async function roundTripRates(

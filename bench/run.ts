@@ -1,6 +1,10 @@
+import { saveQuick } from './measure.js';
+import { missingPeers } from './peers.js';
+import { IS_QUICK, QUICK_BENCHES } from './quick.js';
+
 /**
- * `npm run bench` runs all benchmarks, `npm run bench -- master` runs one, and `-- document` writes the results into
- * docs/.
+ * `npm run bench` runs all benchmarks, `npm run bench -- master` runs one, `-- --quick` takes the headline figures, and
+ * `-- document` writes the results into docs/.
  */
 const BENCHES = [
   'master',
@@ -35,10 +39,22 @@ const BENCHES = [
 /** Run only when named, because they take many minutes and gigabytes, or measure nothing. */
 const BY_NAME = ['idle', 'large', 'sql-large', 'document'];
 
-const wanted = process.argv.slice(2);
-const unknown = wanted.filter((name) => ![...BENCHES, ...BY_NAME].includes(name));
+const known = IS_QUICK ? [...QUICK_BENCHES, 'document'] : [...BENCHES, ...BY_NAME];
+const named = process.argv.slice(2).filter((word) => word !== '--quick');
+const unknown = named.filter((name) => !known.includes(name));
 if (unknown.length > 0) {
-  console.error(`no benchmark called ${unknown.join(', ')}; there are: ${[...BENCHES, ...BY_NAME].join(', ')}`);
+  const kind = IS_QUICK ? 'quick benchmark' : 'benchmark';
+  console.error(`no ${kind} called ${unknown.join(', ')}; there are: ${known.join(', ')}`);
   process.exit(2);
 }
-for (const name of wanted.length > 0 ? wanted : BENCHES) await import(`./${name}.js`);
+const measured = named.filter((name) => name !== 'document');
+const isWhole = measured.length === 0 && (IS_QUICK || named.length === 0);
+const wanted = isWhole ? (IS_QUICK ? QUICK_BENCHES : BENCHES) : measured;
+const missing = missingPeers(wanted);
+for (const line of missing) console.error(line);
+if (missing.length > 0) console.error('The benchmarks run without these baselines.\n');
+for (const name of wanted) await import(`./${name}.js`);
+// A partial run would leave gaps in the stored table.
+if (IS_QUICK && isWhole && missing.length === 0) saveQuick();
+else if (IS_QUICK) console.error('These figures are incomplete, and were not stored.');
+if (named.includes('document')) await import('./document.js');

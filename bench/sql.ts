@@ -11,6 +11,7 @@ import { encodeParameters, type SqlParams } from '../src/group/machine/sql-value
 import { Database } from '../src/group/sqlite/process/database.js';
 import type { Report } from '../src/group/sqlite/process/messages.js';
 import { median, type Row, rateRows, report, seconds } from './measure.js';
+import { IS_QUICK } from './quick.js';
 import { startRaw } from './raw-server.js';
 import { type Call, roundTripRates, roundTrips } from './round-trips.js';
 import { freshPath } from './scratch.js';
@@ -22,9 +23,9 @@ import { type Server, startServer } from './servers.js';
  * compared with three processes that only append the bytes, sync them, and forward them to a follower.
  */
 
-const IN_FLIGHT = [1, 64, 1_000];
+const IN_FLIGHT = IS_QUICK ? [64] : [1, 64, 1_000];
 /** With one insert in flight, JIT warm-up takes thousands of them. */
-const WARM_UP_MS = 5_000;
+const WARM_UP_MS = IS_QUICK ? 2_000 : 5_000;
 /** The approximate sizes of an insert's log entry and of its reply. */
 const INSERT_BYTES = [1_400, 60] as const;
 /** The rows inserted before measuring, to warm up the JIT in all processes. */
@@ -193,12 +194,14 @@ async function main(): Promise<void> {
   const rows: Row[] = [];
   await roundTrips(WARM_UP_ROWS, 64, inserts(sides, 64).barista);
   for (const inFlight of IN_FLIGHT) rows.push(...(await insertRows(sides, inFlight)));
-  rows.push(await dumpRow(sides));
-  rows.push(await loadRow(sides, 'only writes', 100));
-  rows.push(await loadRow(sides, 'mostly writes', 90));
-  rows.push(await loadRow(sides, 'mostly reads', 10));
-  rows.push(await loadRow(sides, 'only reads', 0));
-  rows.push(logRow('an integer key', TABLE), logRow('an index too', SCHEMA));
+  if (!IS_QUICK) {
+    rows.push(await dumpRow(sides));
+    rows.push(await loadRow(sides, 'only writes', 100));
+    rows.push(await loadRow(sides, 'mostly writes', 90));
+    rows.push(await loadRow(sides, 'mostly reads', 10));
+    rows.push(await loadRow(sides, 'only reads', 0));
+    rows.push(logRow('an integer key', TABLE), logRow('an index too', SCHEMA));
+  }
   await client.close();
   plain.close();
   for (const server of [raw, ...followers]) await server.close();

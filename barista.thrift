@@ -444,7 +444,7 @@ struct WatchCursor {
    * delivered yet, and the watch starts with all existing data.
    */
   2: required VersionVector target
-  /** Set while a snapshot is being delivered: its highest accept time. */
+  /** Set while compacted changes are being delivered, key by key: their highest accept time. */
   3: optional i64 base
   /** The last delivered key of the snapshot; absent if none was. */
   4: optional string after
@@ -760,7 +760,7 @@ service KeyValue {
   /** Returns when the write has reached the requested state, or when the budget expires. */
   WriteStateReply writeState(1: WriteStateRequest request) throws (1: Failure failure)
   /**
-   * Returns when there is a change, or when the budget expires. ERR_FOLDED if the log was compacted past the cursor.
+   * Returns when there is a change, or when the budget expires. ERR_FOLDED if changes may have left no trace.
    */
   WatchReply watch(1: WatchRequest request) throws (1: Failure failure)
   HistoryReply history(1: HistoryRequest request) throws (1: Failure failure)

@@ -215,8 +215,8 @@ export const CATALOGUE = {
   },
   ERR_FOLDED: {
     when:
-      'A watch cannot resume: it was disconnected for more than two retry windows and the log may have been ' +
-      'compacted past its cursor, or the replica lost its data.',
+      'A watch cannot resume: changes after its cursor may no longer be on record, such as deletes whose tombstones ' +
+      'were dropped, or the replica lost its data.',
     advice: "Restart the watch from 'start', which reports every key and then the changes, or from 'now'.",
   },
   ERR_PRUNED: {

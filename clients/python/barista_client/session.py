@@ -278,7 +278,7 @@ class Session:
 
         By default the watch reports only future changes. With ``start``, it first reports all existing keys. With
         ``cursor``, it resumes an earlier watch of the same prefix, at any replica. The watch has started when this
-        method returns. Raises ERR_FOLDED, now or during iteration, if the log is compacted past the cursor. The session
+        method returns. Raises ERR_FOLDED, now or during iteration, if changes may have left no trace. The session
         records all changes as read.
         """
         if prefix:

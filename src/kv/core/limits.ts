@@ -40,6 +40,8 @@ export interface CoreLimits {
   readonly scanEntriesMax: number;
   /** The maximum number of keys examined for one page of a scan. */
   readonly scanKeysMax: number;
+  /** After this many writes on other keys, a reply to a watch also searches the keys of its prefix. */
+  readonly watchOtherWrites: number;
 }
 
 /** The default limits. */
@@ -65,4 +67,5 @@ export const CORE_LIMITS: CoreLimits = {
   compareKeys: 4_096,
   scanEntriesMax: 4_096,
   scanKeysMax: 8_192,
+  watchOtherWrites: 64,
 };

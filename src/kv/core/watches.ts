@@ -1,3 +1,4 @@
+import { countBefore } from '../../base/maps.js';
 import { isRefused, type Refused, refused } from '../../base/outcome.js';
 import type { BatchLimits } from './anti-entropy/batch.js';
 import {
@@ -5,12 +6,12 @@ import {
   isExpired,
   isSuperseded,
   missingProcedureMessage,
-  positionOf,
   startOf,
   type ValueUnder,
 } from './log/key-history.js';
 import type { LogWalk } from './log/log-walk.js';
 import { isDecidedByBase, outcomesOf } from './log/outcomes.js';
+import { type KeyTrace, PrefixWalk } from './log/prefix-walk.js';
 import type { WriteLog } from './log/write-log.js';
 import type { Change, WatchCursor, WatchFrom, WatchReply, WatchRequest } from './messages/watch.js';
 import { VersionVector } from './version-vector.js';
@@ -40,20 +41,33 @@ const TOO_MANY_RERUN = refused(
   `cannot resume the watch: a late write changed more than ${RERUN_MAX} keys that were already delivered`,
 );
 
+const DELETES_FORGOTTEN = refused(
+  'ERR_FOLDED',
+  'cannot resume the watch: the replica has dropped the tombstones of deletes after this position',
+);
+
+const MERGES_COMPACTED = refused(
+  'ERR_FOLDED',
+  'cannot resume the watch: compacted writes may have changed the results of merges that were already delivered',
+);
+
 type Reply<Value> = WatchReply<Value> | Refused;
 
 /**
  * Serves watches without per-watch state. A watch is a pull filtered by prefix: it gets the claimed writes beyond its
- * cursor in stamp order, each with the current value of its key.
+ * cursor in stamp order, each with the current value of its key. If some of those writes are compacted, it first
+ * gets the keys that they changed, in key order.
  */
 export class Watches<Op, Value> {
   readonly #parts: WatchesParts<Op, Value>;
+  readonly #prefixes: PrefixWalk<Op, Value>;
 
   constructor(parts: WatchesParts<Op, Value>) {
     this.#parts = parts;
+    this.#prefixes = new PrefixWalk(parts.log, parts.walk);
   }
 
-  /** Returns the next changes; ERR_FOLDED if the log is compacted past the cursor. */
+  /** Returns the next changes; ERR_FOLDED if some of them may have left no trace. */
   next({ prefix, from, changesMax }: WatchRequest, now: number): Reply<Value> {
     const { log, walk, isBehind } = this.#parts;
     const lacking = walk.refusal(targetOf(from));
@@ -61,8 +75,9 @@ export class Watches<Op, Value> {
     if (from.kind === 'now') return this.upToDate();
     if (from.kind === 'stamp') {
       const told = walk.upTo(from.stamp);
-      if (log.isAheadOf(told)) return walk.compacted('this stamp');
-      return replyOf([], { told, target: log.seen.clone(), store: null }, true);
+      return (
+        this.#untraceable(told, log.baseVector) ?? replyOf([], { told, target: log.seen.clone(), store: null }, true)
+      );
     }
     const { cursor } = from;
     // The claims have gaps until the replica has caught up.
@@ -100,10 +115,9 @@ export class Watches<Op, Value> {
   }
 
   #nextOfLog(prefix: string, before: VersionVector, limits: BatchLimits, now: number): Reply<Value> {
-    const { log, walk, reading } = this.#parts;
+    const { log, reading } = this.#parts;
     const asOf = reading(now);
     const { seen } = log;
-    const merge = walk.beyond(before, seen);
     const isWhole = !this.hasUnclaimed;
     const page = new Page<Value>(limits);
     // Covers the stamps before the current one, because the writes of one stamp are delivered together.
@@ -119,7 +133,7 @@ export class Watches<Op, Value> {
     };
     let last: Write<Op> | null = null;
     const rerun = new Set<string>();
-    for (let write = merge.peek(); write !== undefined; merge.advance(), write = merge.peek()) {
+    for (const write of this.#prefixes.writes(prefix, before)) {
       if (last !== null && !hasSameStamp(last, write)) {
         told.raise(last.origin, last.acceptTime);
         if (page.isFull) return soFar();
@@ -162,48 +176,74 @@ export class Watches<Op, Value> {
   }
 
   /**
-   * Delivers the next keys of the snapshot, with compaction paused. Only a watch at the start is served from there: any
-   * other could miss deletes, which the snapshot does not show.
+   * Delivers the next keys that compacted writes changed. The cursor fixes the extent of this pass: the writes of
+   * `target` up to the snapshot's time. So any replica can continue it, however much that replica has compacted.
    */
-  #nextOfBase(prefix: string, { told, target, store }: WatchCursor, limits: BatchLimits, now: number): Reply<Value> {
-    const { log, walk, pin, reading } = this.#parts;
+  #nextOfBase(prefix: string, cursor: WatchCursor, limits: BatchLimits, now: number): Reply<Value> {
+    const { log, pin, reading } = this.#parts;
+    const { told, store } = cursor;
+    const time = store?.time ?? Math.max(log.baseTime, log.baseVector.highestTime());
+    const target = store === null ? log.seen.join(log.baseVector) : cursor.target;
+    const upTo = new VersionVector(Array.from(target.entries(), ([origin, end]) => [origin, Math.min(end, time)]));
+    const refusal = this.#untraceable(told, upTo);
+    if (refusal !== null) return refusal;
     const asOf = reading(now);
-    const { baseTime: time, baseVector } = log;
-    if (store !== null && !(store.time === time && target.dominates(baseVector))) {
-      return walk.compacted('this snapshot page');
-    }
-    if (told.highestTime() > 0) return walk.compacted('this cursor');
-    pin(now);
-    const within = target.join(baseVector);
     const isWhole = !this.hasUnclaimed;
     const page = new Page<Value>(limits);
     let after = store?.after ?? null;
-    for (const key of this.#keysOf(prefix, after)) {
-      if (page.isFull) break;
-      const base = log.storage.base(key);
-      // The base may be a delete beside a late write, or an expired value that is still to be dropped.
-      const isPresent = base !== null && isThere(foldHistory(base, [], log.rules), asOf);
-      const change = isPresent ? this.#changeOf(base, null, asOf, isWhole) : null;
-      if (change !== null && isRefused(change)) {
-        if (page.looked === 0) return change;
-        break;
+    const soFar = (): WatchReply<Value> => replyOf(page.changes, { told, target, store: { time, after } }, true);
+    for (const trace of this.#prefixes.traces(prefix, after, told, upTo)) {
+      if (page.isFull) {
+        // Otherwise compaction could move a busy key beyond the extent of every pass.
+        pin(now);
+        return soFar();
       }
-      page.add(change, isPresent ? log.bytesOf(base) : 0);
-      after = key;
+      const change = this.#lastChangeOf(trace, told, asOf, isWhole);
+      if (change !== null && isRefused(change)) return page.changes.length === 0 ? change : soFar();
+      const write = trace.writes.at(-1) ?? trace.base;
+      page.add(change, write === null ? 0 : log.bytesOf(write) + (trace.loser === null ? 0 : log.bytesOf(trace.loser)));
+      after = trace.key;
     }
-    if (page.looked > 0) return replyOf(page.changes, { told, target: within, store: { time, after } }, true);
-    return replyOf([], { told: baseVector.clone(), target: within, store: null }, true);
+    // A client derives its position after each change from the reply's cursor, so the pass ends with an empty reply.
+    if (page.changes.length > 0) return soFar();
+    return replyOf([], { told: told.join(upTo), target: target.join(log.seen), store: null }, true);
   }
 
-  *#keysOf(prefix: string, after: string | null): Generator<string, undefined> {
-    const { storage, archive } = this.#parts.log;
-    // The iteration begins after the prefix, so the prefix itself is looked up.
-    if (after === null && prefix !== '' && storage.base(prefix) !== null) yield prefix;
-    for (const key of archive.keys(after ?? (prefix === '' ? undefined : prefix))) {
-      if (!key.startsWith(prefix)) break;
-      yield key;
+  /** The reason why the keys may not show all changes from `told` to `upTo`; null if they do. */
+  #untraceable(told: VersionVector, upTo: VersionVector): Refused | null {
+    const { archive, dependencies } = this.#parts.log;
+    const latest = told.highestTime();
+    if (latest === 0) return null;
+    if (!told.dominates(archive.forgotten)) return DELETES_FORGOTTEN;
+    if (dependencies === null) return null;
+    // A late write can change, or cancel, a merge that read its key. The base of the merged key does not record that.
+    for (const [origin] of told.missing(upTo)?.entries() ?? []) if (told.get(origin) < latest) return MERGES_COMPACTED;
+    return null;
+  }
+
+  /** The one change that stands for all writes of a trace; null if there is none. */
+  #lastChangeOf(
+    { writes, base, loser }: KeyTrace<Op>,
+    told: VersionVector,
+    asOf: number,
+    isWhole: boolean,
+  ): Change<Value> | Refused | null {
+    const { rules, order } = this.#parts.log;
+    const isBaseNew = base !== null && !told.includes(base);
+    for (const write of writes.toReversed()) {
+      if (isBaseNew && order(write, base) < 0) break;
+      const change = this.#changeOf(write, told, asOf, isWhole);
+      if (change !== null) return change;
     }
-    return undefined;
+    if (base === null) return null;
+    // The base may be a delete beside a late write, or an expired value that is still to be dropped.
+    if (told.highestTime() === 0 && !isThere(foldHistory(base, [], rules), asOf)) return null;
+    const change = this.#changeOf(base, told, asOf, isWhole, true);
+    if (isBaseNew || change === null || isRefused(change)) return change;
+    // The base was delivered, and a late write has been compacted into it since.
+    if (loser === null) return { ...change, reordered: true };
+    const lost = rules.machine.isBlind(loser.operation) ? (startOf(loser, rules).value ?? null) : null;
+    return { ...change, stamp: stampOf(loser), client: loser.client, stands: false, reordered: true, lost };
   }
 
   /** The claimed writes on a key, and their result. `isWhole` says that all writes here are claimed. */
@@ -222,38 +262,39 @@ export class Watches<Op, Value> {
 
   /**
    * The change for a write; null for a retry without effect, ERR_PROCEDURE if the value cannot be computed. `told`
-   * covers the writes delivered before, and is null for a base. `isWhole` is true if all local writes are claimed.
+   * covers the writes delivered before. `isWhole` is true if all local writes are claimed.
    */
   #changeOf(
     write: Write<Op>,
-    told: VersionVector | null,
+    told: VersionVector,
     asOf: number,
     isWhole: boolean,
+    isBase = false,
   ): Change<Value> | Refused | null {
     const { log } = this.#parts;
     const { rules, order } = log;
     const { key, client } = write;
     const { history, takesEffect, folded } = this.#claimedOf(key, isWhole);
-    const position = told === null ? -1 : positionOf(history, write, order);
+    const position = countBefore(history.length, (at) => order(history[at] as Write<Op>, write) <= 0) - 1;
     // The write that overwrote it is delivered in its turn.
-    if (position >= 0 && (write.replaced === true || !takesEffect(position))) return null;
+    if (!isBase && (write.replaced === true || !takesEffect(position))) return null;
     if (rules.machine.dismissed(write.operation) !== null) return null;
     let last = write;
     let stands = true;
-    let reordered = told !== null && write.resubmitted === true;
+    let reordered = !isBase && write.resubmitted === true;
     // A later write on the key can have been delivered only if the cursor reaches that far.
-    const mayBeReordered = (told?.highestTime() ?? 0) >= write.acceptTime;
+    const mayBeReordered = told.highestTime() >= write.acceptTime;
     const mayBeOverwritten = log.histories.mayHaveBlind(key);
     for (let at = history.length - 1; at > position; at--) {
       if (!mayBeReordered && last !== write && !(stands && mayBeOverwritten)) break;
       const later = history[at] as Write<Op>;
-      reordered ||= told?.includes(later) === true;
+      reordered ||= told.includes(later);
       const overwrites = rules.machine.isBlind(later.operation);
       if ((last !== write && !(stands && overwrites)) || !takesEffect(at)) continue;
       if (last === write) last = later;
       if (overwrites) stands = false;
     }
-    const base = position < 0 ? null : log.storage.base(key);
+    const base = isBase ? null : log.storage.base(key);
     if (base !== null && order(write, base) < 0) {
       reordered = true;
       if (order(last, base) < 0) last = base;

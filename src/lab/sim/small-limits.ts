@@ -27,6 +27,7 @@ const SMALL_CORE: Partial<CoreLimits> = {
   compareKeys: 4,
   scanEntriesMax: 2,
   scanKeysMax: 3,
+  watchOtherWrites: 0,
 };
 
 const SMALL_STORAGE: Partial<StorageLimits> = {

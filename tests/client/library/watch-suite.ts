@@ -233,32 +233,35 @@ export function runWatchSuite(make: () => LibraryWorld): void {
       const again = a.sessions.watch('codec/', { from: watch.cursor as string });
       expect(await take(through(again), 1)).toMatchObject([{ value: 'not JSON' }]);
     });
+  });
 
-    test('with ERR_FOLDED when undelivered changes were compacted, and can restart from the start', async () => {
-      const [c, d] = await Promise.all([
-        world.start('c', { retryWindowMs: 0, cluster: 'folds' }),
-        world.start('d', { retryWindowMs: 0, cluster: 'folds' }),
-      ]);
-      await world.link(c, d);
-      const session = c.sessions.session();
-      const early = c.sessions.watch('k');
-      await early.begun();
-      await session.put('k/1', 'v');
-      const watch = c.sessions.watch('k');
-      await watch.begun();
-      await session.put('k/2', 'v');
-      await session.delete('k/1');
-      for (let i = 0; i < 4; i++) {
-        await world.sync(c, d, true);
-        await world.sync(d, c, true);
-      }
-      expect(await errorOf(take(through(watch), 1))).toMatchObject({ code: 'ERR_FOLDED' });
-      const again = through(c.sessions.watch('k', { from: 'start' }));
-      // A watch that has received nothing yet also gets the existing keys.
-      for (const changes of [again, through(early)]) expect(await take(changes, 1)).toMatchObject([{ key: 'k/2' }]);
-      await session.put('k/1', 'w');
-      expect(await take(again, 1)).toMatchObject([{ key: 'k/1', value: 'w' }]);
-    });
+  test('a watch delivers each changed key when its changes were compacted, also from a stored cursor', async () => {
+    const [c, d] = await Promise.all([
+      world.start('c', { retryWindowMs: 0, cluster: 'folds' }),
+      world.start('d', { retryWindowMs: 0, cluster: 'folds' }),
+    ]);
+    await world.link(c, d);
+    const session = c.sessions.session();
+    const early = c.sessions.watch('k');
+    await early.begun();
+    await session.put('k/1', 'v');
+    const watch = c.sessions.watch('k');
+    await watch.begun();
+    await session.put('k/2', 'v');
+    await session.delete('k/1');
+    for (let i = 0; i < 4; i++) {
+      await world.sync(c, d, true);
+      await world.sync(d, c, true);
+    }
+    expect((await session.history('k/2')).base).not.toBeNull();
+    expect(await take(through(watch), 1)).toMatchObject([{ key: 'k/1', value: undefined }]);
+    const rest = d.sessions.watch('k', { from: watch.cursor as string });
+    expect(await take(through(rest), 1)).toMatchObject([{ key: 'k/2', value: 'v' }]);
+    const again = through(c.sessions.watch('k', { from: 'start' }));
+    // A watch that has received nothing yet also gets the existing keys.
+    for (const changes of [again, through(early)]) expect(await take(changes, 1)).toMatchObject([{ key: 'k/2' }]);
+    await session.put('k/1', 'w');
+    expect(await take(again, 1)).toMatchObject([{ key: 'k/1', value: 'w' }]);
   });
 
   test('a watch rejects invalid arguments', async () => {

@@ -1,13 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { ClientId } from '../../../src/base/ids.js';
-import {
-  type Change,
-  cursorBehind,
-  START,
-  type WatchCursor,
-  type WatchFrom,
-  type WatchReply,
-} from '../../../src/kv/core/messages/watch.js';
+import { type Change, cursorBehind, START } from '../../../src/kv/core/messages/watch.js';
 import { VersionVector } from '../../../src/kv/core/version-vector.js';
 import { kvOperationCodec } from '../../../src/kv/machine/kv.js';
 import { MemoryStorage } from '../../../src/kv/storage/memory.js';
@@ -26,45 +19,7 @@ import {
   serve,
   settle,
 } from './replicas.js';
-
-type Told = Extract<WatchReply<Uint8Array>, { kind: 'changes' }>;
-
-function ask(replica: KvReplica, from: WatchFrom, prefix = '', changesMax = 100): Told {
-  const request = { prefix, from, needs: null, changesMax, budgetMs: 0, name: null };
-  const reply = replica.reader.watch(request, 0);
-  if (reply.kind !== 'changes') throw new Error(reply.kind === 'refused' ? reply.code : 'ERR_DEP');
-  return reply;
-}
-
-const now = (replica: KvReplica): WatchCursor => ask(replica, { kind: 'now' }).cursor;
-const on = (cursor: WatchCursor): WatchFrom => ({ kind: 'cursor', cursor });
-
-/** `key=value`, or `key` if it is absent, followed by a losing write in brackets. `~` marks a reordered change. */
-function nameOf({ key, value, stands, reordered, lost }: Change<Uint8Array>): string {
-  const text = (bytes: Uint8Array): string => new TextDecoder().decode(bytes);
-  const now = value === null ? key : `${key}=${text(value)}`;
-  return `${reordered ? '~' : ''}${now}${stands ? '' : `(${lost === null ? '' : text(lost)})`}`;
-}
-
-/** All remaining changes, a few at a time. */
-function drain(replica: KvReplica, from: WatchCursor, prefix = ''): { told: string[]; cursor: WatchCursor } {
-  const told: string[] = [];
-  for (let cursor = from; ; ) {
-    const reply = ask(replica, on(cursor), prefix, 2);
-    told.push(...reply.changes.map(nameOf));
-    cursor = reply.cursor;
-    if (reply.changes.length === 0 && !reply.more) return { told, cursor };
-  }
-}
-
-const code = (call: () => unknown): string => {
-  try {
-    call();
-  } catch (thrown) {
-    return (thrown as Error).message;
-  }
-  return 'nothing';
-};
+import { ask, code, drain, nameOf, now, on } from './watching.js';
 
 describe('a watch', () => {
   test('delivers the writes under its prefix since it began, including deletes', () => {
@@ -163,16 +118,6 @@ describe('a watch', () => {
     pull(b, a);
     expect(drain(b, left, 'k').told).toEqual(['k/2=v', 'k/3=v', 'k/4=v']);
   });
-
-  test('may request small pages, and is notified when many writes were scanned without a match', () => {
-    const a = replicaOf('a');
-    const begun = now(a);
-    for (let i = 1; i <= 5_000; i++) a.accept(put('c', i, `x${i}`, 'v'), 0);
-    a.accept(put('c', 5_001, 'k', 'v'), 0);
-    const first = ask(a, on(begun), 'k');
-    expect([first.changes, first.more]).toEqual([[], true]);
-    expect(ask(a, on(first.cursor), 'k').changes.map(nameOf)).toEqual(['k=v']);
-  });
 });
 
 describe('a watch of compacted data', () => {
@@ -208,20 +153,20 @@ describe('a watch of compacted data', () => {
     expect(drain(replicas[0] as KvReplica, START, 'k').told).toEqual(['k=v']);
   });
 
-  test('is refused if it has seen only part of it, since compacted deletes leave no trace', () => {
+  test('delivers a compacted delete, from a cursor or from a stamp', () => {
     const replicas = clusterOf(['a', 'b']);
     const [a, b] = replicas as [KvReplica, KvReplica];
     a.accept(put('c', 1, 'k', 'v'), 0);
     const begun = now(a);
     a.accept(remove('c', 2, 'k'), 0);
     settle(replicas);
-    for (const replica of [a, b]) expect(code(() => ask(replica, on(begun)))).toBe('ERR_FOLDED');
+    for (const replica of [a, b]) expect(drain(replica, begun).told).toEqual(['k']);
     const stamp = { origin: a.origin, acceptTime: 1 };
-    expect(code(() => ask(a, { kind: 'stamp', stamp }))).toBe('ERR_FOLDED');
+    expect(drain(a, ask(a, { kind: 'stamp', stamp }).cursor).told).toEqual(['k']);
     expect(drain(a, START).told).toEqual([]);
   });
 
-  test('is refused if it has seen a write that was pruned and deleted, although not itself compacted', () => {
+  test('delivers the compacted delete of a write that was pruned', () => {
     const replicas = clusterOf(['a', 'b']);
     const [a, b] = replicas as [KvReplica, KvReplica];
     a.accept(put('c', 1, 'k', 'v'), 0);
@@ -230,7 +175,7 @@ describe('a watch of compacted data', () => {
     pull(b, a);
     b.accept(remove('c', 2, 'k'), 0);
     settle(replicas);
-    expect(code(() => ask(b, on(cursor)))).toBe('ERR_FOLDED');
+    expect(drain(b, cursor).told).toEqual(['k']);
   });
 
   test('continues if it has seen all of it', () => {
@@ -240,7 +185,7 @@ describe('a watch of compacted data', () => {
     expect(drain(a, begun).told).toEqual(['k/1=v']);
   });
 
-  test('holds off compaction while it reads the snapshot, and restarts if compaction happens anyway', () => {
+  test('holds off compaction while it reads the snapshot, and continues if compaction happens anyway', () => {
     const replicas = folded();
     const [a, b] = replicas as [KvReplica, KvReplica];
     const { base } = a;
@@ -251,8 +196,9 @@ describe('a watch of compacted data', () => {
     expect(a.base).toBe(base);
     while (b.compact(1_000));
     expect(b.base).toBeGreaterThan(base);
-    expect(code(() => ask(b, on(cursor), 'k/'))).toBe('ERR_FOLDED');
-    expect(drain(a, cursor, 'k/').told).toHaveLength(4);
+    for (const replica of replicas) {
+      expect(drain(replica, cursor, 'k/').told).toEqual(['k/3=3', 'k/4=4', 'k/5=5', 'k/9=v']);
+    }
   });
 
   test('delivers a snapshot that a new replica receives, if it watched from the beginning', () => {

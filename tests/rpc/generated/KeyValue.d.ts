@@ -276,12 +276,12 @@ declare class Client {
     writeState(request: WriteStateRequest, callback?: (error: ttypes.Failure, response: WriteStateReply)=>void): void;
 
     /**
-     * Returns when there is a change, or when the budget expires. ERR_FOLDED if the log was compacted past the cursor.
+     * Returns when there is a change, or when the budget expires. ERR_FOLDED if changes may have left no trace.
      */
     watch(request: WatchRequest): Promise<WatchReply>;
 
     /**
-     * Returns when there is a change, or when the budget expires. ERR_FOLDED if the log was compacted past the cursor.
+     * Returns when there is a change, or when the budget expires. ERR_FOLDED if changes may have left no trace.
      */
     watch(request: WatchRequest, callback?: (error: ttypes.Failure, response: WatchReply)=>void): void;
 

@@ -300,7 +300,11 @@ export class Node {
       storage: this.#storage,
       life: this.#life,
       peers,
-      limits: { aloneWritesMax: 0, keptBytesMax: this.isEarlier ? Number.POSITIVE_INFINITY : letsGo ? -1 : 256 },
+      limits: {
+        aloneWritesMax: 0,
+        watchOtherWrites: 0,
+        keptBytesMax: this.isEarlier ? Number.POSITIVE_INFINITY : letsGo ? -1 : 256,
+      },
     });
   }
 

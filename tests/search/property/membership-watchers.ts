@@ -26,10 +26,10 @@ class Watcher {
   #values = new Map<string, { readonly text: string; readonly expires: number }>();
   /** By key, the stamps that were delivered, or that were there when it began. */
   #told = new Map<string, Map<string, AcceptStamp>>();
-  /** How often it had to begin again. */
-  restarts = 0;
   changes = 0;
   reordered = 0;
+  /** The changes that it received from compacted data, after it had resumed. */
+  compacted = 0;
 
   constructor(random: Random, prefix: string, isAcross: boolean) {
     this.#random = random;
@@ -47,10 +47,13 @@ class Watcher {
     // It continues once the replica has the procedure.
     if (reply.kind === 'refused' && reply.code === 'ERR_PROCEDURE') return { wrong: null, isAtEnd: false };
     if (reply.kind === 'refused') {
+      // No tombstone is dropped in these histories, so compaction alone ends only a watch of merges that read other keys.
+      const isLost = !node.replica.seen().dominates(this.#cursor.target);
       this.#restart();
-      return { wrong: reply.code === 'ERR_FOLDED' ? null : reply.message, isAtEnd: false };
+      const isRight = reply.code === 'ERR_FOLDED' && (isLost || this.#isAcross);
+      return { wrong: isRight ? null : reply.message, isAtEnd: false };
     }
-    const wrong = this.#take(node, reply);
+    const wrong = this.#compareWithLog(node, reply, now) ?? this.#take(node, reply);
     return { wrong, isAtEnd: reply.changes.length === 0 && !reply.more };
   }
 
@@ -81,6 +84,24 @@ class Watcher {
     return `who watched "${this.#prefix}" has ${told.join(' ')}, where ${node.id} has ${expected.join(' ')}`;
   }
 
+  /** A watch of all keys reads the whole log, so it shows what a search of the prefix must find, and in which order. */
+  #compareWithLog(node: Node, reply: Extract<WatchReply<Uint8Array>, { kind: 'changes' }>, now: number): string | null {
+    if (this.#cursor.store !== null || reply.cursor.store !== null) return null;
+    if (reply.more && reply.changes.length === 0) return null;
+    const from = { kind: 'cursor', cursor: this.#cursor } as const;
+    const request = { prefix: '', from, needs: null, changesMax: 4_096, budgetMs: 0, name: null };
+    const all = node.replica.reader.watch(request, now);
+    if (all.kind !== 'changes' || all.more) return null;
+    const names = (changes: readonly Change<Uint8Array>[]): string =>
+      changes
+        .filter(({ key, stamp }) => key.startsWith(this.#prefix) && !this.#cursor.told.includes(stamp))
+        .map(({ key, stamp }) => `${nameOf(stamp)} ${key}`)
+        .join();
+    const expected = names(all.changes.filter(({ stamp }) => reply.cursor.told.includes(stamp)));
+    if (names(reply.changes) === expected) return null;
+    return `the watch of "${this.#prefix}" got ${names(reply.changes)}, where the log has ${expected}`;
+  }
+
   /** As a string, through another process. */
   #travelled(): WatchCursor {
     const scope = { cluster: 'test', prefix: this.#prefix };
@@ -88,7 +109,6 @@ class Watcher {
   }
 
   #restart(): void {
-    this.restarts += 1;
     this.#cursor = START;
     this.#values = new Map();
     this.#told = new Map();
@@ -100,7 +120,9 @@ class Watcher {
     const before = new Map([...this.#told].map(([key, stamps]) => [key, new Map(stamps)]));
     let position = this.#cursor;
     for (const [i, change] of reply.changes.slice(0, taken).entries()) {
-      const wrong = this.#check(node, change, [...(before.get(change.key)?.values() ?? [])]);
+      const isCompacted = reply.cursor.store !== null && this.#cursor.told.highestTime() > 0;
+      if (isCompacted) this.compacted += 1;
+      const wrong = this.#check(node, change, [...(before.get(change.key)?.values() ?? [])], isCompacted);
       if (wrong !== null) return wrong;
       position = cursorBehind(position, reply.cursor, change, reply.changes[i + 1]);
     }
@@ -118,13 +140,13 @@ class Watcher {
     }
   }
 
-  #check(node: Node, change: Change<Uint8Array>, before: readonly AcceptStamp[]): string | null {
+  #check(node: Node, change: Change<Uint8Array>, before: readonly AcceptStamp[], isCompacted: boolean): string | null {
     const { key, stamp, value, standing, stands, reordered } = change;
     const what = `${nameOf(stamp)} of ${key}`;
     if (!key.startsWith(this.#prefix)) return `${what} was told to who watches "${this.#prefix}"`;
     const told = this.#told.get(key) ?? new Map<string, AcceptStamp>();
-    // When a late write changes what other writes read, those are delivered again.
-    const isRerun = told.has(nameOf(stamp)) && this.#isAcross && reordered;
+    // When a late write changes what other writes read, those are delivered again. So is a base that absorbed one.
+    const isRerun = this.#cursor.told.includes(stamp) && (this.#isAcross || isCompacted) && reordered;
     if (told.has(nameOf(stamp)) && !isRerun) return `${what} was told twice`;
     told.set(nameOf(stamp), stamp);
     this.#told.set(key, told);
@@ -155,18 +177,17 @@ class Watcher {
 export class Watchers {
   readonly #random: Random;
   readonly #watchers: readonly Watcher[];
+  readonly #away = new Set<Watcher>();
 
   /** `isAcross`: true if merges read other keys. */
-  constructor(random: Random, isAcross = false) {
+  constructor(random: Random, prefixes: readonly string[], isAcross: boolean) {
     this.#random = random;
-    const prefixes = isAcross ? ['', 'm', 'm1'] : ['', 'k', 'k0'];
     this.#watchers = prefixes.map((prefix) => new Watcher(random, prefix, isAcross));
   }
 
-  /** The number of delivered changes, to check that the run was not vacuous. */
-  get tally(): { readonly changes: number; readonly reordered: number; readonly restarts: number } {
-    const sum = (of: 'changes' | 'reordered' | 'restarts') => this.#watchers.reduce((all, it) => all + it[of], 0);
-    return { changes: sum('changes'), reordered: sum('reordered'), restarts: sum('restarts') };
+  /** A count over all watches, to check that the run was not vacuous. */
+  tally(of: 'changes' | 'reordered' | 'compacted'): number {
+    return this.#watchers.reduce((all, it) => all + it[of], 0);
   }
 
   /** One of them may ask one of the replicas that can answer: what it shows is durable. */
@@ -174,6 +195,9 @@ export class Watchers {
     const node = this.#pick(nodes);
     if (node.storage.dirty || this.#random.below(3) === 0) return null;
     const watcher = this.#pick(this.#watchers);
+    // A watch that is away for long finds its changes compacted.
+    if (this.#random.below(40) === 0 && !this.#away.delete(watcher)) this.#away.add(watcher);
+    if (this.#away.has(watcher)) return null;
     if (this.#random.below(60) === 0) watcher.beginNow(node, now);
     return watcher.ask(node, now).wrong;
   }

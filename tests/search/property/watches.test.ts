@@ -7,7 +7,7 @@ import { Watchers } from './membership-watchers.js';
 const SEEDS = searchLength('BARISTA_WATCHED', 12, 300);
 const FIRST_SEED = Number(process.env['BARISTA_FIRST_SEED'] ?? 1);
 
-/** The short run plays the first and the last of these: clocks, whether clients increment, append and the like, too, and whether merges read other keys. */
+/** The short run plays all but the second of these: clocks, whether clients increment, append and the like, too, and whether merges read other keys. */
 const MIXES = [
   ['logical', false, false],
   ['hybrid', false, false],
@@ -15,25 +15,26 @@ const MIXES = [
   ['hybrid', true, true],
 ] as const;
 
-test.each(MIXES.filter((_, i) => isLong || i % 3 === 0))(
+test.each(MIXES.filter((_, i) => isLong || i !== 1))(
   'no history of joins, compaction, retirements and crashes makes a watch miss or repeat a change: %s clocks, operations %s, across keys %s',
   {
     timeout: 600_000,
   },
   (clock, operations, across) => {
-    const total = { changes: 0, reordered: 0, restarts: 0 };
+    const total = { changes: 0, reordered: 0, compacted: 0 };
     for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
-      const watchers = new Watchers(seededRandom(seed + 7), across);
-      const wrong = runMembership(seed, clock, { watchers, operations, across });
+      const watchers = new Watchers(
+        seededRandom(seed + 7),
+        operations ? ['', 'm', 'm1', 'n'] : ['', 'k0', 'k1'],
+        across,
+      );
+      const wrong = runMembership(seed, clock, { watchers, operations, across, batches: seed % 3 === 0 });
       if (wrong !== null) expect.fail(`seed ${seed}: ${wrong}`);
-      const { changes, reordered, restarts } = watchers.tally;
-      total.changes += changes;
-      total.reordered += reordered;
-      total.restarts += restarts;
+      for (const of of ['changes', 'reordered', 'compacted'] as const) total[of] += watchers.tally(of);
     }
     // Enough changes of each kind were delivered.
     expect(total.changes).toBeGreaterThan(20 * SEEDS);
     expect(total.reordered).toBeGreaterThan(SEEDS / 12);
-    expect(total.restarts).toBeGreaterThan(SEEDS / 10);
+    if (clock === 'hybrid' && !across) expect(total.compacted).toBeGreaterThan(SEEDS);
   },
 );

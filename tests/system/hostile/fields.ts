@@ -479,7 +479,7 @@ const EDGES: readonly BadInput[] = [
     'watch',
     'from a base store there never was',
     () => callWith('watch', { 2: from(3, cursorOf({ 3: i64(7) })), 3: null }),
-    refusedWith('ERR_FOLDED'),
+    answered({ kind: 'changes', changes: [] }),
   ),
   badInput(
     'watch',

@@ -55,7 +55,7 @@ export function buildPage<Op, Value>(log: WriteLog<Op, Value>, request: PageRequ
 }
 
 /** Yields the keys of two ascending sequences in order, each once. */
-function* merged(a: Iterator<string>, b: Iterator<string>): Generator<string, undefined> {
+export function* merged(a: Iterator<string>, b: Iterator<string>): Generator<string, undefined> {
   try {
     for (let [x, y] = [a.next(), b.next()]; x.done !== true || y.done !== true; ) {
       const side = x.done === true ? 1 : y.done === true ? -1 : compareKeys(x.value, y.value);
@@ -172,6 +172,7 @@ export function dropCompacted<Op, Value>(log: WriteLog<Op, Value>, snapshot: Ver
       stored !== null &&
       log.order(stored, write) < 0 &&
       log.histories.takesEffect(key, at);
+    if (stored === null) noteForgotten(log, key, snapshot);
     const isKept = log.storage.history(key).map((it, at) => !snapshot.includes(it) || isNeeded(it, at));
     for (let end = isKept.lastIndexOf(false) + 1; end > 0; end = isKept.lastIndexOf(false, end - 1) + 1) {
       const start = isKept.lastIndexOf(true, end - 1) + 1;
@@ -184,6 +185,19 @@ export function dropCompacted<Op, Value>(log: WriteLog<Op, Value>, snapshot: Ver
   }
   log.baseVector.merge(snapshot);
   log.truncated();
+}
+
+/** Records the writes on a key without a base that leave the log without a tombstone, so that no watch skips them. */
+function noteForgotten<Op, Value>(log: WriteLog<Op, Value>, key: string, snapshot: VersionVector): void {
+  const { archive, histories, rules } = log;
+  const tombstone = archive.tombstone(key);
+  const last = log.storage
+    .history(key)
+    .findLast(
+      (it, at) => snapshot.includes(it) && rules.machine.isBlind(it.operation) && histories.takesEffect(key, at),
+    );
+  if (last === undefined || (tombstone !== null && log.order(last, tombstone) <= 0)) return;
+  archive.forgotten.raise(last.origin, last.acceptTime);
 }
 
 /** How long compaction stays paused after the last request for a snapshot page. */

@@ -48,15 +48,6 @@ export class LogWalk<Op, Value> {
     return merge;
   }
 
-  /** The refusal for a cursor that precedes compacted writes. */
-  compacted(what: string): Refused {
-    const { baseTime } = this.#log;
-    return refused(
-      'ERR_FOLDED',
-      `cannot resume the watch: the log is compacted past ${what} (up to accept time ${baseTime})`,
-    );
-  }
-
   /** True if the missing writes are lost with their replicas. The client cannot skip them: they may still turn up. */
   #isLost(missing: VersionVector): boolean {
     for (const [origin] of missing.entries()) if (!this.#isGone(origin)) return false;

@@ -9,7 +9,10 @@ export interface WatchCursor {
   readonly told: VersionVector;
   /** The `seen` of the replica that produced `told`. Only a replica whose `seen` dominates it can resume. */
   readonly target: VersionVector;
-  /** Set while the snapshot is being delivered, key by key. Until then `told` covers nothing. */
+  /**
+   * Set while compacted changes are being delivered, key by key. For the keys up to `after`, the writes of `target` up to
+   * `time` were delivered too.
+   */
   readonly store: SnapshotCursor | null;
 }
 
@@ -55,7 +58,7 @@ export interface Change<Value> {
   readonly stands: boolean;
   /**
    * True if the write precedes one already delivered for its key, was resubmitted under another stamp, or is delivered
-   * again because a late write changed a key that it reads.
+   * again because a late write changed a key that it reads, or was compacted together with it.
    */
   readonly reordered: boolean;
   /** The value that the write set, if it is overwritten; null otherwise, and for a delete. */

@@ -1,0 +1,149 @@
+import { compareKeys } from '../../../base/ids.js';
+import { ARCHIVE_KEYS } from '../../../base/limits.js';
+import { countBefore } from '../../../base/maps.js';
+import { merged } from '../anti-entropy/snapshot-transfer.js';
+import { stampsOf } from '../compaction/summary.js';
+import type { Conflict } from '../messages/conflict.js';
+import type { VersionVector } from '../version-vector.js';
+import type { AcceptStamp, Write } from '../write.js';
+import type { LogWalk } from './log-walk.js';
+import type { WriteLog } from './write-log.js';
+
+/** For each write on another key that is read from the log, the search of the prefix takes this many steps. */
+const STEPS_PER_WRITE = 4;
+
+/** The evidence that a key changed between two vectors. */
+export interface KeyTrace<Op> {
+  readonly key: string;
+  /** The key's writes between the vectors that are still in the log, in stamp order. */
+  readonly writes: readonly Write<Op>[];
+  /** The base or tombstone, if a write between the vectors was compacted into it; otherwise null. */
+  readonly base: Write<Op> | null;
+  /** That write, if the base overwrote it and only the ledger remembers it; otherwise null. */
+  readonly loser: Write<Op> | null;
+}
+
+/** Finds the changes under a prefix from its keys, at a cost that does not depend on the writes to other keys. */
+export class PrefixWalk<Op, Value> {
+  readonly #log: WriteLog<Op, Value>;
+  readonly #walk: LogWalk<Op, Value>;
+
+  constructor(log: WriteLog<Op, Value>, walk: LogWalk<Op, Value>) {
+    this.#log = log;
+    this.#walk = walk;
+  }
+
+  /**
+   * Yields the claimed writes that `told` does not cover, in stamp order, but may omit those that cannot affect the
+   * prefix. Neither the log nor the prefix is known to be the shorter, so both are read in turns until one ends.
+   */
+  *writes(prefix: string, told: VersionVector): Generator<Write<Op>, undefined> {
+    const { seen, order, limits } = this.#log;
+    const compare = (a: Write<Op>, b: Write<Op>): number => order(a, b) || compareKeys(a.key, b.key);
+    const merge = this.#walk.beyond(told, seen);
+    let search: Generator<undefined, Write<Op>[] | null> | null = null;
+    let others = 0;
+    try {
+      for (let write = merge.peek(); write !== undefined; merge.advance(), write = merge.peek()) {
+        yield write;
+        if (write.key.startsWith(prefix) || ++others <= limits.watchOtherWrites) continue;
+        search ??= this.#search(prefix, told);
+        const found = advance(search, STEPS_PER_WRITE);
+        const last = write;
+        if (found !== null)
+          return yield* found
+            .filter((other) => compare(last, other) < 0)
+            .sort(compare)
+            .values();
+      }
+    } finally {
+      search?.return(null);
+    }
+    return undefined;
+  }
+
+  /**
+   * Yields a trace for each key after `after`, in key order, of the writes that `upTo` covers and `told` does not. A base
+   * beyond `upTo` is left for a later walk.
+   */
+  *traces(
+    prefix: string,
+    after: string | null,
+    told: VersionVector,
+    upTo: VersionVector,
+  ): Generator<KeyTrace<Op>, undefined> {
+    const { storage, archive, ledger, order } = this.#log;
+    const isNew = (stamp: AcceptStamp): boolean => upTo.includes(stamp) && !told.includes(stamp);
+    const latest = upTo.highestTime();
+    // A watch that has received nothing needs neither deletes nor overwritten writes.
+    const isResumed = told.highestTime() > 0;
+    const losers = new Map<string, Conflict<Op>>();
+    for (const conflict of isResumed ? ledger.all : []) {
+      if (conflict.key.startsWith(prefix) && isNew(conflict.lost.stamp)) losers.set(conflict.key, conflict);
+    }
+    for (const key of this.#keys(prefix, after, isResumed)) {
+      const history = storage.history(key);
+      const end = countBefore(history.length, (at) => (history[at] as Write<Op>).acceptTime <= latest);
+      const writes = history.slice(0, end).filter(isNew);
+      const base = storage.base(key) ?? (isResumed ? archive.tombstone(key) : null);
+      const conflict = losers.get(key);
+      if (base === null || !(upTo.includes(base) || told.includes(base)))
+        yield { key, writes, base: null, loser: null };
+      else if (stampsOf(base).some(isNew)) yield { key, writes, base, loser: null };
+      // A write that lost can still have changed the value: its retry, which was delivered, no longer takes effect.
+      else if (conflict !== undefined && order(conflict.lost.stamp, base) < 0) {
+        const { lost, operation } = conflict;
+        yield { key, writes, base, loser: { ...lost.stamp, client: lost.client, clientTime: 0, key, operation } };
+      } else yield { key, writes, base: null, loser: null };
+    }
+    return undefined;
+  }
+
+  /**
+   * Collects the claimed writes under the prefix that `told` does not cover, and yields after each key or write. Returns
+   * null if a write there reads other keys, since any write in the log may then change its result.
+   */
+  *#search(prefix: string, told: VersionVector): Generator<undefined, Write<Op>[] | null> {
+    const log = this.#log;
+    let oldest = Number.POSITIVE_INFINITY;
+    for (const [origin, time] of log.seen.entries()) {
+      if (!told.covers(origin, time)) oldest = Math.min(oldest, told.get(origin));
+    }
+    const found: Write<Op>[] = [];
+    for (const key of this.#keys(prefix, null, false)) {
+      if (log.readsOthers(key)) return null;
+      const history = log.storage.history(key);
+      for (let at = history.length - 1; at >= 0; at--) {
+        const write = history[at] as Write<Op>;
+        if (write.acceptTime <= oldest) break;
+        if (log.seen.includes(write) && !told.includes(write)) found.push(write);
+        if (at > 0) yield;
+      }
+      yield;
+    }
+    return found;
+  }
+
+  /** The keys under the prefix after `after`, ascending. `withDeleted` adds those that have only a tombstone. */
+  *#keys(prefix: string, after: string | null, withDeleted: boolean): Generator<string, undefined> {
+    const { archive } = this.#log;
+    // The iteration begins after the prefix, which may be a key itself.
+    if (after === null && prefix !== '' && !prefix.startsWith(ARCHIVE_KEYS)) yield prefix;
+    const from = after ?? (prefix === '' ? null : prefix);
+    const present = archive.keys(from ?? undefined);
+    for (const key of withDeleted ? merged(present, archive.deleted(from)) : present) {
+      if (!key.startsWith(prefix)) break;
+      yield key;
+    }
+    return undefined;
+  }
+}
+
+/** Takes up to `steps` steps, and returns the result if the search ends with one. */
+function advance<T>(search: Iterator<undefined, T | null | undefined>, steps: number): T | null {
+  for (let left = steps; left > 0; left--) {
+    const step = search.next();
+    if (step.done === true) return step.value ?? null;
+  }
+  return null;
+}

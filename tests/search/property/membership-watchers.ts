@@ -68,7 +68,9 @@ class Watcher {
     if (reply.kind !== 'changes') throw new Error(reply.kind);
     for (let steps = 0; ; steps++) {
       if (steps > STEPS_MAX) throw new Error('a watch from the start does not end');
-      if (this.ask(node, now).isAtEnd) break;
+      const { wrong, isAtEnd } = this.ask(node, now);
+      if (wrong !== null) throw new Error(wrong);
+      if (isAtEnd) break;
     }
     this.#cursor = reply.cursor;
   }
@@ -159,7 +161,9 @@ class Watcher {
       return `${what} stands: ${stands}, behind ${nameOf(standing)}`;
     }
     const overtaken = before.filter((other) => order(other, stamp) > 0);
-    if (reordered && !isRerun && overtaken.length === 0 && write?.resubmitted !== true)
+    const base = node.storage.base(key);
+    const isLate = base !== null && order(stamp, base) < 0;
+    if (reordered && !isRerun && !isLate && overtaken.length === 0 && write?.resubmitted !== true)
       return `${what} was not reordered`;
     const held = history.map(nameOf);
     if (!reordered && write !== undefined && overtaken.some((other) => held.includes(nameOf(other)))) {

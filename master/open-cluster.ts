@@ -5,6 +5,7 @@ import { DEFAULT_SETTINGS } from '../src/kv/driver/settings.js';
 import { checkedProcedures } from './checked-procedures.js';
 import type { Cluster, ClusterOptions } from './cluster.js';
 import { LinkedCluster } from './linked-cluster.js';
+import type { World } from './world.js';
 
 export type WorldName = 'processes' | 'simulated';
 
@@ -14,16 +15,23 @@ export interface ErrorSink {
   warn(message: string): void;
 }
 
-/** Opens an empty cluster. The caller must close it. */
-export async function openCluster(world: WorldName, options: ClusterOptions, errors: ErrorSink): Promise<Cluster> {
+/** Opens an empty cluster. The caller must close it. `tap` may wrap its world, to observe it. */
+export async function openCluster(
+  world: WorldName,
+  options: ClusterOptions,
+  errors: ErrorSink,
+  tap = (plain: World): World => plain,
+): Promise<Cluster> {
   const { tieBreak, clock, retryWindowMs, history, maxDriftMs, antiEntropyMs, dataDir } = options;
   if (world === 'processes') {
     const { ProcessWorld } = await import('./process-world.js');
     return new LinkedCluster(
-      new ProcessWorld(
-        options,
-        (error) => errors.report(error),
-        (message) => errors.warn(message),
+      tap(
+        new ProcessWorld(
+          options,
+          (error) => errors.report(error),
+          (message) => errors.warn(message),
+        ),
       ),
       options,
     );
@@ -43,5 +51,5 @@ export async function openCluster(world: WorldName, options: ClusterOptions, err
     1,
     options.checkerFor,
   );
-  return new LinkedCluster(simulated, options);
+  return new LinkedCluster(tap(simulated), options);
 }

@@ -5,7 +5,7 @@ import type { Cluster } from './cluster.js';
 import type { Output } from './command.js';
 import { commandNamed, describeCommands, restAt } from './commands.js';
 import { complete, PROMPT_WORDS } from './completion.js';
-import { Runner } from './runner.js';
+import { type NewRunner, newRunner } from './runner.js';
 import { lexLine } from './script.js';
 
 export interface PromptOptions {
@@ -19,6 +19,7 @@ export interface PromptOptions {
   readonly report: (error: BaristaError) => void;
   /** Receives remarks on a line that ran, but perhaps without the intended effect. */
   readonly remark?: (text: string) => void;
+  readonly newRunner?: NewRunner | undefined;
   /** The lines that were typed before, oldest first. */
   readonly history: readonly string[];
   /** Saves each line that is typed. */
@@ -37,7 +38,7 @@ const WELCOME =
 /** Runs typed lines one by one until the user exits. */
 export async function runPrompt(options: PromptOptions): Promise<void> {
   const { cluster, screen, output, report } = options;
-  const runner = new Runner(
+  const runner = (options.newRunner ?? newRunner)(
     cluster,
     output,
     (_line, error) => report(error),
@@ -45,6 +46,7 @@ export async function runPrompt(options: PromptOptions): Promise<void> {
   );
   let isInterrupted = false;
   let hasLeft = false;
+  let commands = 0;
   let leave = (): void => {};
   const left = new Promise<void>((resolve) => {
     leave = resolve;
@@ -77,7 +79,7 @@ export async function runPrompt(options: PromptOptions): Promise<void> {
       if (words[0] === 'exit' || words[0] === 'quit') return;
       if (words[0] === 'help') explain(words[1], screen, report);
       else if (words.length > 0) {
-        const continues = await runner.run(0, line);
+        const continues = await runner.run(++commands, line);
         await runner.settle();
         output.flush();
         if (!continues) return;

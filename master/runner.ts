@@ -28,7 +28,12 @@ interface Pipelined {
 }
 
 /** Called for each line that ran, but perhaps not as intended. */
-type Remark = (line: number, text: string) => void;
+export type Remark = (line: number, text: string) => void;
+
+/** Creates a runner, or one that also records the run. */
+export type NewRunner = (cluster: Cluster, output: Output, report: Report, remark?: Remark) => Runner;
+
+export const newRunner: NewRunner = (...parts) => new Runner(...parts);
 
 /**
  * Runs lines against a cluster as if they were sequential, although joins overlap and reads and writes are pipelined.

@@ -81,6 +81,12 @@ export class SimulatedWorld implements World {
       ready: Promise.resolve(host.address),
       admin: connect(),
       connectClient: connect,
+      peek: (name, request) => {
+        const answers: Outcome<unknown>[] = [];
+        const service = host.endpoint?.service;
+        if (service !== undefined) REPLICA_CALLS.answer(service, name, request, (outcome) => answers.push(outcome));
+        return answers[0]?.ok === true ? answers[0].value : null;
+      },
       pause: async () => host.process.pause(),
       resume: async () => host.process.resume(),
       kill: async () => {

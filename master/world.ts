@@ -25,6 +25,11 @@ export interface ReplicaHandle {
   readonly admin: Admin;
   /** Opens a connection for a client. Available only after `ready`. */
   connectClient(): ScriptConnection;
+  /**
+   * Answers a read-only call immediately, without advancing virtual time; null if the replica cannot. Absent if time is
+   * not virtual.
+   */
+  peek?(name: string, request: unknown): unknown;
   pause(): Promise<void>;
   resume(): Promise<void>;
   /** Resolves when the replica is gone, whatever state it was in. */

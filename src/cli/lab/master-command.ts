@@ -14,6 +14,7 @@ import {
 } from '../option-values.js';
 import { type TlsFlags, tlsCaOption, tlsCertOption, tlsOfReplicas } from '../tls-options.js';
 import type { MasterRequest, ScriptOrigin } from './master-request.js';
+import { pictureOption } from './picture-option.js';
 
 interface Options extends TlsFlags {
   readonly world: WorldName;
@@ -29,6 +30,8 @@ interface Options extends TlsFlags {
   readonly procedures: readonly string[];
   readonly timeout: number;
   readonly record?: string;
+  readonly picture?: string;
+  readonly pictureLines?: string;
 }
 
 export function addMasterCommand(program: Command, run: (request: MasterRequest) => Promise<void>): Command {
@@ -92,6 +95,8 @@ export function addMasterCommand(program: Command, run: (request: MasterRequest)
         .default(2000, '2s'),
     )
     .option('--record <file>', 'write the history of the last simulation to this file, for `barista check`')
+    .option('--picture <file>', 'draw the run as a space-time diagram, in a .svg or .html file')
+    .option('--picture-lines <range>', 'draw only these lines of the script, such as 200-260')
     .action(async (script: string | undefined, options: Options) => {
       const tls = tlsOfReplicas(options);
       if (tls !== null && options.world === 'simulated') {
@@ -104,6 +109,7 @@ export function addMasterCommand(program: Command, run: (request: MasterRequest)
       }
       await run({
         ...(options.record === undefined ? {} : { historyFile: options.record }),
+        ...pictureOption(options.picture, options.pictureLines),
         script: scriptOrigin(script),
         world: options.world,
         cluster: {

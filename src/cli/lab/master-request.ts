@@ -1,5 +1,6 @@
 import type { ClusterOptions } from '../../../master/cluster.js';
 import type { WorldName } from '../../../master/open-cluster.js';
+import type { PictureRequest } from '../../../master/picture/picture.js';
 
 /**
  * The source of the commands. `terminal`: a prompt if standard input is a terminal, else standard input is the script.
@@ -16,4 +17,6 @@ export interface MasterRequest {
   readonly cluster: ClusterOptions;
   /** The file for the history of a simulation; absent: none. */
   readonly historyFile?: string;
+  /** Absent: the run is not drawn. */
+  readonly picture?: PictureRequest;
 }

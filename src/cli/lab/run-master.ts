@@ -1,6 +1,7 @@
 import { open } from 'node:fs/promises';
 import { openCluster } from '../../../master/open-cluster.js';
-import { Runner, runScript } from '../../../master/runner.js';
+import type { Picture } from '../../../master/picture/picture.js';
+import { type NewRunner, newRunner, runScript } from '../../../master/runner.js';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
 import { fileError } from '../../base/file-error.js';
 import { printable } from '../../base/printable.js';
@@ -18,6 +19,8 @@ export async function runMaster(request: MasterRequest): Promise<void> {
   // Open the script first, since an unreadable one counts as an invalid option.
   const chunks = request.script.kind === 'file' ? await openScript(request.script.path) : process.stdin;
 
+  const picture = await openPicture(request);
+
   const output = new ResultStream(process.stdout);
   const printError = (text: string): void => {
     if (shutdown.begun) return;
@@ -34,8 +37,22 @@ export async function runMaster(request: MasterRequest): Promise<void> {
       report: (error) => printError(describeFailure('barista: ', error)),
       warn: (message) => printError(`barista: ${message}\n`),
     },
+    picture?.tap,
   );
+  // Null until the script starts, and after the picture is saved.
+  let unsaved: Picture | null = null;
+  const savePicture = (): void => {
+    const due = unsaved;
+    unsaved = null;
+    due?.save();
+  };
   const shutdown: GracefulShutdown = new GracefulShutdown(async () => {
+    try {
+      // An interrupted run is drawn as far as it got.
+      savePicture();
+    } catch (thrown) {
+      process.stderr.write(describeFailure('barista: ', toBaristaError(thrown)));
+    }
     await Promise.allSettled([output.end(), opening.then((cluster) => cluster.close())]);
   });
   shutdown.onSignals();
@@ -46,17 +63,20 @@ export async function runMaster(request: MasterRequest): Promise<void> {
 
   try {
     const cluster = await opening;
+    unsaved = picture;
+    let status = 0;
     if (request.script.kind === 'terminal' && process.stdin.isTTY) {
-      await prompt(cluster, output, printError);
-      await shutdown.exit(0);
+      await prompt(cluster, output, printError, picture?.newRunner);
     } else {
       const report = (line: number, error: BaristaError): void =>
         printError(describeFailure(`${locationOf(request.script, line)}: `, advisedAt('master', error)));
       const remark = (line: number, text: string): void => printError(`${locationOf(request.script, line)}: ${text}\n`);
-      const runner = new Runner(cluster, output, report, remark);
-      const status = await runScript(new ScriptBytes(readable(chunks)), runner, output);
-      await shutdown.exit(status);
+      const runner = (picture?.newRunner ?? newRunner)(cluster, output, report, remark);
+      status = await runScript(new ScriptBytes(readable(chunks)), runner, output);
     }
+    await picture?.finish();
+    savePicture();
+    await shutdown.exit(status);
   } catch (thrown) {
     const expected = thrown instanceof BaristaError;
     printError(expected ? describeFailure('barista: ', thrown) : describeCrash(thrown));
@@ -64,10 +84,17 @@ export async function runMaster(request: MasterRequest): Promise<void> {
   }
 }
 
+async function openPicture({ picture, script, cluster }: MasterRequest): Promise<Picture | null> {
+  if (picture === undefined) return null;
+  const { Picture } = await import('../../../master/picture/picture.js');
+  return new Picture(picture, script.kind === 'file' ? script.path : null, cluster);
+}
+
 async function prompt(
   cluster: Awaited<ReturnType<typeof openCluster>>,
   output: ResultStream,
   printError: (text: string) => void,
+  newRunner: NewRunner | undefined,
 ): Promise<void> {
   const [{ runPrompt }, { History, historyFile }] = await Promise.all([
     import('../../../master/prompt.js'),
@@ -84,6 +111,7 @@ async function prompt(
     output,
     report: (error) => printError(describeFailure('', advisedAt('master', error))),
     remark: (text) => printError(`${text}\n`),
+    newRunner,
     history: history.lines,
     remember: (line) => history.add(line),
   });

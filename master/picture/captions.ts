@@ -1,0 +1,125 @@
+import { formatCount } from '../../src/base/printable.js';
+import type { VersionVector } from '../../src/kv/core/version-vector.js';
+import { nameStamp } from '../../src/kv/core/write.js';
+import type { Election, Exchange, Loss, NamedWrite, Request, RunEvent, Scene, Step } from './recording.js';
+
+/** A vector with more entries than this is shown only where it changed. */
+const WHOLE_VECTOR_MAX = 5;
+const MISSING_SHOWN_MAX = 3;
+
+/** `tone` selects the colour and weight. The words alone carry the meaning. */
+export interface Caption {
+  readonly tone: 'comment' | 'command' | 'output' | 'note' | 'write' | 'sync' | 'bad' | 'conflict' | 'group';
+  readonly text: string;
+}
+
+export function counted(count: number, noun: string): string {
+  return `${formatCount(count)} ${noun}${count === 1 ? '' : 's'}`;
+}
+
+export function captionsOf(event: RunEvent): readonly Caption[] {
+  switch (event.kind) {
+    case 'request':
+      return describeRequest(event);
+    case 'exchange':
+      return describeExchange(event);
+    case 'conflict':
+      return describeLoss(event);
+    case 'elected':
+      return [describeElection(event)];
+    case 'deposed':
+      return [{ tone: 'group', text: `${event.replica} is no longer the leader` }];
+    case 'exited':
+      return [{ tone: 'bad', text: `${event.replica} exited unexpectedly` }];
+  }
+}
+
+/** True if the exchange neither brought a write nor failed. */
+export function isIdle({ before, after, peers }: Exchange): boolean {
+  return before.dominates(after) && peers.every(({ error }) => error === null);
+}
+
+/** Describes the results of a step that no event shows. `idle` is the number of its idle pulls. */
+export function resultsOf({ output, remarks, error, omitted }: Step, idle: number): readonly Caption[] {
+  const note = (count: number, text: string): Caption[] => (count > 0 ? [{ tone: 'note', text }] : []);
+  return [
+    ...note(idle, `${counted(idle, 'pull')} brought no write`),
+    ...note(omitted.events, `… and ${counted(omitted.events, 'more event')}`),
+    ...note(omitted.conflicts, `… and ${counted(omitted.conflicts, 'more conflict')}`),
+    ...output.map((text): Caption => ({ tone: 'output', text: `» ${text}` })),
+    ...note(omitted.output, `… and ${counted(omitted.output, 'more line')}`),
+    ...remarks.map((text): Caption => ({ tone: 'conflict', text })),
+    ...(error === null ? [] : [{ tone: 'bad', text: error } as const]),
+  ];
+}
+
+/** Describes the partitions if they have changed, or if `before` is null. */
+export function partitionsOf(before: Scene | null, { partitions }: Scene): readonly Caption[] {
+  const listed = (parts: Scene['partitions']): string => parts.map((ids) => `{${ids.join(' ')}}`).join(' | ');
+  if (partitions.length <= 1) {
+    return (before?.partitions.length ?? 0) > 1 ? [{ tone: 'note', text: 'no partition remains' }] : [];
+  }
+  if (before !== null && listed(before.partitions) === listed(partitions)) return [];
+  return [{ tone: 'bad', text: `partitions: ${listed(partitions)}` }];
+}
+
+/** Formats the entries of a vector that have writes. */
+export function formatVector(vector: VersionVector): string {
+  const entries = vector.sorted().filter(([, time]) => time > 0);
+  return `[${entries.map(([origin, time]) => `${origin}:${time}`).join(' ')}]`;
+}
+
+function describeRequest({ replica, reply }: Request): readonly Caption[] {
+  switch (reply.kind) {
+    case 'accepted':
+      return [{ tone: 'write', text: `stamped ${nameStamp(reply.stamp)}` }];
+    case 'found':
+      return [{ tone: 'note', text: `${replica} has ${nameStamp(reply.stamp)}` }];
+    case 'absent':
+      return [{ tone: 'note', text: `${replica} has no value` }];
+    case 'committed':
+      return [{ tone: 'group', text: `committed at index ${reply.index}` }];
+    case 'group-read':
+      return [{ tone: 'note', text: `${replica} reads at index ${reply.index}` }];
+    case 'failed':
+      return [{ tone: 'bad', text: `${reply.code} at ${replica}` }];
+    case 'missing': {
+      const more = reply.writes.length - MISSING_SHOWN_MAX;
+      const texts = reply.writes.slice(0, MISSING_SHOWN_MAX).map((write) => `${replica} is missing ${describe(write)}`);
+      if (more > 0) texts.push(`… and writes of ${counted(more, 'more origin')}`);
+      return texts.map((text) => ({ tone: 'bad', text }));
+    }
+  }
+}
+
+function describeExchange({ replica, peers, before, after }: Exchange): readonly Caption[] {
+  const reached = peers.filter(({ error }) => error === null).map(({ id }) => id);
+  const captions = peers.flatMap(({ id, error }): Caption[] =>
+    error === null ? [] : [{ tone: 'bad', text: `${replica} cannot pull from ${id}: ${error}` }],
+  );
+  if (before.dominates(after)) return captions;
+  const title = reached.length > 0 ? `${replica} pulls from ${reached.join(', ')}` : `${replica} gets writes meanwhile`;
+  const origins = after.sorted().filter(([, time]) => time > 0);
+  const changed = origins.filter(([origin, time]) => before.get(origin) !== time).map(([origin]) => origin);
+  const part = (vector: VersionVector): string =>
+    `[${changed.map((origin) => `${origin}:${vector.get(origin)}`).join(' ')} …]`;
+  const format = origins.length <= WHOLE_VECTOR_MAX || changed.length === origins.length ? formatVector : part;
+  return [{ tone: 'sync', text: title }, { tone: 'note', text: `${format(before)} → ${format(after)}` }, ...captions];
+}
+
+function describeLoss({ replica, key, rule, lost, winner }: Loss): readonly Caption[] {
+  const fate = { overwritten: 'loses', inapplicable: 'has no effect', late: 'is applied late' }[rule];
+  return [
+    { tone: 'conflict', text: `conflict on ${key}, found at ${replica}` },
+    ...(winner === null || rule === 'late' ? [] : [{ tone: 'output', text: `wins: ${describe(winner)}` } as const]),
+    { tone: 'note', text: `${fate}: ${describe(lost)}` },
+  ];
+}
+
+function describeElection({ replica, term, isTransfer }: Election): Caption {
+  return { tone: 'group', text: `${replica} is elected leader for term ${term}${isTransfer ? ', by transfer' : ''}` };
+}
+
+function describe({ stamp, source }: NamedWrite): string {
+  return source === null ? nameStamp(stamp) : `${nameStamp(stamp)} (line ${source.line}: ${source.text.trim()})`;
+}

@@ -1,0 +1,106 @@
+import type { Band, Diagram, Slice } from './diagram.js';
+import type { Contents, Listing, Step } from './recording.js';
+import { DIAGRAM_STYLE } from './svg.js';
+import { markup, visible } from './text.js';
+import { VIEWER_SCRIPT, VIEWER_STYLE } from './viewer.js';
+
+/** Numbers distinct values, since most entries and listings recur in many steps. */
+class Pool {
+  readonly values: unknown[] = [];
+  readonly #numbers = new Map<string, number>();
+
+  add(value: unknown): number {
+    const key = JSON.stringify(value);
+    const number = this.#numbers.get(key) ?? this.values.push(value) - 1;
+    this.#numbers.set(key, number);
+    return number;
+  }
+}
+
+/** Returns the diagram as a page that steps through the script, and shows the replicas after each step. */
+export function htmlOf({ title, width, intro, header, body, steps }: Diagram): string {
+  const rows = body(false);
+  const slice = (id: string, { svg, height }: Slice): string =>
+    `<svg id="${id}" width="${width}" height="${height}" viewBox="0 0 ${width} ${height}">${svg}</svg>`;
+  const cursor = `<rect id="cursor" x="1" width="${width - 2}" height="0" rx="3"/>`;
+  // An escaped `<` cannot end the script element, or open a comment in it.
+  const data = JSON.stringify(viewerData(steps, rows.bands)).replaceAll('<', '\\u003c');
+  return `<!doctype html>
+<html lang="en">
+<meta charset="utf-8">
+<meta name="viewport" content="width=device-width, initial-scale=1">
+<meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'">
+<title>${markup(title)}</title>
+<style>${DIAGRAM_STYLE}${VIEWER_STYLE}</style>
+<main id="diagram" tabindex="0" aria-label="Space-time diagram">
+${slice('intro', intro)}
+${slice('names', header)}
+${slice('rows', { svg: rows.svg + cursor, height: rows.height })}
+</main>
+<aside aria-label="State of the replicas">
+<nav aria-label="Steps">
+<button id="previous" type="button">← Previous</button>
+<input id="position" type="range" min="0" max="${Math.max(0, steps.length - 1)}" value="0" aria-label="Step">
+<button id="next" type="button">Next →</button>
+<p id="current" aria-live="polite"></p>
+<p class="hint">Keys: ← → or k j, Home, End. Click a row to go there. + marks a new entry.</p>
+<noscript><p>Stepping needs JavaScript.</p></noscript>
+</nav>
+<div id="replicas" tabindex="0"></div>
+</aside>
+<script id="data" type="application/json">${data}</script>
+<script>${VIEWER_SCRIPT}</script>
+</html>
+`;
+}
+
+/**
+ * Returns the viewer's input. A step lists only the replicas that it changed, each as `[id, condition, contents]`.
+ * Contents, their listings and the lines of those are numbers in `pool`.
+ */
+function viewerData(steps: readonly Step[], bands: ReadonlyMap<Step, Band>): object {
+  const pool = new Pool();
+  const listing = (name: string, { note, lines }: Listing): number =>
+    pool.add([name, visible(note), lines.map((line) => pool.add(visible(line)))]);
+  const pooled = ({ origin, vector, log, store, group }: Contents): number => {
+    const listings = [listing('Vector', vector), listing('Log', log), listing('Store', store)];
+    return pool.add([visible(origin), group === null ? listings : [...listings, listing('Group', group)]]);
+  };
+  const contents = new Map<string, number>();
+  const unresponsive = new Set<string>();
+  const shown = new Map<string, string>();
+  const changesOf = ({ contents: read, scene }: Step): unknown[] => {
+    for (const [id, reported] of read) {
+      if (reported === null) unresponsive.add(id);
+      else {
+        unresponsive.delete(id);
+        contents.set(id, pooled(reported));
+      }
+    }
+    const replicas = new Set([...scene.partitions.flat(), ...shown.keys()]);
+    return [...replicas].flatMap((id) => {
+      const life = scene.lives.get(id);
+      const partition = scene.partitions.length > 1 ? scene.partitions.find((ids) => ids.includes(id)) : undefined;
+      const condition = [
+        ...(life === 'running' && !unresponsive.has(id)
+          ? []
+          : [`${life === 'running' ? 'no response' : life}, last known state`]),
+        ...(scene.leaders.includes(id) ? ['leader'] : []),
+        ...(partition === undefined ? [] : [partition.length === 1 ? 'isolated' : `partition of ${partition.length}`]),
+      ].join(' · ');
+      const change = [visible(id), condition, contents.get(id) ?? null];
+      if (shown.get(id) === String(change)) return [];
+      shown.set(id, String(change));
+      return [change];
+    });
+  };
+  return {
+    steps: steps.map((step) => ({
+      line: step.line,
+      text: visible(step.text),
+      ...bands.get(step),
+      changes: changesOf(step),
+    })),
+    pool: pool.values,
+  };
+}

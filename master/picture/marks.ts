@@ -1,0 +1,164 @@
+import { type AcceptStamp, nameStamp } from '../../src/kv/core/write.js';
+import type { Lanes } from './lanes.js';
+import type { Exchange, Loss, Request, RunEvent, Step } from './recording.js';
+import type { Row } from './rows.js';
+import type { Point } from './shapes.js';
+import * as shape from './shapes.js';
+
+/** A longer accept time, such as one of the hybrid clock, is only in the caption. */
+const BADGE_DIGITS_MAX = 6;
+/** The height that a message descends on its way. */
+const SLANT = 9;
+
+const ORIGIN = { x: 13, y: 0 };
+const across = (classes: string): string => shape.arrow({ x: 0, y: 0 }, { x: 26, y: 0 }, classes, 0);
+
+/** The symbols, by their names in the legend. Each is drawn in a box that is 26 wide, around y = 0. */
+export const LEGEND = {
+  write: shape.badge(ORIGIN, 'write', true, '1'),
+  read: shape.badge(ORIGIN, 'ink', false, '1'),
+  'anti-entropy': shape.diamond(ORIGIN),
+  'missing write': across('bad dashed'),
+  conflict: shape.triangle(ORIGIN),
+  'losing write': shape.badge(ORIGIN, 'write', true, '1') + strike(ORIGIN),
+  failure: shape.cross(ORIGIN),
+  link: shape.link({ x: 2, y: 0 }, { x: 24, y: 0 }, false, 13),
+  'broken link': shape.link({ x: 0, y: 0 }, { x: 26, y: 0 }, true, 13),
+  partition: shape.wall(13, -9, 9),
+  paused: shape.pause(ORIGIN),
+  'group write': shape.badge(ORIGIN, 'group', true, '1'),
+  'group read': shape.badge(ORIGIN, 'group', false, '1'),
+  election: shape.star(ORIGIN, true),
+  'steps down': shape.star(ORIGIN, false),
+  leader: shape.path('lane leader', 'M13 -8v16'),
+  'other command': shape.square(ORIGIN),
+} as const;
+
+export type SymbolName = keyof typeof LEGEND;
+
+/** Draws the mark of each row, from top to bottom. */
+export class Marks {
+  /** The symbols that were drawn. */
+  readonly used = new Set<SymbolName>();
+  /** Lines between rows, which lie under the marks. */
+  readonly under: string[] = [];
+  readonly over: string[] = [];
+  readonly #lanes: Lanes;
+  /** The position of each write that was drawn, by its stamp. */
+  readonly #writes = new Map<string, Point>();
+
+  constructor(lanes: Lanes) {
+    this.#lanes = lanes;
+  }
+
+  draw({ kind, steps, event, scene }: Row, y: number): void {
+    const step = steps[0] as Step;
+    if (scene.partitions.length > 1) this.used.add('partition');
+    if (scene.leaders.length > 0) this.used.add('leader');
+    if (event !== null) this.#event(event, step, y);
+    else if (kind === 'command') this.#command(step, y);
+  }
+
+  #command({ command, actors, error, output, events }: Step, y: number): void {
+    // The rows of the requests follow.
+    if (events.some((event) => event?.kind === 'request')) return;
+    const points = actors.flatMap((id) => this.#at(id, y) ?? []);
+    const [a, b] = points;
+    if (a === undefined) return;
+    const isUnreachable = command.startsWith('get') && output.some((line) => line.endsWith(':ERR_CONN'));
+    if (error !== null || isUnreachable || command === 'killServer') return this.#add('failure', shape.cross(a));
+    if (command.startsWith('join') || command === 'restartServer' || command === 'resume') {
+      this.over.push(shape.bar(a));
+      if (b !== undefined) this.#add('link', shape.link(a, b, false, 0));
+    } else if (command === 'pause') this.#add('paused', shape.pause(a));
+    else if (b !== undefined && (command === 'breakConnection' || command === 'createConnection')) {
+      const isBroken = command === 'breakConnection';
+      // The cross stands between two lanes, and beside the border of a partition.
+      const middle = a.x + Math.sign(b.x - a.x) * this.#lanes.gap * 0.28;
+      this.#add(isBroken ? 'broken link' : 'link', shape.link(a, b, isBroken, middle));
+    } else this.#add('other command', points.map(shape.square).join(''));
+  }
+
+  #event(event: RunEvent, step: Step, y: number): void {
+    const at = this.#at(event.replica, y);
+    if (at === undefined) return;
+    switch (event.kind) {
+      case 'request':
+        return this.#request(event, at, this.#at(step.actors[0], y));
+      case 'exchange':
+        return this.#exchange(event, at);
+      case 'conflict':
+        return this.#conflict(event, at);
+      case 'elected':
+        for (const follower of event.followers.flatMap((id) => this.#at(id, y + SLANT) ?? [])) {
+          this.under.push(shape.arrow(at, follower, 'group', 3));
+        }
+        return this.#add('election', shape.star(at, true));
+      case 'deposed':
+        return this.#add('steps down', shape.star(at, false));
+      case 'exited':
+        return this.#add('failure', shape.cross(at));
+    }
+  }
+
+  #request({ reply, isWrite }: Request, at: Point, client: Point | undefined): void {
+    const number = 'stamp' in reply ? String(reply.stamp.acceptTime) : 'index' in reply ? String(reply.index) : '';
+    const label = number.length <= BADGE_DIGITS_MAX ? number : '';
+    const isRefused = reply.kind === 'failed' || reply.kind === 'missing';
+    const hue = isRefused ? 'bad' : 'index' in reply ? 'group' : isWrite ? 'write' : 'ink';
+    if (client !== undefined && client.x !== at.x) {
+      // The arrow follows the data: to the replica for a write, and from it for a read.
+      const line =
+        isWrite || isRefused
+          ? shape.arrow(client, at, hue, shape.badgeRadius(label) + 1)
+          : shape.arrow(at, client, hue, 4);
+      this.under.push(line + shape.dot(client, hue));
+    }
+    if (reply.kind === 'accepted') this.#writes.set(nameStamp(reply.stamp), at);
+    if (reply.kind === 'missing') {
+      for (const from of reply.writes.flatMap(({ stamp }) => this.#write(stamp) ?? [])) {
+        this.used.add('missing write');
+        this.under.push(shape.arrow(from, at, 'bad dashed'));
+      }
+    }
+    if (isRefused) return this.#add('failure', shape.cross(at));
+    const name = isWrite ? 'write' : 'read';
+    this.#add(hue === 'group' ? `group ${name}` : name, shape.badge(at, hue, isWrite, label));
+  }
+
+  #exchange({ peers, before, after }: Exchange, at: Point): void {
+    for (const { id, error } of peers) {
+      const from = this.#at(id, at.y - SLANT);
+      if (from === undefined) continue;
+      const hue = error === null ? 'sync' : 'bad';
+      this.under.push(shape.arrow(from, at, `${hue} bold`) + shape.dot(from, hue));
+    }
+    if (before.dominates(after)) this.#add('failure', shape.cross(at));
+    else this.#add('anti-entropy', shape.diamond(at));
+  }
+
+  #conflict({ lost, rule }: Loss, at: Point): void {
+    this.#add('conflict', shape.triangle(at));
+    const loser = this.#write(lost.stamp);
+    if (loser !== undefined && rule !== 'late') this.#add('losing write', strike(loser));
+  }
+
+  #add(name: SymbolName, svg: string): void {
+    this.used.add(name);
+    this.over.push(svg);
+  }
+
+  #write(stamp: AcceptStamp): Point | undefined {
+    return this.#writes.get(nameStamp(stamp));
+  }
+
+  #at(id: string | undefined, y: number): Point | undefined {
+    const x = this.#lanes.x(id);
+    return x === undefined ? undefined : { x, y };
+  }
+}
+
+/** Marks a write that lost a conflict. */
+function strike({ x, y }: Point): string {
+  return shape.path('conflict line heavy', `M${x - 11} ${y + 11}l22 -22`);
+}

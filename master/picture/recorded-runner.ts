@@ -1,0 +1,63 @@
+import type { BaristaError } from '../../src/base/errors.js';
+import type { Cluster } from '../cluster.js';
+import type { Output } from '../command.js';
+import { type Remark, type Report, Runner } from '../runner.js';
+import type { Recorder, ScriptCommand } from './recorder.js';
+
+/**
+ * Runs lines as `Runner` does, and records them. It waits for each command that is drawn, except for joins: on virtual
+ * time, the stamps of the hybrid clock depend on their overlap.
+ */
+export class RecordedRunner extends Runner {
+  readonly #recorder: Recorder;
+
+  constructor(recorder: Recorder, cluster: Cluster, output: Output, report: Report, remark?: Remark) {
+    const recorded: Output = {
+      print: (text) => {
+        recorder.printed(text);
+        output.print(text);
+      },
+      drained: () => output.drained(),
+      flush: () => output.flush(),
+    };
+    super(
+      cluster,
+      recorded,
+      (line, error) => {
+        recorder.failed(line, error);
+        report(line, error);
+      },
+      (line, text) => {
+        recorder.remarked(line, text);
+        remark?.(line, text);
+      },
+    );
+    this.#recorder = recorder;
+  }
+
+  override run(number: number, text: string): boolean | Promise<boolean> {
+    const parsed = this.#recorder.parse(number, text);
+    if (parsed === null) return true;
+    const mayOverlap = parsed.command?.pace === 'overlaps';
+    if (!mayOverlap && (this.#recorder.hasPending || this.#recorder.isTracked(parsed))) {
+      return this.#alone(parsed, () => super.run(number, text));
+    }
+    this.#recorder.begin(parsed);
+    return super.run(number, text);
+  }
+
+  override async refuse(number: number, error: BaristaError): Promise<void> {
+    const parsed = this.#recorder.parse(number, '(unreadable)') as ScriptCommand;
+    await this.#alone(parsed, () => super.refuse(number, error));
+  }
+
+  async #alone<Result>(parsed: ScriptCommand, run: () => Result | Promise<Result>): Promise<Result> {
+    await this.settle();
+    await this.#recorder.catchUp(parsed.isDrawn);
+    this.#recorder.begin(parsed);
+    const result = await run();
+    await this.settle();
+    await this.#recorder.catchUp();
+    return result;
+  }
+}

@@ -1,0 +1,215 @@
+import { BaristaError } from '../../src/base/errors.js';
+import type { ClusterOptions } from '../cluster.js';
+import type { Command } from '../command.js';
+import { findCommand, restAt } from '../commands.js';
+import { lexLine } from '../script.js';
+import { WRITE_COMMANDS } from '../write-commands.js';
+import { DETAILS_MAX, STEPS_MAX } from './limits.js';
+import { Observer } from './observer.js';
+import type { LineRange, Recording, Scene, Step } from './recording.js';
+import { changesStage, Stage } from './stage.js';
+import { clipped } from './text.js';
+
+/** The commands that change no replica but those that they send requests to, unless replicas act on their own. */
+const LOCAL_COMMANDS: ReadonlySet<string> = new Set([
+  ...WRITE_COMMANDS.map(({ name }) => name),
+  ...['get', 'breakConnection', 'createConnection', 'printStore', 'printLog', 'printClock', 'printMembers'],
+]);
+
+export interface RecorderOptions {
+  readonly title: string;
+  readonly range: LineRange | null;
+  /** True to read each replica's log and store after each step. */
+  readonly readsContents: boolean;
+  readonly cluster: Pick<ClusterOptions, 'clock' | 'antiEntropyMs'>;
+}
+
+/** A script line that has a command, valid or not. */
+export interface ScriptCommand {
+  readonly line: number;
+  readonly text: string;
+  readonly words: readonly string[];
+  readonly command: Command | undefined;
+  readonly isDrawn: boolean;
+}
+
+/** Records a run. The caller announces each command with `begin`, and calls `catchUp` once those have completed. */
+export class Recorder {
+  readonly observer: Observer;
+  readonly #options: RecorderOptions;
+  readonly #stage = new Stage();
+  readonly #steps: Step[] = [];
+  /** The steps that began since the last `catchUp`, drawn or not. */
+  #pending: { readonly step: Step; readonly isDrawn: boolean }[] = [];
+  /** Holds the scene and the contents before the first step that is drawn; null until they are read. */
+  #baseline: Step | null = null;
+  #comment = '';
+
+  constructor(options: RecorderOptions) {
+    this.#options = options;
+    this.observer = new Observer(this.#stage, options.readsContents);
+  }
+
+  get hasPending(): boolean {
+    return this.#pending.length > 0;
+  }
+
+  /** Returns the command of a line; null for a blank line or a comment, which becomes the caption of the next one. */
+  parse(line: number, text: string): ScriptCommand | null {
+    const { from, to } = this.#options.range ?? { from: 1, to: Number.POSITIVE_INFINITY };
+    const isOver = line > to || this.#steps.length >= STEPS_MAX;
+    const isDrawn = line >= from && !isOver;
+    this.observer.totals.lastLine = line;
+    const words = wordsOf(text);
+    if (words?.length === 0) {
+      // Only the comment directly above a command belongs to it.
+      const comment = text.trim().replace(/^#+\s*/, '');
+      this.#comment = comment === '' || !isDrawn ? '' : clipped(`${this.#comment} ${comment}`.trim());
+      return null;
+    }
+    this.observer.remembersWrites = !isOver;
+    return { line, text, words: words ?? [], command: findCommand(words?.[0] ?? ''), isDrawn };
+  }
+
+  /** True if the command needs a `catchUp` after it. Others are only counted, and so can be pipelined. */
+  isTracked({ command, isDrawn }: ScriptCommand): boolean {
+    return isDrawn || changesStage(command?.name ?? '');
+  }
+
+  begin(parsed: ScriptCommand): void {
+    const { line, words, command, isDrawn } = parsed;
+    const name = command?.name ?? 'invalid';
+    const { commands } = this.observer.totals;
+    commands.set(name, (commands.get(name) ?? 0) + 1);
+    let step: Step | null = null;
+    if (this.isTracked(parsed)) {
+      const actors = words.slice(1).filter((_, i) => command !== undefined && namesParticipant(command, i));
+      step = this.#newStep(line, name, clipped(withoutComment(parsed)), actors);
+      this.#pending.push({ step, isDrawn });
+      if (isDrawn) this.#steps.push(step);
+    }
+    this.#comment = '';
+    const text = step?.text ?? parsed.text;
+    this.observer.running = { line, text, step: isDrawn ? step : null, hasWritten: false };
+  }
+
+  printed(text: string): void {
+    const { step } = this.observer.running;
+    if (step === null) return;
+    if (step.output.length < DETAILS_MAX) step.output.push(clipped(text));
+    else step.omitted.output += 1;
+  }
+
+  failed(line: number, { code, message }: BaristaError): void {
+    this.observer.incident(`command failed with ${code}`, line);
+    const step = this.#pendingAt(line);
+    if (step !== undefined) step.error = clipped(`${code}: ${message}`);
+  }
+
+  remarked(line: number, text: string): void {
+    const remarks = this.#pendingAt(line)?.remarks;
+    if (remarks !== undefined && remarks.length < DETAILS_MAX) remarks.push(clipped(text));
+  }
+
+  /** Completes the steps that have run, by reading the replicas. `isNextDrawn` announces a step that is drawn. */
+  async catchUp(isNextDrawn = false): Promise<void> {
+    const pending = this.#pending;
+    this.#pending = [];
+    const drawn = pending.filter(({ isDrawn }) => isDrawn).map(({ step }) => step);
+    let opening: Scene | null = null;
+    for (const { step, isDrawn } of pending) {
+      if (isDrawn) opening ??= this.#scene();
+      if (step.error === null) this.#stage.apply(step.command, step.actors);
+      if (isDrawn) step.scene = this.#scene();
+    }
+    const last = drawn.at(-1);
+    if (this.#baseline === null && (isNextDrawn || last !== undefined)) {
+      this.#baseline = this.#newStep(0, '', '', []);
+      await this.observer.read(this.observer.replicas, this.#baseline, true);
+      this.#baseline.scene = opening ?? this.#scene();
+    }
+    if (last === undefined) return;
+    await this.observer.read(this.#affectedBy(last), last, false);
+    last.scene = this.#scene();
+    // Joins overlap, so their replicas were read together. Each one's contents belong to the step that started it.
+    for (const { actors, contents } of drawn) {
+      const [id = ''] = actors;
+      const read = last.contents.get(id);
+      if (read !== undefined) contents.set(id, read);
+    }
+  }
+
+  /** Completes the recording. The script must have ended. */
+  async finish(): Promise<void> {
+    await this.catchUp();
+    await this.observer.readVectors();
+  }
+
+  /** Returns what was recorded so far. */
+  recording(): Recording {
+    const { title, range } = this.#options;
+    const [first] = this.#steps;
+    for (const [id, contents] of this.#baseline?.contents ?? []) {
+      if (first?.contents.has(id) === false) first.contents.set(id, contents);
+    }
+    const opening = this.#baseline?.scene ?? this.#scene();
+    return { title, range, opening, lanes: this.#stage.lanes, steps: this.#steps, totals: this.observer.totals };
+  }
+
+  #affectedBy({ command, events }: Step): readonly string[] {
+    const { clock, antiEntropyMs } = this.#options.cluster;
+    const isPassive = clock === 'logical' && antiEntropyMs === null && !this.observer.totals.commands.has('initGroup');
+    if (!isPassive || !LOCAL_COMMANDS.has(command)) return this.observer.replicas;
+    return [...new Set(events.flatMap((event) => (event?.kind === 'request' && event.isWrite ? [event.replica] : [])))];
+  }
+
+  #newStep(line: number, command: string, text: string, actors: readonly string[]): Step {
+    return {
+      line,
+      command,
+      text,
+      comment: this.#comment,
+      actors,
+      events: [],
+      output: [],
+      remarks: [],
+      omitted: { events: 0, output: 0, conflicts: 0 },
+      contents: new Map(),
+      error: null,
+      scene: this.#steps.at(-1)?.scene ?? this.#scene(),
+    };
+  }
+
+  #scene(): Scene {
+    return this.#stage.scene(this.observer.leaders);
+  }
+
+  #pendingAt(line: number): Step | undefined {
+    return this.#pending.findLast(({ step }) => step.line === line)?.step;
+  }
+}
+
+/** Returns the words of a line; null if it has a syntax error. */
+function wordsOf(text: string): readonly string[] | null {
+  try {
+    return lexLine(text, restAt);
+  } catch (thrown) {
+    if (thrown instanceof BaristaError) return null;
+    throw thrown;
+  }
+}
+
+function namesParticipant({ name, parameters }: Command, index: number): boolean {
+  // The ID that a command introduces is not among those that it completes.
+  if (index === 0 && changesStage(name)) return true;
+  return (parameters[Math.min(index, parameters.length - 1)]?.ids ?? 'none') !== 'none';
+}
+
+/** Returns the line as it was written, without a trailing comment. */
+function withoutComment({ text, words }: ScriptCommand): string {
+  const comment = [...text.slice(0, 1_024).matchAll(/\s#/g)].find(({ index }) => {
+    const before = wordsOf(text.slice(0, index));
+    return before?.length === words.length && before.every((word, i) => word === words[i]);
+  });
+  return text.slice(0, comment?.index).trim();
+}

@@ -1,0 +1,85 @@
+import { type Caption, captionsOf, counted, isIdle, partitionsOf, resultsOf } from './captions.js';
+import type { Recording, RunEvent, Scene, Step } from './recording.js';
+
+/** A longer run of one command is folded, except for its ends. */
+const UNFOLDED_MAX = 12;
+const ENDS = 3;
+
+/** One horizontal strip of the diagram, with captions on the left and at most one mark on the right. */
+export interface Row {
+  readonly kind: 'comment' | 'command' | 'detail' | 'fold';
+  /** The steps that the row belongs to. Only a fold has several. */
+  readonly steps: readonly Step[];
+  readonly captions: readonly Caption[];
+  readonly event: RunEvent | null;
+  /** The scene from this row's mark on. */
+  readonly scene: Scene;
+}
+
+/** Lays out the steps. With a requested range of lines, nothing is folded. */
+export function rowsOf({ opening, range }: Recording, steps: readonly Step[]): readonly Row[] {
+  const rows: Row[] = [];
+  let before = opening;
+  const add = (step: Step): void => {
+    rows.push(...rowsOfStep(step, before, rows.length === 0));
+    before = step.scene;
+  };
+  for (const run of runsOf(steps)) {
+    if (range !== null || run.length <= UNFOLDED_MAX) {
+      run.forEach(add);
+      continue;
+    }
+    run.slice(0, ENDS).forEach(add);
+    const folded = run.slice(ENDS, -ENDS);
+    const { command, line, scene } = folded.at(-1) as Step;
+    const text = `… ${counted(folded.length, `more ${command} command`)}, to line ${line}`;
+    const captions = [{ tone: 'comment', text } as const, ...partitionsOf(before, scene)];
+    rows.push({ kind: 'fold', steps: folded, captions, event: null, scene });
+    before = scene;
+    run.slice(-ENDS).forEach(add);
+  }
+  return rows;
+}
+
+/** Splits the steps into runs of one command. A step with a result of its own is a run by itself. */
+function runsOf(steps: readonly Step[]): readonly (readonly Step[])[] {
+  const runs: Step[][] = [];
+  for (const step of steps) {
+    const run = runs.at(-1);
+    const last = run?.at(-1);
+    if (last?.command === step.command && step.comment === '' && isRoutine(last) && isRoutine(step)) run?.push(step);
+    else runs.push([step]);
+  }
+  return runs;
+}
+
+function isRoutine({ output, remarks, error, events }: Step): boolean {
+  const isAccepted = (event: RunEvent | null): boolean =>
+    event?.kind === 'request' && (event.reply.kind === 'accepted' || event.reply.kind === 'committed');
+  return output.length === 0 && remarks.length === 0 && error === null && events.every(isAccepted);
+}
+
+function rowsOfStep(step: Step, before: Scene, isFirst: boolean): readonly Row[] {
+  const steps = [step];
+  const all = step.events.filter((event) => event !== null);
+  const events = all.filter((event) => event.kind !== 'exchange' || !isIdle(event));
+  const idle = all.reduce(
+    (sum, event) => sum + (event.kind === 'exchange' && isIdle(event) ? event.peers.length : 0),
+    0,
+  );
+  // Leadership changes at the row of its event, and everything else at the row of the command.
+  let leaders = before.leaders.filter((id) => step.scene.lives.get(id) === 'running');
+  const rows: Row[] = [];
+  const add = (kind: Row['kind'], captions: readonly Caption[], event: RunEvent | null): void => {
+    if (event?.kind === 'elected' || event?.kind === 'deposed') leaders = leaders.filter((id) => id !== event.replica);
+    if (event?.kind === 'elected') leaders = [...leaders, event.replica];
+    rows.push({ kind, steps, captions, event, scene: kind === 'comment' ? before : { ...step.scene, leaders } });
+  };
+  if (step.comment !== '') add('comment', [{ tone: 'comment', text: step.comment }], null);
+  const command = [{ tone: 'command', text: step.text } as const, ...partitionsOf(isFirst ? null : before, step.scene)];
+  const own = events[0]?.kind === 'request' ? (events.shift() as RunEvent) : null;
+  add('command', own === null ? command : [...command, ...captionsOf(own)], own);
+  for (const event of events) add('detail', captionsOf(event), event);
+  const last = rows.pop() as Row;
+  return [...rows, { ...last, captions: [...last.captions, ...resultsOf(step, idle)], scene: step.scene }];
+}

@@ -1,0 +1,67 @@
+import { Topology } from '../topology.js';
+import type { Lane, Life, Scene } from './recording.js';
+
+const STAGE_COMMANDS = /^(?:join.+|(?:kill|restart)Server|(?:break|create)Connection|pause|resume)$/;
+
+/** True if the command changes the participants or their links. */
+export function changesStage(command: string): boolean {
+  return STAGE_COMMANDS.test(command);
+}
+
+/** Tracks the participants of a run, and the links between replicas. */
+export class Stage {
+  readonly #lanes = new Map<string, Lane>();
+  readonly #lives = new Map<string, Life>();
+  readonly #topology = new Topology();
+  /** Null after a change. */
+  #scene: Omit<Scene, 'leaders'> | null = null;
+
+  get lanes(): readonly Lane[] {
+    return [...this.#lanes.values()];
+  }
+
+  /** Applies a command that succeeded. Any `joinSomething ID` adds a participant, so new kinds need no code here. */
+  apply(command: string, [a = '', b = '']: readonly string[]): void {
+    if (!changesStage(command)) return;
+    this.#scene = null;
+    if (command === 'joinServer' || command === 'restartServer') {
+      for (const other of this.#replicas()) this.#topology.link(a, other);
+      this.#join({ id: a, role: 'replica', home: null });
+    } else if (command.startsWith('join')) {
+      this.#join({ id: a, role: command.slice('join'.length).toLowerCase(), home: b });
+    } else if (command === 'killServer') this.stop(a);
+    else if (command === 'breakConnection') this.#topology.unlink(a, b);
+    else if (command === 'createConnection') this.#topology.link(a, b);
+    else if (this.#lives.has(a)) this.#lives.set(a, command === 'pause' ? 'paused' : 'running');
+  }
+
+  stop(replica: string): void {
+    if (!this.#lives.has(replica)) return;
+    this.#scene = null;
+    this.#lives.set(replica, 'down');
+    this.#topology.remove(replica);
+  }
+
+  isRunning(id: string): boolean {
+    return this.#lives.get(id) === 'running';
+  }
+
+  scene(leaders: readonly string[]): Scene {
+    this.#scene ??= {
+      lives: new Map(this.#lives),
+      partitions: this.#topology.parts(this.#replicas()).map(({ ids }) => ids),
+    };
+    return { ...this.#scene, leaders: leaders.filter((id) => this.isRunning(id)) };
+  }
+
+  #join(lane: Lane): void {
+    this.#lanes.set(lane.id, lane);
+    this.#lives.set(lane.id, 'running');
+  }
+
+  #replicas(): string[] {
+    return this.lanes
+      .filter(({ id, role }) => role === 'replica' && this.#lives.get(id) !== 'down')
+      .map(({ id }) => id);
+  }
+}

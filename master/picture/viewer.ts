@@ -1,0 +1,128 @@
+/* The style and the script of the HTML picture. The script inserts the run's data only as text nodes. */
+
+export const VIEWER_STYLE = `
+* { box-sizing: border-box; }
+body { margin: 0; height: 100vh; display: grid; grid-template-columns: minmax(0, max-content) minmax(380px, 1fr);
+  grid-template-rows: 100%; background: var(--paper); color: var(--ink); font: 13px system-ui, sans-serif; }
+main { overflow: auto; } main svg { display: block; }
+#names { position: sticky; top: 0; background: var(--paper); box-shadow: 0 1px var(--lane); }
+#rows { cursor: pointer; }
+#cursor { fill: var(--write); fill-opacity: 0.09; stroke: var(--write); stroke-width: 2; pointer-events: none; }
+aside { display: flex; flex-direction: column; min-height: 0; border-left: 1px solid var(--lane); background: var(--shade); }
+nav { display: grid; grid-template-columns: auto 1fr auto; gap: 8px 12px; padding: 12px; border-bottom: 1px solid var(--lane); }
+nav p { grid-column: 1 / -1; margin: 0; } nav input { min-width: 0; accent-color: var(--write); }
+button { padding: 6px 12px; border: 1px solid var(--lane); border-radius: 6px; background: var(--paper); color: inherit;
+  font: inherit; cursor: pointer; }
+button[aria-disabled="true"] { color: var(--note); border-style: dashed; cursor: default; }
+#current, h2, li { font-family: ui-monospace, Menlo, Consolas, "DejaVu Sans Mono", monospace; overflow-wrap: anywhere; }
+#current { font-weight: 700; } .hint { color: var(--note); font-size: 12px; }
+#replicas { overflow: auto; padding: 12px; display: grid; gap: 12px; align-content: start;
+  grid-template-columns: repeat(auto-fill, minmax(min(100%, 340px), 1fr)); }
+section { padding: 10px 12px; border: 1px solid var(--rule); border-radius: 8px; background: var(--paper); }
+h2 { margin: 0; font-size: 14px; } h3 { margin: 8px 0 2px; font-size: 12px; }
+small { margin-left: 8px; color: var(--note); font: 12px system-ui, sans-serif; }
+ul { margin: 0; padding: 0; list-style: none; max-height: 15em; overflow: auto; }
+li { padding-left: 2ch; font-size: 12px; white-space: pre-wrap; }
+li.new { color: var(--write); font-weight: 700; } li.new::before { content: "+"; display: inline-block; width: 2ch; margin-left: -2ch; }
+ul.Vector li { display: inline-block; margin-right: 1ch; }
+@media (max-width: 1000px) {
+  body { grid-template-columns: 100%; grid-template-rows: 55% 45%; }
+  aside { border-left: 0; border-top: 1px solid var(--lane); } .hint { display: none; }
+}
+@media print { body { display: block; height: auto; } aside, #cursor { display: none; } main { overflow: visible; } }
+`;
+
+export const VIEWER_SCRIPT = `
+const byId = (id) => document.getElementById(id);
+const { steps, pool } = JSON.parse(byId('data').textContent);
+let at = 0;
+
+function element(tag, text, ...children) {
+  const made = document.createElement(tag);
+  made.append(text, ...children);
+  return made;
+}
+
+function replicasAfter(index) {
+  const replicas = new Map();
+  for (const { changes } of steps.slice(0, index + 1)) for (const change of changes) replicas.set(change[0], change);
+  return replicas;
+}
+
+function card([id, condition, contents], before) {
+  const [origin, listings] = pool[contents] ?? [id, []];
+  const earlier = pool[before?.[2]]?.[1];
+  const section = element('section', element('h2', origin, element('small', condition)));
+  section.dataset.replica = id;
+  listings.forEach((listing, i) => {
+    const [name, note, lines] = pool[listing];
+    const known = new Set(earlier === undefined ? lines : (pool[earlier[i]]?.[2] ?? []));
+    const list = element('ul', '');
+    list.className = name;
+    for (const line of lines) {
+      const item = list.appendChild(element('li', pool[line]));
+      if (!known.has(line)) item.className = 'new';
+    }
+    section.append(element('h3', name, element('small', note || (lines.length === 0 ? 'empty' : ''))), list);
+  });
+  return section;
+}
+
+function reveal(top, bottom) {
+  const pane = byId('diagram');
+  const view = pane.getBoundingClientRect();
+  const rows = byId('rows').getBoundingClientRect().top;
+  const above = rows + top - (view.top + byId('names').getBoundingClientRect().height + 24);
+  const below = rows + bottom - (view.bottom - 48);
+  if (above < 0) pane.scrollTop += above;
+  else if (below > 0) pane.scrollTop += Math.min(above, below);
+}
+
+function show(index, scrolls = true) {
+  if (steps.length === 0) return;
+  at = Math.max(0, Math.min(steps.length - 1, index));
+  const { line, text, top, bottom } = steps[at];
+  byId('current').textContent = 'After line ' + line + ': ' + text;
+  byId('position').value = at;
+  byId('position').setAttribute('aria-valuetext', 'line ' + line);
+  byId('previous').setAttribute('aria-disabled', at === 0);
+  byId('next').setAttribute('aria-disabled', at === steps.length - 1);
+  byId('cursor').setAttribute('y', top);
+  byId('cursor').setAttribute('height', bottom - top);
+  const before = replicasAfter(at - 1);
+  byId('replicas').replaceChildren(...[...replicasAfter(at)].map(([id, replica]) => card(replica, before.get(id))));
+  for (const list of document.querySelectorAll('ul')) {
+    const item = list.querySelector('.new') ?? (list.className === 'Log' ? list.lastElementChild : null);
+    if (item !== null) list.scrollTop = item.offsetTop - list.offsetTop;
+  }
+  if (scrolls) reveal(top, bottom);
+}
+
+function go(index, scrolls) {
+  show(index, scrolls);
+  // Browsers limit the rate of these calls, and the address is only a convenience.
+  try { history.replaceState(null, '', '#L' + steps[at].line); } catch {}
+}
+
+function showAddress() {
+  const line = Number(/^#L(\\d+)$/.exec(location.hash)?.[1] ?? 0);
+  show(steps.findLastIndex((step) => step.line <= line), line > 0);
+}
+
+byId('previous').onclick = () => go(at - 1);
+byId('next').onclick = () => go(at + 1);
+byId('position').oninput = (event) => go(Number(event.target.value));
+byId('rows').onclick = (event) => {
+  const y = event.clientY - byId('rows').getBoundingClientRect().top;
+  const index = steps.findIndex(({ bottom }) => y < bottom);
+  if (index >= 0) go(index, false);
+};
+addEventListener('keydown', (event) => {
+  const moves = { ArrowRight: at + 1, j: at + 1, ArrowLeft: at - 1, k: at - 1, Home: 0, End: steps.length - 1 };
+  if (event.altKey || event.ctrlKey || event.metaKey || event.shiftKey || !Object.hasOwn(moves, event.key)) return;
+  event.preventDefault();
+  go(moves[event.key]);
+});
+addEventListener('hashchange', showAddress);
+showAddress();
+`;

@@ -43,7 +43,7 @@ export function isIdle({ before, after, peers }: Exchange): boolean {
 export function resultsOf({ output, remarks, error, omitted }: Step, idle: number): readonly Caption[] {
   const note = (count: number, text: string): Caption[] => (count > 0 ? [{ tone: 'note', text }] : []);
   return [
-    ...note(idle, `${counted(idle, 'pull')} brought no write`),
+    ...note(idle, `(${counted(idle, 'pull')} with nothing new)`),
     ...note(omitted.events, `… and ${counted(omitted.events, 'more event')}`),
     ...note(omitted.conflicts, `… and ${counted(omitted.conflicts, 'more conflict')}`),
     ...output.map((text): Caption => ({ tone: 'output', text: `» ${text}` })),

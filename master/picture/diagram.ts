@@ -135,10 +135,10 @@ function drawIntro(title: string, symbols: ReadonlySet<SymbolName>, summary: rea
   y += summary.length > 0 ? 26 : 12;
   let x = MARGIN;
   for (const [name, symbol] of Object.entries(LEGEND).filter(([name]) => symbols.has(name as SymbolName))) {
-    const needed = 32 + Math.ceil(name.length * CELL);
+    const needed = 35 + Math.ceil(name.length * CELL);
     if (x + needed > Math.min(width - MARGIN, 1_000)) [x, y] = [MARGIN, y + 24];
-    parts.push(`<g transform="translate(${x} ${y})">${symbol}${text(32, 4, 'note', name)}</g>`);
-    x += needed + 14;
+    parts.push(`<g transform="translate(${x} ${y})">${symbol}${text(35, 4, 'note', name)}</g>`);
+    x += needed + 18;
   }
   return { svg: parts.join('\n'), height: y + 18 };
 }

@@ -11,14 +11,13 @@ const BADGE_DIGITS_MAX = 6;
 const SLANT = 9;
 
 const ORIGIN = { x: 13, y: 0 };
-const across = (classes: string): string => shape.arrow({ x: 0, y: 0 }, { x: 26, y: 0 }, classes, 0);
 
 /** The symbols, by their names in the legend. Each is drawn in a box that is 26 wide, around y = 0. */
 export const LEGEND = {
   write: shape.badge(ORIGIN, 'write', true, '1'),
   read: shape.badge(ORIGIN, 'ink', false, '1'),
   'anti-entropy': shape.diamond(ORIGIN),
-  'missing write': across('bad dashed'),
+  'missing write': shape.missing({ x: 4, y: 0 }, { x: 28, y: 0 }, 5),
   conflict: shape.triangle(ORIGIN),
   'losing write': shape.badge(ORIGIN, 'write', true, '1') + strike(ORIGIN),
   failure: shape.cross(ORIGIN),
@@ -118,7 +117,7 @@ export class Marks {
     if (reply.kind === 'missing') {
       for (const from of reply.writes.flatMap(({ stamp }) => this.#write(stamp) ?? [])) {
         this.used.add('missing write');
-        this.under.push(shape.arrow(from, at, 'bad dashed'));
+        this.under.push(shape.missing(from, at, 12));
       }
     }
     if (isRefused) return this.#add('failure', shape.cross(at));
@@ -127,11 +126,11 @@ export class Marks {
   }
 
   #exchange({ peers, before, after }: Exchange, at: Point): void {
-    for (const { id, error } of peers) {
+    for (const { id, error, hasNews } of peers) {
       const from = this.#at(id, at.y - SLANT);
       if (from === undefined) continue;
       const hue = error === null ? 'sync' : 'bad';
-      this.under.push(shape.arrow(from, at, `${hue} bold`) + shape.dot(from, hue));
+      this.under.push(shape.arrow(from, at, `${hue} ${hasNews ? 'bold' : 'faint'}`) + shape.dot(from, hue));
     }
     if (before.dominates(after)) this.#add('failure', shape.cross(at));
     else this.#add('anti-entropy', shape.diamond(at));

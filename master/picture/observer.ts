@@ -213,12 +213,16 @@ export class Observer implements Listener {
     return (outcome) => {
       totals.pulls += request.peers?.length ?? 0;
       if (!outcome.ok) {
-        const peers = (request.peers ?? []).map((id) => ({ id, error: outcome.error.code }));
+        const peers = (request.peers ?? []).map((id) => ({ id, error: outcome.error.code, hasNews: false }));
         return add({ kind: 'exchange', replica, peers, before, after: before });
       }
       const { seen: after, outcomes } = outcome.value as StabilizeReply;
       totals.vector = after.clone();
-      const peers = outcomes.map(({ peer, error }) => ({ id: peer, error: error?.code ?? null }));
+      const peers = outcomes.map(({ peer, error }) => ({
+        id: peer,
+        error: error?.code ?? null,
+        hasNews: !before.dominates(this.#totalsOf(peer).vector),
+      }));
       if (peers.length > 0) add({ kind: 'exchange', replica, peers, before, after });
     };
   }

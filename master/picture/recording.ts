@@ -43,7 +43,8 @@ export interface Request {
 export interface Exchange {
   readonly kind: 'exchange';
   readonly replica: string;
-  readonly peers: readonly { readonly id: string; readonly error: string | null }[];
+  /** `hasNews` is false if the peer's last known vector had no write that the replica was missing. */
+  readonly peers: readonly { readonly id: string; readonly error: string | null; readonly hasNews: boolean }[];
   readonly before: VersionVector;
   readonly after: VersionVector;
 }

@@ -15,7 +15,7 @@ export function path(classes: string, data: string): string {
   return `<path class="${classes}" d="${data}"/>`;
 }
 
-/** An arrow that ends `gap` before its target. It descends, since time runs down. */
+/** An arrow that ends `gap` before its target. */
 export function arrow(from: Point, to: Point, classes: string, gap = 9): string {
   const length = Math.hypot(to.x - from.x, to.y - from.y);
   const [dx, dy] = [(to.x - from.x) / length, (to.y - from.y) / length];
@@ -41,6 +41,13 @@ export function badge({ x, y }: Point, hue: Hue, isSolid: boolean, label: string
   const box = `x="${x - radius}" y="${y - 8}" width="${2 * radius}" height="16" rx="${hue === 'group' ? 2 : 8}"`;
   const inside = label === '' ? '' : text(x, y + 3.5, isSolid ? 'label reversed' : 'label', label);
   return `<g class="${hue}"><rect class="${isSolid ? 'solid' : 'hollow'}" ${box}/>${inside}</g>`;
+}
+
+/** Circles a write, and ties it to a request that needed it. There is no arrowhead, since the write did not travel. */
+export function missing(write: Point, request: Point, radius: number): string {
+  const bend = write.x === request.x ? request.x + 30 : request.x;
+  const tie = path('line dotted', `M${write.x} ${write.y}Q${bend} ${write.y} ${request.x} ${request.y}`);
+  return `<g class="bad">${tie}<circle class="hollow" cx="${write.x}" cy="${write.y}" r="${radius}"/></g>`;
 }
 
 export function dot({ x, y }: Point, hue: Hue, radius = 3): string {

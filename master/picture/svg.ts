@@ -22,7 +22,8 @@ text { fill: currentColor; white-space: pre; font-variant-ligatures: none; }
 .solid { fill: currentColor; } .hollow { fill: var(--paper); stroke: currentColor; stroke-width: 1.5; }
 .line { fill: none; stroke: currentColor; stroke-width: 1.25; stroke-linejoin: round; }
 .bold .line { stroke-width: 2; } .heavy { stroke-width: 2.5; stroke-linecap: round; }
-.dashed .line, .line.dashed { stroke-dasharray: 5 3; }
+.faint { opacity: 0.5; } .dashed { stroke-dasharray: 5 3; }
+.dotted { stroke-width: 2; stroke-linecap: round; stroke-dasharray: 0.1 5; }
 .halo { fill: none; stroke: var(--paper); stroke-width: 6; stroke-linecap: round; stroke-linejoin: round; }
 .lane { stroke: var(--lane); } .lane.replica { stroke-width: 2.5; } .lane.client { stroke-width: 1; }
 .lane.paused { stroke-width: 2.5; stroke-dasharray: 4 4; } .lane.down { stroke-dasharray: 1 6; }

@@ -41,8 +41,10 @@ export function wrapped(text: string, cellsMax: number, linesMax: number): strin
   while (cellsOf(rest) > cellsMax) {
     if (lines.length === linesMax - 1) return [...lines, `${prefixOf(rest, cellsMax - 1)}…`];
     const prefix = prefixOf(rest, cellsMax);
-    const space = rest.lastIndexOf(' ', prefix.length);
-    const isAtSpace = space > prefix.length / 2;
+    // A break between two vectors, or before the source of a write, keeps each of them whole.
+    const clause = Math.max(rest.lastIndexOf(' → ', prefix.length), rest.lastIndexOf(' (line ', prefix.length));
+    const space = clause > prefix.length / 3 ? clause : rest.lastIndexOf(' ', prefix.length);
+    const isAtSpace = space > prefix.length / 3;
     lines.push(isAtSpace ? rest.slice(0, space) : prefix);
     rest = rest.slice(isAtSpace ? space + 1 : prefix.length);
   }

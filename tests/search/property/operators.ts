@@ -6,6 +6,7 @@ import { type AcceptStamp, stampOrder } from '../../../src/kv/core/write.js';
 import { type KvOperation, kvMachine, kvOperationCodec } from '../../../src/kv/machine/kv.js';
 import { MemoryStorage } from '../../../src/kv/storage/memory.js';
 import { conflictsOf, copyOf, type KvReplica, TERMS } from '../../kv/core/replicas.js';
+import type { WatchedCaches } from './watched-caches.js';
 
 const WINDOW_MS = 200;
 const YEAR_MS = 365 * 86_400_000;
@@ -68,10 +69,10 @@ interface Written {
 /**
  * Plays a random history of the core in which operators retire replicas that return, restore backups, clone disks, link
  * separately initialized clusters, and correct clocks. Every write is checked by the stamp that its client was given.
- * Returns what went wrong, or null.
+ * So are the `caches`, if given. Returns what went wrong, or null.
  */
-export function runOperators(seed: number, world: World): string | null {
-  return new History(seededRandom(seed), WORLDS[world]).play();
+export function runOperators(seed: number, world: World, caches?: WatchedCaches): string | null {
+  return new History(seededRandom(seed), WORLDS[world]).play(caches);
 }
 
 class History {
@@ -111,15 +112,20 @@ class History {
     }
   }
 
-  play(): string | null {
+  play(caches?: WatchedCaches): string | null {
     for (let left = 60 + this.#random.below(140); left > 0; left--) {
       this.#now += 1 + this.#random.below(this.#random.below(20) === 0 ? 2_000 : 60);
       const machine = pickOf(this.#machines, this.#random);
       this.#step(machine, pickOf(this.#machines, this.#random));
+      caches?.step(machine.replica, this.#now);
       const wrong = this.#judgeClaims(machine);
       if (wrong !== null) return this.#explained(wrong);
     }
-    const wrong = this.#heal() ?? this.#keys.map((key) => this.#judge(key)).find((it) => it !== null) ?? null;
+    const wrong =
+      this.#heal() ??
+      this.#keys.map((key) => this.#judge(key)).find((it) => it !== null) ??
+      caches?.judge(this.#machines[0].replica, this.#now) ??
+      null;
     return wrong && this.#explained(wrong);
   }
 

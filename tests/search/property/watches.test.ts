@@ -3,6 +3,8 @@ import { seededRandom } from '../../../src/base/random.js';
 import { isLong, searchLength } from '../../support/length.js';
 import { runMembership } from './membership.js';
 import { Watchers } from './membership-watchers.js';
+import { runOperators } from './operators.js';
+import { WatchedCaches } from './watched-caches.js';
 
 const SEEDS = searchLength('BARISTA_WATCHED', 12, 300);
 const FIRST_SEED = Number(process.env['BARISTA_FIRST_SEED'] ?? 1);
@@ -36,5 +38,31 @@ test.each(MIXES.filter((_, i) => isLong || i !== 1))(
     expect(total.changes).toBeGreaterThan(20 * SEEDS);
     expect(total.reordered).toBeGreaterThan(SEEDS / 12);
     if (clock === 'hybrid' && !across) expect(total.compacted).toBeGreaterThan(SEEDS);
+  },
+);
+
+/** After the horizon, only these kinds of keys have the same value at all replicas that hold the same writes. */
+const EXACT = ['puts', 'deletes', 'counter', 'tags'];
+
+test.each([
+  // Without `mixed`, where a late put that expires can leave no trace: a known issue.
+  ['near', [...EXACT, 'stock', 'text']],
+  ['away', EXACT],
+  ['forgetful', EXACT],
+] as const)(
+  'a cache that a watch maintains equals the store in the world "%s"',
+  { timeout: 600_000 },
+  (world, prefixes) => {
+    let [compacted, restarts] = [0, 0];
+    for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
+      const caches = new WatchedCaches(seededRandom(seed + 7), prefixes);
+      const wrong = runOperators(seed, world, caches);
+      if (wrong !== null) expect.fail(`seed ${seed}: ${wrong}`);
+      compacted += caches.compacted;
+      restarts += caches.restarts;
+    }
+    expect(compacted).toBeGreaterThan(SEEDS / 2);
+    // Only dropped tombstones end a watch.
+    expect(restarts > 0).toBe(world === 'forgetful');
   },
 );

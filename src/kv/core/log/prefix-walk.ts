@@ -17,9 +17,9 @@ export interface KeyTrace<Op> {
   readonly key: string;
   /** The key's writes between the vectors that are still in the log, in stamp order. */
   readonly writes: readonly Write<Op>[];
-  /** The base or tombstone, if a write between the vectors was compacted into it; otherwise null. */
+  /** The base or tombstone, if it may have changed between the vectors; otherwise null. */
   readonly base: Write<Op> | null;
-  /** That write, if the base overwrote it and only the ledger remembers it; otherwise null. */
+  /** A write between the vectors that lost to the base, from the ledger; null if there is none. */
   readonly loser: Write<Op> | null;
 }
 
@@ -86,15 +86,13 @@ export class PrefixWalk<Op, Value> {
       const end = countBefore(history.length, (at) => (history[at] as Write<Op>).acceptTime <= latest);
       const writes = history.slice(0, end).filter(isNew);
       const base = storage.base(key) ?? (isResumed ? archive.tombstone(key) : null);
-      const conflict = losers.get(key);
-      if (base === null || !(upTo.includes(base) || told.includes(base)))
-        yield { key, writes, base: null, loser: null };
-      else if (stampsOf(base).some(isNew)) yield { key, writes, base, loser: null };
+      const isWithin = base !== null && (upTo.includes(base) || told.includes(base));
+      // Merging two bases inexactly can change the value without adding a write.
+      const isChanged = isWithin && (base.summary?.isInexact === true || stampsOf(base).some(isNew));
       // A write that lost can still have changed the value: its retry, which was delivered, no longer takes effect.
-      else if (conflict !== undefined && order(conflict.lost.stamp, base) < 0) {
-        const { lost, operation } = conflict;
-        yield { key, writes, base, loser: { ...lost.stamp, client: lost.client, clientTime: 0, key, operation } };
-      } else yield { key, writes, base: null, loser: null };
+      const conflict = losers.get(key);
+      const hasLoser = isWithin && conflict !== undefined && order(conflict.lost.stamp, base) < 0;
+      yield { key, writes, base: isChanged || hasLoser ? base : null, loser: hasLoser ? loserOf(conflict) : null };
     }
     return undefined;
   }
@@ -137,6 +135,10 @@ export class PrefixWalk<Op, Value> {
     }
     return undefined;
   }
+}
+
+function loserOf<Op>({ key, lost, operation }: Conflict<Op>): Write<Op> {
+  return { ...lost.stamp, client: lost.client, clientTime: 0, key, operation };
 }
 
 /** Takes up to `steps` steps, and returns the result if the search ends with one. */

@@ -743,6 +743,79 @@ struct AuthenticateReply {
   1: required string user
 }
 
+/**
+ * The content of an attachment. Its key has the value {"$attachment":"HASH","size":SIZE,"type":"MEDIA/TYPE"}, which
+ * must begin with exactly these 16 bytes.
+ */
+struct AttachmentContent {
+  /** The SHA-256 of the concatenated SHA-256 digests of its chunks of 256 KiB, as 64 lowercase hexadecimal digits. */
+  1: required string hash
+  /** At most 1 GiB. */
+  2: required i32 size
+}
+
+/** Content under a key. Content is accessible only through the keys under which it was uploaded. */
+struct AttachmentName {
+  1: required string key
+  2: required string hash
+  3: required i32 size
+}
+
+/** A piece of an upload. The upload completes, durably, when the replica has all bytes of `content`. */
+struct WriteAttachmentRequest {
+  1: required string key
+  /** 32 random hexadecimal digits, if the hash is unknown at the start. Absent: `content` names the upload. */
+  2: optional string upload
+  /** Absent while the hash is unknown. */
+  3: optional AttachmentContent content
+  4: required i32 offset
+  /** At most 1 MiB. */
+  5: required binary bytes
+}
+
+struct WriteAttachmentReply {
+  /** The number of bytes that the replica has. It ignores a piece with any other offset. */
+  1: required i32 received
+}
+
+struct ReadAttachmentRequest {
+  1: required AttachmentName name
+  2: required i32 offset
+  3: required i32 bytesMax
+  /** True for a replica or a backup, which needs the permission to replicate instead of that to read the key. */
+  4: required bool replicates
+}
+
+struct ReadAttachmentReply {
+  /** At most 1 MiB. Absent if the replica does not have the whole content. */
+  1: optional binary bytes
+  /** The number of bytes of the content that the replica has. */
+  2: required i32 received
+}
+
+struct MissingAttachmentsRequest {
+  /** The number of entries to skip. */
+  1: required i32 skip
+}
+
+struct MissingAttachmentsReply {
+  /** At most 64 entries. */
+  1: required list<AttachmentName> missing
+}
+
+struct CheckAttachmentsRequest {
+  /** Absent: from the first key. */
+  1: optional string after
+}
+
+struct CheckAttachmentsReply {
+  1: required i32 intact
+  /** The attachments whose content is absent or corrupt. */
+  2: required list<AttachmentName> missing
+  /** The last key that was examined; absent if no key is left. */
+  3: optional string upTo
+}
+
 /** The methods for clients. */
 service KeyValue {
   WriteReply put(1: PutRequest request) throws (1: Failure failure)
@@ -768,6 +841,9 @@ service KeyValue {
   ConflictsReply conflicts(1: ConflictsRequest request) throws (1: Failure failure)
   /** Authenticates all further calls on the connection as the token's user. ERR_DENIED if the token is invalid. */
   AuthenticateReply authenticate(1: AuthenticateRequest request) throws (1: Failure failure)
+  /** Uploads content. It does not change the key: the client writes the reference afterwards. */
+  WriteAttachmentReply writeAttachment(1: WriteAttachmentRequest request) throws (1: Failure failure)
+  ReadAttachmentReply readAttachment(1: ReadAttachmentRequest request) throws (1: Failure failure)
 }
 
 // ------------------------------------------------------------------------------------------------ between replicas
@@ -1153,6 +1229,8 @@ service Replication {
    * pull.
    */
   EmptyMessage news(1: NewsRequest request) throws (1: Failure failure)
+  /** Lists the content that the replica is waiting for, so that a peer that it cannot reach can upload it. */
+  MissingAttachmentsReply missingAttachments(1: MissingAttachmentsRequest request) throws (1: Failure failure)
 }
 
 // --------------------------------------------------------------------------------- for operators and for the master
@@ -1515,6 +1593,8 @@ service Admin {
   ImportReply importBatch(1: ImportBatch request) throws (1: Failure failure)
   /** Shuts the replica down gracefully, after it has replied. */
   EmptyMessage shutdown(1: EmptyMessage request) throws (1: Failure failure)
+  /** Checks the content of the attachments under the next keys against its hash. */
+  CheckAttachmentsReply checkAttachments(1: CheckAttachmentsRequest request) throws (1: Failure failure)
 }
 
 /*

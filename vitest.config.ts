@@ -31,6 +31,7 @@ const SLOW = [
   'tests/rpc/hostile-input.test.ts',
   'tests/rpc/slow-links.test.ts',
   'tests/search/property/',
+  'tests/server/attachments/',
   'tests/system/package.test.ts',
   'tests/system/processes/machine.test.ts',
   'tests/system/processes/orphans.test.ts',

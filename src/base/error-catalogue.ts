@@ -276,6 +276,20 @@ export const CATALOGUE = {
     advice: 'Record it again, or fix the line. The format is in docs/reference/formats/recorded-history.md.',
     several: true,
   },
+  ERR_NO_CONTENT: {
+    when: "No reachable replica has an attachment's content, although its reference has arrived.",
+    advice:
+      'Retry later: content replicates after its reference. If the replica or device that had it is lost, put ' +
+      'the attachment again.',
+  },
+  ERR_CONTENT_MISMATCH: {
+    when: "The transferred bytes do not match an attachment's hash. They were discarded.",
+    advice: 'Retry, and do not change a file while it is being uploaded.',
+  },
+  ERR_NO_ROOM: {
+    when: "There is no room for an attachment's content.",
+    advice: 'Free some space, then put the attachment again. The key is unchanged, and other writes continue.',
+  },
   ERR_OUTPUT: {
     when: 'The output cannot be written to standard output or to the output file.',
     advice: 'Write the output to another location.',

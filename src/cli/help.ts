@@ -31,6 +31,7 @@ const SECTIONS: Readonly<Record<string, readonly string[]>> = {
     'add-to-set',
     'remove-from-set',
     'merge',
+    'attachment',
   ],
   'Resolve conflicts:': ['conflicts', 'history', 'dismiss'],
   'Use a Raft group (strongly consistent):': ['group', 'group-keys', 'tree', 'sql', 'postgres'],

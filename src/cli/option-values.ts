@@ -58,6 +58,13 @@ export function ttl(text: string): number {
   return ms;
 }
 
+/** Parses a duration from a second to ten years. */
+export function grace(text: string): number {
+  const ms = milliseconds(text);
+  if (ms < 1_000 || ms > TTL_MS_MAX) throw new InvalidArgumentError('Expected a duration from 1s to 3650d.');
+  return ms;
+}
+
 /** Parses a duration up to ten years, or `never`. */
 export function horizon(text: string): number | 'never' {
   if (text === 'never') return text;

@@ -119,7 +119,7 @@ export class EndpointPool implements Route {
           step = routing.round(time);
           continue;
         }
-        const { connection } = step.to;
+        const connection = options.isBulk === true ? step.to.bulk : step.to.connection;
         let outcome: Outcome<T>;
         try {
           // The deadline aborts the call but keeps the connection, which is dropped only after the attempt timeout.
@@ -223,6 +223,8 @@ const SMOOTHING = 0.7;
 class Endpoint {
   readonly address: Address;
   readonly connection: ReplicaConnection;
+  /** Carries the content of attachments. Like any connection, it connects at its first call. */
+  readonly bulk: ReplicaConnection;
   /** Uses the clock of `performance.now()`. */
   readonly backoff = new Backoff(Math.random);
   readonly #attemptMs: number;
@@ -248,6 +250,7 @@ class Endpoint {
   ) {
     this.address = address;
     this.connection = new ReplicaConnection({ address, secure });
+    this.bulk = new ReplicaConnection({ address, secure });
     this.#attemptMs = attemptMs;
     this.#onSettings = onSettings;
     this.#onAcceptTime = hear;
@@ -293,6 +296,7 @@ class Endpoint {
     this.#closed = true;
     if (this.#timer !== null) clearTimeout(this.#timer);
     this.connection.close();
+    this.bulk.close();
   }
 
   async #identify(): Promise<void> {

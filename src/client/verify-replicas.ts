@@ -13,6 +13,7 @@ import { VersionVector } from '../kv/core/version-vector.js';
 import type { ReplicaConnection } from '../rpc/client.js';
 import { type Comparison, compareReplicas } from './comparison.js';
 import { retrying } from './session/retrying.js';
+import { checkAttachments } from './verify-attachments.js';
 
 /** Limits the attempts of a call before its replica is skipped. */
 const RETRIES = { attemptsMax: 3, pauseMs: 1_000 };
@@ -69,11 +70,19 @@ export async function verifyReplicas(options: VerifyOptions): Promise<Report> {
       digest: (asked: DigestRequest) => digest(connection, asked, timeoutMs, printable(formatAddress(address))),
     }));
     const comparison = await compareReplicas(compared, sleep);
+    const checks = await Promise.all(
+      replicas.map(({ connection }) => checkAttachments(connection, replicationTimeoutMs, timeoutMs)),
+    );
+    const attachments = (checks[0]?.intact ?? 0) + (checks[0]?.missing.length ?? 0);
+    const noContent = replicas.flatMap(({ status }, i) =>
+      (checks[i]?.missing ?? []).map((key) => ({ replica: status.origin, key })),
+    );
     const sum = (way: 'sent' | 'received'): number => opened.reduce((all, { traffic }) => all + traffic[way], 0);
     return {
       ...comparison,
       replicas: replicas.map(({ status }) => status.origin),
       terms: replicas[0]?.status.terms,
+      ...(attachments + noContent.length === 0 ? {} : { attachments, noContent }),
       lacks,
       upTo: lacks.length > 0 ? null : Math.max(0, ...replicas.map(({ status }) => status.seen.highestTime())),
       isWhole: isWhole && comparison.isWhole,
@@ -186,6 +195,10 @@ export interface Report extends Comparison {
   readonly upTo: number | null;
   /** True if the comparison stopped early, because a replica is missing too many writes. */
   readonly isAborted: boolean;
+  /** The number of attachments at the first replica; absent if no replica has any. */
+  readonly attachments?: number;
+  /** The attachments whose content is absent or corrupt at a replica. */
+  readonly noContent?: readonly { readonly replica: Origin; readonly key: string }[];
   readonly sent: number;
   readonly received: number;
 }

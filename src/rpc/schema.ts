@@ -107,6 +107,14 @@ export const token: Codec<string> = textOf({
   controlCharacters: false,
 });
 
+/** A hash or a random name, in hexadecimal digits. The receiver checks the digits. */
+export const hexName: Codec<string> = textOf({
+  bytesMin: 1,
+  bytesMax: 64,
+  code: 'ERR_PROTOCOL',
+  controlCharacters: false,
+});
+
 /** The longest name that the domain name system allows. */
 export const host: Codec<string> = textOf({
   bytesMin: 1,

@@ -80,6 +80,7 @@ import {
   storeRequest,
   unlinkRequest,
 } from './kv/admin-codec.js';
+import * as attachments from './kv/attachment-codec.js';
 import { exportReply, exportRequest, importBatch, importReply, importRequest } from './kv/bundle-codec.js';
 import { conflictsReply, conflictsRequest } from './kv/conflict-codec.js';
 import { historyReply, historyRequest } from './kv/history-codec.js';
@@ -423,6 +424,34 @@ export const METHODS = {
   beginImport: method('beginImport', 'Admin', 'beginImport', importRequest, importReply),
   importBatch: method('importBatch', 'Admin', 'importBatch', importBatch, importReply),
   shutdown: method('shutdown', 'Admin', 'shutdown', empty, empty),
+  writeAttachment: method(
+    'writeAttachment',
+    'KeyValue',
+    'writeAttachment',
+    attachments.writeAttachmentRequest,
+    attachments.writeAttachmentReply,
+  ),
+  readAttachment: method(
+    'readAttachment',
+    'KeyValue',
+    'readAttachment',
+    attachments.readAttachmentRequest,
+    attachments.readAttachmentReply,
+  ),
+  missingAttachments: method(
+    'missingAttachments',
+    'Replication',
+    'missingAttachments',
+    attachments.missingAttachmentsRequest,
+    attachments.missingAttachmentsReply,
+  ),
+  checkAttachments: method(
+    'checkAttachments',
+    'Admin',
+    'checkAttachments',
+    attachments.checkAttachmentsRequest,
+    attachments.checkAttachmentsReply,
+  ),
   change: method('agree', 'Tree', 'change', changeRequest, changeReply),
   openSession: method('agree', 'Tree', 'openSession', sessionRequest, changeReply),
   endSession: method('agree', 'Tree', 'endSession', endSession, changeReply),

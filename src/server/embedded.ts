@@ -83,6 +83,11 @@ export interface OpenOptions {
   readonly antiEntropyMs?: number | null;
   /** Milliseconds between the heartbeats of an idle link. Lower it if a firewall drops idle connections. Default: 180,000. */
   readonly heartbeatMs?: number;
+  /**
+   * Milliseconds for which the content of an attachment is kept after its last reference is gone, at least 100. It must
+   * exceed the time between an upload and the write of its reference. Default: 24 hours.
+   */
+  readonly attachmentGraceMs?: number;
   /** True to open a copy or a restored backup of a data directory. Omit it on later starts. */
   readonly newIncarnation?: boolean;
   /**
@@ -126,6 +131,7 @@ const OPEN_OPTIONS: OptionNames<OpenOptions> = {
   maxDriftMs: true,
   antiEntropyMs: true,
   heartbeatMs: true,
+  attachmentGraceMs: true,
   newIncarnation: true,
   tls: true,
   group: true,
@@ -187,6 +193,10 @@ export async function openReplica(options: OpenOptions): Promise<EmbeddedReplica
     antiEntropyMs: options.antiEntropyMs === null ? null : wholeMs('antiEntropyMs', options.antiEntropyMs ?? 1_000, 1),
     heartbeatMs:
       options.heartbeatMs === undefined ? undefined : wholeMs('heartbeatMs', options.heartbeatMs, 1, 3_600_000),
+    attachmentGraceMs:
+      options.attachmentGraceMs === undefined
+        ? undefined
+        : wholeMs('attachmentGraceMs', options.attachmentGraceMs, 100),
     incarnation: null,
     newIncarnation: options.newIncarnation === true,
     // The program may change its working directory later.

@@ -22,6 +22,8 @@ export interface ServerOptions extends DataOptions {
   readonly heartbeatMs?: number | undefined;
   /** Sets the horizon of the cluster, in milliseconds; null: never. Absent: it is unchanged. */
   readonly horizonMs?: number | null | undefined;
+  /** How long the content of an attachment is kept after its last reference is gone; absent: the default. */
+  readonly attachmentGraceMs?: number | undefined;
   /** The address of the HTTP monitoring endpoint; null: none. */
   readonly metricsAt: Address | null;
   readonly logLevel: LogLevel;

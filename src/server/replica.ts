@@ -15,7 +15,7 @@ import type { GroupDatabases, Locate } from '../group/host/ports.js';
 import { ServedGroup } from '../group/host/served-group.js';
 import type { RunningPostgres } from '../group/postgres/postgres.js';
 import type { OrderName } from '../group/raft/election-policy.js';
-import type { Answering } from '../kv/core/calls.js';
+import { type Answering, withAnswers } from '../kv/core/calls.js';
 import type { Status } from '../kv/core/messages/admin.js';
 import { PROTOCOL_VERSION } from '../kv/core/messages/messages.js';
 import { Replica } from '../kv/core/replica.js';
@@ -34,6 +34,10 @@ import { ReplicaConnection } from '../rpc/client.js';
 import { type Listener, listen } from '../rpc/server.js';
 import { withoutReserved } from './access/reserved.js';
 import { AccessControl } from './access-control.js';
+import { ContentStore } from './attachments/content-store.js';
+import { DiskFiles, MemoryFiles } from './attachments/files.js';
+import { GRACE_MS_DEFAULT } from './attachments/limits.js';
+import { AttachmentService } from './attachments/service.js';
 import { CertificateWatch, ownCertificates } from './certificates.js';
 import { type DataOptions, openData } from './data.js';
 import { FileGroupDisk } from './group-disk.js';
@@ -59,6 +63,8 @@ export interface ReplicaOptions extends DataOptions {
   readonly heartbeatMs?: number | undefined;
   /** Sets the horizon of the cluster, in milliseconds; null: never. Absent: it is unchanged. */
   readonly horizonMs?: number | null | undefined;
+  /** How long the content of an attachment is kept after its last reference is gone; absent: the default. */
+  readonly attachmentGraceMs?: number | undefined;
   /** The address to listen on; port 0: the system picks one. Null: the replica does not listen. */
   readonly listen: Address | null;
   /** The replicas to sync with. Must be empty if `listen` is null. */
@@ -115,6 +121,7 @@ export interface RunningReplica {
   readonly service: Answering<KvOperation, Uint8Array>;
   /** The group's service for in-process callers. */
   readonly group: GroupService;
+  readonly attachments: AttachmentService;
   readonly listener: Listener | null;
   /** The metaDR gateway; null if it has no port. */
   readonly metadr: CallListener | null;
@@ -145,6 +152,11 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
   const secure = certificates === null ? undefined : new SecureDialer(certificates);
   const data = await openData(options, log, metrics);
   const { storage } = data;
+  const files = options.dataDir === null ? new MemoryFiles() : new DiskFiles(options.dataDir);
+  const contents = await ContentStore.open(files, log).catch(async (thrown: unknown) => {
+    await new Promise<void>((resolve) => data.close(resolve));
+    throw thrown;
+  });
   const kept = history === 'whole' ? { history } : {};
   const terms = { protocol: PROTOCOL_VERSION, cluster, tieBreak, clock, retryWindowMs, ...kept };
   const origin = (): Origin => originOf(data.id(), data.incarnation());
@@ -192,6 +204,15 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
       compactMs: antiEntropyMs === null ? null : COMPACT_PERIOD_MS,
     },
     onShutdown: options.onShutdown,
+  });
+  const attachments = new AttachmentService({
+    store: contents,
+    files,
+    storage,
+    driver,
+    graceMs: options.attachmentGraceMs ?? GRACE_MS_DEFAULT,
+    reach: ({ id, address }) => new ReplicaConnection({ address, secure, expects: id, isBudgeted: true }),
+    log,
   });
   let listener: Listener | null = null;
   let metadr: CallListener | null = null;
@@ -261,7 +282,9 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
     stalls?.close();
     keeper?.close();
     driver.close();
-    const closeData = (): void => (group === null ? data.close(done) : group.close(() => data.close(done)));
+    const released = attachments.close();
+    const closeStore = (): void => void released.then(() => data.close(done));
+    const closeData = (): void => (group === null ? closeStore() : group.close(closeStore));
     const closeListener = (): void => (listener === null ? closeData() : listener.close(closeData));
     // PostgreSQL closes first, because handing over the primary role needs the group.
     if (postgres === null) closeListener();
@@ -272,7 +295,7 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
       const { host, port } = options.listen;
       const stallWatch = new StallWatch({ clock: systemClock, timers: systemTimers }, retryWindowMs);
       stalls = stallWatch;
-      const open = withoutReserved({ ...served(driver, stallWatch, () => keeper), status });
+      const open = withoutReserved({ ...served(driver, stallWatch, () => keeper), ...attachments.calls, status });
       const service = { ...(control?.guard(open) ?? open), arriving: () => driver.arriving() };
       if (group !== null) await promised<void>((done) => group.open(done));
       const answers = group === null ? NO_GROUP : (control?.guardGroup(group) ?? group);
@@ -348,7 +371,8 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
   }
   return {
     driver,
-    service: withoutReserved(driver),
+    service: withoutReserved(withAnswers<KvOperation, Uint8Array>(driver, attachments.calls)),
+    attachments,
     group: group ?? NO_GROUP,
     listener,
     metadr,

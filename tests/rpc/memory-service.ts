@@ -42,6 +42,10 @@ export function memoryService(overrides: Partial<KvService> = {}): KvService {
     beginImport: (_offer, done) => done(succeed({ number: 1, request: null })),
     importBatch: ({ number }, done) => done(succeed({ number, request: null })),
     arriving: () => undefined,
+    writeAttachment: ({ offset, bytes }, done) => done(succeed({ received: offset + bytes.length })),
+    readAttachment: (_request, done) => done(succeed({ bytes: null, received: 0 })),
+    missingAttachments: (_request, done) => done(succeed({ missing: [] })),
+    checkAttachments: (_request, done) => done(succeed({ intact: 0, missing: [], upTo: null })),
     digest: ({ upTo, asOf }, done) =>
       done(succeed({ ranges: [{ end: upTo, keys: writes.length, digest: 1 }], seen: seen(), asOf })),
     history: ({ key, after, only, writesMax }, done) => {

@@ -68,6 +68,12 @@ export const CALLS = [
       needs,
     }),
   },
+  ...Object.entries({
+    writeAttachment: { key: 'k', upload: 'a', content: { hash: 'b', size: 2 }, offset: 1, bytes: Uint8Array.of(1) },
+    readAttachment: { name: { key: 'k', hash: 'b', size: 2 }, offset: 1, bytesMax: 9, replicates: true },
+    missingAttachments: { skip: 1 },
+    checkAttachments: { after: 'k' },
+  }).map(([name, request]) => ({ name, method: METHODS[name], frame: callFrame(METHODS[name], request) })),
   { name: 'holds', method: METHODS.holds, frame: callFrame(METHODS.holds, { needs, budgetMs: 1 }) },
   {
     name: 'writeState',

@@ -11,6 +11,7 @@ const GROUP = ['group/raft', 'group/machine', 'group/host', 'group/postgres/fail
 /** The modules that each module may import, besides `base`. A file belongs to the module with the longest matching path. */
 const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   base: [],
+  attachments: [],
   disk: [],
   net: ['net/tls'],
   'net/tls': [],
@@ -26,7 +27,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   'group/sqlite': ['disk', 'net', ...GROUP],
   'group/postgres': ['disk', 'net', 'net/tls', ...GROUP],
   rpc: ['net', 'net/tls', ...KV, ...GROUP],
-  client: ['net', 'net/tls', 'rpc', ...KV, ...GROUP],
+  client: ['attachments', 'net', 'net/tls', 'rpc', ...KV, ...GROUP],
   formats: ['disk', 'net/tls', 'client', ...KV],
   gateways: ['net', 'client', ...GROUP],
   // The checker shares no code with the system that it checks.
@@ -45,6 +46,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     'group/sqlite',
   ],
   server: [
+    'attachments',
     'disk',
     'net',
     'net/tls',
@@ -61,6 +63,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   ],
   master: ['net', 'net/tls', 'rpc', 'client', 'formats', 'lab', ...KV, 'kv/driver', 'kv/storage', ...GROUP],
   cli: [
+    'attachments',
     'net',
     'net/tls',
     'rpc',

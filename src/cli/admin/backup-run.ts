@@ -77,7 +77,7 @@ export async function restoreLines(
   return [...lines, `next start the replicas with ${flags}, then run: barista group init --at HOST:PORT,HOST:PORT`];
 }
 
-function contentLines({ principals, group, signer }: BackupContents): readonly string[] {
+function contentLines({ principals, attachments, group, signer }: BackupContents): readonly string[] {
   const groupLines =
     group === null
       ? []
@@ -88,7 +88,11 @@ function contentLines({ principals, group, signer }: BackupContents): readonly s
           ...[...group.databases].map(([name, bytes]) => `database ${name} ${bytes}`),
           ...postgresLines(group),
         ];
-  return [`permissions ${principals}`, ...groupLines, ...signedLines(signer)];
+  const attachmentLines = [
+    ...(attachments === null ? [] : [`attachments ${attachments.count} ${attachments.bytes}`]),
+    ...(attachments?.missing ? [`attachments-missing ${attachments.missing}`] : []),
+  ];
+  return [`permissions ${principals}`, ...attachmentLines, ...groupLines, ...signedLines(signer)];
 }
 
 function postgresLines({ postgres }: GroupContents): readonly string[] {
@@ -100,7 +104,12 @@ function baseBackupOf({ postgres }: GroupContents): Exclude<GroupContents['postg
   return postgres === 'omitted' ? null : postgres;
 }
 
-function warnIfUnconfirmed({ group }: BackupContents): void {
+function warnIfUnconfirmed({ attachments, group }: BackupContents): void {
+  if (attachments?.missing) {
+    printMessage(
+      `warning: the backup lacks the content of ${attachments.missing} attachment(s), which had not reached the replica`,
+    );
+  }
   if (group === null) return;
   if (!group.isConfirmed) {
     const warning = `group ${group.name} had no quorum when it was backed up, so the backup may be missing acknowledged writes`;

@@ -143,6 +143,8 @@ the file. Prints:
   entries NUMBER          writes, and keys whose history was compacted
   bytes NUMBER            the size of the file
   permissions NUMBER      users and replicas that have a record of permissions
+  attachments NUMBER BYTES    distinct contents, if there are attachments
+  attachments-missing NUMBER  attachments whose content the replica lacked
   group NAME              if the replica is a member, with the next three
   tree-nodes NUMBER
   group-keys NUMBER

@@ -36,7 +36,7 @@ export async function verify(
       onSkipped,
     });
     await show(json ? [formatJson(report)] : format(report));
-    if (report.different !== null) return DIFFERENT;
+    if (report.different !== null || report.noContent?.length) return DIFFERENT;
     if (report.isAborted) {
       const message = 'the comparison was aborted: a replica is missing writes on thousands of keys';
       warn('barista: ', new BaristaError('ERR_BEHIND', message));
@@ -78,17 +78,19 @@ function format(report: Report): readonly string[] {
     ...(moving === 0 ? [] : [`moving ${moving}`]),
     `keys ${keys}`,
     `traffic ${sent + received}`,
+    ...(report.attachments === undefined ? [] : [`attachments ${report.attachments}`]),
+    ...(report.noContent ?? []).map(({ replica, key }) => `no-content ${formatMember(replica)} ${quoted(key)}`),
     ...(different === null ? verdictOf(report) : [`different ${quoted(different.key)}`, ...shown]),
   ];
 }
 
-function verdictOf({ isWhole, upTo, terms }: Report): readonly string[] {
-  if (!isWhole) return [];
+function verdictOf({ isWhole, upTo, terms, noContent }: Report): readonly string[] {
+  if (!isWhole || noContent?.length) return [];
   return [upTo === null ? 'equal but for what some lack' : `equal up to ${formatTime(upTo, terms)}`];
 }
 
 function formatJson({ terms: _, isAborted: __, isWhole, replicas, lacks, different, ...report }: Report): string {
-  const result = different !== null ? 'different' : isWhole ? 'equal' : 'unknown';
+  const result = different !== null || report.noContent?.length ? 'different' : isWhole ? 'equal' : 'unknown';
   const shown = (different?.shown ?? []).map(({ origin, stamp }) => {
     return { replica: origin, stamp: stamp === null ? null : stampFields(stamp) };
   });

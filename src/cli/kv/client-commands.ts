@@ -5,6 +5,7 @@ import { addPermissionCommands } from '../admin/permission-commands.js';
 import { addGroupCommands } from '../group/group-commands.js';
 import { change, duration, id, type Peer, readsOption, singlePeer, ttl } from '../option-values.js';
 import { addSqlCommand } from '../sql/sql-command.js';
+import { addAttachmentCommand } from './attachment-command.js';
 import { addCommand, addWriteCommand, onAction, PRINTING_HELP, type Run, SILENT_HELP } from './client-command.js';
 import type { ValueOrigin } from './client-request.js';
 import { handledBy } from './client-request.js';
@@ -59,6 +60,7 @@ export function addClientCommands(program: Command, run: Run): void {
   addDataCommands(program, run);
   addStoreCommands(program, run);
   addFileCommands(program, run);
+  addAttachmentCommand(program, run);
   addChangeCommands(program, run);
   addConflictCommands(program, run);
   addOperatorCommands(program, run);
@@ -354,6 +356,11 @@ Replicas send digests, not values. Prints one fact per line:
                           replicating
   keys NUMBER             keys at the first replica
   traffic NUMBER          bytes sent and received
+  attachments NUMBER      attachments at the first replica, if there are any;
+                          each replica checks their content against its hash
+  no-content ID#INCARNATION KEY
+                          the content is absent or corrupt, and did not arrive
+                          within --replication-timeout; the result is different
 Then, unless the result is unknown:
   equal up to TIME        no key differs, and all replicas have all writes up to
                           TIME
@@ -369,6 +376,7 @@ With --json:
    "lacks": [{"replica": string, "origin": string, "after": number}],
    "moving": number, "keys": number,
    "sent": number, "received": number,
+   "attachments"?: number, "noContent"?: [{"replica": string, "key": string}],
    "different": {"key": string, "shown": [{"replica": string,
     "stamp": {"time": number, "id": string,
     "incarnation": number} | null}]} | null}

@@ -8,6 +8,7 @@ import { checkResqlite } from '../gateways/resqlite-command.js';
 import {
   duration,
   durationOrOff,
+  grace,
   historyOption,
   horizon,
   host,
@@ -44,6 +45,7 @@ interface Options extends TlsFlags {
   readonly maxDrift: number | 'off';
   readonly antiEntropy: number | 'off';
   readonly heartbeat?: number;
+  readonly attachmentGrace?: number;
   readonly dataDir?: string;
   readonly procedures: readonly string[];
   readonly metricsPort?: number;
@@ -121,6 +123,11 @@ export function addServerCommand(program: Command, run: (options: ServerOptions)
         )
           .argParser(durationOrOff)
           .default(1000, '1s'),
+      )
+      .option(
+        '--attachment-grace <duration>',
+        'how long the content of an attachment is kept after its last reference is gone (default: 24h)',
+        grace,
       )
       .option(
         '--heartbeat <duration>',
@@ -242,6 +249,7 @@ export function addServerCommand(program: Command, run: (options: ServerOptions)
           maxDriftMs: options.maxDrift === 'off' ? null : options.maxDrift,
           antiEntropyMs: options.antiEntropy === 'off' ? null : options.antiEntropy,
           heartbeatMs: options.heartbeat,
+          attachmentGraceMs: options.attachmentGrace,
           dataDir: options.dataDir ?? null,
           procedureFiles: options.procedures,
           tls: tlsOf(options),

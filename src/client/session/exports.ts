@@ -1,4 +1,7 @@
 /** Exported by both `barista` and `barista/client`. */
+export type { Attachment, ContentOptions, TransferOptions } from '../../attachments/attachment.js';
+export type { AttachmentSource } from '../../attachments/hashing.js';
+export type { AttachmentReference } from '../../attachments/reference.js';
 export { BaristaError, type ErrorCode, type ErrorReason } from '../../base/errors.js';
 export type { ClientId } from '../../base/ids.js';
 export { type SqlPart, splitSql } from '../../group/machine/split-sql.js';
@@ -48,6 +51,7 @@ export type {
 } from '../sql/sql.js';
 export { SqlError, SqlOutcomeError } from '../sql/sql-error.js';
 export { binary, utf8 } from './arguments.js';
+export type { Attachments, PutAttachmentOptions } from './attachments.js';
 export type {
   AcceptedBatch,
   AcceptedWrite,

@@ -1,4 +1,5 @@
 import { randomBytes } from 'node:crypto';
+import { REFERENCES } from '../../attachments/reference.js';
 import { BaristaError } from '../../base/errors.js';
 import type { ClientId } from '../../base/ids.js';
 import { partsOf, type Submission } from '../../kv/core/calls.js';
@@ -50,6 +51,7 @@ import {
   utf8,
   WATCH_OPTIONS,
 } from './arguments.js';
+import type { Attachments } from './attachments.js';
 import type {
   Batch,
   BatchPart,
@@ -99,6 +101,7 @@ import {
 import type { Ask, AskOptions, Pin, Route } from './route.js';
 import { isInRange, positionOf } from './scan-range.js';
 import type { Session } from './session.js';
+import { SessionAttachments } from './session-attachments.js';
 import {
   SessionCollection,
   SessionCounterParts,
@@ -211,6 +214,15 @@ class ReplicaSession<V> implements Session<V> {
 
   sets(prefix: string): Sets {
     return new SessionSets(this.#viewOf(prefix, set), prefix, new SessionSetParts(prefix, set));
+  }
+
+  attachments(prefix: string): Attachments {
+    const view = { codec: REFERENCES, hidden: '', onInvalid: this.#onInvalid };
+    return new SessionAttachments({
+      route: this.#route,
+      timeoutMs: this.#defaults.timeoutMs,
+      referencesOver: (route) => new ReplicaSession(route, this.#needs, this.#defaults, view).collection(prefix),
+    });
   }
 
   /** Returns a view of this session that uses a collection's codec and strips its prefix from keys. */

@@ -28,6 +28,8 @@ export interface AskOptions<T> extends RoutingRules<T> {
   readonly isWrite?: boolean;
   /** True for a watch. Watches are long-lived, so they have a separate concurrency limit. */
   readonly isWatch?: boolean;
+  /** True for the content of an attachment, which has a connection of its own so that other requests overtake it. */
+  readonly isBulk?: boolean;
 }
 
 /**

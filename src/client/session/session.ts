@@ -1,4 +1,5 @@
 import type { Guarantee } from '../../kv/core/session.js';
+import type { Attachments } from './attachments.js';
 import type {
   Batch,
   BatchPart,
@@ -46,6 +47,8 @@ export interface Session<V = string> {
   counters(prefix: string): Counters;
   /** Returns the keys that start with `prefix` as sets of strings. */
   sets(prefix: string): Sets;
+  /** Returns the keys that start with `prefix` as attachments: files of up to 1 GiB that never delay other writes. */
+  attachments(prefix: string): Attachments;
   /** Reads a key. */
   get(key: string, options?: CallOptions): Promise<Read<V>>;
   /**

@@ -1,6 +1,7 @@
 import type { Done } from '../../base/outcome.js';
 import { ANYBODY, type Principal } from '../../base/principal.js';
 import type * as admin from './messages/admin.js';
+import type * as attachment from './messages/attachment.js';
 import type { BundleOffer, ExportReply, ExportRequest, ImportBatch, ImportReply } from './messages/bundle.js';
 import type { ConflictsReply, ConflictsRequest } from './messages/conflict.js';
 import type { DigestReply, DigestRequest } from './messages/digest.js';
@@ -53,9 +54,14 @@ interface Calls<Op, Value> {
   /** Answers the replica's last request. The reply is its next one. */
   readonly importBatch: Call<ImportBatch<Op>, ImportReply>;
   readonly shutdown: Call<undefined, void>;
+  readonly writeAttachment: Call<attachment.WriteAttachmentRequest, attachment.WriteAttachmentReply>;
+  readonly readAttachment: Call<attachment.ReadAttachmentRequest, attachment.ReadAttachmentReply>;
+  readonly missingAttachments: Call<attachment.MissingAttachmentsRequest, attachment.MissingAttachmentsReply>;
+  readonly checkAttachments: Call<attachment.CheckAttachmentsRequest, attachment.CheckAttachmentsReply>;
 }
 
 export type CallName = keyof Calls<never, never>;
+export type AttachmentCallName = Extract<CallName, `${string}Attachment${string}`>;
 export type RequestOf<Op, Value, Name extends CallName> = Calls<Op, Value>[Name][0];
 type ReplyOf<Op, Value, Name extends CallName> = Calls<Op, Value>[Name][1];
 
@@ -85,6 +91,10 @@ const HAS_REQUEST: Readonly<Record<CallName, boolean>> = {
   beginImport: true,
   importBatch: true,
   shutdown: false,
+  writeAttachment: true,
+  readAttachment: true,
+  missingAttachments: true,
+  checkAttachments: true,
 };
 
 export const CALL_NAMES = Object.keys(HAS_REQUEST) as readonly CallName[];

@@ -63,6 +63,8 @@ export interface ReplicaStorage<Op> {
 export interface FlushedStorage<Op> extends ReplicaStorage<Op> {
   /** True if there are changes for which no flush was requested. */
   readonly dirty: boolean;
+  /** Set by the owner to observe each write or base that is added. It must not use the storage. */
+  onStored?: ((write: Write<Op>) => void) | undefined;
   /** Makes all earlier changes durable. It may call `done` synchronously, and may block only if `isAwaited`. */
   flush(done: Done<void>, isAwaited?: boolean): void;
   /**
@@ -173,7 +175,8 @@ export type ClientConnection<Op, Value> = Asking<Op, Value, 'write' | 'read' | '
 
 /** Connects a program's sessions to one replica. */
 export type SessionConnection<Op, Value> = ClientConnection<Op, Value> &
-  Asking<Op, Value, 'scan' | 'holds' | 'writeState' | 'watch' | 'history' | 'conflicts'>;
+  Asking<Op, Value, 'scan' | 'holds' | 'writeState' | 'watch' | 'history' | 'conflicts'> &
+  Asking<Op, Value, 'writeAttachment' | 'readAttachment'>;
 
 /** Connects an operator, or the master, to one replica. */
 export type AdminConnection<Op, Value> = Asking<

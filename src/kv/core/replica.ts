@@ -23,6 +23,7 @@ import { CopyDetector, OwnStamps } from './membership/copies.js';
 import { Membership } from './membership/membership.js';
 import { moveWrites, type Shift } from './membership/restamp.js';
 import { NOBODY } from './messages/bundle.js';
+import type { Conflict } from './messages/conflict.js';
 import {
   type BatchPart,
   type ClusterTerms,
@@ -605,6 +606,11 @@ export class Replica<Op, Value> {
   /** The current accept time, against which values expire. */
   reading(now: number): number {
     return this.#clock.reading(now);
+  }
+
+  /** The conflicts that are retained outside the log. */
+  get retainedConflicts(): readonly Conflict<Op>[] {
+    return this.#log.ledger.all;
   }
 
   get logSize(): number {

@@ -6,6 +6,7 @@ import type { Cancel } from '../../base/time.js';
 import { reversePull } from '../core/anti-entropy/reverse-pull.js';
 import type { AuthenticateReply, AuthenticateRequest, Submission } from '../core/calls.js';
 import type { LinkRequest, RetireRequest, UnlinkRequest } from '../core/messages/admin.js';
+import type { Conflict } from '../core/messages/conflict.js';
 import type {
   DeferredPull,
   Integrated,
@@ -43,6 +44,11 @@ const REPORT_LINKS_MAX = 8;
 const FORWARD_DELAY_MS = 10;
 
 type Calls = ReplicaService<KvOperation, Uint8Array>;
+
+/** The driver has only the references of attachments. A server replaces these answers with those of its content store. */
+function withoutAttachments(_request: unknown, done: Done<never>): void {
+  done(fail(new BaristaError('ERR_UNKNOWN_METHOD', 'this replica does not store attachments')));
+}
 
 /** The part of a link that the link keeper uses. */
 export type LinkView = Pick<Link<KvOperation>, 'address' | 'lastError' | 'oneWay' | 'works' | 'wasAsked' | 'pull'>;
@@ -229,6 +235,15 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
   readonly exportBatch: Calls['exportBatch'] = (request, done) => this.bundles.exportBatch(request, done);
   readonly beginImport: Calls['beginImport'] = (offer, done) => this.bundles.beginImport(offer, done);
   readonly importBatch: Calls['importBatch'] = (batch, done) => this.bundles.importBatch(batch, done);
+  readonly writeAttachment: Calls['writeAttachment'] = withoutAttachments;
+  readonly readAttachment: Calls['readAttachment'] = withoutAttachments;
+  readonly missingAttachments: Calls['missingAttachments'] = withoutAttachments;
+  readonly checkAttachments: Calls['checkAttachments'] = withoutAttachments;
+
+  /** The conflicts that are retained outside the log. */
+  retainedConflicts(): readonly Conflict<KvOperation>[] {
+    return this.#replica.retainedConflicts;
+  }
 
   write(request: Submission<KvOperation>, done: Done<WriteReply>): void {
     const refusal = this.#outage.ofWrites ?? this.#gate.overload();

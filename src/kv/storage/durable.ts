@@ -60,6 +60,7 @@ const RETRY_KEYS = 8_192;
  * exactly the unflushed changes: the records of one flush form one atomic group of the log.
  */
 export class DurableStorage<Op> implements FlushedStorage<Op> {
+  onStored: ((write: Write<Op>) => void) | undefined;
   readonly #config: DurableConfig<Op>;
   readonly #limits: StorageLimits;
   #dictionary = new OriginDictionary();
@@ -132,6 +133,7 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
   }
 
   insert(write: Write<Op>, position: number): void {
+    this.onStored?.(write);
     this.#registerOrigins(write);
     if (!this.#layers.isFirst(write.key)) return this.#record({ kind: 'insert', write, position });
     const change = this.#insertFirst(write);
@@ -144,6 +146,7 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
     const entry = this.#layers.toChange(key);
     entry.history = withInserted(entry.history, writes, positions);
     for (const [i, write] of writes.entries()) {
+      this.onStored?.(write);
       this.#noteWrite(write, false);
       this.#append({ kind: 'insert', write, position: positions[i] as number });
     }
@@ -159,6 +162,7 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
   }
 
   setBase(key: string, base: Write<Op> | null): void {
+    if (base !== null) this.onStored?.(base);
     if (base !== null) this.#registerOrigins(base);
     this.#registerExpiring(base);
     this.#record({ kind: 'base', key, base });

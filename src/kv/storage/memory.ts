@@ -10,6 +10,7 @@ import { SortedKeys } from './sorted-keys.js';
 
 /** Keeps all data in memory. Nothing survives the process, so every change counts as durable immediately. */
 export class MemoryStorage<Op> implements FlushedStorage<Op> {
+  onStored: ((write: Write<Op>) => void) | undefined;
   readonly #entries = new Map<string, Entry<Op>>();
   readonly #sortedKeys = new SortedKeys(this.#entries);
   /** The writes of each origin, by accept time and key. Each write doubles as its own position. */
@@ -62,6 +63,7 @@ export class MemoryStorage<Op> implements FlushedStorage<Op> {
   }
 
   #noteWrite(write: Write<Op>): void {
+    this.onStored?.(write);
     let run = this.#runs.get(write.origin);
     if (run === undefined) {
       run = new SortedMap(compareRunPositions);
@@ -88,6 +90,7 @@ export class MemoryStorage<Op> implements FlushedStorage<Op> {
   }
 
   setBase(key: string, base: Write<Op> | null): void {
+    if (base !== null) this.onStored?.(base);
     this.#replaceBase(key, base);
   }
 

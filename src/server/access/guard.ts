@@ -21,6 +21,9 @@ const IMPORTS_MAX = 4_096;
 /** The long polls, during which the caller may lose its permissions. */
 const WAITING: ReadonlySet<CallName> = new Set(['watch', 'conflicts', 'pull']);
 
+/** The calls with which replicas exchange the content of attachments. They change no key. */
+const CONTENT_CALLS: ReadonlySet<CallName> = new Set(['readAttachment', 'writeAttachment', 'missingAttachments']);
+
 /** Wraps the store's service with a permission check on every call. */
 export function guarded(service: Service, permissions: Permissions): Service {
   const guard = new Guard(permissions);
@@ -76,6 +79,7 @@ class Guard {
     const may =
       name === 'status' ||
       name === 'importBatch' ||
+      CONTENT_CALLS.has(name) ||
       ((name === 'pull' || name === 'news') && isOwn((request as { readonly from: Origin }).from)) ||
       (name === 'link' && baseIdOf((request as LinkRequest).peer) === own) ||
       (name === 'beginImport' && (request as BundleOffer).live === true && isOwn((request as BundleOffer).from));

@@ -32,6 +32,8 @@ const NEEDS: { readonly [Name in CallName]: (request: Requested<Name>) => readon
   watch: ({ prefix }) => [need('read', { prefix })],
   history: ({ key }) => [need('read', { key })],
   conflicts: ({ prefix }) => [need('read', { prefix })],
+  writeAttachment: ({ key }) => [need('write', { key })],
+  readAttachment: ({ name: { key }, replicates }) => [replicates ? all('replicate') : need('read', { key })],
   authenticate: () => [],
   // These reveal stamps and replicas, but no keys.
   holds: () => [],
@@ -45,12 +47,14 @@ const NEEDS: { readonly [Name in CallName]: (request: Requested<Name>) => readon
   store: () => [all('admin'), all('read')],
   log: () => [all('admin'), all('read')],
   digest: () => [all('admin'), all('read')],
+  checkAttachments: () => [all('admin'), all('read')],
   // A user who transfers bundles acts as a replica.
   exportBatch: () => [all('replicate')],
   beginImport: () => [all('replicate')],
   importBatch: () => [all('replicate')],
   pull: () => [all('replicate')],
   news: () => [all('replicate')],
+  missingAttachments: () => [all('replicate')],
 };
 
 /** Returns the permissions that a user needs for a call. */

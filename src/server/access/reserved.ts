@@ -36,6 +36,8 @@ export function withoutReserved(service: Service): Service {
       request.keys.some(isReservedKey) ? refuse(done) : service.readMany(request, done, principal),
     history: (request, done, principal) =>
       isReservedKey(request.key) ? refuse(done) : service.history(request, done, principal),
+    writeAttachment: (request, done, principal) =>
+      isReservedKey(request.key) ? refuse(done) : service.writeAttachment(request, done, principal),
     scan: (request, done, principal) => {
       const isAdmitted = principal !== undefined && principal.kind !== 'anybody';
       if (isAdmitted && coversRange([RESERVED], request.range)) return service.scan(request, done, principal);

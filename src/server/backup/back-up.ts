@@ -10,6 +10,7 @@ import { syncDirectory } from '../../disk/node/directory.js';
 import type { Status } from '../../kv/core/messages/admin.js';
 import { VersionVector } from '../../kv/core/version-vector.js';
 import type { ReplicaConnection } from '../../rpc/client.js';
+import { readAttachments } from './attachments.js';
 import { type BackupContents, contentsOf } from './contents.js';
 import { nameOf, prefixOf, removeAbandoned, rotate } from './folder.js';
 import { ReplicaSource, type SourceOptions } from './replica-source.js';
@@ -51,7 +52,7 @@ export async function backUp(replica: ReplicaConnection, options: BackupOptions)
   const source = new ReplicaSource(replica, options);
   const checked: BackupContents[] = [];
   const check = async (bundle: CheckedBundle): Promise<void> =>
-    void checked.push(contentsOf(bundle, await readGroup(bundle)));
+    void checked.push(contentsOf(bundle, await readGroup(bundle), await readAttachments(bundle)));
   const { bytes } = await promised<ExportResult>((done) =>
     exportBundleTo(written, source, new VersionVector(), done, { ...writing, check }),
   );

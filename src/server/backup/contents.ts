@@ -10,6 +10,7 @@ import { type Bundle, readSection } from '../../client/bundle/bundle.js';
 import { type BundleReadOptions, type CheckedBundle, readBundleIn } from '../../client/bundle/file.js';
 import type { Section } from '../../client/bundle/section-index.js';
 import type { SignerName } from '../../net/tls/signer.js';
+import { type AttachmentContents, readAttachments } from './attachments.js';
 import { hasPrimaryRecord } from './primary-record.js';
 import { type BackedUpGroup, readGroup } from './sections.js';
 
@@ -22,6 +23,8 @@ export interface BackupContents {
   readonly entries: number;
   /** The number of users and replicas with a permission record. */
   readonly principals: number;
+  /** Null if it has none. */
+  readonly attachments: AttachmentContents | null;
   readonly group: GroupContents | null;
   /** Null if no signature was required. */
   readonly signer: SignerName | null;
@@ -50,8 +53,9 @@ interface PostgresContents {
 export function contentsOf(
   { head, end, principals, signer }: CheckedBundle,
   group: BackedUpGroup | null,
+  attachments: AttachmentContents | null,
 ): BackupContents {
-  const store = { from: head.from, cluster: head.terms.cluster, entries: end.entries, principals, signer };
+  const store = { from: head.from, cluster: head.terms.cluster, entries: end.entries, principals, attachments, signer };
   if (group === null) return { ...store, group };
   const { name, isConfirmed, state } = group;
   const nodes = state.nodes('tree').size - 1;
@@ -85,7 +89,7 @@ export function verifyBackup(path: string, reading: BundleReadOptions): Promise<
       const advice = 'Back up another member. This backup can still be restored, with the corrupt database.';
       throw new BaristaError('ERR_CORRUPT', `database ${name} in ${path} is corrupt: ${damage}`, { advice });
     }
-    return contentsOf(bundle, group);
+    return contentsOf(bundle, group, await readAttachments(bundle));
   });
 }
 

@@ -5,9 +5,11 @@ import type { RepeatLimits } from '../../base/retry/repeat.js';
 import type { BundleSource } from '../../client/bundle/export.js';
 import { retrying } from '../../client/session/retrying.js';
 import type { BackupChunk, BackupRequest, GroupStatus } from '../../group/host/calls.js';
+import type { ReadAttachmentReply, ReadAttachmentRequest } from '../../kv/core/messages/attachment.js';
 import type { ExportReply, ExportRequest, SectionChunk } from '../../kv/core/messages/bundle.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import type { ReplicaConnection } from '../../rpc/client.js';
+import { AttachmentExport } from './attachments.js';
 import { hasPrimaryRecord, removePrimaryRecord } from './primary-record.js';
 import {
   DATABASE_SECTIONS,
@@ -48,13 +50,14 @@ export class ReplicaSource implements BundleSource {
   postgres: PostgresOutcome | undefined;
   readonly #replica: ReplicaConnection;
   readonly #options: SourceOptions;
+  readonly #attachments = new AttachmentExport();
   #entries = 0;
   #left = 0;
 
   constructor(replica: ReplicaConnection, options: SourceOptions) {
     this.#replica = replica;
     this.#options = options;
-    this.sections = this.#groupSections();
+    this.sections = this.#sections();
   }
 
   exportBatch(request: ExportRequest, done: Done<ExportReply<KvOperation>>): void {
@@ -64,6 +67,7 @@ export class ReplicaSource implements BundleSource {
     (isFirst ? promised(call) : retried(call)).then(
       (reply) => {
         this.#count(isFirst, reply);
+        for (const write of reply.batch.store?.entries ?? reply.batch.writes) this.#attachments.note(write);
         done(succeed(reply));
       },
       (thrown: unknown) => done(fail(toBaristaError(thrown))),
@@ -76,6 +80,18 @@ export class ReplicaSource implements BundleSource {
     // Only the first reply says how much is left.
     if (batch.left !== null) this.#left = Math.max(this.#left, this.#entries + batch.left);
     this.#options.onProgress(this.#entries, Math.max(this.#left, this.#entries), 'writes and keys');
+  }
+
+  async *#sections(): AsyncGenerator<SectionChunk, void> {
+    const { timeoutMs, onProgress } = this.#options;
+    const read = (request: ReadAttachmentRequest): Promise<Uint8Array | null> =>
+      retried<ReadAttachmentReply>((done) => this.#replica.readAttachment(request, timeoutMs, done)).then(
+        ({ bytes }) => bytes,
+        // A replica of an earlier release has only the references.
+        (thrown: unknown) => (toBaristaError(thrown).code === 'ERR_UNKNOWN_METHOD' ? null : Promise.reject(thrown)),
+      );
+    yield* this.#attachments.chunks(read, (done, total) => onProgress(done, total, 'bytes of attachments'));
+    yield* this.#groupSections();
   }
 
   async *#groupSections(): AsyncGenerator<SectionChunk, void> {

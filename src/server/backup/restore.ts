@@ -18,6 +18,7 @@ import { Procedures } from '../../kv/machine/procedures.js';
 import { systemClock } from '../../net/system.js';
 import { RESTORING_FILE } from '../data.js';
 import { startReplica } from '../replica.js';
+import { type AttachmentContents, readAttachments } from './attachments.js';
 import { type BackupContents, contentsOf, requireComplete } from './contents.js';
 import { restoreArchive } from './postgres-archive.js';
 import { restoreGroup } from './restore-group.js';
@@ -31,7 +32,7 @@ const BACKUP: Origin = originOf('\u0000backup' as ReplicaId, 1);
 
 /** The names that a restore creates in the data directory. It removes no others. */
 const RESTORED =
-  /^(?:log|table|group|postgres|mark|mark-link|(?:replica|links)\.json(?:\.new)?|lock(?:[.-][\d-]+(?:\.new)?)?)$/;
+  /^(?:log|table|attachments|group|postgres|mark|mark-link|(?:replica|links)\.json(?:\.new)?|lock(?:[.-][\d-]+(?:\.new)?)?)$/;
 
 /** The names that a file system or a desktop creates in an otherwise empty directory. */
 const IGNORED = /^(?:\..*|lost\+found|System Volume Information|\$RECYCLE\.BIN|Thumbs\.db|desktop\.ini)$/;
@@ -79,7 +80,7 @@ async function restoreBundle(bundle: CheckedBundle, options: RestoreOptions): Pr
   const { head, end } = bundle;
   requireComplete(bundle, path);
   const group = options.isStoreOnly ? null : await readGroup(bundle);
-  const contents = contentsOf(bundle, group);
+  let attachments: AttachmentContents | null;
   const id = options.id ?? baseIdOf(replicaIdOf(head.from));
   const known = [...end.seen.entries()].map(([origin]) => origin).filter((origin) => replicaIdOf(origin) === id);
   const incarnation = Math.max(systemClock.now(), ...known.map((origin) => incarnationOf(origin) + 1));
@@ -113,6 +114,9 @@ async function restoreBundle(bundle: CheckedBundle, options: RestoreOptions): Pr
         },
       };
       await promised<void>((done) => importBundle(target, bundle, done));
+      attachments = await readAttachments(bundle, replica.attachments.store, (done, total) =>
+        onProgress(done, total, 'bytes of attachments'),
+      );
       if (group !== null) await restoreGroup(bundle, group, dataDir);
       const section = group?.baseBackup?.section;
       if (section !== undefined) {
@@ -128,7 +132,7 @@ async function restoreBundle(bundle: CheckedBundle, options: RestoreOptions): Pr
     removeUnfinishedRestore(dataDir);
     throw thrown instanceof BaristaError ? thrown : fileError('ERR_STORAGE', thrown, 'restore to', dataDir);
   }
-  return { origin: originOf(id as ReplicaId, incarnation), contents };
+  return { origin: originOf(id as ReplicaId, incarnation), contents: contentsOf(bundle, group, attachments) };
 }
 
 /** Removes what an interrupted restore has written. If something cannot be removed, the directory stays marked as unfinished. */

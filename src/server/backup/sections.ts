@@ -10,12 +10,14 @@ import { checkArchive } from './postgres-archive.js';
 import { hasPrimaryRecord } from './primary-record.js';
 import { TarError } from './tar.js';
 
-/* The sections in which a backup holds the data of a group. docs/reference/formats/backup.md describes them. */
+/* The sections in which a backup holds attachments and the data of a group. docs/reference/formats/backup.md describes them. */
 
 export const MANIFEST_SECTION = 'group';
 export const STATE_SECTION = 'group/state';
 export const DATABASE_SECTIONS = 'group/sql/';
 export const POSTGRES_SECTION = 'group/postgres';
+
+export const ATTACHMENTS_SECTION = 'attachments';
 
 const MANIFEST_BYTES_MAX = 64 * 1024;
 
@@ -45,10 +47,10 @@ export interface BackedUpGroup extends GroupManifest {
 
 /** Decodes the group in a checked bundle; null if it has none. Rejects with ERR_BUNDLE if a section is unusable. */
 export async function readGroup(bundle: Bundle): Promise<BackedUpGroup | null> {
-  if (bundle.sections.size === 0) return null;
+  if ([...bundle.sections.keys()].every((name) => name === ATTACHMENTS_SECTION)) return null;
   const databases = new Map<string, Section>();
   for (const [name, section] of bundle.sections) {
-    if ([MANIFEST_SECTION, STATE_SECTION, POSTGRES_SECTION].includes(name)) continue;
+    if ([MANIFEST_SECTION, STATE_SECTION, POSTGRES_SECTION, ATTACHMENTS_SECTION].includes(name)) continue;
     const database = name.slice(DATABASE_SECTIONS.length);
     if (!name.startsWith(DATABASE_SECTIONS) || databaseNameError(database) !== null) throw unusable(name, 'is unknown');
     databases.set(database, section);
@@ -98,8 +100,9 @@ async function decode<T>(bundle: Bundle, name: string, bytesMax: number, parse: 
   }
 }
 
-function unusable(section: string, what: string, cause?: unknown): BaristaError {
-  const advice =
-    'If a later version of Barista made the backup, use that version. Use --store-only to restore only the key-value store.';
+const GROUP_ADVICE =
+  'If a later version of Barista made the backup, use that version. Use --store-only to restore only the key-value store.';
+
+export function unusable(section: string, what: string, cause?: unknown, advice = GROUP_ADVICE): BaristaError {
   return new BaristaError('ERR_BUNDLE', `section ${printable(section)} of the backup ${what}`, { advice, cause });
 }

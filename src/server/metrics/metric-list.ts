@@ -3,6 +3,7 @@ import type { GroupStatus, MemberProgress, PostgresState } from '../../group/hos
 import type { Status } from '../../kv/core/messages/admin.js';
 import type { Observation, PeerObservation } from '../../kv/driver/observation.js';
 import type { Load } from '../../net/connection-table.js';
+import type { AttachmentCounts } from '../attachments/service.js';
 import type { DiskUse } from './disk.js';
 import { BOUNDS_SECONDS, type Meter, type OperationStats } from './meter.js';
 
@@ -11,6 +12,7 @@ export interface Readings {
   readonly replica: Observation;
   readonly meter: Meter;
   readonly load: Load;
+  readonly attachments: AttachmentCounts;
   /** Null if the data is in memory. */
   readonly disk: DiskUse | null;
   readonly access: Pick<Status, 'open' | 'certificatesEnd'>;
@@ -84,6 +86,21 @@ export const METRICS: readonly MetricKind[] = [
   ]),
   counter('barista_keys_repaired_total', 'Keys repaired because they differed from a peer', ({ replica }) => [
     [replica.repaired],
+  ]),
+  gauge('barista_attachments', 'Distinct attachment contents stored', ({ attachments }) => [[attachments.count]]),
+  gauge('barista_attachment_bytes', 'Size of the stored attachment contents', ({ attachments }) => [
+    [attachments.bytes],
+  ]),
+  gauge('barista_attachments_missing', 'References whose content has not arrived', ({ attachments }) => [
+    [attachments.missing],
+  ]),
+  counter(
+    'barista_attachments_collected_total',
+    'Attachments removed because nothing referred to them',
+    ({ attachments }) => [[attachments.collected]],
+  ),
+  counter('barista_attachments_corrupt_total', 'Stored contents that did not match their hash', ({ attachments }) => [
+    [attachments.corrupt],
   ]),
   gauge('barista_log_bytes', 'Size of the write-ahead log on disk', ({ disk }) => (disk === null ? [] : [[disk.log]])),
   gauge('barista_table_bytes', 'Size of the table on disk', ({ disk }) => (disk === null ? [] : [[disk.table]])),

@@ -136,6 +136,7 @@ export class MonitoringServer {
       replica,
       meter: this.meter,
       load: listener?.load ?? { connections: 0, heldBytes: 0 },
+      attachments: this.#replica.attachments.counts(),
       disk,
       access: this.#replica.access(),
       group: await groupOf(this.#replica),

@@ -98,6 +98,16 @@ import Conflicts = ttypes.Conflicts
 import ConflictsReply = ttypes.ConflictsReply
 import AuthenticateRequest = ttypes.AuthenticateRequest
 import AuthenticateReply = ttypes.AuthenticateReply
+import AttachmentContent = ttypes.AttachmentContent
+import AttachmentName = ttypes.AttachmentName
+import WriteAttachmentRequest = ttypes.WriteAttachmentRequest
+import WriteAttachmentReply = ttypes.WriteAttachmentReply
+import ReadAttachmentRequest = ttypes.ReadAttachmentRequest
+import ReadAttachmentReply = ttypes.ReadAttachmentReply
+import MissingAttachmentsRequest = ttypes.MissingAttachmentsRequest
+import MissingAttachmentsReply = ttypes.MissingAttachmentsReply
+import CheckAttachmentsRequest = ttypes.CheckAttachmentsRequest
+import CheckAttachmentsReply = ttypes.CheckAttachmentsReply
 import EmptyMessage = ttypes.EmptyMessage
 import ClusterTerms = ttypes.ClusterTerms
 import Resume = ttypes.Resume
@@ -294,6 +304,16 @@ declare class Client {
      * Shuts the replica down gracefully, after it has replied.
      */
     shutdown(request: EmptyMessage, callback?: (error: ttypes.Failure, response: EmptyMessage)=>void): void;
+
+    /**
+     * Checks the content of the attachments under the next keys against its hash.
+     */
+    checkAttachments(request: CheckAttachmentsRequest): Promise<CheckAttachmentsReply>;
+
+    /**
+     * Checks the content of the attachments under the next keys against its hash.
+     */
+    checkAttachments(request: CheckAttachmentsRequest, callback?: (error: ttypes.Failure, response: CheckAttachmentsReply)=>void): void;
   }
 
 declare class Processor {
@@ -313,4 +333,5 @@ declare class Processor {
     process_beginImport(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_importBatch(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_shutdown(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
+    process_checkAttachments(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
 }

@@ -98,6 +98,16 @@ import Conflicts = ttypes.Conflicts
 import ConflictsReply = ttypes.ConflictsReply
 import AuthenticateRequest = ttypes.AuthenticateRequest
 import AuthenticateReply = ttypes.AuthenticateReply
+import AttachmentContent = ttypes.AttachmentContent
+import AttachmentName = ttypes.AttachmentName
+import WriteAttachmentRequest = ttypes.WriteAttachmentRequest
+import WriteAttachmentReply = ttypes.WriteAttachmentReply
+import ReadAttachmentRequest = ttypes.ReadAttachmentRequest
+import ReadAttachmentReply = ttypes.ReadAttachmentReply
+import MissingAttachmentsRequest = ttypes.MissingAttachmentsRequest
+import MissingAttachmentsReply = ttypes.MissingAttachmentsReply
+import CheckAttachmentsRequest = ttypes.CheckAttachmentsRequest
+import CheckAttachmentsReply = ttypes.CheckAttachmentsReply
 import EmptyMessage = ttypes.EmptyMessage
 import ClusterTerms = ttypes.ClusterTerms
 import Resume = ttypes.Resume
@@ -308,6 +318,20 @@ declare class Client {
      * Authenticates all further calls on the connection as the token's user. ERR_DENIED if the token is invalid.
      */
     authenticate(request: AuthenticateRequest, callback?: (error: ttypes.Failure, response: AuthenticateReply)=>void): void;
+
+    /**
+     * Uploads content. It does not change the key: the client writes the reference afterwards.
+     */
+    writeAttachment(request: WriteAttachmentRequest): Promise<WriteAttachmentReply>;
+
+    /**
+     * Uploads content. It does not change the key: the client writes the reference afterwards.
+     */
+    writeAttachment(request: WriteAttachmentRequest, callback?: (error: ttypes.Failure, response: WriteAttachmentReply)=>void): void;
+
+    readAttachment(request: ReadAttachmentRequest): Promise<ReadAttachmentReply>;
+
+    readAttachment(request: ReadAttachmentRequest, callback?: (error: ttypes.Failure, response: ReadAttachmentReply)=>void): void;
   }
 
 declare class Processor {
@@ -328,4 +352,6 @@ declare class Processor {
     process_history(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_conflicts(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_authenticate(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
+    process_writeAttachment(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
+    process_readAttachment(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
 }

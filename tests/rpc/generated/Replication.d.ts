@@ -98,6 +98,16 @@ import Conflicts = ttypes.Conflicts
 import ConflictsReply = ttypes.ConflictsReply
 import AuthenticateRequest = ttypes.AuthenticateRequest
 import AuthenticateReply = ttypes.AuthenticateReply
+import AttachmentContent = ttypes.AttachmentContent
+import AttachmentName = ttypes.AttachmentName
+import WriteAttachmentRequest = ttypes.WriteAttachmentRequest
+import WriteAttachmentReply = ttypes.WriteAttachmentReply
+import ReadAttachmentRequest = ttypes.ReadAttachmentRequest
+import ReadAttachmentReply = ttypes.ReadAttachmentReply
+import MissingAttachmentsRequest = ttypes.MissingAttachmentsRequest
+import MissingAttachmentsReply = ttypes.MissingAttachmentsReply
+import CheckAttachmentsRequest = ttypes.CheckAttachmentsRequest
+import CheckAttachmentsReply = ttypes.CheckAttachmentsReply
 import EmptyMessage = ttypes.EmptyMessage
 import ClusterTerms = ttypes.ClusterTerms
 import Resume = ttypes.Resume
@@ -230,6 +240,16 @@ declare class Client {
      * pull.
      */
     news(request: NewsRequest, callback?: (error: ttypes.Failure, response: EmptyMessage)=>void): void;
+
+    /**
+     * Lists the content that the replica is waiting for, so that a peer that it cannot reach can upload it.
+     */
+    missingAttachments(request: MissingAttachmentsRequest): Promise<MissingAttachmentsReply>;
+
+    /**
+     * Lists the content that the replica is waiting for, so that a peer that it cannot reach can upload it.
+     */
+    missingAttachments(request: MissingAttachmentsRequest, callback?: (error: ttypes.Failure, response: MissingAttachmentsReply)=>void): void;
   }
 
 declare class Processor {
@@ -239,4 +259,5 @@ declare class Processor {
   process(input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_pull(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_news(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
+    process_missingAttachments(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
 }

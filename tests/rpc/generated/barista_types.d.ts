@@ -908,6 +908,89 @@ declare class AuthenticateReply {
   }
 
 /**
+ * The content of an attachment. Its key has the value {"$attachment":"HASH","size":SIZE,"type":"MEDIA/TYPE"}, which
+ * must begin with exactly these 16 bytes.
+ */
+declare class AttachmentContent {
+    public hash: string;
+    public size: number;
+
+      constructor(args?: { hash: string; size: number; });
+  }
+
+/**
+ * Content under a key. Content is accessible only through the keys under which it was uploaded.
+ */
+declare class AttachmentName {
+    public key: string;
+    public hash: string;
+    public size: number;
+
+      constructor(args?: { key: string; hash: string; size: number; });
+  }
+
+/**
+ * A piece of an upload. The upload completes, durably, when the replica has all bytes of `content`.
+ */
+declare class WriteAttachmentRequest {
+    public key: string;
+    public upload?: string;
+    public content?: AttachmentContent;
+    public offset: number;
+    public bytes: Buffer;
+
+      constructor(args?: { key: string; upload?: string; content?: AttachmentContent; offset: number; bytes: Buffer; });
+  }
+
+declare class WriteAttachmentReply {
+    public received: number;
+
+      constructor(args?: { received: number; });
+  }
+
+declare class ReadAttachmentRequest {
+    public name: AttachmentName;
+    public offset: number;
+    public bytesMax: number;
+    public replicates: boolean;
+
+      constructor(args?: { name: AttachmentName; offset: number; bytesMax: number; replicates: boolean; });
+  }
+
+declare class ReadAttachmentReply {
+    public bytes?: Buffer;
+    public received: number;
+
+      constructor(args?: { bytes?: Buffer; received: number; });
+  }
+
+declare class MissingAttachmentsRequest {
+    public skip: number;
+
+      constructor(args?: { skip: number; });
+  }
+
+declare class MissingAttachmentsReply {
+    public missing: AttachmentName[];
+
+      constructor(args?: { missing: AttachmentName[]; });
+  }
+
+declare class CheckAttachmentsRequest {
+    public after?: string;
+
+      constructor(args?: { after?: string; });
+  }
+
+declare class CheckAttachmentsReply {
+    public intact: number;
+    public missing: AttachmentName[];
+    public upTo?: string;
+
+      constructor(args?: { intact: number; missing: AttachmentName[]; upTo?: string; });
+  }
+
+/**
  * An empty message. It is not named `Empty`, which is a reserved word in PHP.
  */
 declare class EmptyMessage {

@@ -6544,6 +6544,786 @@ const AuthenticateReply = module.exports.AuthenticateReply = class {
   }
 
 };
+const AttachmentContent = module.exports.AttachmentContent = class {
+  constructor(args) {
+    this.hash = null;
+    this.size = null;
+    if (args) {
+      if (args.hash !== undefined && args.hash !== null) {
+        this.hash = args.hash;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field hash is unset!');
+      }
+      if (args.size !== undefined && args.size !== null) {
+        this.size = args.size;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field size is unset!');
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.STRING) {
+          this.hash = input.readString();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 2:
+        if (ftype == Thrift.Type.I32) {
+          this.size = input.readI32();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('AttachmentContent');
+    if (this.hash !== null && this.hash !== undefined) {
+      output.writeFieldBegin('hash', Thrift.Type.STRING, 1);
+      output.writeString(this.hash);
+      output.writeFieldEnd();
+    }
+    if (this.size !== null && this.size !== undefined) {
+      output.writeFieldBegin('size', Thrift.Type.I32, 2);
+      output.writeI32(this.size);
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
+const AttachmentName = module.exports.AttachmentName = class {
+  constructor(args) {
+    this.key = null;
+    this.hash = null;
+    this.size = null;
+    if (args) {
+      if (args.key !== undefined && args.key !== null) {
+        this.key = args.key;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field key is unset!');
+      }
+      if (args.hash !== undefined && args.hash !== null) {
+        this.hash = args.hash;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field hash is unset!');
+      }
+      if (args.size !== undefined && args.size !== null) {
+        this.size = args.size;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field size is unset!');
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.STRING) {
+          this.key = input.readString();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 2:
+        if (ftype == Thrift.Type.STRING) {
+          this.hash = input.readString();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 3:
+        if (ftype == Thrift.Type.I32) {
+          this.size = input.readI32();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('AttachmentName');
+    if (this.key !== null && this.key !== undefined) {
+      output.writeFieldBegin('key', Thrift.Type.STRING, 1);
+      output.writeString(this.key);
+      output.writeFieldEnd();
+    }
+    if (this.hash !== null && this.hash !== undefined) {
+      output.writeFieldBegin('hash', Thrift.Type.STRING, 2);
+      output.writeString(this.hash);
+      output.writeFieldEnd();
+    }
+    if (this.size !== null && this.size !== undefined) {
+      output.writeFieldBegin('size', Thrift.Type.I32, 3);
+      output.writeI32(this.size);
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
+const WriteAttachmentRequest = module.exports.WriteAttachmentRequest = class {
+  constructor(args) {
+    this.key = null;
+    this.upload = null;
+    this.content = null;
+    this.offset = null;
+    this.bytes = null;
+    if (args) {
+      if (args.key !== undefined && args.key !== null) {
+        this.key = args.key;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field key is unset!');
+      }
+      if (args.upload !== undefined && args.upload !== null) {
+        this.upload = args.upload;
+      }
+      if (args.content !== undefined && args.content !== null) {
+        this.content = new ttypes.AttachmentContent(args.content);
+      }
+      if (args.offset !== undefined && args.offset !== null) {
+        this.offset = args.offset;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field offset is unset!');
+      }
+      if (args.bytes !== undefined && args.bytes !== null) {
+        this.bytes = args.bytes;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field bytes is unset!');
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.STRING) {
+          this.key = input.readString();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 2:
+        if (ftype == Thrift.Type.STRING) {
+          this.upload = input.readString();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 3:
+        if (ftype == Thrift.Type.STRUCT) {
+          this.content = new ttypes.AttachmentContent();
+          this.content.read(input);
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 4:
+        if (ftype == Thrift.Type.I32) {
+          this.offset = input.readI32();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 5:
+        if (ftype == Thrift.Type.STRING) {
+          this.bytes = input.readBinary();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('WriteAttachmentRequest');
+    if (this.key !== null && this.key !== undefined) {
+      output.writeFieldBegin('key', Thrift.Type.STRING, 1);
+      output.writeString(this.key);
+      output.writeFieldEnd();
+    }
+    if (this.upload !== null && this.upload !== undefined) {
+      output.writeFieldBegin('upload', Thrift.Type.STRING, 2);
+      output.writeString(this.upload);
+      output.writeFieldEnd();
+    }
+    if (this.content !== null && this.content !== undefined) {
+      output.writeFieldBegin('content', Thrift.Type.STRUCT, 3);
+      this.content.write(output);
+      output.writeFieldEnd();
+    }
+    if (this.offset !== null && this.offset !== undefined) {
+      output.writeFieldBegin('offset', Thrift.Type.I32, 4);
+      output.writeI32(this.offset);
+      output.writeFieldEnd();
+    }
+    if (this.bytes !== null && this.bytes !== undefined) {
+      output.writeFieldBegin('bytes', Thrift.Type.STRING, 5);
+      output.writeBinary(this.bytes);
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
+const WriteAttachmentReply = module.exports.WriteAttachmentReply = class {
+  constructor(args) {
+    this.received = null;
+    if (args) {
+      if (args.received !== undefined && args.received !== null) {
+        this.received = args.received;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field received is unset!');
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.I32) {
+          this.received = input.readI32();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 0:
+          input.skip(ftype);
+          break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('WriteAttachmentReply');
+    if (this.received !== null && this.received !== undefined) {
+      output.writeFieldBegin('received', Thrift.Type.I32, 1);
+      output.writeI32(this.received);
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
+const ReadAttachmentRequest = module.exports.ReadAttachmentRequest = class {
+  constructor(args) {
+    this.name = null;
+    this.offset = null;
+    this.bytesMax = null;
+    this.replicates = null;
+    if (args) {
+      if (args.name !== undefined && args.name !== null) {
+        this.name = new ttypes.AttachmentName(args.name);
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field name is unset!');
+      }
+      if (args.offset !== undefined && args.offset !== null) {
+        this.offset = args.offset;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field offset is unset!');
+      }
+      if (args.bytesMax !== undefined && args.bytesMax !== null) {
+        this.bytesMax = args.bytesMax;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field bytesMax is unset!');
+      }
+      if (args.replicates !== undefined && args.replicates !== null) {
+        this.replicates = args.replicates;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field replicates is unset!');
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.STRUCT) {
+          this.name = new ttypes.AttachmentName();
+          this.name.read(input);
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 2:
+        if (ftype == Thrift.Type.I32) {
+          this.offset = input.readI32();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 3:
+        if (ftype == Thrift.Type.I32) {
+          this.bytesMax = input.readI32();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 4:
+        if (ftype == Thrift.Type.BOOL) {
+          this.replicates = input.readBool();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('ReadAttachmentRequest');
+    if (this.name !== null && this.name !== undefined) {
+      output.writeFieldBegin('name', Thrift.Type.STRUCT, 1);
+      this.name.write(output);
+      output.writeFieldEnd();
+    }
+    if (this.offset !== null && this.offset !== undefined) {
+      output.writeFieldBegin('offset', Thrift.Type.I32, 2);
+      output.writeI32(this.offset);
+      output.writeFieldEnd();
+    }
+    if (this.bytesMax !== null && this.bytesMax !== undefined) {
+      output.writeFieldBegin('bytesMax', Thrift.Type.I32, 3);
+      output.writeI32(this.bytesMax);
+      output.writeFieldEnd();
+    }
+    if (this.replicates !== null && this.replicates !== undefined) {
+      output.writeFieldBegin('replicates', Thrift.Type.BOOL, 4);
+      output.writeBool(this.replicates);
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
+const ReadAttachmentReply = module.exports.ReadAttachmentReply = class {
+  constructor(args) {
+    this.bytes = null;
+    this.received = null;
+    if (args) {
+      if (args.bytes !== undefined && args.bytes !== null) {
+        this.bytes = args.bytes;
+      }
+      if (args.received !== undefined && args.received !== null) {
+        this.received = args.received;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field received is unset!');
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.STRING) {
+          this.bytes = input.readBinary();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 2:
+        if (ftype == Thrift.Type.I32) {
+          this.received = input.readI32();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('ReadAttachmentReply');
+    if (this.bytes !== null && this.bytes !== undefined) {
+      output.writeFieldBegin('bytes', Thrift.Type.STRING, 1);
+      output.writeBinary(this.bytes);
+      output.writeFieldEnd();
+    }
+    if (this.received !== null && this.received !== undefined) {
+      output.writeFieldBegin('received', Thrift.Type.I32, 2);
+      output.writeI32(this.received);
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
+const MissingAttachmentsRequest = module.exports.MissingAttachmentsRequest = class {
+  constructor(args) {
+    this.skip = null;
+    if (args) {
+      if (args.skip !== undefined && args.skip !== null) {
+        this.skip = args.skip;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field skip is unset!');
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.I32) {
+          this.skip = input.readI32();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 0:
+          input.skip(ftype);
+          break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('MissingAttachmentsRequest');
+    if (this.skip !== null && this.skip !== undefined) {
+      output.writeFieldBegin('skip', Thrift.Type.I32, 1);
+      output.writeI32(this.skip);
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
+const MissingAttachmentsReply = module.exports.MissingAttachmentsReply = class {
+  constructor(args) {
+    this.missing = null;
+    if (args) {
+      if (args.missing !== undefined && args.missing !== null) {
+        this.missing = Thrift.copyList(args.missing, [ttypes.AttachmentName]);
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field missing is unset!');
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.LIST) {
+          this.missing = [];
+          const _rtmp3151 = input.readListBegin();
+          const _size150 = _rtmp3151.size || 0;
+          for (let _i152 = 0; _i152 < _size150; ++_i152) {
+            let elem153 = null;
+            elem153 = new ttypes.AttachmentName();
+            elem153.read(input);
+            this.missing.push(elem153);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 0:
+          input.skip(ftype);
+          break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('MissingAttachmentsReply');
+    if (this.missing !== null && this.missing !== undefined) {
+      output.writeFieldBegin('missing', Thrift.Type.LIST, 1);
+      output.writeListBegin(Thrift.Type.STRUCT, this.missing.length);
+      for (let iter154 in this.missing) {
+        if (this.missing.hasOwnProperty(iter154)) {
+          iter154 = this.missing[iter154];
+          iter154.write(output);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
+const CheckAttachmentsRequest = module.exports.CheckAttachmentsRequest = class {
+  constructor(args) {
+    this.after = null;
+    if (args) {
+      if (args.after !== undefined && args.after !== null) {
+        this.after = args.after;
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.STRING) {
+          this.after = input.readString();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 0:
+          input.skip(ftype);
+          break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('CheckAttachmentsRequest');
+    if (this.after !== null && this.after !== undefined) {
+      output.writeFieldBegin('after', Thrift.Type.STRING, 1);
+      output.writeString(this.after);
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
+const CheckAttachmentsReply = module.exports.CheckAttachmentsReply = class {
+  constructor(args) {
+    this.intact = null;
+    this.missing = null;
+    this.upTo = null;
+    if (args) {
+      if (args.intact !== undefined && args.intact !== null) {
+        this.intact = args.intact;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field intact is unset!');
+      }
+      if (args.missing !== undefined && args.missing !== null) {
+        this.missing = Thrift.copyList(args.missing, [ttypes.AttachmentName]);
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field missing is unset!');
+      }
+      if (args.upTo !== undefined && args.upTo !== null) {
+        this.upTo = args.upTo;
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.I32) {
+          this.intact = input.readI32();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 2:
+        if (ftype == Thrift.Type.LIST) {
+          this.missing = [];
+          const _rtmp3156 = input.readListBegin();
+          const _size155 = _rtmp3156.size || 0;
+          for (let _i157 = 0; _i157 < _size155; ++_i157) {
+            let elem158 = null;
+            elem158 = new ttypes.AttachmentName();
+            elem158.read(input);
+            this.missing.push(elem158);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 3:
+        if (ftype == Thrift.Type.STRING) {
+          this.upTo = input.readString();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('CheckAttachmentsReply');
+    if (this.intact !== null && this.intact !== undefined) {
+      output.writeFieldBegin('intact', Thrift.Type.I32, 1);
+      output.writeI32(this.intact);
+      output.writeFieldEnd();
+    }
+    if (this.missing !== null && this.missing !== undefined) {
+      output.writeFieldBegin('missing', Thrift.Type.LIST, 2);
+      output.writeListBegin(Thrift.Type.STRUCT, this.missing.length);
+      for (let iter159 in this.missing) {
+        if (this.missing.hasOwnProperty(iter159)) {
+          iter159 = this.missing[iter159];
+          iter159.write(output);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    if (this.upTo !== null && this.upTo !== undefined) {
+      output.writeFieldBegin('upTo', Thrift.Type.STRING, 3);
+      output.writeString(this.upTo);
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
 const EmptyMessage = module.exports.EmptyMessage = class {
   constructor(args) {
   }
@@ -6741,13 +7521,13 @@ const Resume = module.exports.Resume = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.received = [];
-          const _rtmp3151 = input.readListBegin();
-          const _size150 = _rtmp3151.size || 0;
-          for (let _i152 = 0; _i152 < _size150; ++_i152) {
-            let elem153 = null;
-            elem153 = new ttypes.VectorEntry();
-            elem153.read(input);
-            this.received.push(elem153);
+          const _rtmp3161 = input.readListBegin();
+          const _size160 = _rtmp3161.size || 0;
+          for (let _i162 = 0; _i162 < _size160; ++_i162) {
+            let elem163 = null;
+            elem163 = new ttypes.VectorEntry();
+            elem163.read(input);
+            this.received.push(elem163);
           }
           input.readListEnd();
         } else {
@@ -6757,13 +7537,13 @@ const Resume = module.exports.Resume = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.target = [];
-          const _rtmp3155 = input.readListBegin();
-          const _size154 = _rtmp3155.size || 0;
-          for (let _i156 = 0; _i156 < _size154; ++_i156) {
-            let elem157 = null;
-            elem157 = new ttypes.VectorEntry();
-            elem157.read(input);
-            this.target.push(elem157);
+          const _rtmp3165 = input.readListBegin();
+          const _size164 = _rtmp3165.size || 0;
+          for (let _i166 = 0; _i166 < _size164; ++_i166) {
+            let elem167 = null;
+            elem167 = new ttypes.VectorEntry();
+            elem167.read(input);
+            this.target.push(elem167);
           }
           input.readListEnd();
         } else {
@@ -6784,10 +7564,10 @@ const Resume = module.exports.Resume = class {
     if (this.received !== null && this.received !== undefined) {
       output.writeFieldBegin('received', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.received.length);
-      for (let iter158 in this.received) {
-        if (this.received.hasOwnProperty(iter158)) {
-          iter158 = this.received[iter158];
-          iter158.write(output);
+      for (let iter168 in this.received) {
+        if (this.received.hasOwnProperty(iter168)) {
+          iter168 = this.received[iter168];
+          iter168.write(output);
         }
       }
       output.writeListEnd();
@@ -6796,10 +7576,10 @@ const Resume = module.exports.Resume = class {
     if (this.target !== null && this.target !== undefined) {
       output.writeFieldBegin('target', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.target.length);
-      for (let iter159 in this.target) {
-        if (this.target.hasOwnProperty(iter159)) {
-          iter159 = this.target[iter159];
-          iter159.write(output);
+      for (let iter169 in this.target) {
+        if (this.target.hasOwnProperty(iter169)) {
+          iter169 = this.target[iter169];
+          iter169.write(output);
         }
       }
       output.writeListEnd();
@@ -7079,13 +7859,13 @@ const PullRequest = module.exports.PullRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3161 = input.readListBegin();
-          const _size160 = _rtmp3161.size || 0;
-          for (let _i162 = 0; _i162 < _size160; ++_i162) {
-            let elem163 = null;
-            elem163 = new ttypes.VectorEntry();
-            elem163.read(input);
-            this.seen.push(elem163);
+          const _rtmp3171 = input.readListBegin();
+          const _size170 = _rtmp3171.size || 0;
+          for (let _i172 = 0; _i172 < _size170; ++_i172) {
+            let elem173 = null;
+            elem173 = new ttypes.VectorEntry();
+            elem173.read(input);
+            this.seen.push(elem173);
           }
           input.readListEnd();
         } else {
@@ -7222,10 +8002,10 @@ const PullRequest = module.exports.PullRequest = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter164 in this.seen) {
-        if (this.seen.hasOwnProperty(iter164)) {
-          iter164 = this.seen[iter164];
-          iter164.write(output);
+      for (let iter174 in this.seen) {
+        if (this.seen.hasOwnProperty(iter174)) {
+          iter174 = this.seen[iter174];
+          iter174.write(output);
         }
       }
       output.writeListEnd();
@@ -7573,13 +8353,13 @@ const StorePage = module.exports.StorePage = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.vector = [];
-          const _rtmp3166 = input.readListBegin();
-          const _size165 = _rtmp3166.size || 0;
-          for (let _i167 = 0; _i167 < _size165; ++_i167) {
-            let elem168 = null;
-            elem168 = new ttypes.VectorEntry();
-            elem168.read(input);
-            this.vector.push(elem168);
+          const _rtmp3176 = input.readListBegin();
+          const _size175 = _rtmp3176.size || 0;
+          for (let _i177 = 0; _i177 < _size175; ++_i177) {
+            let elem178 = null;
+            elem178 = new ttypes.VectorEntry();
+            elem178.read(input);
+            this.vector.push(elem178);
           }
           input.readListEnd();
         } else {
@@ -7611,13 +8391,13 @@ const StorePage = module.exports.StorePage = class {
         case 6:
         if (ftype == Thrift.Type.LIST) {
           this.forgotten = [];
-          const _rtmp3170 = input.readListBegin();
-          const _size169 = _rtmp3170.size || 0;
-          for (let _i171 = 0; _i171 < _size169; ++_i171) {
-            let elem172 = null;
-            elem172 = new ttypes.VectorEntry();
-            elem172.read(input);
-            this.forgotten.push(elem172);
+          const _rtmp3180 = input.readListBegin();
+          const _size179 = _rtmp3180.size || 0;
+          for (let _i181 = 0; _i181 < _size179; ++_i181) {
+            let elem182 = null;
+            elem182 = new ttypes.VectorEntry();
+            elem182.read(input);
+            this.forgotten.push(elem182);
           }
           input.readListEnd();
         } else {
@@ -7627,13 +8407,13 @@ const StorePage = module.exports.StorePage = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.lost = [];
-          const _rtmp3174 = input.readListBegin();
-          const _size173 = _rtmp3174.size || 0;
-          for (let _i175 = 0; _i175 < _size173; ++_i175) {
-            let elem176 = null;
-            elem176 = new ttypes.Conflict();
-            elem176.read(input);
-            this.lost.push(elem176);
+          const _rtmp3184 = input.readListBegin();
+          const _size183 = _rtmp3184.size || 0;
+          for (let _i185 = 0; _i185 < _size183; ++_i185) {
+            let elem186 = null;
+            elem186 = new ttypes.Conflict();
+            elem186.read(input);
+            this.lost.push(elem186);
           }
           input.readListEnd();
         } else {
@@ -7659,10 +8439,10 @@ const StorePage = module.exports.StorePage = class {
     if (this.vector !== null && this.vector !== undefined) {
       output.writeFieldBegin('vector', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.vector.length);
-      for (let iter177 in this.vector) {
-        if (this.vector.hasOwnProperty(iter177)) {
-          iter177 = this.vector[iter177];
-          iter177.write(output);
+      for (let iter187 in this.vector) {
+        if (this.vector.hasOwnProperty(iter187)) {
+          iter187 = this.vector[iter187];
+          iter187.write(output);
         }
       }
       output.writeListEnd();
@@ -7686,10 +8466,10 @@ const StorePage = module.exports.StorePage = class {
     if (this.forgotten !== null && this.forgotten !== undefined) {
       output.writeFieldBegin('forgotten', Thrift.Type.LIST, 6);
       output.writeListBegin(Thrift.Type.STRUCT, this.forgotten.length);
-      for (let iter178 in this.forgotten) {
-        if (this.forgotten.hasOwnProperty(iter178)) {
-          iter178 = this.forgotten[iter178];
-          iter178.write(output);
+      for (let iter188 in this.forgotten) {
+        if (this.forgotten.hasOwnProperty(iter188)) {
+          iter188 = this.forgotten[iter188];
+          iter188.write(output);
         }
       }
       output.writeListEnd();
@@ -7698,10 +8478,10 @@ const StorePage = module.exports.StorePage = class {
     if (this.lost !== null && this.lost !== undefined) {
       output.writeFieldBegin('lost', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.lost.length);
-      for (let iter179 in this.lost) {
-        if (this.lost.hasOwnProperty(iter179)) {
-          iter179 = this.lost[iter179];
-          iter179.write(output);
+      for (let iter189 in this.lost) {
+        if (this.lost.hasOwnProperty(iter189)) {
+          iter189 = this.lost[iter189];
+          iter189.write(output);
         }
       }
       output.writeListEnd();
@@ -8154,13 +8934,13 @@ const Report = module.exports.Report = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.attestations = [];
-          const _rtmp3181 = input.readListBegin();
-          const _size180 = _rtmp3181.size || 0;
-          for (let _i182 = 0; _i182 < _size180; ++_i182) {
-            let elem183 = null;
-            elem183 = new ttypes.Attestation();
-            elem183.read(input);
-            this.attestations.push(elem183);
+          const _rtmp3191 = input.readListBegin();
+          const _size190 = _rtmp3191.size || 0;
+          for (let _i192 = 0; _i192 < _size190; ++_i192) {
+            let elem193 = null;
+            elem193 = new ttypes.Attestation();
+            elem193.read(input);
+            this.attestations.push(elem193);
           }
           input.readListEnd();
         } else {
@@ -8170,13 +8950,13 @@ const Report = module.exports.Report = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.retired = [];
-          const _rtmp3185 = input.readListBegin();
-          const _size184 = _rtmp3185.size || 0;
-          for (let _i186 = 0; _i186 < _size184; ++_i186) {
-            let elem187 = null;
-            elem187 = new ttypes.Origin();
-            elem187.read(input);
-            this.retired.push(elem187);
+          const _rtmp3195 = input.readListBegin();
+          const _size194 = _rtmp3195.size || 0;
+          for (let _i196 = 0; _i196 < _size194; ++_i196) {
+            let elem197 = null;
+            elem197 = new ttypes.Origin();
+            elem197.read(input);
+            this.retired.push(elem197);
           }
           input.readListEnd();
         } else {
@@ -8197,10 +8977,10 @@ const Report = module.exports.Report = class {
     if (this.attestations !== null && this.attestations !== undefined) {
       output.writeFieldBegin('attestations', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.attestations.length);
-      for (let iter188 in this.attestations) {
-        if (this.attestations.hasOwnProperty(iter188)) {
-          iter188 = this.attestations[iter188];
-          iter188.write(output);
+      for (let iter198 in this.attestations) {
+        if (this.attestations.hasOwnProperty(iter198)) {
+          iter198 = this.attestations[iter198];
+          iter198.write(output);
         }
       }
       output.writeListEnd();
@@ -8209,10 +8989,10 @@ const Report = module.exports.Report = class {
     if (this.retired !== null && this.retired !== undefined) {
       output.writeFieldBegin('retired', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.retired.length);
-      for (let iter189 in this.retired) {
-        if (this.retired.hasOwnProperty(iter189)) {
-          iter189 = this.retired[iter189];
-          iter189.write(output);
+      for (let iter199 in this.retired) {
+        if (this.retired.hasOwnProperty(iter199)) {
+          iter199 = this.retired[iter199];
+          iter199.write(output);
         }
       }
       output.writeListEnd();
@@ -8346,13 +9126,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3191 = input.readListBegin();
-          const _size190 = _rtmp3191.size || 0;
-          for (let _i192 = 0; _i192 < _size190; ++_i192) {
-            let elem193 = null;
-            elem193 = new ttypes.VectorEntry();
-            elem193.read(input);
-            this.seen.push(elem193);
+          const _rtmp3201 = input.readListBegin();
+          const _size200 = _rtmp3201.size || 0;
+          for (let _i202 = 0; _i202 < _size200; ++_i202) {
+            let elem203 = null;
+            elem203 = new ttypes.VectorEntry();
+            elem203.read(input);
+            this.seen.push(elem203);
           }
           input.readListEnd();
         } else {
@@ -8400,13 +9180,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 10:
         if (ftype == Thrift.Type.LIST) {
           this.replaced = [];
-          const _rtmp3195 = input.readListBegin();
-          const _size194 = _rtmp3195.size || 0;
-          for (let _i196 = 0; _i196 < _size194; ++_i196) {
-            let elem197 = null;
-            elem197 = new ttypes.VectorEntry();
-            elem197.read(input);
-            this.replaced.push(elem197);
+          const _rtmp3205 = input.readListBegin();
+          const _size204 = _rtmp3205.size || 0;
+          for (let _i206 = 0; _i206 < _size204; ++_i206) {
+            let elem207 = null;
+            elem207 = new ttypes.VectorEntry();
+            elem207.read(input);
+            this.replaced.push(elem207);
           }
           input.readListEnd();
         } else {
@@ -8445,13 +9225,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 15:
         if (ftype == Thrift.Type.LIST) {
           this.corrections = [];
-          const _rtmp3199 = input.readListBegin();
-          const _size198 = _rtmp3199.size || 0;
-          for (let _i200 = 0; _i200 < _size198; ++_i200) {
-            let elem201 = null;
-            elem201 = new ttypes.Correction();
-            elem201.read(input);
-            this.corrections.push(elem201);
+          const _rtmp3209 = input.readListBegin();
+          const _size208 = _rtmp3209.size || 0;
+          for (let _i210 = 0; _i210 < _size208; ++_i210) {
+            let elem211 = null;
+            elem211 = new ttypes.Correction();
+            elem211.read(input);
+            this.corrections.push(elem211);
           }
           input.readListEnd();
         } else {
@@ -8502,10 +9282,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter202 in this.seen) {
-        if (this.seen.hasOwnProperty(iter202)) {
-          iter202 = this.seen[iter202];
-          iter202.write(output);
+      for (let iter212 in this.seen) {
+        if (this.seen.hasOwnProperty(iter212)) {
+          iter212 = this.seen[iter212];
+          iter212.write(output);
         }
       }
       output.writeListEnd();
@@ -8539,10 +9319,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.replaced !== null && this.replaced !== undefined) {
       output.writeFieldBegin('replaced', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRUCT, this.replaced.length);
-      for (let iter203 in this.replaced) {
-        if (this.replaced.hasOwnProperty(iter203)) {
-          iter203 = this.replaced[iter203];
-          iter203.write(output);
+      for (let iter213 in this.replaced) {
+        if (this.replaced.hasOwnProperty(iter213)) {
+          iter213 = this.replaced[iter213];
+          iter213.write(output);
         }
       }
       output.writeListEnd();
@@ -8571,10 +9351,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.corrections !== null && this.corrections !== undefined) {
       output.writeFieldBegin('corrections', Thrift.Type.LIST, 15);
       output.writeListBegin(Thrift.Type.STRUCT, this.corrections.length);
-      for (let iter204 in this.corrections) {
-        if (this.corrections.hasOwnProperty(iter204)) {
-          iter204 = this.corrections[iter204];
-          iter204.write(output);
+      for (let iter214 in this.corrections) {
+        if (this.corrections.hasOwnProperty(iter214)) {
+          iter214 = this.corrections[iter214];
+          iter214.write(output);
         }
       }
       output.writeListEnd();
@@ -8638,13 +9418,13 @@ const Survey = module.exports.Survey = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.writes = [];
-          const _rtmp3206 = input.readListBegin();
-          const _size205 = _rtmp3206.size || 0;
-          for (let _i207 = 0; _i207 < _size205; ++_i207) {
-            let elem208 = null;
-            elem208 = new ttypes.VectorEntry();
-            elem208.read(input);
-            this.writes.push(elem208);
+          const _rtmp3216 = input.readListBegin();
+          const _size215 = _rtmp3216.size || 0;
+          for (let _i217 = 0; _i217 < _size215; ++_i217) {
+            let elem218 = null;
+            elem218 = new ttypes.VectorEntry();
+            elem218.read(input);
+            this.writes.push(elem218);
           }
           input.readListEnd();
         } else {
@@ -8654,13 +9434,13 @@ const Survey = module.exports.Survey = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.whole = [];
-          const _rtmp3210 = input.readListBegin();
-          const _size209 = _rtmp3210.size || 0;
-          for (let _i211 = 0; _i211 < _size209; ++_i211) {
-            let elem212 = null;
-            elem212 = new ttypes.VectorEntry();
-            elem212.read(input);
-            this.whole.push(elem212);
+          const _rtmp3220 = input.readListBegin();
+          const _size219 = _rtmp3220.size || 0;
+          for (let _i221 = 0; _i221 < _size219; ++_i221) {
+            let elem222 = null;
+            elem222 = new ttypes.VectorEntry();
+            elem222.read(input);
+            this.whole.push(elem222);
           }
           input.readListEnd();
         } else {
@@ -8686,10 +9466,10 @@ const Survey = module.exports.Survey = class {
     if (this.writes !== null && this.writes !== undefined) {
       output.writeFieldBegin('writes', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.writes.length);
-      for (let iter213 in this.writes) {
-        if (this.writes.hasOwnProperty(iter213)) {
-          iter213 = this.writes[iter213];
-          iter213.write(output);
+      for (let iter223 in this.writes) {
+        if (this.writes.hasOwnProperty(iter223)) {
+          iter223 = this.writes[iter223];
+          iter223.write(output);
         }
       }
       output.writeListEnd();
@@ -8698,10 +9478,10 @@ const Survey = module.exports.Survey = class {
     if (this.whole !== null && this.whole !== undefined) {
       output.writeFieldBegin('whole', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.whole.length);
-      for (let iter214 in this.whole) {
-        if (this.whole.hasOwnProperty(iter214)) {
-          iter214 = this.whole[iter214];
-          iter214.write(output);
+      for (let iter224 in this.whole) {
+        if (this.whole.hasOwnProperty(iter224)) {
+          iter224 = this.whole[iter224];
+          iter224.write(output);
         }
       }
       output.writeListEnd();
@@ -8769,13 +9549,13 @@ const SurveyAnswer = module.exports.SurveyAnswer = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.holds = [];
-          const _rtmp3216 = input.readListBegin();
-          const _size215 = _rtmp3216.size || 0;
-          for (let _i217 = 0; _i217 < _size215; ++_i217) {
-            let elem218 = null;
-            elem218 = new ttypes.VectorEntry();
-            elem218.read(input);
-            this.holds.push(elem218);
+          const _rtmp3226 = input.readListBegin();
+          const _size225 = _rtmp3226.size || 0;
+          for (let _i227 = 0; _i227 < _size225; ++_i227) {
+            let elem228 = null;
+            elem228 = new ttypes.VectorEntry();
+            elem228.read(input);
+            this.holds.push(elem228);
           }
           input.readListEnd();
         } else {
@@ -8785,13 +9565,13 @@ const SurveyAnswer = module.exports.SurveyAnswer = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.beyond = [];
-          const _rtmp3220 = input.readListBegin();
-          const _size219 = _rtmp3220.size || 0;
-          for (let _i221 = 0; _i221 < _size219; ++_i221) {
-            let elem222 = null;
-            elem222 = new ttypes.VectorEntry();
-            elem222.read(input);
-            this.beyond.push(elem222);
+          const _rtmp3230 = input.readListBegin();
+          const _size229 = _rtmp3230.size || 0;
+          for (let _i231 = 0; _i231 < _size229; ++_i231) {
+            let elem232 = null;
+            elem232 = new ttypes.VectorEntry();
+            elem232.read(input);
+            this.beyond.push(elem232);
           }
           input.readListEnd();
         } else {
@@ -8822,10 +9602,10 @@ const SurveyAnswer = module.exports.SurveyAnswer = class {
     if (this.holds !== null && this.holds !== undefined) {
       output.writeFieldBegin('holds', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.holds.length);
-      for (let iter223 in this.holds) {
-        if (this.holds.hasOwnProperty(iter223)) {
-          iter223 = this.holds[iter223];
-          iter223.write(output);
+      for (let iter233 in this.holds) {
+        if (this.holds.hasOwnProperty(iter233)) {
+          iter233 = this.holds[iter233];
+          iter233.write(output);
         }
       }
       output.writeListEnd();
@@ -8834,10 +9614,10 @@ const SurveyAnswer = module.exports.SurveyAnswer = class {
     if (this.beyond !== null && this.beyond !== undefined) {
       output.writeFieldBegin('beyond', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.beyond.length);
-      for (let iter224 in this.beyond) {
-        if (this.beyond.hasOwnProperty(iter224)) {
-          iter224 = this.beyond[iter224];
-          iter224.write(output);
+      for (let iter234 in this.beyond) {
+        if (this.beyond.hasOwnProperty(iter234)) {
+          iter234 = this.beyond[iter234];
+          iter234.write(output);
         }
       }
       output.writeListEnd();
@@ -8931,13 +9711,13 @@ const NewsRequest = module.exports.NewsRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.fresh = [];
-          const _rtmp3226 = input.readListBegin();
-          const _size225 = _rtmp3226.size || 0;
-          for (let _i227 = 0; _i227 < _size225; ++_i227) {
-            let elem228 = null;
-            elem228 = new ttypes.VectorEntry();
-            elem228.read(input);
-            this.fresh.push(elem228);
+          const _rtmp3236 = input.readListBegin();
+          const _size235 = _rtmp3236.size || 0;
+          for (let _i237 = 0; _i237 < _size235; ++_i237) {
+            let elem238 = null;
+            elem238 = new ttypes.VectorEntry();
+            elem238.read(input);
+            this.fresh.push(elem238);
           }
           input.readListEnd();
         } else {
@@ -8947,12 +9727,12 @@ const NewsRequest = module.exports.NewsRequest = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.told = [];
-          const _rtmp3230 = input.readListBegin();
-          const _size229 = _rtmp3230.size || 0;
-          for (let _i231 = 0; _i231 < _size229; ++_i231) {
-            let elem232 = null;
-            elem232 = input.readString();
-            this.told.push(elem232);
+          const _rtmp3240 = input.readListBegin();
+          const _size239 = _rtmp3240.size || 0;
+          for (let _i241 = 0; _i241 < _size239; ++_i241) {
+            let elem242 = null;
+            elem242 = input.readString();
+            this.told.push(elem242);
           }
           input.readListEnd();
         } else {
@@ -8962,13 +9742,13 @@ const NewsRequest = module.exports.NewsRequest = class {
         case 6:
         if (ftype == Thrift.Type.LIST) {
           this.surveys = [];
-          const _rtmp3234 = input.readListBegin();
-          const _size233 = _rtmp3234.size || 0;
-          for (let _i235 = 0; _i235 < _size233; ++_i235) {
-            let elem236 = null;
-            elem236 = new ttypes.Survey();
-            elem236.read(input);
-            this.surveys.push(elem236);
+          const _rtmp3244 = input.readListBegin();
+          const _size243 = _rtmp3244.size || 0;
+          for (let _i245 = 0; _i245 < _size243; ++_i245) {
+            let elem246 = null;
+            elem246 = new ttypes.Survey();
+            elem246.read(input);
+            this.surveys.push(elem246);
           }
           input.readListEnd();
         } else {
@@ -8978,13 +9758,13 @@ const NewsRequest = module.exports.NewsRequest = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.surveyAnswers = [];
-          const _rtmp3238 = input.readListBegin();
-          const _size237 = _rtmp3238.size || 0;
-          for (let _i239 = 0; _i239 < _size237; ++_i239) {
-            let elem240 = null;
-            elem240 = new ttypes.SurveyAnswer();
-            elem240.read(input);
-            this.surveyAnswers.push(elem240);
+          const _rtmp3248 = input.readListBegin();
+          const _size247 = _rtmp3248.size || 0;
+          for (let _i249 = 0; _i249 < _size247; ++_i249) {
+            let elem250 = null;
+            elem250 = new ttypes.SurveyAnswer();
+            elem250.read(input);
+            this.surveyAnswers.push(elem250);
           }
           input.readListEnd();
         } else {
@@ -9027,10 +9807,10 @@ const NewsRequest = module.exports.NewsRequest = class {
     if (this.fresh !== null && this.fresh !== undefined) {
       output.writeFieldBegin('fresh', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.fresh.length);
-      for (let iter241 in this.fresh) {
-        if (this.fresh.hasOwnProperty(iter241)) {
-          iter241 = this.fresh[iter241];
-          iter241.write(output);
+      for (let iter251 in this.fresh) {
+        if (this.fresh.hasOwnProperty(iter251)) {
+          iter251 = this.fresh[iter251];
+          iter251.write(output);
         }
       }
       output.writeListEnd();
@@ -9039,10 +9819,10 @@ const NewsRequest = module.exports.NewsRequest = class {
     if (this.told !== null && this.told !== undefined) {
       output.writeFieldBegin('told', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRING, this.told.length);
-      for (let iter242 in this.told) {
-        if (this.told.hasOwnProperty(iter242)) {
-          iter242 = this.told[iter242];
-          output.writeString(iter242);
+      for (let iter252 in this.told) {
+        if (this.told.hasOwnProperty(iter252)) {
+          iter252 = this.told[iter252];
+          output.writeString(iter252);
         }
       }
       output.writeListEnd();
@@ -9051,10 +9831,10 @@ const NewsRequest = module.exports.NewsRequest = class {
     if (this.surveys !== null && this.surveys !== undefined) {
       output.writeFieldBegin('surveys', Thrift.Type.LIST, 6);
       output.writeListBegin(Thrift.Type.STRUCT, this.surveys.length);
-      for (let iter243 in this.surveys) {
-        if (this.surveys.hasOwnProperty(iter243)) {
-          iter243 = this.surveys[iter243];
-          iter243.write(output);
+      for (let iter253 in this.surveys) {
+        if (this.surveys.hasOwnProperty(iter253)) {
+          iter253 = this.surveys[iter253];
+          iter253.write(output);
         }
       }
       output.writeListEnd();
@@ -9063,10 +9843,10 @@ const NewsRequest = module.exports.NewsRequest = class {
     if (this.surveyAnswers !== null && this.surveyAnswers !== undefined) {
       output.writeFieldBegin('surveyAnswers', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.surveyAnswers.length);
-      for (let iter244 in this.surveyAnswers) {
-        if (this.surveyAnswers.hasOwnProperty(iter244)) {
-          iter244 = this.surveyAnswers[iter244];
-          iter244.write(output);
+      for (let iter254 in this.surveyAnswers) {
+        if (this.surveyAnswers.hasOwnProperty(iter254)) {
+          iter254 = this.surveyAnswers[iter254];
+          iter254.write(output);
         }
       }
       output.writeListEnd();
@@ -9733,13 +10513,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3246 = input.readListBegin();
-          const _size245 = _rtmp3246.size || 0;
-          for (let _i247 = 0; _i247 < _size245; ++_i247) {
-            let elem248 = null;
-            elem248 = new ttypes.VectorEntry();
-            elem248.read(input);
-            this.seen.push(elem248);
+          const _rtmp3256 = input.readListBegin();
+          const _size255 = _rtmp3256.size || 0;
+          for (let _i257 = 0; _i257 < _size255; ++_i257) {
+            let elem258 = null;
+            elem258 = new ttypes.VectorEntry();
+            elem258.read(input);
+            this.seen.push(elem258);
           }
           input.readListEnd();
         } else {
@@ -9770,13 +10550,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.waitsFor = [];
-          const _rtmp3250 = input.readListBegin();
-          const _size249 = _rtmp3250.size || 0;
-          for (let _i251 = 0; _i251 < _size249; ++_i251) {
-            let elem252 = null;
-            elem252 = new ttypes.Origin();
-            elem252.read(input);
-            this.waitsFor.push(elem252);
+          const _rtmp3260 = input.readListBegin();
+          const _size259 = _rtmp3260.size || 0;
+          for (let _i261 = 0; _i261 < _size259; ++_i261) {
+            let elem262 = null;
+            elem262 = new ttypes.Origin();
+            elem262.read(input);
+            this.waitsFor.push(elem262);
           }
           input.readListEnd();
         } else {
@@ -9786,13 +10566,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 8:
         if (ftype == Thrift.Type.LIST) {
           this.retired = [];
-          const _rtmp3254 = input.readListBegin();
-          const _size253 = _rtmp3254.size || 0;
-          for (let _i255 = 0; _i255 < _size253; ++_i255) {
-            let elem256 = null;
-            elem256 = new ttypes.Origin();
-            elem256.read(input);
-            this.retired.push(elem256);
+          const _rtmp3264 = input.readListBegin();
+          const _size263 = _rtmp3264.size || 0;
+          for (let _i265 = 0; _i265 < _size263; ++_i265) {
+            let elem266 = null;
+            elem266 = new ttypes.Origin();
+            elem266.read(input);
+            this.retired.push(elem266);
           }
           input.readListEnd();
         } else {
@@ -9802,13 +10582,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 9:
         if (ftype == Thrift.Type.LIST) {
           this.links = [];
-          const _rtmp3258 = input.readListBegin();
-          const _size257 = _rtmp3258.size || 0;
-          for (let _i259 = 0; _i259 < _size257; ++_i259) {
-            let elem260 = null;
-            elem260 = new ttypes.LinkStatus();
-            elem260.read(input);
-            this.links.push(elem260);
+          const _rtmp3268 = input.readListBegin();
+          const _size267 = _rtmp3268.size || 0;
+          for (let _i269 = 0; _i269 < _size267; ++_i269) {
+            let elem270 = null;
+            elem270 = new ttypes.LinkStatus();
+            elem270.read(input);
+            this.links.push(elem270);
           }
           input.readListEnd();
         } else {
@@ -9818,12 +10598,12 @@ const StatusReply = module.exports.StatusReply = class {
         case 10:
         if (ftype == Thrift.Type.LIST) {
           this.lacks = [];
-          const _rtmp3262 = input.readListBegin();
-          const _size261 = _rtmp3262.size || 0;
-          for (let _i263 = 0; _i263 < _size261; ++_i263) {
-            let elem264 = null;
-            elem264 = input.readString();
-            this.lacks.push(elem264);
+          const _rtmp3272 = input.readListBegin();
+          const _size271 = _rtmp3272.size || 0;
+          for (let _i273 = 0; _i273 < _size271; ++_i273) {
+            let elem274 = null;
+            elem274 = input.readString();
+            this.lacks.push(elem274);
           }
           input.readListEnd();
         } else {
@@ -9833,12 +10613,12 @@ const StatusReply = module.exports.StatusReply = class {
         case 11:
         if (ftype == Thrift.Type.LIST) {
           this.unmet = [];
-          const _rtmp3266 = input.readListBegin();
-          const _size265 = _rtmp3266.size || 0;
-          for (let _i267 = 0; _i267 < _size265; ++_i267) {
-            let elem268 = null;
-            elem268 = input.readString();
-            this.unmet.push(elem268);
+          const _rtmp3276 = input.readListBegin();
+          const _size275 = _rtmp3276.size || 0;
+          for (let _i277 = 0; _i277 < _size275; ++_i277) {
+            let elem278 = null;
+            elem278 = input.readString();
+            this.unmet.push(elem278);
           }
           input.readListEnd();
         } else {
@@ -9848,12 +10628,12 @@ const StatusReply = module.exports.StatusReply = class {
         case 12:
         if (ftype == Thrift.Type.LIST) {
           this.notices = [];
-          const _rtmp3270 = input.readListBegin();
-          const _size269 = _rtmp3270.size || 0;
-          for (let _i271 = 0; _i271 < _size269; ++_i271) {
-            let elem272 = null;
-            elem272 = input.readString();
-            this.notices.push(elem272);
+          const _rtmp3280 = input.readListBegin();
+          const _size279 = _rtmp3280.size || 0;
+          for (let _i281 = 0; _i281 < _size279; ++_i281) {
+            let elem282 = null;
+            elem282 = input.readString();
+            this.notices.push(elem282);
           }
           input.readListEnd();
         } else {
@@ -9906,10 +10686,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter273 in this.seen) {
-        if (this.seen.hasOwnProperty(iter273)) {
-          iter273 = this.seen[iter273];
-          iter273.write(output);
+      for (let iter283 in this.seen) {
+        if (this.seen.hasOwnProperty(iter283)) {
+          iter283 = this.seen[iter283];
+          iter283.write(output);
         }
       }
       output.writeListEnd();
@@ -9933,10 +10713,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.waitsFor !== null && this.waitsFor !== undefined) {
       output.writeFieldBegin('waitsFor', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.waitsFor.length);
-      for (let iter274 in this.waitsFor) {
-        if (this.waitsFor.hasOwnProperty(iter274)) {
-          iter274 = this.waitsFor[iter274];
-          iter274.write(output);
+      for (let iter284 in this.waitsFor) {
+        if (this.waitsFor.hasOwnProperty(iter284)) {
+          iter284 = this.waitsFor[iter284];
+          iter284.write(output);
         }
       }
       output.writeListEnd();
@@ -9945,10 +10725,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.retired !== null && this.retired !== undefined) {
       output.writeFieldBegin('retired', Thrift.Type.LIST, 8);
       output.writeListBegin(Thrift.Type.STRUCT, this.retired.length);
-      for (let iter275 in this.retired) {
-        if (this.retired.hasOwnProperty(iter275)) {
-          iter275 = this.retired[iter275];
-          iter275.write(output);
+      for (let iter285 in this.retired) {
+        if (this.retired.hasOwnProperty(iter285)) {
+          iter285 = this.retired[iter285];
+          iter285.write(output);
         }
       }
       output.writeListEnd();
@@ -9957,10 +10737,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.links !== null && this.links !== undefined) {
       output.writeFieldBegin('links', Thrift.Type.LIST, 9);
       output.writeListBegin(Thrift.Type.STRUCT, this.links.length);
-      for (let iter276 in this.links) {
-        if (this.links.hasOwnProperty(iter276)) {
-          iter276 = this.links[iter276];
-          iter276.write(output);
+      for (let iter286 in this.links) {
+        if (this.links.hasOwnProperty(iter286)) {
+          iter286 = this.links[iter286];
+          iter286.write(output);
         }
       }
       output.writeListEnd();
@@ -9969,10 +10749,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.lacks !== null && this.lacks !== undefined) {
       output.writeFieldBegin('lacks', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRING, this.lacks.length);
-      for (let iter277 in this.lacks) {
-        if (this.lacks.hasOwnProperty(iter277)) {
-          iter277 = this.lacks[iter277];
-          output.writeString(iter277);
+      for (let iter287 in this.lacks) {
+        if (this.lacks.hasOwnProperty(iter287)) {
+          iter287 = this.lacks[iter287];
+          output.writeString(iter287);
         }
       }
       output.writeListEnd();
@@ -9981,10 +10761,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.unmet !== null && this.unmet !== undefined) {
       output.writeFieldBegin('unmet', Thrift.Type.LIST, 11);
       output.writeListBegin(Thrift.Type.STRING, this.unmet.length);
-      for (let iter278 in this.unmet) {
-        if (this.unmet.hasOwnProperty(iter278)) {
-          iter278 = this.unmet[iter278];
-          output.writeString(iter278);
+      for (let iter288 in this.unmet) {
+        if (this.unmet.hasOwnProperty(iter288)) {
+          iter288 = this.unmet[iter288];
+          output.writeString(iter288);
         }
       }
       output.writeListEnd();
@@ -9993,10 +10773,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.notices !== null && this.notices !== undefined) {
       output.writeFieldBegin('notices', Thrift.Type.LIST, 12);
       output.writeListBegin(Thrift.Type.STRING, this.notices.length);
-      for (let iter279 in this.notices) {
-        if (this.notices.hasOwnProperty(iter279)) {
-          iter279 = this.notices[iter279];
-          output.writeString(iter279);
+      for (let iter289 in this.notices) {
+        if (this.notices.hasOwnProperty(iter289)) {
+          iter289 = this.notices[iter289];
+          output.writeString(iter289);
         }
       }
       output.writeListEnd();
@@ -10058,12 +10838,12 @@ const StabilizeRequest = module.exports.StabilizeRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.peers = [];
-          const _rtmp3281 = input.readListBegin();
-          const _size280 = _rtmp3281.size || 0;
-          for (let _i282 = 0; _i282 < _size280; ++_i282) {
-            let elem283 = null;
-            elem283 = input.readString();
-            this.peers.push(elem283);
+          const _rtmp3291 = input.readListBegin();
+          const _size290 = _rtmp3291.size || 0;
+          for (let _i292 = 0; _i292 < _size290; ++_i292) {
+            let elem293 = null;
+            elem293 = input.readString();
+            this.peers.push(elem293);
           }
           input.readListEnd();
         } else {
@@ -10098,10 +10878,10 @@ const StabilizeRequest = module.exports.StabilizeRequest = class {
     if (this.peers !== null && this.peers !== undefined) {
       output.writeFieldBegin('peers', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRING, this.peers.length);
-      for (let iter284 in this.peers) {
-        if (this.peers.hasOwnProperty(iter284)) {
-          iter284 = this.peers[iter284];
-          output.writeString(iter284);
+      for (let iter294 in this.peers) {
+        if (this.peers.hasOwnProperty(iter294)) {
+          iter294 = this.peers[iter294];
+          output.writeString(iter294);
         }
       }
       output.writeListEnd();
@@ -10255,13 +11035,13 @@ const StabilizeReply = module.exports.StabilizeReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.outcomes = [];
-          const _rtmp3286 = input.readListBegin();
-          const _size285 = _rtmp3286.size || 0;
-          for (let _i287 = 0; _i287 < _size285; ++_i287) {
-            let elem288 = null;
-            elem288 = new ttypes.PullOutcome();
-            elem288.read(input);
-            this.outcomes.push(elem288);
+          const _rtmp3296 = input.readListBegin();
+          const _size295 = _rtmp3296.size || 0;
+          for (let _i297 = 0; _i297 < _size295; ++_i297) {
+            let elem298 = null;
+            elem298 = new ttypes.PullOutcome();
+            elem298.read(input);
+            this.outcomes.push(elem298);
           }
           input.readListEnd();
         } else {
@@ -10271,13 +11051,13 @@ const StabilizeReply = module.exports.StabilizeReply = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3290 = input.readListBegin();
-          const _size289 = _rtmp3290.size || 0;
-          for (let _i291 = 0; _i291 < _size289; ++_i291) {
-            let elem292 = null;
-            elem292 = new ttypes.VectorEntry();
-            elem292.read(input);
-            this.seen.push(elem292);
+          const _rtmp3300 = input.readListBegin();
+          const _size299 = _rtmp3300.size || 0;
+          for (let _i301 = 0; _i301 < _size299; ++_i301) {
+            let elem302 = null;
+            elem302 = new ttypes.VectorEntry();
+            elem302.read(input);
+            this.seen.push(elem302);
           }
           input.readListEnd();
         } else {
@@ -10298,10 +11078,10 @@ const StabilizeReply = module.exports.StabilizeReply = class {
     if (this.outcomes !== null && this.outcomes !== undefined) {
       output.writeFieldBegin('outcomes', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.outcomes.length);
-      for (let iter293 in this.outcomes) {
-        if (this.outcomes.hasOwnProperty(iter293)) {
-          iter293 = this.outcomes[iter293];
-          iter293.write(output);
+      for (let iter303 in this.outcomes) {
+        if (this.outcomes.hasOwnProperty(iter303)) {
+          iter303 = this.outcomes[iter303];
+          iter303.write(output);
         }
       }
       output.writeListEnd();
@@ -10310,10 +11090,10 @@ const StabilizeReply = module.exports.StabilizeReply = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter294 in this.seen) {
-        if (this.seen.hasOwnProperty(iter294)) {
-          iter294 = this.seen[iter294];
-          iter294.write(output);
+      for (let iter304 in this.seen) {
+        if (this.seen.hasOwnProperty(iter304)) {
+          iter304 = this.seen[iter304];
+          iter304.write(output);
         }
       }
       output.writeListEnd();
@@ -10492,13 +11272,13 @@ const StoreReply = module.exports.StoreReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.entries = [];
-          const _rtmp3296 = input.readListBegin();
-          const _size295 = _rtmp3296.size || 0;
-          for (let _i297 = 0; _i297 < _size295; ++_i297) {
-            let elem298 = null;
-            elem298 = new ttypes.StoreEntry();
-            elem298.read(input);
-            this.entries.push(elem298);
+          const _rtmp3306 = input.readListBegin();
+          const _size305 = _rtmp3306.size || 0;
+          for (let _i307 = 0; _i307 < _size305; ++_i307) {
+            let elem308 = null;
+            elem308 = new ttypes.StoreEntry();
+            elem308.read(input);
+            this.entries.push(elem308);
           }
           input.readListEnd();
         } else {
@@ -10526,10 +11306,10 @@ const StoreReply = module.exports.StoreReply = class {
     if (this.entries !== null && this.entries !== undefined) {
       output.writeFieldBegin('entries', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.entries.length);
-      for (let iter299 in this.entries) {
-        if (this.entries.hasOwnProperty(iter299)) {
-          iter299 = this.entries[iter299];
-          iter299.write(output);
+      for (let iter309 in this.entries) {
+        if (this.entries.hasOwnProperty(iter309)) {
+          iter309 = this.entries[iter309];
+          iter309.write(output);
         }
       }
       output.writeListEnd();
@@ -10818,13 +11598,13 @@ const LogReply = module.exports.LogReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.entries = [];
-          const _rtmp3301 = input.readListBegin();
-          const _size300 = _rtmp3301.size || 0;
-          for (let _i302 = 0; _i302 < _size300; ++_i302) {
-            let elem303 = null;
-            elem303 = new ttypes.LogEntry();
-            elem303.read(input);
-            this.entries.push(elem303);
+          const _rtmp3311 = input.readListBegin();
+          const _size310 = _rtmp3311.size || 0;
+          for (let _i312 = 0; _i312 < _size310; ++_i312) {
+            let elem313 = null;
+            elem313 = new ttypes.LogEntry();
+            elem313.read(input);
+            this.entries.push(elem313);
           }
           input.readListEnd();
         } else {
@@ -10852,10 +11632,10 @@ const LogReply = module.exports.LogReply = class {
     if (this.entries !== null && this.entries !== undefined) {
       output.writeFieldBegin('entries', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.entries.length);
-      for (let iter304 in this.entries) {
-        if (this.entries.hasOwnProperty(iter304)) {
-          iter304 = this.entries[iter304];
-          iter304.write(output);
+      for (let iter314 in this.entries) {
+        if (this.entries.hasOwnProperty(iter314)) {
+          iter314 = this.entries[iter314];
+          iter314.write(output);
         }
       }
       output.writeListEnd();
@@ -10921,13 +11701,13 @@ const ExportRequest = module.exports.ExportRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.since = [];
-          const _rtmp3306 = input.readListBegin();
-          const _size305 = _rtmp3306.size || 0;
-          for (let _i307 = 0; _i307 < _size305; ++_i307) {
-            let elem308 = null;
-            elem308 = new ttypes.VectorEntry();
-            elem308.read(input);
-            this.since.push(elem308);
+          const _rtmp3316 = input.readListBegin();
+          const _size315 = _rtmp3316.size || 0;
+          for (let _i317 = 0; _i317 < _size315; ++_i317) {
+            let elem318 = null;
+            elem318 = new ttypes.VectorEntry();
+            elem318.read(input);
+            this.since.push(elem318);
           }
           input.readListEnd();
         } else {
@@ -10985,10 +11765,10 @@ const ExportRequest = module.exports.ExportRequest = class {
     if (this.since !== null && this.since !== undefined) {
       output.writeFieldBegin('since', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.since.length);
-      for (let iter309 in this.since) {
-        if (this.since.hasOwnProperty(iter309)) {
-          iter309 = this.since[iter309];
-          iter309.write(output);
+      for (let iter319 in this.since) {
+        if (this.since.hasOwnProperty(iter319)) {
+          iter319 = this.since[iter319];
+          iter319.write(output);
         }
       }
       output.writeListEnd();
@@ -11159,13 +11939,13 @@ const ImportRequest = module.exports.ImportRequest = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.since = [];
-          const _rtmp3311 = input.readListBegin();
-          const _size310 = _rtmp3311.size || 0;
-          for (let _i312 = 0; _i312 < _size310; ++_i312) {
-            let elem313 = null;
-            elem313 = new ttypes.VectorEntry();
-            elem313.read(input);
-            this.since.push(elem313);
+          const _rtmp3321 = input.readListBegin();
+          const _size320 = _rtmp3321.size || 0;
+          for (let _i322 = 0; _i322 < _size320; ++_i322) {
+            let elem323 = null;
+            elem323 = new ttypes.VectorEntry();
+            elem323.read(input);
+            this.since.push(elem323);
           }
           input.readListEnd();
         } else {
@@ -11175,13 +11955,13 @@ const ImportRequest = module.exports.ImportRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3315 = input.readListBegin();
-          const _size314 = _rtmp3315.size || 0;
-          for (let _i316 = 0; _i316 < _size314; ++_i316) {
-            let elem317 = null;
-            elem317 = new ttypes.VectorEntry();
-            elem317.read(input);
-            this.seen.push(elem317);
+          const _rtmp3325 = input.readListBegin();
+          const _size324 = _rtmp3325.size || 0;
+          for (let _i326 = 0; _i326 < _size324; ++_i326) {
+            let elem327 = null;
+            elem327 = new ttypes.VectorEntry();
+            elem327.read(input);
+            this.seen.push(elem327);
           }
           input.readListEnd();
         } else {
@@ -11219,10 +11999,10 @@ const ImportRequest = module.exports.ImportRequest = class {
     if (this.since !== null && this.since !== undefined) {
       output.writeFieldBegin('since', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.since.length);
-      for (let iter318 in this.since) {
-        if (this.since.hasOwnProperty(iter318)) {
-          iter318 = this.since[iter318];
-          iter318.write(output);
+      for (let iter328 in this.since) {
+        if (this.since.hasOwnProperty(iter328)) {
+          iter328 = this.since[iter328];
+          iter328.write(output);
         }
       }
       output.writeListEnd();
@@ -11231,10 +12011,10 @@ const ImportRequest = module.exports.ImportRequest = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter319 in this.seen) {
-        if (this.seen.hasOwnProperty(iter319)) {
-          iter319 = this.seen[iter319];
-          iter319.write(output);
+      for (let iter329 in this.seen) {
+        if (this.seen.hasOwnProperty(iter329)) {
+          iter329 = this.seen[iter329];
+          iter329.write(output);
         }
       }
       output.writeListEnd();
@@ -11461,13 +12241,13 @@ const BundleHead = module.exports.BundleHead = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.since = [];
-          const _rtmp3321 = input.readListBegin();
-          const _size320 = _rtmp3321.size || 0;
-          for (let _i322 = 0; _i322 < _size320; ++_i322) {
-            let elem323 = null;
-            elem323 = new ttypes.VectorEntry();
-            elem323.read(input);
-            this.since.push(elem323);
+          const _rtmp3331 = input.readListBegin();
+          const _size330 = _rtmp3331.size || 0;
+          for (let _i332 = 0; _i332 < _size330; ++_i332) {
+            let elem333 = null;
+            elem333 = new ttypes.VectorEntry();
+            elem333.read(input);
+            this.since.push(elem333);
           }
           input.readListEnd();
         } else {
@@ -11498,10 +12278,10 @@ const BundleHead = module.exports.BundleHead = class {
     if (this.since !== null && this.since !== undefined) {
       output.writeFieldBegin('since', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.since.length);
-      for (let iter324 in this.since) {
-        if (this.since.hasOwnProperty(iter324)) {
-          iter324 = this.since[iter324];
-          iter324.write(output);
+      for (let iter334 in this.since) {
+        if (this.since.hasOwnProperty(iter334)) {
+          iter334 = this.since[iter334];
+          iter334.write(output);
         }
       }
       output.writeListEnd();
@@ -11544,12 +12324,12 @@ const BundleSignature = module.exports.BundleSignature = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.certificates = [];
-          const _rtmp3326 = input.readListBegin();
-          const _size325 = _rtmp3326.size || 0;
-          for (let _i327 = 0; _i327 < _size325; ++_i327) {
-            let elem328 = null;
-            elem328 = input.readBinary();
-            this.certificates.push(elem328);
+          const _rtmp3336 = input.readListBegin();
+          const _size335 = _rtmp3336.size || 0;
+          for (let _i337 = 0; _i337 < _size335; ++_i337) {
+            let elem338 = null;
+            elem338 = input.readBinary();
+            this.certificates.push(elem338);
           }
           input.readListEnd();
         } else {
@@ -11577,10 +12357,10 @@ const BundleSignature = module.exports.BundleSignature = class {
     if (this.certificates !== null && this.certificates !== undefined) {
       output.writeFieldBegin('certificates', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRING, this.certificates.length);
-      for (let iter329 in this.certificates) {
-        if (this.certificates.hasOwnProperty(iter329)) {
-          iter329 = this.certificates[iter329];
-          output.writeBinary(iter329);
+      for (let iter339 in this.certificates) {
+        if (this.certificates.hasOwnProperty(iter339)) {
+          iter339 = this.certificates[iter339];
+          output.writeBinary(iter339);
         }
       }
       output.writeListEnd();
@@ -11864,13 +12644,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3331 = input.readListBegin();
-          const _size330 = _rtmp3331.size || 0;
-          for (let _i332 = 0; _i332 < _size330; ++_i332) {
-            let elem333 = null;
-            elem333 = new ttypes.VectorEntry();
-            elem333.read(input);
-            this.seen.push(elem333);
+          const _rtmp3341 = input.readListBegin();
+          const _size340 = _rtmp3341.size || 0;
+          for (let _i342 = 0; _i342 < _size340; ++_i342) {
+            let elem343 = null;
+            elem343 = new ttypes.VectorEntry();
+            elem343.read(input);
+            this.seen.push(elem343);
           }
           input.readListEnd();
         } else {
@@ -11903,13 +12683,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.replaced = [];
-          const _rtmp3335 = input.readListBegin();
-          const _size334 = _rtmp3335.size || 0;
-          for (let _i336 = 0; _i336 < _size334; ++_i336) {
-            let elem337 = null;
-            elem337 = new ttypes.VectorEntry();
-            elem337.read(input);
-            this.replaced.push(elem337);
+          const _rtmp3345 = input.readListBegin();
+          const _size344 = _rtmp3345.size || 0;
+          for (let _i346 = 0; _i346 < _size344; ++_i346) {
+            let elem347 = null;
+            elem347 = new ttypes.VectorEntry();
+            elem347.read(input);
+            this.replaced.push(elem347);
           }
           input.readListEnd();
         } else {
@@ -11934,13 +12714,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 8:
         if (ftype == Thrift.Type.LIST) {
           this.corrections = [];
-          const _rtmp3339 = input.readListBegin();
-          const _size338 = _rtmp3339.size || 0;
-          for (let _i340 = 0; _i340 < _size338; ++_i340) {
-            let elem341 = null;
-            elem341 = new ttypes.Correction();
-            elem341.read(input);
-            this.corrections.push(elem341);
+          const _rtmp3349 = input.readListBegin();
+          const _size348 = _rtmp3349.size || 0;
+          for (let _i350 = 0; _i350 < _size348; ++_i350) {
+            let elem351 = null;
+            elem351 = new ttypes.Correction();
+            elem351.read(input);
+            this.corrections.push(elem351);
           }
           input.readListEnd();
         } else {
@@ -11961,10 +12741,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter342 in this.seen) {
-        if (this.seen.hasOwnProperty(iter342)) {
-          iter342 = this.seen[iter342];
-          iter342.write(output);
+      for (let iter352 in this.seen) {
+        if (this.seen.hasOwnProperty(iter352)) {
+          iter352 = this.seen[iter352];
+          iter352.write(output);
         }
       }
       output.writeListEnd();
@@ -11988,10 +12768,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.replaced !== null && this.replaced !== undefined) {
       output.writeFieldBegin('replaced', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.replaced.length);
-      for (let iter343 in this.replaced) {
-        if (this.replaced.hasOwnProperty(iter343)) {
-          iter343 = this.replaced[iter343];
-          iter343.write(output);
+      for (let iter353 in this.replaced) {
+        if (this.replaced.hasOwnProperty(iter353)) {
+          iter353 = this.replaced[iter353];
+          iter353.write(output);
         }
       }
       output.writeListEnd();
@@ -12010,10 +12790,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.corrections !== null && this.corrections !== undefined) {
       output.writeFieldBegin('corrections', Thrift.Type.LIST, 8);
       output.writeListBegin(Thrift.Type.STRUCT, this.corrections.length);
-      for (let iter344 in this.corrections) {
-        if (this.corrections.hasOwnProperty(iter344)) {
-          iter344 = this.corrections[iter344];
-          iter344.write(output);
+      for (let iter354 in this.corrections) {
+        if (this.corrections.hasOwnProperty(iter354)) {
+          iter354 = this.corrections[iter354];
+          iter354.write(output);
         }
       }
       output.writeListEnd();
@@ -12088,12 +12868,12 @@ const DigestRequest = module.exports.DigestRequest = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.ends = [];
-          const _rtmp3346 = input.readListBegin();
-          const _size345 = _rtmp3346.size || 0;
-          for (let _i347 = 0; _i347 < _size345; ++_i347) {
-            let elem348 = null;
-            elem348 = input.readString();
-            this.ends.push(elem348);
+          const _rtmp3356 = input.readListBegin();
+          const _size355 = _rtmp3356.size || 0;
+          for (let _i357 = 0; _i357 < _size355; ++_i357) {
+            let elem358 = null;
+            elem358 = input.readString();
+            this.ends.push(elem358);
           }
           input.readListEnd();
         } else {
@@ -12145,10 +12925,10 @@ const DigestRequest = module.exports.DigestRequest = class {
     if (this.ends !== null && this.ends !== undefined) {
       output.writeFieldBegin('ends', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRING, this.ends.length);
-      for (let iter349 in this.ends) {
-        if (this.ends.hasOwnProperty(iter349)) {
-          iter349 = this.ends[iter349];
-          output.writeString(iter349);
+      for (let iter359 in this.ends) {
+        if (this.ends.hasOwnProperty(iter359)) {
+          iter359 = this.ends[iter359];
+          output.writeString(iter359);
         }
       }
       output.writeListEnd();
@@ -12212,13 +12992,13 @@ const StoredKey = module.exports.StoredKey = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.writes = [];
-          const _rtmp3351 = input.readListBegin();
-          const _size350 = _rtmp3351.size || 0;
-          for (let _i352 = 0; _i352 < _size350; ++_i352) {
-            let elem353 = null;
-            elem353 = new ttypes.VectorEntry();
-            elem353.read(input);
-            this.writes.push(elem353);
+          const _rtmp3361 = input.readListBegin();
+          const _size360 = _rtmp3361.size || 0;
+          for (let _i362 = 0; _i362 < _size360; ++_i362) {
+            let elem363 = null;
+            elem363 = new ttypes.VectorEntry();
+            elem363.read(input);
+            this.writes.push(elem363);
           }
           input.readListEnd();
         } else {
@@ -12244,10 +13024,10 @@ const StoredKey = module.exports.StoredKey = class {
     if (this.writes !== null && this.writes !== undefined) {
       output.writeFieldBegin('writes', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.writes.length);
-      for (let iter354 in this.writes) {
-        if (this.writes.hasOwnProperty(iter354)) {
-          iter354 = this.writes[iter354];
-          iter354.write(output);
+      for (let iter364 in this.writes) {
+        if (this.writes.hasOwnProperty(iter364)) {
+          iter364 = this.writes[iter364];
+          iter364.write(output);
         }
       }
       output.writeListEnd();
@@ -12398,13 +13178,13 @@ const DigestReply = module.exports.DigestReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.ranges = [];
-          const _rtmp3356 = input.readListBegin();
-          const _size355 = _rtmp3356.size || 0;
-          for (let _i357 = 0; _i357 < _size355; ++_i357) {
-            let elem358 = null;
-            elem358 = new ttypes.RangeDigest();
-            elem358.read(input);
-            this.ranges.push(elem358);
+          const _rtmp3366 = input.readListBegin();
+          const _size365 = _rtmp3366.size || 0;
+          for (let _i367 = 0; _i367 < _size365; ++_i367) {
+            let elem368 = null;
+            elem368 = new ttypes.RangeDigest();
+            elem368.read(input);
+            this.ranges.push(elem368);
           }
           input.readListEnd();
         } else {
@@ -12414,13 +13194,13 @@ const DigestReply = module.exports.DigestReply = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3360 = input.readListBegin();
-          const _size359 = _rtmp3360.size || 0;
-          for (let _i361 = 0; _i361 < _size359; ++_i361) {
-            let elem362 = null;
-            elem362 = new ttypes.VectorEntry();
-            elem362.read(input);
-            this.seen.push(elem362);
+          const _rtmp3370 = input.readListBegin();
+          const _size369 = _rtmp3370.size || 0;
+          for (let _i371 = 0; _i371 < _size369; ++_i371) {
+            let elem372 = null;
+            elem372 = new ttypes.VectorEntry();
+            elem372.read(input);
+            this.seen.push(elem372);
           }
           input.readListEnd();
         } else {
@@ -12448,10 +13228,10 @@ const DigestReply = module.exports.DigestReply = class {
     if (this.ranges !== null && this.ranges !== undefined) {
       output.writeFieldBegin('ranges', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.ranges.length);
-      for (let iter363 in this.ranges) {
-        if (this.ranges.hasOwnProperty(iter363)) {
-          iter363 = this.ranges[iter363];
-          iter363.write(output);
+      for (let iter373 in this.ranges) {
+        if (this.ranges.hasOwnProperty(iter373)) {
+          iter373 = this.ranges[iter373];
+          iter373.write(output);
         }
       }
       output.writeListEnd();
@@ -12460,10 +13240,10 @@ const DigestReply = module.exports.DigestReply = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter364 in this.seen) {
-        if (this.seen.hasOwnProperty(iter364)) {
-          iter364 = this.seen[iter364];
-          iter364.write(output);
+      for (let iter374 in this.seen) {
+        if (this.seen.hasOwnProperty(iter374)) {
+          iter374 = this.seen[iter374];
+          iter374.write(output);
         }
       }
       output.writeListEnd();
@@ -13123,13 +13903,13 @@ const ChangeRequest = module.exports.ChangeRequest = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.changes = [];
-          const _rtmp3366 = input.readListBegin();
-          const _size365 = _rtmp3366.size || 0;
-          for (let _i367 = 0; _i367 < _size365; ++_i367) {
-            let elem368 = null;
-            elem368 = new ttypes.NodeChange();
-            elem368.read(input);
-            this.changes.push(elem368);
+          const _rtmp3376 = input.readListBegin();
+          const _size375 = _rtmp3376.size || 0;
+          for (let _i377 = 0; _i377 < _size375; ++_i377) {
+            let elem378 = null;
+            elem378 = new ttypes.NodeChange();
+            elem378.read(input);
+            this.changes.push(elem378);
           }
           input.readListEnd();
         } else {
@@ -13177,10 +13957,10 @@ const ChangeRequest = module.exports.ChangeRequest = class {
     if (this.changes !== null && this.changes !== undefined) {
       output.writeFieldBegin('changes', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.changes.length);
-      for (let iter369 in this.changes) {
-        if (this.changes.hasOwnProperty(iter369)) {
-          iter369 = this.changes[iter369];
-          iter369.write(output);
+      for (let iter379 in this.changes) {
+        if (this.changes.hasOwnProperty(iter379)) {
+          iter379 = this.changes[iter379];
+          iter379.write(output);
         }
       }
       output.writeListEnd();
@@ -13395,13 +14175,13 @@ const ChangeReply = module.exports.ChangeReply = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.nodes = [];
-          const _rtmp3371 = input.readListBegin();
-          const _size370 = _rtmp3371.size || 0;
-          for (let _i372 = 0; _i372 < _size370; ++_i372) {
-            let elem373 = null;
-            elem373 = new ttypes.ChangedNode();
-            elem373.read(input);
-            this.nodes.push(elem373);
+          const _rtmp3381 = input.readListBegin();
+          const _size380 = _rtmp3381.size || 0;
+          for (let _i382 = 0; _i382 < _size380; ++_i382) {
+            let elem383 = null;
+            elem383 = new ttypes.ChangedNode();
+            elem383.read(input);
+            this.nodes.push(elem383);
           }
           input.readListEnd();
         } else {
@@ -13435,10 +14215,10 @@ const ChangeReply = module.exports.ChangeReply = class {
     if (this.nodes !== null && this.nodes !== undefined) {
       output.writeFieldBegin('nodes', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.nodes.length);
-      for (let iter374 in this.nodes) {
-        if (this.nodes.hasOwnProperty(iter374)) {
-          iter374 = this.nodes[iter374];
-          iter374.write(output);
+      for (let iter384 in this.nodes) {
+        if (this.nodes.hasOwnProperty(iter384)) {
+          iter384 = this.nodes[iter384];
+          iter384.write(output);
         }
       }
       output.writeListEnd();
@@ -14064,12 +14844,12 @@ const NodeReply = module.exports.NodeReply = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.children = [];
-          const _rtmp3376 = input.readListBegin();
-          const _size375 = _rtmp3376.size || 0;
-          for (let _i377 = 0; _i377 < _size375; ++_i377) {
-            let elem378 = null;
-            elem378 = input.readString();
-            this.children.push(elem378);
+          const _rtmp3386 = input.readListBegin();
+          const _size385 = _rtmp3386.size || 0;
+          for (let _i387 = 0; _i387 < _size385; ++_i387) {
+            let elem388 = null;
+            elem388 = input.readString();
+            this.children.push(elem388);
           }
           input.readListEnd();
         } else {
@@ -14093,13 +14873,13 @@ const NodeReply = module.exports.NodeReply = class {
         case 10:
         if (ftype == Thrift.Type.LIST) {
           this.nodes = [];
-          const _rtmp3380 = input.readListBegin();
-          const _size379 = _rtmp3380.size || 0;
-          for (let _i381 = 0; _i381 < _size379; ++_i381) {
-            let elem382 = null;
-            elem382 = new ttypes.ListedNode();
-            elem382.read(input);
-            this.nodes.push(elem382);
+          const _rtmp3390 = input.readListBegin();
+          const _size389 = _rtmp3390.size || 0;
+          for (let _i391 = 0; _i391 < _size389; ++_i391) {
+            let elem392 = null;
+            elem392 = new ttypes.ListedNode();
+            elem392.read(input);
+            this.nodes.push(elem392);
           }
           input.readListEnd();
         } else {
@@ -14150,10 +14930,10 @@ const NodeReply = module.exports.NodeReply = class {
     if (this.children !== null && this.children !== undefined) {
       output.writeFieldBegin('children', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRING, this.children.length);
-      for (let iter383 in this.children) {
-        if (this.children.hasOwnProperty(iter383)) {
-          iter383 = this.children[iter383];
-          output.writeString(iter383);
+      for (let iter393 in this.children) {
+        if (this.children.hasOwnProperty(iter393)) {
+          iter393 = this.children[iter393];
+          output.writeString(iter393);
         }
       }
       output.writeListEnd();
@@ -14172,10 +14952,10 @@ const NodeReply = module.exports.NodeReply = class {
     if (this.nodes !== null && this.nodes !== undefined) {
       output.writeFieldBegin('nodes', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRUCT, this.nodes.length);
-      for (let iter384 in this.nodes) {
-        if (this.nodes.hasOwnProperty(iter384)) {
-          iter384 = this.nodes[iter384];
-          iter384.write(output);
+      for (let iter394 in this.nodes) {
+        if (this.nodes.hasOwnProperty(iter394)) {
+          iter394 = this.nodes[iter394];
+          iter394.write(output);
         }
       }
       output.writeListEnd();
@@ -14454,13 +15234,13 @@ const WatchNodesReply = module.exports.WatchNodesReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.events = [];
-          const _rtmp3386 = input.readListBegin();
-          const _size385 = _rtmp3386.size || 0;
-          for (let _i387 = 0; _i387 < _size385; ++_i387) {
-            let elem388 = null;
-            elem388 = new ttypes.NodeEvent();
-            elem388.read(input);
-            this.events.push(elem388);
+          const _rtmp3396 = input.readListBegin();
+          const _size395 = _rtmp3396.size || 0;
+          for (let _i397 = 0; _i397 < _size395; ++_i397) {
+            let elem398 = null;
+            elem398 = new ttypes.NodeEvent();
+            elem398.read(input);
+            this.events.push(elem398);
           }
           input.readListEnd();
         } else {
@@ -14502,10 +15282,10 @@ const WatchNodesReply = module.exports.WatchNodesReply = class {
     if (this.events !== null && this.events !== undefined) {
       output.writeFieldBegin('events', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.events.length);
-      for (let iter389 in this.events) {
-        if (this.events.hasOwnProperty(iter389)) {
-          iter389 = this.events[iter389];
-          iter389.write(output);
+      for (let iter399 in this.events) {
+        if (this.events.hasOwnProperty(iter399)) {
+          iter399 = this.events[iter399];
+          iter399.write(output);
         }
       }
       output.writeListEnd();
@@ -14894,12 +15674,12 @@ const PostgresState = module.exports.PostgresState = class {
         case 13:
         if (ftype == Thrift.Type.LIST) {
           this.pendingRestart = [];
-          const _rtmp3391 = input.readListBegin();
-          const _size390 = _rtmp3391.size || 0;
-          for (let _i392 = 0; _i392 < _size390; ++_i392) {
-            let elem393 = null;
-            elem393 = input.readString();
-            this.pendingRestart.push(elem393);
+          const _rtmp3401 = input.readListBegin();
+          const _size400 = _rtmp3401.size || 0;
+          for (let _i402 = 0; _i402 < _size400; ++_i402) {
+            let elem403 = null;
+            elem403 = input.readString();
+            this.pendingRestart.push(elem403);
           }
           input.readListEnd();
         } else {
@@ -14916,12 +15696,12 @@ const PostgresState = module.exports.PostgresState = class {
         case 15:
         if (ftype == Thrift.Type.LIST) {
           this.voters = [];
-          const _rtmp3395 = input.readListBegin();
-          const _size394 = _rtmp3395.size || 0;
-          for (let _i396 = 0; _i396 < _size394; ++_i396) {
-            let elem397 = null;
-            elem397 = input.readI64();
-            this.voters.push(elem397);
+          const _rtmp3405 = input.readListBegin();
+          const _size404 = _rtmp3405.size || 0;
+          for (let _i406 = 0; _i406 < _size404; ++_i406) {
+            let elem407 = null;
+            elem407 = input.readI64();
+            this.voters.push(elem407);
           }
           input.readListEnd();
         } else {
@@ -15002,10 +15782,10 @@ const PostgresState = module.exports.PostgresState = class {
     if (this.pendingRestart !== null && this.pendingRestart !== undefined) {
       output.writeFieldBegin('pendingRestart', Thrift.Type.LIST, 13);
       output.writeListBegin(Thrift.Type.STRING, this.pendingRestart.length);
-      for (let iter398 in this.pendingRestart) {
-        if (this.pendingRestart.hasOwnProperty(iter398)) {
-          iter398 = this.pendingRestart[iter398];
-          output.writeString(iter398);
+      for (let iter408 in this.pendingRestart) {
+        if (this.pendingRestart.hasOwnProperty(iter408)) {
+          iter408 = this.pendingRestart[iter408];
+          output.writeString(iter408);
         }
       }
       output.writeListEnd();
@@ -15019,10 +15799,10 @@ const PostgresState = module.exports.PostgresState = class {
     if (this.voters !== null && this.voters !== undefined) {
       output.writeFieldBegin('voters', Thrift.Type.LIST, 15);
       output.writeListBegin(Thrift.Type.I64, this.voters.length);
-      for (let iter399 in this.voters) {
-        if (this.voters.hasOwnProperty(iter399)) {
-          iter399 = this.voters[iter399];
-          output.writeI64(iter399);
+      for (let iter409 in this.voters) {
+        if (this.voters.hasOwnProperty(iter409)) {
+          iter409 = this.voters[iter409];
+          output.writeI64(iter409);
         }
       }
       output.writeListEnd();
@@ -15224,13 +16004,13 @@ const GroupState = module.exports.GroupState = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3401 = input.readListBegin();
-          const _size400 = _rtmp3401.size || 0;
-          for (let _i402 = 0; _i402 < _size400; ++_i402) {
-            let elem403 = null;
-            elem403 = new ttypes.GroupMember();
-            elem403.read(input);
-            this.members.push(elem403);
+          const _rtmp3411 = input.readListBegin();
+          const _size410 = _rtmp3411.size || 0;
+          for (let _i412 = 0; _i412 < _size410; ++_i412) {
+            let elem413 = null;
+            elem413 = new ttypes.GroupMember();
+            elem413.read(input);
+            this.members.push(elem413);
           }
           input.readListEnd();
         } else {
@@ -15247,13 +16027,13 @@ const GroupState = module.exports.GroupState = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.progress = [];
-          const _rtmp3405 = input.readListBegin();
-          const _size404 = _rtmp3405.size || 0;
-          for (let _i406 = 0; _i406 < _size404; ++_i406) {
-            let elem407 = null;
-            elem407 = new ttypes.MemberProgress();
-            elem407.read(input);
-            this.progress.push(elem407);
+          const _rtmp3415 = input.readListBegin();
+          const _size414 = _rtmp3415.size || 0;
+          for (let _i416 = 0; _i416 < _size414; ++_i416) {
+            let elem417 = null;
+            elem417 = new ttypes.MemberProgress();
+            elem417.read(input);
+            this.progress.push(elem417);
           }
           input.readListEnd();
         } else {
@@ -15299,12 +16079,12 @@ const GroupState = module.exports.GroupState = class {
         case 13:
         if (ftype == Thrift.Type.LIST) {
           this.copying = [];
-          const _rtmp3409 = input.readListBegin();
-          const _size408 = _rtmp3409.size || 0;
-          for (let _i410 = 0; _i410 < _size408; ++_i410) {
-            let elem411 = null;
-            elem411 = input.readString();
-            this.copying.push(elem411);
+          const _rtmp3419 = input.readListBegin();
+          const _size418 = _rtmp3419.size || 0;
+          for (let _i420 = 0; _i420 < _size418; ++_i420) {
+            let elem421 = null;
+            elem421 = input.readString();
+            this.copying.push(elem421);
           }
           input.readListEnd();
         } else {
@@ -15374,10 +16154,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter412 in this.members) {
-        if (this.members.hasOwnProperty(iter412)) {
-          iter412 = this.members[iter412];
-          iter412.write(output);
+      for (let iter422 in this.members) {
+        if (this.members.hasOwnProperty(iter422)) {
+          iter422 = this.members[iter422];
+          iter422.write(output);
         }
       }
       output.writeListEnd();
@@ -15391,10 +16171,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.progress !== null && this.progress !== undefined) {
       output.writeFieldBegin('progress', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.progress.length);
-      for (let iter413 in this.progress) {
-        if (this.progress.hasOwnProperty(iter413)) {
-          iter413 = this.progress[iter413];
-          iter413.write(output);
+      for (let iter423 in this.progress) {
+        if (this.progress.hasOwnProperty(iter423)) {
+          iter423 = this.progress[iter423];
+          iter423.write(output);
         }
       }
       output.writeListEnd();
@@ -15428,10 +16208,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.copying !== null && this.copying !== undefined) {
       output.writeFieldBegin('copying', Thrift.Type.LIST, 13);
       output.writeListBegin(Thrift.Type.STRING, this.copying.length);
-      for (let iter414 in this.copying) {
-        if (this.copying.hasOwnProperty(iter414)) {
-          iter414 = this.copying[iter414];
-          output.writeString(iter414);
+      for (let iter424 in this.copying) {
+        if (this.copying.hasOwnProperty(iter424)) {
+          iter424 = this.copying[iter424];
+          output.writeString(iter424);
         }
       }
       output.writeListEnd();
@@ -15545,13 +16325,13 @@ const DormantState = module.exports.DormantState = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3416 = input.readListBegin();
-          const _size415 = _rtmp3416.size || 0;
-          for (let _i417 = 0; _i417 < _size415; ++_i417) {
-            let elem418 = null;
-            elem418 = new ttypes.GroupMember();
-            elem418.read(input);
-            this.members.push(elem418);
+          const _rtmp3426 = input.readListBegin();
+          const _size425 = _rtmp3426.size || 0;
+          for (let _i427 = 0; _i427 < _size425; ++_i427) {
+            let elem428 = null;
+            elem428 = new ttypes.GroupMember();
+            elem428.read(input);
+            this.members.push(elem428);
           }
           input.readListEnd();
         } else {
@@ -15608,10 +16388,10 @@ const DormantState = module.exports.DormantState = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter419 in this.members) {
-        if (this.members.hasOwnProperty(iter419)) {
-          iter419 = this.members[iter419];
-          iter419.write(output);
+      for (let iter429 in this.members) {
+        if (this.members.hasOwnProperty(iter429)) {
+          iter429 = this.members[iter429];
+          iter429.write(output);
         }
       }
       output.writeListEnd();
@@ -15791,13 +16571,13 @@ const FoundRequest = module.exports.FoundRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3421 = input.readListBegin();
-          const _size420 = _rtmp3421.size || 0;
-          for (let _i422 = 0; _i422 < _size420; ++_i422) {
-            let elem423 = null;
-            elem423 = new ttypes.GroupMember();
-            elem423.read(input);
-            this.members.push(elem423);
+          const _rtmp3431 = input.readListBegin();
+          const _size430 = _rtmp3431.size || 0;
+          for (let _i432 = 0; _i432 < _size430; ++_i432) {
+            let elem433 = null;
+            elem433 = new ttypes.GroupMember();
+            elem433.read(input);
+            this.members.push(elem433);
           }
           input.readListEnd();
         } else {
@@ -15840,10 +16620,10 @@ const FoundRequest = module.exports.FoundRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter424 in this.members) {
-        if (this.members.hasOwnProperty(iter424)) {
-          iter424 = this.members[iter424];
-          iter424.write(output);
+      for (let iter434 in this.members) {
+        if (this.members.hasOwnProperty(iter434)) {
+          iter434 = this.members[iter434];
+          iter434.write(output);
         }
       }
       output.writeListEnd();
@@ -15885,13 +16665,13 @@ const MembersRequest = module.exports.MembersRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3426 = input.readListBegin();
-          const _size425 = _rtmp3426.size || 0;
-          for (let _i427 = 0; _i427 < _size425; ++_i427) {
-            let elem428 = null;
-            elem428 = new ttypes.GroupMember();
-            elem428.read(input);
-            this.members.push(elem428);
+          const _rtmp3436 = input.readListBegin();
+          const _size435 = _rtmp3436.size || 0;
+          for (let _i437 = 0; _i437 < _size435; ++_i437) {
+            let elem438 = null;
+            elem438 = new ttypes.GroupMember();
+            elem438.read(input);
+            this.members.push(elem438);
           }
           input.readListEnd();
         } else {
@@ -15915,10 +16695,10 @@ const MembersRequest = module.exports.MembersRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter429 in this.members) {
-        if (this.members.hasOwnProperty(iter429)) {
-          iter429 = this.members[iter429];
-          iter429.write(output);
+      for (let iter439 in this.members) {
+        if (this.members.hasOwnProperty(iter439)) {
+          iter439 = this.members[iter439];
+          iter439.write(output);
         }
       }
       output.writeListEnd();
@@ -16318,13 +17098,13 @@ const MemberProbe = module.exports.MemberProbe = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.addresses = [];
-          const _rtmp3431 = input.readListBegin();
-          const _size430 = _rtmp3431.size || 0;
-          for (let _i432 = 0; _i432 < _size430; ++_i432) {
-            let elem433 = null;
-            elem433 = new ttypes.MemberAddress();
-            elem433.read(input);
-            this.addresses.push(elem433);
+          const _rtmp3441 = input.readListBegin();
+          const _size440 = _rtmp3441.size || 0;
+          for (let _i442 = 0; _i442 < _size440; ++_i442) {
+            let elem443 = null;
+            elem443 = new ttypes.MemberAddress();
+            elem443.read(input);
+            this.addresses.push(elem443);
           }
           input.readListEnd();
         } else {
@@ -16334,12 +17114,12 @@ const MemberProbe = module.exports.MemberProbe = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.unreachable = [];
-          const _rtmp3435 = input.readListBegin();
-          const _size434 = _rtmp3435.size || 0;
-          for (let _i436 = 0; _i436 < _size434; ++_i436) {
-            let elem437 = null;
-            elem437 = input.readI64();
-            this.unreachable.push(elem437);
+          const _rtmp3445 = input.readListBegin();
+          const _size444 = _rtmp3445.size || 0;
+          for (let _i446 = 0; _i446 < _size444; ++_i446) {
+            let elem447 = null;
+            elem447 = input.readI64();
+            this.unreachable.push(elem447);
           }
           input.readListEnd();
         } else {
@@ -16379,10 +17159,10 @@ const MemberProbe = module.exports.MemberProbe = class {
     if (this.addresses !== null && this.addresses !== undefined) {
       output.writeFieldBegin('addresses', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.addresses.length);
-      for (let iter438 in this.addresses) {
-        if (this.addresses.hasOwnProperty(iter438)) {
-          iter438 = this.addresses[iter438];
-          iter438.write(output);
+      for (let iter448 in this.addresses) {
+        if (this.addresses.hasOwnProperty(iter448)) {
+          iter448 = this.addresses[iter448];
+          iter448.write(output);
         }
       }
       output.writeListEnd();
@@ -16391,10 +17171,10 @@ const MemberProbe = module.exports.MemberProbe = class {
     if (this.unreachable !== null && this.unreachable !== undefined) {
       output.writeFieldBegin('unreachable', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.I64, this.unreachable.length);
-      for (let iter439 in this.unreachable) {
-        if (this.unreachable.hasOwnProperty(iter439)) {
-          iter439 = this.unreachable[iter439];
-          output.writeI64(iter439);
+      for (let iter449 in this.unreachable) {
+        if (this.unreachable.hasOwnProperty(iter449)) {
+          iter449 = this.unreachable[iter449];
+          output.writeI64(iter449);
         }
       }
       output.writeListEnd();
@@ -16674,13 +17454,13 @@ const ResumeRequest = module.exports.ResumeRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3441 = input.readListBegin();
-          const _size440 = _rtmp3441.size || 0;
-          for (let _i442 = 0; _i442 < _size440; ++_i442) {
-            let elem443 = null;
-            elem443 = new ttypes.GroupMember();
-            elem443.read(input);
-            this.members.push(elem443);
+          const _rtmp3451 = input.readListBegin();
+          const _size450 = _rtmp3451.size || 0;
+          for (let _i452 = 0; _i452 < _size450; ++_i452) {
+            let elem453 = null;
+            elem453 = new ttypes.GroupMember();
+            elem453.read(input);
+            this.members.push(elem453);
           }
           input.readListEnd();
         } else {
@@ -16723,10 +17503,10 @@ const ResumeRequest = module.exports.ResumeRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter444 in this.members) {
-        if (this.members.hasOwnProperty(iter444)) {
-          iter444 = this.members[iter444];
-          iter444.write(output);
+      for (let iter454 in this.members) {
+        if (this.members.hasOwnProperty(iter454)) {
+          iter454 = this.members[iter454];
+          iter454.write(output);
         }
       }
       output.writeListEnd();
@@ -17541,13 +18321,13 @@ const SqlAnswer = module.exports.SqlAnswer = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.columns = [];
-          const _rtmp3446 = input.readListBegin();
-          const _size445 = _rtmp3446.size || 0;
-          for (let _i447 = 0; _i447 < _size445; ++_i447) {
-            let elem448 = null;
-            elem448 = new ttypes.SqlColumn();
-            elem448.read(input);
-            this.columns.push(elem448);
+          const _rtmp3456 = input.readListBegin();
+          const _size455 = _rtmp3456.size || 0;
+          for (let _i457 = 0; _i457 < _size455; ++_i457) {
+            let elem458 = null;
+            elem458 = new ttypes.SqlColumn();
+            elem458.read(input);
+            this.columns.push(elem458);
           }
           input.readListEnd();
         } else {
@@ -17557,21 +18337,21 @@ const SqlAnswer = module.exports.SqlAnswer = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.rows = [];
-          const _rtmp3450 = input.readListBegin();
-          const _size449 = _rtmp3450.size || 0;
-          for (let _i451 = 0; _i451 < _size449; ++_i451) {
-            let elem452 = null;
-            elem452 = [];
-            const _rtmp3454 = input.readListBegin();
-            const _size453 = _rtmp3454.size || 0;
-            for (let _i455 = 0; _i455 < _size453; ++_i455) {
-              let elem456 = null;
-              elem456 = new ttypes.SqlValue();
-              elem456.read(input);
-              elem452.push(elem456);
+          const _rtmp3460 = input.readListBegin();
+          const _size459 = _rtmp3460.size || 0;
+          for (let _i461 = 0; _i461 < _size459; ++_i461) {
+            let elem462 = null;
+            elem462 = [];
+            const _rtmp3464 = input.readListBegin();
+            const _size463 = _rtmp3464.size || 0;
+            for (let _i465 = 0; _i465 < _size463; ++_i465) {
+              let elem466 = null;
+              elem466 = new ttypes.SqlValue();
+              elem466.read(input);
+              elem462.push(elem466);
             }
             input.readListEnd();
-            this.rows.push(elem452);
+            this.rows.push(elem462);
           }
           input.readListEnd();
         } else {
@@ -17622,10 +18402,10 @@ const SqlAnswer = module.exports.SqlAnswer = class {
     if (this.columns !== null && this.columns !== undefined) {
       output.writeFieldBegin('columns', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.columns.length);
-      for (let iter457 in this.columns) {
-        if (this.columns.hasOwnProperty(iter457)) {
-          iter457 = this.columns[iter457];
-          iter457.write(output);
+      for (let iter467 in this.columns) {
+        if (this.columns.hasOwnProperty(iter467)) {
+          iter467 = this.columns[iter467];
+          iter467.write(output);
         }
       }
       output.writeListEnd();
@@ -17634,14 +18414,14 @@ const SqlAnswer = module.exports.SqlAnswer = class {
     if (this.rows !== null && this.rows !== undefined) {
       output.writeFieldBegin('rows', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.LIST, this.rows.length);
-      for (let iter458 in this.rows) {
-        if (this.rows.hasOwnProperty(iter458)) {
-          iter458 = this.rows[iter458];
-          output.writeListBegin(Thrift.Type.STRUCT, iter458.length);
-          for (let iter459 in iter458) {
-            if (iter458.hasOwnProperty(iter459)) {
-              iter459 = iter458[iter459];
-              iter459.write(output);
+      for (let iter468 in this.rows) {
+        if (this.rows.hasOwnProperty(iter468)) {
+          iter468 = this.rows[iter468];
+          output.writeListBegin(Thrift.Type.STRUCT, iter468.length);
+          for (let iter469 in iter468) {
+            if (iter468.hasOwnProperty(iter469)) {
+              iter469 = iter468[iter469];
+              iter469.write(output);
             }
           }
           output.writeListEnd();
@@ -17796,13 +18576,13 @@ const SqlRequest = module.exports.SqlRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.parameters = [];
-          const _rtmp3461 = input.readListBegin();
-          const _size460 = _rtmp3461.size || 0;
-          for (let _i462 = 0; _i462 < _size460; ++_i462) {
-            let elem463 = null;
-            elem463 = new ttypes.SqlParameter();
-            elem463.read(input);
-            this.parameters.push(elem463);
+          const _rtmp3471 = input.readListBegin();
+          const _size470 = _rtmp3471.size || 0;
+          for (let _i472 = 0; _i472 < _size470; ++_i472) {
+            let elem473 = null;
+            elem473 = new ttypes.SqlParameter();
+            elem473.read(input);
+            this.parameters.push(elem473);
           }
           input.readListEnd();
         } else {
@@ -17923,10 +18703,10 @@ const SqlRequest = module.exports.SqlRequest = class {
     if (this.parameters !== null && this.parameters !== undefined) {
       output.writeFieldBegin('parameters', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.parameters.length);
-      for (let iter464 in this.parameters) {
-        if (this.parameters.hasOwnProperty(iter464)) {
-          iter464 = this.parameters[iter464];
-          iter464.write(output);
+      for (let iter474 in this.parameters) {
+        if (this.parameters.hasOwnProperty(iter474)) {
+          iter474 = this.parameters[iter474];
+          iter474.write(output);
         }
       }
       output.writeListEnd();
@@ -18455,13 +19235,13 @@ const SqlDatabases = module.exports.SqlDatabases = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.databases = [];
-          const _rtmp3466 = input.readListBegin();
-          const _size465 = _rtmp3466.size || 0;
-          for (let _i467 = 0; _i467 < _size465; ++_i467) {
-            let elem468 = null;
-            elem468 = new ttypes.SqlDatabaseState();
-            elem468.read(input);
-            this.databases.push(elem468);
+          const _rtmp3476 = input.readListBegin();
+          const _size475 = _rtmp3476.size || 0;
+          for (let _i477 = 0; _i477 < _size475; ++_i477) {
+            let elem478 = null;
+            elem478 = new ttypes.SqlDatabaseState();
+            elem478.read(input);
+            this.databases.push(elem478);
           }
           input.readListEnd();
         } else {
@@ -18485,10 +19265,10 @@ const SqlDatabases = module.exports.SqlDatabases = class {
     if (this.databases !== null && this.databases !== undefined) {
       output.writeFieldBegin('databases', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.databases.length);
-      for (let iter469 in this.databases) {
-        if (this.databases.hasOwnProperty(iter469)) {
-          iter469 = this.databases[iter469];
-          iter469.write(output);
+      for (let iter479 in this.databases) {
+        if (this.databases.hasOwnProperty(iter479)) {
+          iter479 = this.databases[iter479];
+          iter479.write(output);
         }
       }
       output.writeListEnd();

@@ -63,6 +63,10 @@ const ROWS = {
   watch: { keys: READERS, with: prefixed },
   history: { keys: READERS, with: keyed },
   conflicts: { keys: READERS, with: prefixed },
+  writeAttachment: { keys: `${WRITERS} ${PEERS}`, with: keyed },
+  readAttachment: { keys: `${READERS} ${PEERS}`, with: (key) => ({ name: { key, hash: '0'.repeat(64), size: 1 } }) },
+  missingAttachments: { admits: `carrier ${PEERS}` },
+  checkAttachments: { admits: 'admin' },
   holds: { admits: ANY_USER },
   writeState: { admits: ANY_USER },
   authenticate: { admits: CALLERS.join(' '), with: () => ({ token: 'reader:secret' }) },
@@ -203,7 +207,7 @@ test('no caller reads, lists, writes or deletes a reserved key, but the CA and a
     for (const name of isList ? [''] : ['\u0000', '\u0000access/', recordKey, RECORD_KEY]) {
       const outcomes = await Promise.allSettled(CALLERS.map((caller) => ask(method, caller, name)));
       for (const [at, { status, value }] of outcomes.entries()) {
-        const isWrite = ['write', 'agree'].includes(METHODS[method].call) && name !== '\u0000';
+        const isWrite = ['write', 'writeAttachment', 'agree'].includes(METHODS[method].call) && name !== '\u0000';
         const isRevealed = /\\u0000access\/(user|replica)|"found"/.test(
           JSON.stringify(value, (_, field) => (typeof field === 'bigint' ? 0 : field)) ?? '',
         );

@@ -142,6 +142,21 @@ export const REQUESTS: Readonly<Record<MethodName, Fields>> = {
   store: { 1: text('key 1'), 2: i32(1) },
   log: { 1: stamp('stranger', 1), 2: i32(1) },
   digest: { 1: text('a'), 2: text('z'), 3: list(WireType.string, [text('k')]), 4: i32(1), 5: i64(1), 6: bool(true) },
+  writeAttachment: {
+    1: text('k'),
+    2: text('0'.repeat(32)),
+    3: struct({ 1: text('0'.repeat(64)), 2: i32(9) }),
+    4: i32(1),
+    5: text('v'),
+  },
+  readAttachment: {
+    1: struct({ 1: text('k'), 2: text('0'.repeat(64)), 3: i32(9) }),
+    2: i32(1),
+    3: i32(1),
+    4: bool(false),
+  },
+  missingAttachments: { 1: i32(1) },
+  checkAttachments: { 1: text('k') },
   exportBatch: {
     1: vector(entry('stranger', 0)),
     2: struct({ 1: vector(entry('stranger', 0)), 2: vector(entry('stranger', 0)) }),

@@ -31,7 +31,7 @@ export const LOG_FOLDER = 'log';
 export const TABLE_FOLDER = 'table';
 
 /** The directories with user data, including those that were set aside. PostgreSQL restricts its own. */
-const DATA_FOLDER = /^(?:log|table|group)(?:-before(?:-\d+)?)?$/;
+const DATA_FOLDER = /^(?:log|table|group|attachments)(?:-before(?:-\d+)?)?$/;
 
 const MISMATCHES: Readonly<Record<keyof Identity, ErrorCode>> = {
   id: 'ERR_IDENTITY',

@@ -1,0 +1,57 @@
+import type * as messages from '../../kv/core/messages/attachment.js';
+import { bool, type Codec, list, nullable, recordOf, required } from '../codec.js';
+import { bytesMax, count, hexName, key, value } from '../schema.js';
+
+const attachmentName = recordOf<messages.AttachmentName>('AttachmentName', {
+  key: required(1, key),
+  hash: required(2, hexName),
+  size: required(3, count),
+});
+
+const content = recordOf<Omit<messages.AttachmentName, 'key'>>('AttachmentContent', {
+  hash: required(1, hexName),
+  size: required(2, count),
+});
+
+export const writeAttachmentRequest: Codec<messages.WriteAttachmentRequest> = recordOf('WriteAttachmentRequest', {
+  key: required(1, key),
+  upload: nullable(2, hexName),
+  content: nullable(3, content),
+  offset: required(4, count),
+  bytes: required(5, value),
+});
+
+export const writeAttachmentReply: Codec<messages.WriteAttachmentReply> = recordOf('WriteAttachmentReply', {
+  received: required(1, count),
+});
+
+export const readAttachmentRequest: Codec<messages.ReadAttachmentRequest> = recordOf('ReadAttachmentRequest', {
+  name: required(1, attachmentName),
+  offset: required(2, count),
+  bytesMax: required(3, bytesMax),
+  replicates: required(4, bool),
+});
+
+export const readAttachmentReply: Codec<messages.ReadAttachmentReply> = recordOf('ReadAttachmentReply', {
+  bytes: nullable(1, value),
+  received: required(2, count),
+});
+
+export const missingAttachmentsRequest: Codec<messages.MissingAttachmentsRequest> = recordOf(
+  'MissingAttachmentsRequest',
+  { skip: required(1, count) },
+);
+
+export const missingAttachmentsReply: Codec<messages.MissingAttachmentsReply> = recordOf('MissingAttachmentsReply', {
+  missing: required(1, list(attachmentName)),
+});
+
+export const checkAttachmentsRequest: Codec<messages.CheckAttachmentsRequest> = recordOf('CheckAttachmentsRequest', {
+  after: nullable(1, key),
+});
+
+export const checkAttachmentsReply: Codec<messages.CheckAttachmentsReply> = recordOf('CheckAttachmentsReply', {
+  intact: required(1, count),
+  missing: required(2, list(attachmentName)),
+  upTo: nullable(3, key),
+});

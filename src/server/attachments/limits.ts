@@ -1,0 +1,41 @@
+/** How long content is kept after its last reference is gone, by default. */
+export const GRACE_MS_DEFAULT = 24 * 3_600_000;
+
+/** An unfinished upload is kept for this many grace periods after its last piece. */
+export const UPLOAD_GRACES = 7;
+
+/** The free disk space that content never uses, so that ordinary writes continue. */
+export const RESERVE_BYTES = 256 * 1024 * 1024;
+
+/** The content that a replica without a data directory holds at most. */
+export const MEMORY_BYTES_MAX = 2 * 1024 ** 3;
+
+/** An upload is flushed each time it has grown by this much, so that no flush delays that of the log for long. */
+export const FLUSH_BYTES = 4 * 1024 * 1024;
+
+/** The number of uploads whose digests are kept in memory. Others are hashed again when they continue. */
+export const HASHERS_MAX = 256;
+
+/** The number of missing attachments that a replica tracks. The next collection finds any others. */
+export const WANTED_MAX = 100_000;
+
+/** The number of missing attachments in one reply. */
+export const MISSING_PAGE = 64;
+
+/** How long one attachment is replicated before the next gets its turn. */
+export const TURN_MS = 5_000;
+
+/** The inactivity timeout of a call to a peer. The last piece of an upload waits for a flush. */
+export const CALL_MS = 30_000;
+
+/** The first and the longest pause before peers are asked again for content that none of them had. */
+export const RETRY_MS_MIN = 200;
+export const RETRY_MS_MAX = 5 * 60_000;
+
+/** The longest time between two collections, and before the first. */
+export const COLLECT_MS_MAX = 3_600_000;
+export const FIRST_COLLECT_MS_MAX = 60_000;
+
+/** How long a search for references runs without yielding, and how long it then pauses. */
+export const SLICE_MS = 2;
+export const SLICE_PAUSE_MS = 8;

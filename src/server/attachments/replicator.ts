@@ -1,0 +1,290 @@
+import { Pace } from '../../attachments/pace.js';
+import { upload } from '../../attachments/upload.js';
+import { type Address, formatAddress } from '../../base/address.js';
+import { BaristaError, toBaristaError } from '../../base/errors.js';
+import type { ReplicaId } from '../../base/ids.js';
+import type { Log } from '../../base/log.js';
+import { promised } from '../../base/outcome.js';
+import { isUnreachable } from '../../base/retry/failures.js';
+import type * as messages from '../../kv/core/messages/attachment.js';
+import type { ReplicaConnection } from '../../rpc/client.js';
+import { type ContentStore, claimOf } from './content-store.js';
+import { CALL_MS, MISSING_PAGE, RETRY_MS_MAX, RETRY_MS_MIN, TURN_MS, WANTED_MAX } from './limits.js';
+
+type Name = messages.AttachmentName;
+
+/** A linked replica that this one can reach. */
+export interface ReachablePeer {
+  readonly id: ReplicaId;
+  readonly address: Address;
+  /** True if it cannot reach this replica, and so cannot fetch content. */
+  readonly needsPushes: boolean;
+}
+
+export interface ReplicatorParts {
+  readonly store: ContentStore;
+  readonly peers: () => readonly ReachablePeer[];
+  /** Opens a connection that carries nothing but content. */
+  readonly reach: (peer: ReachablePeer) => ReplicaConnection;
+  readonly log: Log;
+}
+
+/** Exponential backoff, on the monotonic clock. */
+class Retry {
+  dueAt = 0;
+  #pauseMs = RETRY_MS_MIN;
+
+  later(): void {
+    this.dueAt = performance.now() + this.#pauseMs;
+    this.#pauseMs = Math.min(1.5 * this.#pauseMs, RETRY_MS_MAX);
+  }
+
+  reset(): void {
+    [this.dueAt, this.#pauseMs] = [0, RETRY_MS_MIN];
+  }
+}
+
+interface Wanted {
+  readonly name: Name;
+  readonly retry: Retry;
+}
+
+interface Peer {
+  readonly id: ReplicaId;
+  readonly connection: ReplicaConnection;
+  readonly pace: Pace;
+  /** When to ask it what it is missing. */
+  readonly push: Retry;
+  /** When to fetch from it again after it did not respond. */
+  readonly fetch: Retry;
+  needsPushes: boolean;
+  /** The code of the last logged failure. */
+  warned: string | null;
+}
+
+/** Fetches missing content from peers, and pushes content to the peers that cannot fetch it. One piece is in flight. */
+export class Replicator {
+  readonly #parts: ReplicatorParts;
+  /** By claim, in the order of their turns. */
+  readonly #wanted = new Map<string, Wanted>();
+  /** The claims that a reader is waiting for. They go first. */
+  readonly #urgent = new Set<string>();
+  /** By ID and address. */
+  readonly #peers = new Map<string, Peer>();
+  #timer: NodeJS.Timeout | null = null;
+  #round: Promise<void> | null = null;
+  #isClosed = false;
+
+  constructor(parts: ReplicatorParts) {
+    this.#parts = parts;
+  }
+
+  get missing(): number {
+    return this.#wanted.size;
+  }
+
+  /** Returns a page of the missing attachments. */
+  list(skip: number): readonly Name[] {
+    return [...this.#wanted.values()].slice(skip, skip + MISSING_PAGE).map(({ name }) => name);
+  }
+
+  /** Notes a reference: its content is fetched if it is missing here, and offered to peers otherwise. */
+  want(name: Name): void {
+    if (this.#parts.store.has(name)) return this.stored(name);
+    const claim = claimOf(name);
+    if (!this.#wanted.has(claim) && this.#wanted.size < WANTED_MAX)
+      this.#wanted.set(claim, { name, retry: new Retry() });
+    this.#schedule(0);
+  }
+
+  /** Moves missing content to the front, because a reader waits for it. */
+  hurry(name: Name): void {
+    const wanted = this.#wanted.get(claimOf(name));
+    if (wanted === undefined) return;
+    wanted.retry.reset();
+    this.#urgent.add(claimOf(name));
+  }
+
+  stored(name: Name): void {
+    this.#wanted.delete(claimOf(name));
+    for (const { push } of this.#peers.values()) push.reset();
+    this.#schedule(0);
+  }
+
+  /** Returns a function that forgets the content that is missing now, unless it is among the `referenced` claims. */
+  forgetting(): (referenced: ReadonlySet<string>) => void {
+    const claims = [...this.#wanted.keys()];
+    return (referenced) => {
+      for (const claim of claims) if (!referenced.has(claim)) this.#wanted.delete(claim);
+    };
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    if (this.#timer !== null) clearTimeout(this.#timer);
+    for (const { connection } of this.#peers.values()) connection.close();
+    await this.#round;
+  }
+
+  /** Rounds begin with the first attachment. They send nothing unless something is due. */
+  #schedule(delayMs: number): void {
+    if (this.#isClosed || this.#round !== null || (this.#timer !== null && delayMs > 0)) return;
+    if (this.#timer !== null) clearTimeout(this.#timer);
+    this.#timer = setTimeout(() => {
+      this.#timer = null;
+      this.#round = this.#run().then((isBusy) => {
+        this.#round = null;
+        this.#schedule(isBusy ? 0 : this.#wanted.size > 0 ? RETRY_MS_MIN : 5 * RETRY_MS_MIN);
+      });
+    }, delayMs).unref();
+  }
+
+  /** Fetches for one turn, and pushes for one turn to each peer. Returns true if more is due. */
+  async #run(): Promise<boolean> {
+    this.#updatePeers();
+    let isBusy = false;
+    const until = performance.now() + TURN_MS;
+    for (const claim of this.#peers.size === 0 ? [] : this.#turns()) {
+      isBusy = performance.now() >= until;
+      if (isBusy || this.#isClosed) break;
+      await this.#fetch(claim, until);
+    }
+    for (const peer of this.#peers.values()) {
+      if (!peer.needsPushes || peer.push.dueAt > performance.now() || this.#parts.store.count === 0) continue;
+      peer.push.later();
+      if (await this.#attempt(peer, () => this.#push(peer))) peer.push.reset();
+    }
+    return isBusy;
+  }
+
+  /** Yields the claims that are due, and urgent ones as soon as they become so. */
+  *#turns(): Generator<string> {
+    const now = performance.now();
+    for (const [claim, { retry }] of this.#wanted) {
+      if (retry.dueAt > now) continue;
+      for (const urgent of [...this.#urgent]) if (this.#urgent.delete(urgent) && urgent !== claim) yield urgent;
+      yield claim;
+    }
+  }
+
+  #updatePeers(): void {
+    const reachable = new Map(this.#parts.peers().map((peer) => [`${peer.id} ${formatAddress(peer.address)}`, peer]));
+    for (const [name, { connection }] of this.#peers) {
+      if (reachable.has(name)) continue;
+      connection.close();
+      this.#peers.delete(name);
+    }
+    for (const [name, peer] of reachable) {
+      const known = this.#peers.get(name);
+      if (known !== undefined) {
+        known.needsPushes = peer.needsPushes;
+        continue;
+      }
+      const connection = this.#parts.reach(peer);
+      this.#peers.set(name, {
+        ...peer,
+        connection,
+        pace: new Pace(),
+        push: new Retry(),
+        fetch: new Retry(),
+        warned: null,
+      });
+      for (const { retry } of this.#wanted.values()) retry.reset();
+    }
+  }
+
+  async #fetch(claim: string, until: number): Promise<void> {
+    const wanted = this.#wanted.get(claim);
+    if (wanted === undefined) return;
+    // The content may have been restored under another key.
+    if (this.#parts.store.has(wanted.name)) return this.stored(wanted.name);
+    let hasMoved = false;
+    for (const peer of this.#peers.values()) {
+      if (peer.fetch.dueAt > performance.now()) continue;
+      hasMoved = await this.#attempt(peer, () => this.#fetchFrom(peer, wanted.name, until));
+      if (hasMoved) break;
+    }
+    if (hasMoved) wanted.retry.reset();
+    else wanted.retry.later();
+    if (this.#wanted.delete(claim)) this.#wanted.set(claim, wanted);
+  }
+
+  /** Returns false if the peer does not have the content. */
+  async #fetchFrom({ connection, pace }: Peer, name: Name, until: number): Promise<boolean> {
+    const { store } = this.#parts;
+    let offset = Math.min(await store.received(name), name.size);
+    for (let isFirst = true; !store.has(name) && (isFirst || performance.now() < until); isFirst = false) {
+      const bytes = await pace.run(async (bytesMax) => {
+        const request = { name, offset, bytesMax, replicates: true };
+        const reply = await promised<messages.ReadAttachmentReply>((done) =>
+          connection.readAttachment(request, CALL_MS, done),
+        );
+        return [reply.bytes, reply.bytes?.length ?? 0];
+      });
+      if (bytes === null) return false;
+      if (isFirst && (await store.adopt(name))) break;
+      if (bytes.length === 0 && offset < name.size) throw new BaristaError('ERR_PROTOCOL', 'the peer sent no bytes');
+      offset = await store.write({ key: name.key, upload: null, content: name, offset, bytes });
+    }
+    return true;
+  }
+
+  /** Sends the peer what it is missing, for one turn. Returns true if anything was sent. */
+  async #push({ connection, pace }: Peer): Promise<boolean> {
+    const { store } = this.#parts;
+    const held: Name[] = [];
+    for (let skip = 0; held.length === 0 && skip < WANTED_MAX; skip += MISSING_PAGE) {
+      const { missing } = await promised<messages.MissingAttachmentsReply>((done) =>
+        connection.missingAttachments({ skip }, CALL_MS, done),
+      );
+      held.push(...missing.filter((name) => store.has(name)));
+      if (missing.length < MISSING_PAGE) break;
+    }
+    const until = performance.now() + TURN_MS;
+    // The smallest go first, so that a video does not hold up the photos.
+    for (const name of held.sort((a, b) => a.size - b.size)) {
+      const isComplete = await upload({
+        pace,
+        start: 0,
+        end: name.size,
+        read: async (offset, length) => (await store.read(name, offset, length)) ?? Promise.reject(gone()),
+        send: async (offset, bytes) => {
+          const request = { key: name.key, upload: null, content: name, offset, bytes };
+          const reply = promised<messages.WriteAttachmentReply>((done) =>
+            connection.writeAttachment(request, CALL_MS, done),
+          );
+          return (await reply).received;
+        },
+        onProgress: () => performance.now() < until,
+      });
+      if (!isComplete) break;
+    }
+    return held.length > 0;
+  }
+
+  /** Returns false if `work` fails. A failure is logged when its code changes. */
+  async #attempt(peer: Peer, work: () => Promise<boolean>): Promise<boolean> {
+    try {
+      const result = await work();
+      peer.fetch.reset();
+      return result;
+    } catch (thrown) {
+      const { code, message } = toBaristaError(thrown);
+      // The link reports a peer that is down, and the peer of an earlier release has no content.
+      const isAbsent = isUnreachable(code) || code === 'ERR_UNKNOWN_METHOD' || code === 'ERR_CLOSED';
+      if (isAbsent) peer.fetch.later();
+      else if (code !== peer.warned) {
+        peer.warned = code;
+        this.#parts.log.warn(
+          { peer: peer.id, code },
+          `cannot replicate an attachment with replica ${peer.id}: ${message}`,
+        );
+      }
+      return false;
+    }
+  }
+}
+
+function gone(): BaristaError {
+  return new BaristaError('ERR_NO_CONTENT', 'the content was removed, or is corrupt');
+}

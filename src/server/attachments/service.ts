@@ -1,0 +1,203 @@
+import { setImmediate as yieldTurn } from 'node:timers/promises';
+import { isContent } from '../../attachments/reference.js';
+import { BaristaError, toBaristaError } from '../../base/errors.js';
+import type { ReplicaId } from '../../base/ids.js';
+import { type Done, fail, succeed } from '../../base/outcome.js';
+import type { Answering, AttachmentCallName } from '../../kv/core/calls.js';
+import { Archive } from '../../kv/core/compaction/archive.js';
+import type * as messages from '../../kv/core/messages/attachment.js';
+import type { FlushedStorage } from '../../kv/core/ports.js';
+import { VersionVector } from '../../kv/core/version-vector.js';
+import type { Driver } from '../../kv/driver/driver.js';
+import type { KvOperation } from '../../kv/machine/kv.js';
+import { Collector } from './collector.js';
+import type { ContentStore } from './content-store.js';
+import type { Files } from './files.js';
+import { COLLECT_MS_MAX, FIRST_COLLECT_MS_MAX } from './limits.js';
+import { findReferences, type Keys, nameIn } from './references.js';
+import { type ReachablePeer, Replicator, type ReplicatorParts } from './replicator.js';
+
+/** A check replies once it has hashed this much content, or has run this long. */
+const CHECK_BYTES = 64 * 1024 * 1024;
+const CHECK_MS = 1_000;
+
+interface AttachmentParts extends Pick<ReplicatorParts, 'store' | 'reach' | 'log'> {
+  readonly files: Files;
+  readonly storage: FlushedStorage<KvOperation>;
+  readonly driver: Driver;
+  readonly graceMs: number;
+}
+
+/** The state of a replica's attachments, for operators. */
+export interface AttachmentCounts {
+  /** The number and the size of the distinct contents that it holds. */
+  readonly count: number;
+  readonly bytes: number;
+  /** The number of references whose content it is waiting for. */
+  readonly missing: number;
+  /** Totals since the start. */
+  readonly collected: number;
+  readonly corrupt: number;
+}
+
+/** Serves, replicates and collects the content of a replica's attachments. */
+export class AttachmentService {
+  readonly #parts: AttachmentParts;
+  readonly store: ContentStore;
+  readonly #keys: Keys;
+  readonly #replicator: Replicator;
+  readonly #collector: Collector;
+  readonly #closing = new AbortController();
+  #timer: NodeJS.Timeout;
+  #pass: Promise<void> | null = null;
+  /** True once the keys have been searched for references. Later ones are noted as they are stored. */
+  #isSearched: boolean;
+
+  readonly calls: Answering<KvOperation, Uint8Array, AttachmentCallName> = {
+    writeAttachment: (request, done) =>
+      settle(
+        this.store.write(request).then((received) => ({ received })),
+        done,
+      ),
+    readAttachment: (request, done) => settle(this.#read(request), done),
+    missingAttachments: ({ skip }, done) => done(succeed({ missing: this.#replicator.list(skip) })),
+    checkAttachments: ({ after }, done) => settle(this.#check(after), done),
+  };
+
+  constructor(parts: AttachmentParts) {
+    const { store, storage, driver, graceMs } = parts;
+    this.#parts = parts;
+    this.store = store;
+    this.#keys = new Archive(storage, 0, new VersionVector());
+    this.#replicator = new Replicator({ ...parts, peers: () => reachablePeers(driver) });
+    this.#collector = new Collector({
+      ...parts,
+      keys: this.#keys,
+      conflicts: () => driver.retainedConflicts().flatMap((conflict) => nameIn(conflict) ?? []),
+      isCurrent: () => !driver.observe().isBehind,
+      onFound: (name) => this.#replicator.want(name),
+      signal: this.#closing.signal,
+    });
+    store.onStored = (name) => {
+      this.#collector.touch(name);
+      this.#replicator.stored(name);
+    };
+    storage.onStored = (write) => {
+      const name = nameIn(write);
+      if (name === null) return;
+      this.#collector.touch(name);
+      this.#replicator.want(name);
+    };
+    this.#isSearched = storage.keyCount === 0 && storage.size === 0;
+    // The first search only resumes replication. A client may be about to refer to content that it has uploaded.
+    const firstMs = Math.min(graceMs / 2, FIRST_COLLECT_MS_MAX);
+    this.#timer = store.isUsed ? this.#later(0, false, firstMs) : this.#later(firstMs, true);
+  }
+
+  counts(): AttachmentCounts {
+    const { count, bytes, corrupt } = this.store;
+    return { count, bytes, corrupt, missing: this.#replicator.missing, collected: this.#collector.collected };
+  }
+
+  /** Resolves when nothing uses the storage or the files any more. */
+  async close(): Promise<void> {
+    clearTimeout(this.#timer);
+    this.#closing.abort();
+    await Promise.all([this.store.close(), this.#replicator.close(), this.#pass]);
+  }
+
+  /** True if the replica is known to have neither content nor references. */
+  get #isUnused(): boolean {
+    return this.#isSearched && !this.store.isUsed && this.#replicator.missing === 0;
+  }
+
+  #later(
+    delayMs: number,
+    collects: boolean,
+    nextMs = Math.min(this.#parts.graceMs / 2, COLLECT_MS_MAX),
+  ): NodeJS.Timeout {
+    return setTimeout(() => {
+      this.#pass = this.#run(collects).then(() => {
+        if (!this.#closing.signal.aborted) this.#timer = this.#later(nextMs, true);
+      });
+    }, delayMs).unref();
+  }
+
+  async #run(collects: boolean): Promise<void> {
+    if (this.#isUnused) return;
+    try {
+      const forget = this.#replicator.forgetting();
+      const referenced = await this.#collector.search();
+      this.#isSearched = true;
+      forget(referenced);
+      if (collects) await this.#collector.collect(referenced);
+    } catch (thrown) {
+      const { code, message } = toBaristaError(thrown);
+      if (!this.#closing.signal.aborted) this.#parts.log.warn({ code }, `cannot collect attachments: ${message}`);
+    }
+  }
+
+  async #read({
+    name,
+    offset,
+    bytesMax,
+    replicates,
+  }: messages.ReadAttachmentRequest): Promise<messages.ReadAttachmentReply> {
+    if (!isContent(name)) throw new BaristaError('ERR_PROTOCOL', 'the attachment has an invalid hash or size');
+    this.#collector.touch(name);
+    const bytes = await this.store.read(name, offset, bytesMax);
+    if (bytes !== null) return { bytes, received: name.size };
+    this.#checkOpen();
+    // A caller cannot make the replica fetch content that its key does not refer to.
+    if (this.#isReferenced(name)) this.#replicator.want(name);
+    // Two replicas that both miss the content would otherwise keep asking each other.
+    if (!replicates) this.#replicator.hurry(name);
+    return { bytes, received: await this.store.received(name) };
+  }
+
+  #isReferenced({ key, hash, size }: messages.AttachmentName): boolean {
+    const { storage } = this.#parts;
+    return [storage.base(key), ...storage.history(key)].some((write) => {
+      const name = write && nameIn(write);
+      return name?.hash === hash && name.size === size;
+    });
+  }
+
+  async #check(after: string | null): Promise<messages.CheckAttachmentsReply> {
+    const missing: messages.AttachmentName[] = [];
+    let intact = 0;
+    if (this.#isUnused) return { intact, missing, upTo: null };
+    const until = performance.now() + CHECK_MS;
+    for (let from = after; ; await yieldTurn()) {
+      this.#checkOpen();
+      const { found, upTo } = findReferences(this.#keys, from, CHECK_BYTES);
+      for (const { name } of found.filter(({ isCurrent }) => isCurrent)) {
+        if (await this.store.check(name)) intact += 1;
+        else {
+          missing.push(name);
+          this.#replicator.want(name);
+        }
+      }
+      if (upTo === null || missing.length > 0 || performance.now() >= until) return { intact, missing, upTo };
+      from = upTo;
+    }
+  }
+
+  #checkOpen(): void {
+    if (this.#closing.signal.aborted) throw new BaristaError('ERR_CLOSED', 'the replica is closing');
+  }
+}
+
+function reachablePeers(driver: Driver): readonly ReachablePeer[] {
+  return [...(driver.peers as Set<ReplicaId>)].flatMap((id) => {
+    const link = driver.linkTo(id);
+    return link?.works === true ? [{ id, address: link.address, needsPushes: link.oneWay === 'out' }] : [];
+  });
+}
+
+function settle<T>(work: Promise<T>, done: Done<T>): void {
+  work.then(
+    (value) => done(succeed(value)),
+    (thrown: unknown) => done(fail(toBaristaError(thrown))),
+  );
+}

@@ -28,6 +28,8 @@ const SLOW = [
   'tests/lab/sim/group-runs.test.ts',
   'tests/lab/sim/group-small-worlds.test.ts',
   'tests/lab/sim/slow-links.test.ts',
+  'tests/master/picture/browser.test.ts',
+  'tests/master/picture/command-line.test.ts',
   'tests/rpc/hostile-input.test.ts',
   'tests/rpc/slow-links.test.ts',
   'tests/search/property/',

@@ -28,9 +28,9 @@ export function captionsOf(event: RunEvent): readonly Caption[] {
     case 'elected':
       return [describeElection(event)];
     case 'deposed':
-      return [{ tone: 'group', text: `${event.replica} is no longer the leader` }];
+      return [{ tone: 'group', text: `${subject(event.replica)} is no longer the leader` }];
     case 'exited':
-      return [{ tone: 'bad', text: `${event.replica} exited unexpectedly` }];
+      return [{ tone: 'bad', text: `${subject(event.replica)} exited unexpectedly` }];
   }
 }
 
@@ -69,23 +69,25 @@ export function formatVector(vector: VersionVector): string {
   return `[${entries.map(([origin, time]) => `${origin}:${time}`).join(' ')}]`;
 }
 
-function describeRequest({ replica, reply }: Request): readonly Caption[] {
+function describeRequest({ replica, reply, isResent }: Request): readonly Caption[] {
   switch (reply.kind) {
     case 'accepted':
       return [{ tone: 'write', text: `stamped ${nameStamp(reply.stamp)}` }];
     case 'found':
-      return [{ tone: 'note', text: `${replica} has ${nameStamp(reply.stamp)}` }];
+      return [{ tone: 'note', text: `${subject(replica)} has ${nameStamp(reply.stamp)}` }];
     case 'absent':
-      return [{ tone: 'note', text: `${replica} has no value` }];
+      return [{ tone: 'note', text: `${subject(replica)} has no value` }];
     case 'committed':
-      return [{ tone: 'group', text: `committed at index ${reply.index}` }];
+      return [{ tone: 'group', text: `${isResent ? 'a delayed write is ' : ''}committed at index ${reply.index}` }];
     case 'group-read':
-      return [{ tone: 'note', text: `${replica} reads at index ${reply.index}` }];
+      return [{ tone: 'note', text: `${subject(replica)} reads at index ${reply.index}` }];
     case 'failed':
       return [{ tone: 'bad', text: `${reply.code} at ${replica}` }];
     case 'missing': {
       const more = reply.writes.length - MISSING_SHOWN_MAX;
-      const texts = reply.writes.slice(0, MISSING_SHOWN_MAX).map((write) => `${replica} is missing ${describe(write)}`);
+      const texts = reply.writes
+        .slice(0, MISSING_SHOWN_MAX)
+        .map((write) => `${subject(replica)} is missing ${describe(write)}`);
       if (more > 0) texts.push(`… and writes of ${counted(more, 'more origin')}`);
       return texts.map((text) => ({ tone: 'bad', text }));
     }
@@ -95,12 +97,14 @@ function describeRequest({ replica, reply }: Request): readonly Caption[] {
 function describeExchange({ replica, peers, before, after }: Exchange): readonly Caption[] {
   const reached = peers.filter(({ error }) => error === null).map(({ id }) => id);
   const captions = peers.flatMap(({ id, error }): Caption[] =>
-    error === null ? [] : [{ tone: 'bad', text: `${replica} cannot pull from ${id}: ${error}` }],
+    error === null ? [] : [{ tone: 'bad', text: `${subject(replica)} cannot pull from ${id}: ${error}` }],
   );
   if (before.dominates(after)) return captions;
-  const title = reached.length > 0 ? `${replica} pulls from ${reached.join(', ')}` : `${replica} gets writes meanwhile`;
   const origins = after.sorted().filter(([, time]) => time > 0);
   const changed = origins.filter(([origin, time]) => before.get(origin) !== time).map(([origin]) => origin);
+  const isOwn = changed.every((origin) => origin.startsWith(`${replica}#`));
+  const unrequested = isOwn ? 'advances its vector' : 'syncs in the background';
+  const title = `${subject(replica)} ${reached.length > 0 ? `pulls from ${reached.join(', ')}` : unrequested}`;
   const part = (vector: VersionVector): string =>
     `[${changed.map((origin) => `${origin}:${vector.get(origin)}`).join(' ')} …]`;
   const format = origins.length <= WHOLE_VECTOR_MAX || changed.length === origins.length ? formatVector : part;
@@ -110,14 +114,22 @@ function describeExchange({ replica, peers, before, after }: Exchange): readonly
 function describeLoss({ replica, key, rule, lost, winner }: Loss): readonly Caption[] {
   const fate = { overwritten: 'loses', inapplicable: 'has no effect', late: 'is applied late' }[rule];
   return [
-    { tone: 'conflict', text: `conflict on ${key}, found at ${replica}` },
+    { tone: 'conflict', text: `conflict on ${key}, reported by ${replica}` },
     ...(winner === null || rule === 'late' ? [] : [{ tone: 'output', text: `wins: ${describe(winner)}` } as const]),
     { tone: 'note', text: `${fate}: ${describe(lost)}` },
   ];
 }
 
 function describeElection({ replica, term, isTransfer }: Election): Caption {
-  return { tone: 'group', text: `${replica} is elected leader for term ${term}${isTransfer ? ', by transfer' : ''}` };
+  return {
+    tone: 'group',
+    text: `${subject(replica)} is elected leader for term ${term}${isTransfer ? ', by transfer' : ''}`,
+  };
+}
+
+/** A number at the start of a sentence would read as a count. */
+function subject(replica: string): string {
+  return /^\d+$/.test(replica) ? `replica ${replica}` : replica;
 }
 
 function describe({ stamp, source }: NamedWrite): string {

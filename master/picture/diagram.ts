@@ -17,6 +17,8 @@ const CAPTION_LINES_MAX = 4;
 const INDENT_CELLS = 2;
 /** The names of the lanes are repeated after about this height, so that a still picture shows them on every screen. */
 const HEADER_PERIOD = 1_000;
+/** No names are repeated among these. */
+const LAST_ROWS = 8;
 
 /** A horizontal slice of the picture, as SVG elements whose coordinates start at its top. */
 export interface Slice {
@@ -54,7 +56,9 @@ export function drawDiagram(recording: Recording): Diagram {
     .reduce((cells, caption) => Math.max(cells, cellsOf(visible(caption.text)) + indentOf(caption)), 0);
   const cells = Math.min(CAPTION_CELLS_MAX, Math.max(CAPTION_CELLS_MIN, longest));
   const lanes = new Lanes(recording.lanes, steps, left + Math.ceil(cells * CELL) + 8);
-  if (lanes.omitted > 0) summary.push({ tone: 'note', text: `${counted(lanes.omitted, 'more line')} not drawn.` });
+  if (lanes.omitted > 0)
+    summary.push({ tone: 'note', text: `No line is drawn for ${counted(lanes.omitted, 'participant')}.` });
+  if (!recording.isFinished) summary.push({ tone: 'bad', text: `The run was interrupted at line ${totals.lastLine}.` });
   const width = Math.max(lanes.right + MARGIN, summary.length > 1 ? 860 : 480);
   const sheet = { recording, rows, lanes, left, cells, width };
   const plain = drawBody(sheet, false);
@@ -92,13 +96,15 @@ function drawBody({ recording, rows, lanes, left, cells, width }: Sheet, repeats
   for (const [i, row] of rows.entries()) {
     const step = row.steps[0] as Step;
     const isNewStep = !bands.has(step);
-    if (isNewStep && repeatsHeader && y - headerAt > HEADER_PERIOD && rows.length - i > 8) {
+    const isDue = y - headerAt > (isNewStep ? HEADER_PERIOD : 1.25 * HEADER_PERIOD);
+    if (repeatsHeader && isDue && rows.length - i > LAST_ROWS) {
       fronts.push(strip('paper', 0, y + 1, lanes.headerHeight - 1) + lanes.header(y));
       y += lanes.headerHeight;
       headerAt = y;
     }
     const top = y;
-    if (isNewStep) backs.push(path('rule', `M0 ${top + 0.5}H${width}`));
+    if (isNewStep || (row.kind === 'command' && rows[i - 1]?.kind === 'detail'))
+      backs.push(path('rule', `M0 ${top + 0.5}H${width}`));
     const middle = top + ROW_PADDING + LINE_HEIGHT / 2;
     if (row.kind === 'command' || row.kind === 'fold') {
       fronts.push(text(left - 12, middle + 4, 'number', String(step.line)));

@@ -38,7 +38,11 @@ export class Lanes {
     this.omitted = present.length - this.#lanes.length;
     this.#isNarrow = this.#lanes.length > WIDE_LANES_MAX;
     const nameWidth = CELL * Math.max(0, ...this.#lanes.map(({ id }) => cellsOf(shortName(id))));
-    this.gap = this.#isNarrow ? 32 : 2 * Math.ceil(Math.max(68, nameWidth + 20) / 2);
+    this.gap = this.#isNarrow
+      ? this.#lanes.length > 3 * WIDE_LANES_MAX
+        ? 22
+        : 32
+      : 2 * Math.ceil(Math.max(68, nameWidth + 20) / 2);
     this.headerHeight = this.#isNarrow ? Math.ceil(nameWidth * 0.87) + 24 : 46;
     this.#positions = new Map(this.#lanes.map(({ id }, i) => [id, left + (i + 0.5) * this.gap]));
     this.right = left + this.#lanes.length * this.gap + (this.#isNarrow ? Math.ceil(nameWidth / 2) : 0);
@@ -75,14 +79,13 @@ export class Lanes {
     const replicas = this.#lanes.filter(({ role }) => role === 'replica');
     const walls = replicas.slice(1).flatMap(({ id }, i) => {
       const x = (this.x(replicas[i]?.id) as number) + this.gap / 2;
-      const isSplit = ({ partitions }: Scene): string => {
-        const partOf = (lane: Lane): number => partitions.findIndex((ids) => ids.includes(lane.id));
+      const split = ({ partitions }: Scene): string => {
+        if (partitions.length < 2) return '';
+        const partOf = (replica: string): number => partitions.findIndex((ids) => ids.includes(replica));
         // A replica that is down is in no partition, so compare with the nearest one to the left that is up.
-        const left = replicas.slice(0, i + 1).findLast((lane) => partOf(lane) >= 0);
-        const own = partitions.findIndex((ids) => ids.includes(id));
-        return own >= 0 && left !== undefined && partOf(left) !== own ? 'wall' : '';
+        const left = replicas.slice(0, i + 1).findLast((lane) => partOf(lane.id) >= 0);
+        return partOf(id) >= 0 && left !== undefined && partOf(left.id) !== partOf(id) ? 'wall' : '';
       };
-      const split = (scene: Scene): string => (scene.partitions.length > 1 ? isSplit(scene) : '');
       return spans(moments, bottom, split).map(({ top, end }) => wall(x, top, end));
     });
     const lines = this.#lanes.flatMap(({ id, role }) => {

@@ -19,8 +19,9 @@ export const LEGEND = {
   'anti-entropy': shape.diamond(ORIGIN),
   'missing write': shape.missing({ x: 4, y: 0 }, { x: 28, y: 0 }, 5),
   conflict: shape.triangle(ORIGIN),
-  'losing write': shape.badge(ORIGIN, 'write', true, '1') + strike(ORIGIN),
-  failure: shape.cross(ORIGIN),
+  'losing write': shape.badge({ x: 8, y: 0 }, 'write', true, '1') + shape.flag({ x: 8, y: 0 }, 8),
+  'failed request': shape.cross(ORIGIN),
+  killed: shape.end(ORIGIN),
   link: shape.link({ x: 2, y: 0 }, { x: 24, y: 0 }, false, 13),
   'broken link': shape.link({ x: 0, y: 0 }, { x: 26, y: 0 }, true, 13),
   partition: shape.wall(13, -9, 9),
@@ -64,8 +65,11 @@ export class Marks {
     const points = actors.flatMap((id) => this.#at(id, y) ?? []);
     const [a, b] = points;
     if (a === undefined) return;
-    const isUnreachable = command.startsWith('get') && output.some((line) => line.endsWith(':ERR_CONN'));
-    if (error !== null || isUnreachable || command === 'killServer') return this.#add('failure', shape.cross(a));
+    const isUnlinked = command.startsWith('get') && output.some((line) => line.endsWith(':ERR_CONN'));
+    if (isUnlinked || error?.startsWith('ERR_CONN') === true) return this.#add('failed request', shape.cross(a));
+    // A command that was refused has not touched its participants.
+    if (error !== null) return;
+    if (command === 'killServer') return this.#add('killed', shape.end(a));
     if (command.startsWith('join') || command === 'restartServer' || command === 'resume') {
       this.over.push(shape.bar(a));
       if (b !== undefined) this.#add('link', shape.link(a, b, false, 0));
@@ -83,7 +87,7 @@ export class Marks {
     if (at === undefined) return;
     switch (event.kind) {
       case 'request':
-        return this.#request(event, at, this.#at(step.actors[0], y));
+        return this.#request(event, at, event.isResent ? undefined : this.#at(step.actors[0], y));
       case 'exchange':
         return this.#exchange(event, at);
       case 'conflict':
@@ -96,13 +100,12 @@ export class Marks {
       case 'deposed':
         return this.#add('steps down', shape.star(at, false));
       case 'exited':
-        return this.#add('failure', shape.cross(at));
+        return this.#add('killed', shape.end(at));
     }
   }
 
   #request({ reply, isWrite }: Request, at: Point, client: Point | undefined): void {
-    const number = 'stamp' in reply ? String(reply.stamp.acceptTime) : 'index' in reply ? String(reply.index) : '';
-    const label = number.length <= BADGE_DIGITS_MAX ? number : '';
+    const label = 'stamp' in reply ? labelOf(reply.stamp.acceptTime) : 'index' in reply ? labelOf(reply.index) : '';
     const isRefused = reply.kind === 'failed' || reply.kind === 'missing';
     const hue = isRefused ? 'bad' : 'index' in reply ? 'group' : isWrite ? 'write' : 'ink';
     if (client !== undefined && client.x !== at.x) {
@@ -120,7 +123,7 @@ export class Marks {
         this.under.push(shape.missing(from, at, 12));
       }
     }
-    if (isRefused) return this.#add('failure', shape.cross(at));
+    if (isRefused) return this.#add('failed request', shape.cross(at));
     const name = isWrite ? 'write' : 'read';
     this.#add(hue === 'group' ? `group ${name}` : name, shape.badge(at, hue, isWrite, label));
   }
@@ -130,16 +133,19 @@ export class Marks {
       const from = this.#at(id, at.y - SLANT);
       if (from === undefined) continue;
       const hue = error === null ? 'sync' : 'bad';
-      this.under.push(shape.arrow(from, at, `${hue} ${hasNews ? 'bold' : 'faint'}`) + shape.dot(from, hue));
+      this.under.push(
+        shape.arrow(from, at, `${hue} ${hasNews || error !== null ? 'bold' : 'faint'}`) + shape.dot(from, hue),
+      );
     }
-    if (before.dominates(after)) this.#add('failure', shape.cross(at));
+    if (before.dominates(after)) this.#add('failed request', shape.cross(at));
     else this.#add('anti-entropy', shape.diamond(at));
   }
 
   #conflict({ lost, rule }: Loss, at: Point): void {
     this.#add('conflict', shape.triangle(at));
     const loser = this.#write(lost.stamp);
-    if (loser !== undefined && rule !== 'late') this.#add('losing write', strike(loser));
+    if (loser !== undefined && rule !== 'late')
+      this.#add('losing write', shape.flag(loser, shape.badgeRadius(labelOf(lost.stamp.acceptTime))));
   }
 
   #add(name: SymbolName, svg: string): void {
@@ -157,7 +163,6 @@ export class Marks {
   }
 }
 
-/** Marks a write that lost a conflict. */
-function strike({ x, y }: Point): string {
-  return shape.path('conflict line heavy', `M${x - 11} ${y + 11}l22 -22`);
+function labelOf(number: number): string {
+  return String(number).length <= BADGE_DIGITS_MAX ? String(number) : '';
 }

@@ -10,7 +10,7 @@ import { DETAILS_MAX, ENTRIES_MAX, EVENTS_MAX } from './limits.js';
 import { leaderOf, Probe } from './probe.js';
 import type { ReplicaTotals, Reply, RunEvent, Step, Totals } from './recording.js';
 import type { Stage } from './stage.js';
-import type { Inspect, Listener } from './tap.js';
+import type { Inspect, Listener, Sender } from './tap.js';
 import { clipped } from './text.js';
 import { WriteIndex } from './write-index.js';
 
@@ -69,17 +69,18 @@ export class Observer implements Listener {
     this.#reserve(this.running.step)({ kind: 'exited', replica });
   }
 
-  called(replica: string, name: string, request: unknown): Observe | null {
+  called(replica: string, by: Sender, name: string, request: unknown): Observe | null {
     const { running } = this;
     switch (name) {
       case 'write':
-      case 'agree':
         running.hasWritten = true;
         return this.#request(replica, name, running);
+      case 'agree':
+        return this.#request(replica, name, running, by === 'master');
       case 'read':
         return running.hasWritten ? null : this.#request(replica, name, running);
       case 'readNode':
-        return (request as { readonly at: string }).at === 'here' ? null : this.#request(replica, name, running);
+        return by === 'master' ? null : this.#request(replica, name, running);
       case 'stabilize':
         return this.#pull(replica, request as StabilizeRequest, running.step);
       case 'groupState':
@@ -116,13 +117,18 @@ export class Observer implements Listener {
       else this.#reserve(step)(exchange);
     }
     for (const [i, { conflicts }] of findings.entries()) this.#addConflicts(due[i] as string, conflicts, step);
+    this.noteFollowers(step);
+    this.#isTransferring = false;
+  }
+
+  /** Completes the elections of a step with the members that follow their winners now. */
+  noteFollowers(step: Step): void {
     for (const event of step.events) {
       if (event?.kind !== 'elected') continue;
       const follows = ([id, state]: [string, GroupStatus]): boolean =>
         id !== event.replica && leaderOf(state) === event.replica && this.#stage.isRunning(id);
       event.followers = [...this.#members].filter(follows).map(([id]) => id);
     }
-    this.#isTransferring = false;
   }
 
   /** Updates the vectors of the totals. */
@@ -175,7 +181,7 @@ export class Observer implements Listener {
     }
   }
 
-  #request(replica: string, name: string, { line, text, step }: Running): Observe {
+  #request(replica: string, name: string, { line, text, step }: Running, isResent = false): Observe {
     const add = this.#reserve(step);
     const isWrite = name === 'write' || name === 'agree';
     return (outcome) => {
@@ -189,7 +195,7 @@ export class Observer implements Listener {
         totals.vector.raise(reply.stamp.origin, reply.stamp.acceptTime);
         if (this.remembersWrites) this.#writes.add(reply.stamp, line, text);
       }
-      if (step !== null) add({ kind: 'request', replica, isWrite, reply });
+      if (step !== null) add({ kind: 'request', replica, isWrite, isResent, reply });
     };
   }
 

@@ -16,6 +16,9 @@ const LOCAL_COMMANDS: ReadonlySet<string> = new Set([
   ...['get', 'breakConnection', 'createConnection', 'printStore', 'printLog', 'printClock', 'printMembers'],
 ]);
 
+/** The commands that let the group settle before they take effect. */
+const FAULT_COMMANDS: ReadonlySet<string> = new Set(['breakConnection', 'killServer', 'pause']);
+
 export interface RecorderOptions {
   readonly title: string;
   readonly range: LineRange | null;
@@ -43,7 +46,8 @@ export class Recorder {
   #pending: { readonly step: Step; readonly isDrawn: boolean }[] = [];
   /** Holds the scene and the contents before the first step that is drawn; null until they are read. */
   #baseline: Step | null = null;
-  #comment = '';
+  #comments: string[] = [];
+  #isFinished = false;
 
   constructor(options: RecorderOptions) {
     this.#options = options;
@@ -64,7 +68,8 @@ export class Recorder {
     if (words?.length === 0) {
       // Only the comment directly above a command belongs to it.
       const comment = text.trim().replace(/^#+\s*/, '');
-      this.#comment = comment === '' || !isDrawn ? '' : clipped(`${this.#comment} ${comment}`.trim());
+      if (text.trim() === '' || !isDrawn) this.#comments = [];
+      else if (comment !== '' && this.#comments.length < DETAILS_MAX) this.#comments.push(clipped(comment));
       return null;
     }
     this.observer.remembersWrites = !isOver;
@@ -88,7 +93,7 @@ export class Recorder {
       this.#pending.push({ step, isDrawn });
       if (isDrawn) this.#steps.push(step);
     }
-    this.#comment = '';
+    if (this.#comments.length > 0) this.#comments = [];
     const text = step?.text ?? parsed.text;
     this.observer.running = { line, text, step: isDrawn ? step : null, hasWritten: false };
   }
@@ -119,6 +124,10 @@ export class Recorder {
     let opening: Scene | null = null;
     for (const { step, isDrawn } of pending) {
       if (isDrawn) opening ??= this.#scene();
+      if (FAULT_COMMANDS.has(step.command)) {
+        this.observer.noteFollowers(step);
+        step.earlier.push(...step.events.splice(0).filter((event) => event !== null));
+      }
       if (step.error === null) this.#stage.apply(step.command, step.actors);
       if (isDrawn) step.scene = this.#scene();
     }
@@ -143,6 +152,7 @@ export class Recorder {
   async finish(): Promise<void> {
     await this.catchUp();
     await this.observer.readVectors();
+    this.#isFinished = true;
   }
 
   /** Returns what was recorded so far. */
@@ -153,7 +163,15 @@ export class Recorder {
       if (first?.contents.has(id) === false) first.contents.set(id, contents);
     }
     const opening = this.#baseline?.scene ?? this.#scene();
-    return { title, range, opening, lanes: this.#stage.lanes, steps: this.#steps, totals: this.observer.totals };
+    return {
+      title,
+      range,
+      opening,
+      lanes: this.#stage.lanes,
+      steps: this.#steps,
+      totals: this.observer.totals,
+      isFinished: this.#isFinished,
+    };
   }
 
   #affectedBy({ command, events }: Step): readonly string[] {
@@ -168,9 +186,10 @@ export class Recorder {
       line,
       command,
       text,
-      comment: this.#comment,
+      comments: [...this.#comments],
       actors,
       events: [],
+      earlier: [],
       output: [],
       remarks: [],
       omitted: { events: 0, output: 0, conflicts: 0 },

@@ -36,6 +36,8 @@ export interface Request {
   readonly kind: 'request';
   readonly replica: string;
   readonly isWrite: boolean;
+  /** True if the master resent it for an earlier command, since the replica was paused then. */
+  readonly isResent: boolean;
   readonly reply: Reply;
 }
 
@@ -51,7 +53,7 @@ export interface Exchange {
 
 export interface Loss {
   readonly kind: 'conflict';
-  /** The first replica that reported the conflict. */
+  /** A replica that reported the conflict. */
   readonly replica: string;
   readonly key: string;
   readonly rule: LossRule;
@@ -109,11 +111,13 @@ export interface Step {
   readonly command: string;
   readonly text: string;
   /** The comment lines above the command. */
-  readonly comment: string;
+  readonly comments: readonly string[];
   /** The arguments that may name participants. */
   readonly actors: readonly string[];
   /** An entry is null while its call is in flight. */
   readonly events: (RunEvent | null)[];
+  /** The events that happened before the command took effect. */
+  readonly earlier: RunEvent[];
   readonly output: string[];
   readonly remarks: string[];
   /** The numbers of items beyond the limits. */
@@ -149,6 +153,8 @@ export interface Recording {
   readonly opening: Scene;
   readonly steps: readonly Step[];
   readonly totals: Totals;
+  /** False if the run was interrupted. */
+  readonly isFinished: boolean;
   /** The lines that the user asked for; null: all. */
   readonly range: LineRange | null;
 }

@@ -47,39 +47,52 @@ function runsOf(steps: readonly Step[]): readonly (readonly Step[])[] {
   for (const step of steps) {
     const run = runs.at(-1);
     const last = run?.at(-1);
-    if (last?.command === step.command && step.comment === '' && isRoutine(last) && isRoutine(step)) run?.push(step);
+    if (last?.command === step.command && step.comments.length === 0 && isRoutine(last) && isRoutine(step))
+      run?.push(step);
     else runs.push([step]);
   }
   return runs;
 }
 
-function isRoutine({ output, remarks, error, events }: Step): boolean {
+function isRoutine({ output, remarks, error, events, earlier }: Step): boolean {
   const isAccepted = (event: RunEvent | null): boolean =>
     event?.kind === 'request' && (event.reply.kind === 'accepted' || event.reply.kind === 'committed');
-  return output.length === 0 && remarks.length === 0 && error === null && events.every(isAccepted);
+  return output.length + remarks.length + earlier.length === 0 && error === null && events.every(isAccepted);
 }
 
 function rowsOfStep(step: Step, before: Scene, isFirst: boolean): readonly Row[] {
-  const steps = [step];
   const all = step.events.filter((event) => event !== null);
-  const events = all.filter((event) => event.kind !== 'exchange' || !isIdle(event));
-  const idle = all.reduce(
-    (sum, event) => sum + (event.kind === 'exchange' && isIdle(event) ? event.peers.length : 0),
-    0,
-  );
-  // Leadership changes at the row of its event, and everything else at the row of the command.
-  let leaders = before.leaders.filter((id) => step.scene.lives.get(id) === 'running');
+  const events = inCausalOrder(all.filter((event) => event.kind !== 'exchange' || !isIdle(event)));
+  const idle = all.flatMap((event) => (event.kind === 'exchange' && isIdle(event) ? event.peers : [])).length;
   const rows: Row[] = [];
+  // Leadership changes at the row of its event, and everything else at the row of the command.
+  let scene = before;
   const add = (kind: Row['kind'], captions: readonly Caption[], event: RunEvent | null): void => {
-    if (event?.kind === 'elected' || event?.kind === 'deposed') leaders = leaders.filter((id) => id !== event.replica);
-    if (event?.kind === 'elected') leaders = [...leaders, event.replica];
-    rows.push({ kind, steps, captions, event, scene: kind === 'comment' ? before : { ...step.scene, leaders } });
+    if (event?.kind === 'elected' || event?.kind === 'deposed') {
+      const others = scene.leaders.filter((id) => id !== event.replica);
+      scene = { ...scene, leaders: event.kind === 'elected' ? [...others, event.replica] : others };
+    }
+    rows.push({ kind, steps: [step], captions, event, scene });
   };
-  if (step.comment !== '') add('comment', [{ tone: 'comment', text: step.comment }], null);
+  for (const event of inCausalOrder(step.earlier)) add('detail', captionsOf(event), event);
+  const comments = step.comments.map((text): Caption => ({ tone: 'comment', text }));
+  if (comments.length > 0) add('comment', comments, null);
+  scene = { ...step.scene, leaders: scene.leaders };
   const command = [{ tone: 'command', text: step.text } as const, ...partitionsOf(isFirst ? null : before, step.scene)];
-  const own = events[0]?.kind === 'request' ? (events.shift() as RunEvent) : null;
+  const own = events[0]?.kind === 'request' && !events[0].isResent ? (events.shift() as RunEvent) : null;
   add('command', own === null ? command : [...command, ...captionsOf(own)], own);
   for (const event of events) add('detail', captionsOf(event), event);
   const last = rows.pop() as Row;
   return [...rows, { ...last, captions: [...last.captions, ...resultsOf(step, idle)], scene: step.scene }];
+}
+
+/** Members are polled together, so the successor of a leader that transferred its role may be noticed first. */
+function inCausalOrder(observed: readonly RunEvent[]): RunEvent[] {
+  const events = [...observed];
+  for (const [i, event] of observed.entries()) {
+    const next = observed[i + 1];
+    const isReversed = event.kind === 'elected' && event.isTransfer && next?.kind === 'deposed';
+    if (isReversed && next.replica !== event.replica) events.splice(i, 2, next, event);
+  }
+  return events;
 }

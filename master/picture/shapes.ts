@@ -67,6 +67,17 @@ export function triangle({ x, y }: Point): string {
   return path('conflict hollow', `M${x} ${y - 9}l9 16h-18Z`) + text(x, y + 5, 'conflict label', '!');
 }
 
+/** A small `triangle` at the shoulder of a write that lost a conflict. `radius` is that of its badge. */
+export function flag({ x, y }: Point, radius: number): string {
+  return `<g transform="translate(${x + radius + 5} ${y - 5}) scale(0.75)">${triangle({ x: 0, y: 0 })}</g>`;
+}
+
+/** The end of a replica's process. */
+export function end({ x, y }: Point): string {
+  const box = `<rect class="bad solid" x="${x - 7}" y="${y - 7}" width="14" height="14" rx="2"/>`;
+  return box + path('cut', `M${x - 3.5} ${y - 3.5}l7 7m0 -7l-7 7`);
+}
+
 export function star({ x, y }: Point, isSolid: boolean): string {
   const points = Array.from({ length: 10 }, (_, i) => {
     const [radius, angle] = [i % 2 === 0 ? 11 : 4.8, (i * Math.PI) / 5];

@@ -25,6 +25,7 @@ text { fill: currentColor; white-space: pre; font-variant-ligatures: none; }
 .faint { opacity: 0.5; } .dashed { stroke-dasharray: 5 3; }
 .dotted { stroke-width: 2; stroke-linecap: round; stroke-dasharray: 0.1 5; }
 .halo { fill: none; stroke: var(--paper); stroke-width: 6; stroke-linecap: round; stroke-linejoin: round; }
+.cut { stroke: var(--paper); stroke-width: 2; stroke-linecap: round; }
 .lane { stroke: var(--lane); } .lane.replica { stroke-width: 2.5; } .lane.client { stroke-width: 1; }
 .lane.paused { stroke-width: 2.5; stroke-dasharray: 4 4; } .lane.down { stroke-dasharray: 1 6; }
 .lane.leader { stroke: var(--group); stroke-width: 6; }

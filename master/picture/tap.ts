@@ -6,6 +6,7 @@ import type { CallName } from '../../src/kv/core/calls.js';
 import type { Admin, ReplicaHandle, World } from '../world.js';
 import { PROBE_TIMEOUT_MS } from './limits.js';
 
+export type Sender = 'master' | 'client';
 type Name = CallName | GroupCallName;
 
 /** Makes a read-only call that the script cannot notice. Resolves with null if the replica does not answer it. */
@@ -17,7 +18,7 @@ export interface Listener {
   /** The replica's process exited without being killed. */
   exited(replica: string): void;
   /** Returns the function that receives the outcome of the call; null to ignore it. */
-  called(replica: string, name: Name, request: unknown): ((outcome: Outcome<unknown>) => void) | null;
+  called(replica: string, by: Sender, name: Name, request: unknown): ((outcome: Outcome<unknown>) => void) | null;
 }
 
 type Method = (...words: unknown[]) => void;
@@ -33,10 +34,10 @@ export function tapWorld(world: World, listener: Listener): World {
     let admin: Admin | null = null;
     return overlay(handle, {
       get admin(): Admin {
-        admin ??= tapConnection(handle.admin, id, listener);
+        admin ??= tapConnection(handle.admin, id, 'master', listener);
         return admin;
       },
-      connectClient: () => tapConnection(handle.connectClient(), id, listener),
+      connectClient: () => tapConnection(handle.connectClient(), id, 'client', listener),
     });
   };
   return overlay(world, { startReplica });
@@ -51,10 +52,15 @@ function inspectorOf(world: World, handle: ReplicaHandle): Inspect {
   };
 }
 
-function tapConnection<Connection extends object>(connection: Connection, id: string, listener: Listener): Connection {
+function tapConnection<Connection extends object>(
+  connection: Connection,
+  id: string,
+  by: Sender,
+  listener: Listener,
+): Connection {
   const methods = connection as Record<'call' | 'write' | 'read' | 'stabilize', Method>;
   const observed = (name: Name, request: unknown, done: Done<unknown>): Done<unknown> => {
-    const observe = listener.called(id, name, request);
+    const observe = listener.called(id, by, name, request);
     if (observe === null) return done;
     return (outcome) => {
       observe(outcome);

@@ -17,7 +17,7 @@ button[aria-disabled="true"] { color: var(--note); border-style: dashed; cursor:
 #current, h2, li { font-family: ui-monospace, Menlo, Consolas, "DejaVu Sans Mono", monospace; overflow-wrap: anywhere; }
 #current { font-weight: 700; } .hint { color: var(--note); font-size: 12px; }
 #replicas { overflow: auto; padding: 12px; display: grid; gap: 12px; align-content: start;
-  grid-template-columns: repeat(auto-fill, minmax(min(100%, 340px), 1fr)); }
+  grid-template-columns: repeat(auto-fill, minmax(min(100%, 300px), 1fr)); }
 section { padding: 10px 12px; border: 1px solid var(--rule); border-radius: 8px; background: var(--paper); }
 h2 { margin: 0; font-size: 14px; } h3 { margin: 8px 0 2px; font-size: 12px; }
 small { margin-left: 8px; color: var(--note); font: 12px system-ui, sans-serif; }

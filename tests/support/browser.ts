@@ -43,7 +43,10 @@ const OFFLINE_FLAGS = [
 /** Options for `chromium.launch`, and for `chromium.launchPersistentContext` when a profile must survive a restart. */
 export function chromiumOptions(flags: readonly string[] = []): LaunchOptions {
   if (executablePath === undefined) throw new Error('Chromium is not installed');
-  return { executablePath, headless: true, args: [...OFFLINE_FLAGS, ...flags] };
+  // GSettings would leave a file in XDG_RUNTIME_DIR, which no-orphans.ts takes for the record of a replica.
+  const { XDG_RUNTIME_DIR: _, ...inherited } = process.env;
+  const env = { ...inherited, GSETTINGS_BACKEND: 'memory' };
+  return { executablePath, env, headless: true, args: [...OFFLINE_FLAGS, ...flags] };
 }
 
 /** Launches a headless Chromium that can reach only localhost and 127.0.0.1. The caller closes it. */

@@ -1,7 +1,7 @@
 import type { Address } from '../src/base/address.js';
 import { connect } from '../src/client/connect.js';
 import { GroupAdmin } from '../src/client/group/group-admin.js';
-import { binary } from '../src/client/session/arguments.js';
+import { binary } from '../src/client/session/binary-codec.js';
 import { openReplica } from '../src/server/embedded.js';
 import { type EtcdGroup, startEtcdGroup } from './etcd-group.js';
 import { KEY_BYTES, keyOf, VALUE_BYTES, valueFor } from './load.js';

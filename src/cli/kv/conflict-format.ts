@@ -1,7 +1,8 @@
 import { formatOperation as formatLogged, formatMember } from '../../../master/format.js';
 import { printable } from '../../base/printable.js';
 import type { Author, Dismissal, Fate, Loss, Operation, PastBase, PastWrite } from '../../client/library.js';
-import { binary, encodeOperation } from '../../client/session/arguments.js';
+import { encodeOperation } from '../../client/session/arguments.js';
+import { binary } from '../../client/session/binary-codec.js';
 import { exactFields } from '../../formats/entry-json.js';
 import { stampFields, textOf } from './client-format.js';
 

@@ -1,7 +1,8 @@
 import { BaristaError, toBaristaError } from '../../base/errors.js';
 import type { GroupCallOptions } from '../group/call-options.js';
 import type { GroupSession } from '../group/group.js';
-import { binary, checkOptions, Deadline, type OptionNames } from '../session/arguments.js';
+import { checkOptions, Deadline, type OptionNames } from '../session/arguments.js';
+import { binary } from '../session/binary-codec.js';
 import { TIMEOUT_MS_MAX } from '../session/limits.js';
 import { admit } from './admission.js';
 import { type Queue, untilAborted } from './queue.js';

@@ -1,6 +1,4 @@
-import { types } from 'node:util';
-import { markAsUntransferable } from 'node:worker_threads';
-import { isWellFormed, Slab } from '../../base/byte-codec.js';
+import { isWellFormed } from '../../base/byte-codec.js';
 import { checkKey } from '../../base/checks.js';
 import { BaristaError, messageOf, toBaristaError } from '../../base/errors.js';
 import { compareKeys } from '../../base/ids.js';
@@ -356,16 +354,18 @@ export function encodeParts<V>(codec: ValueCodec<V>, parts: readonly BatchPart<V
     throw new BaristaError('ERR_BATCH', 'a batch must be an array of operations', { advice });
   }
   // One extra part is enough for `checkParts` to reject the batch.
-  const encoded = parts.slice(0, BATCH_PARTS_MAX + 1).map((part: BatchPart<V>) => {
-    if (part instanceof Promise) throw new BaristaError('ERR_BATCH', ALREADY_STARTED, { advice: USE_PARTS });
-    checkText(part?.key);
-    const operation = operationOf(part);
-    checkFields(operation);
-    return { key: part.key, operation: encodeOperation(codecOf(part, codec), operation) };
-  });
+  const encoded = parts.slice(0, BATCH_PARTS_MAX + 1).map((part: BatchPart<V>) => encodePart(codec, part));
   const wrong = checkParts(encoded);
   if (wrong !== null) throw wrong;
   return encoded;
+}
+
+export function encodePart<V>(codec: ValueCodec<V>, part: BatchPart<V>): CorePart<KvOperation> {
+  if (part instanceof Promise) throw new BaristaError('ERR_BATCH', ALREADY_STARTED, { advice: USE_PARTS });
+  checkText(part?.key);
+  const operation = operationOf(part);
+  checkFields(operation);
+  return { key: part.key, operation: encodeOperation(codecOf(part, codec), operation) };
 }
 
 function encode<V>(codec: ValueCodec<V>, operation: Operation<V>): KvOperation {
@@ -517,12 +517,6 @@ export const utf8: ValueCodec<string> = {
   decode: (bytes) => decoder.decode(bytes),
 };
 
-/**
- * Values share buffers. Marking these as untransferable makes a transfer to another thread copy them, so that the other
- * values keep their bytes.
- */
-const slab = new Slab(markAsUntransferable);
-
 /** Hints for converting other types to bytes. */
 const BYTES_HINTS: Readonly<Record<string, string>> = {
   'an ArrayBuffer': ': pass new Uint8Array(value)',
@@ -531,22 +525,24 @@ const BYTES_HINTS: Readonly<Record<string, string>> = {
   'a string': ': pass Buffer.from(value)',
 };
 
-/**
- * Stores bytes unchanged, copying them on write and on read. Short values that are read share a buffer, as with
- * `Buffer.from`, so take `byteOffset` into account.
- */
-export const binary: ValueCodec<Uint8Array> = {
-  name: 'binary',
-  concatenates: true,
-  encode: (value) => {
-    if (!types.isUint8Array(value)) {
-      const given = kindName(value);
-      throw new TypeError(`expected a Uint8Array, not ${given}${BYTES_HINTS[given] ?? ''}`);
-    }
-    return new Uint8Array(value);
-  },
-  decode: (bytes) => slab.copyOf(bytes),
-};
+/** The name of a built-in class, such as `Map`, also for an instance of another realm. */
+export function classOf(value: unknown): string {
+  return Object.prototype.toString.call(value).slice(8, -1);
+}
+
+/** Creates the codec that stores bytes unchanged. `copy` copies the bytes that are read. */
+export function binaryCodec(copy: (bytes: Uint8Array) => Uint8Array): ValueCodec<Uint8Array> {
+  const encode = (value: Uint8Array): Uint8Array => {
+    if (isBytes(value)) return new Uint8Array(value);
+    const given = kindName(value);
+    throw new TypeError(`expected a Uint8Array, not ${given}${BYTES_HINTS[given] ?? ''}`);
+  };
+  return { name: 'binary', concatenates: true, encode, decode: copy };
+}
+
+function isBytes(value: unknown): value is Uint8Array {
+  return ArrayBuffer.isView(value) && (value as Uint8Array)[Symbol.toStringTag] === 'Uint8Array';
+}
 
 const UNDEFINED_ADVICE = 'Pass a value that the codec accepts, or delete the key.';
 const ENCODE_ADVICE =
@@ -587,7 +583,7 @@ function codecOf<V>(part: object, other: ValueCodec<V>): ValueCodec<V> {
  */
 export function encodeToBytes<V>(codec: ValueCodec<V>, value: V): Uint8Array {
   const bytes: unknown = codec.encode(value);
-  if (types.isUint8Array(bytes)) return bytes;
+  if (isBytes(bytes)) return bytes;
   const advice = 'Its encode() must return a Uint8Array, such as new TextEncoder().encode(text).';
   const message = `the codec ${codec.name} returned ${kindName(bytes)} instead of bytes`;
   throw new BaristaError('ERR_INVALID_VALUE', message, { advice });

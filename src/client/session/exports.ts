@@ -50,8 +50,9 @@ export type {
   SqlTransactionOptions,
 } from '../sql/sql.js';
 export { SqlError, SqlOutcomeError } from '../sql/sql-error.js';
-export { binary, utf8 } from './arguments.js';
+export { utf8 } from './arguments.js';
 export type { Attachments, PutAttachmentOptions } from './attachments.js';
+export { binary } from './binary-codec.js';
 export type {
   AcceptedBatch,
   AcceptedWrite,

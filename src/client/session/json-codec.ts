@@ -1,7 +1,5 @@
-import { randomUUID } from 'node:crypto';
-import { types } from 'node:util';
 import { BaristaError } from '../../base/errors.js';
-import { checkOptions, UNCHECKED, utf8 } from './arguments.js';
+import { checkOptions, classOf, UNCHECKED, utf8 } from './arguments.js';
 import type { ValueCodec } from './value-codec.js';
 
 /** A value that JSON can represent. */
@@ -104,7 +102,7 @@ function lossOf(value: unknown): string | null {
 /** Like `lossOf`, for values whose loss depends on the containing object or array. */
 function lossIn(holder: unknown, key: string, value: unknown): string | null {
   if (value === undefined && (Array.isArray(holder) || key === '')) return 'JSON cannot represent undefined: pass null';
-  if (value === null && types.isDate((holder as Readonly<Record<string, unknown>>)[key]))
+  if (value === null && classOf((holder as Readonly<Record<string, unknown>>)[key]) === 'Date')
     return 'it is an invalid Date';
   return null;
 }
@@ -115,13 +113,16 @@ function isPlain(value: object): boolean {
   return prototype === Object.prototype || prototype === null || Object.getPrototypeOf(prototype) === null;
 }
 
+const BOXED: readonly string[] = ['String', 'Number', 'Boolean', 'BigInt', 'Symbol'];
+
 function lossOfInstance(value: object): string | null {
-  if (types.isMap(value)) return 'JSON would turn a Map into {}: pass Object.fromEntries(map) or [...map]';
-  if (types.isSet(value)) return 'JSON would turn a Set into {}: pass [...set]';
-  if (types.isPromise(value)) return 'JSON would turn a Promise into {}: await it first';
-  if (types.isNativeError(value)) return 'JSON would lose the message of an Error: pass error.message';
+  const kind = classOf(value);
+  if (kind === 'Map') return 'JSON would turn a Map into {}: pass Object.fromEntries(map) or [...map]';
+  if (kind === 'Set') return 'JSON would turn a Set into {}: pass [...set]';
+  if (kind === 'Promise') return 'JSON would turn a Promise into {}: await it first';
+  if (kind === 'Error') return 'JSON would lose the message of an Error: pass error.message';
   if (ArrayBuffer.isView(value)) return 'JSON cannot represent bytes: pass Array.from(bytes), or use the codec binary';
-  if (types.isBoxedPrimitive(value) || Object.keys(value).length > 0) return null;
+  if (BOXED.includes(kind) || Object.keys(value).length > 0) return null;
   const name = value.constructor?.name || 'this object';
   return `JSON would turn ${name} into {}: pass an object with properties, or define toJSON()`;
 }
@@ -149,7 +150,7 @@ function stepTo(path: string, holder: unknown, key: string): string {
 }
 
 /** Marks a string that holds the digits of a bigint. The prefix is random, so no other string starts with it. */
-const MARK = `${randomUUID()}:`;
+const MARK = `${[0, 1, 2].map(() => Math.random().toString(36).slice(2)).join('-')}:`;
 
 const MARKED = new RegExp(`"${MARK}(-?\\d+)"`, 'g');
 

@@ -1,9 +1,8 @@
-import { types } from 'node:util';
 import { BaristaError } from '../../base/errors.js';
 import type { Log } from '../../base/log.js';
 import type { Merge } from '../../kv/machine/merge.js';
 import { isProcedureName, type Procedures } from '../../kv/machine/procedures.js';
-import { encodeToBytes, utf8 } from './arguments.js';
+import { classOf, encodeToBytes, utf8 } from './arguments.js';
 import type { ValueCodec } from './value-codec.js';
 
 /** The maximum number of steps that one run of a procedure may spend. */
@@ -98,7 +97,7 @@ export class ProgramProcedures implements ProcedureRegistry {
 export function nameOfProcedure<V>(procedure: MergeProcedure<V>): string {
   const { name, version, merge } = procedure ?? {};
   const full = `${name}@${version}`;
-  if (types.isAsyncFunction(merge)) {
+  if (classOf(merge).startsWith('Async')) {
     throw new BaristaError('ERR_OPTION', `merge procedure ${full} is async: it must return the value, not a promise`);
   }
   if (typeof name === 'string' && Number.isInteger(version) && isProcedureName(full) && typeof merge === 'function') {

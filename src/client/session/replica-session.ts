@@ -85,6 +85,7 @@ import type {
   WriteProgress,
 } from './calls.js';
 import type { Collection, Counters, Sets } from './collection.js';
+import { SessionCounterParts, SessionParts, SessionSetParts } from './collection-parts.js';
 import { conflictsFrom } from './conflict-cursor.js';
 import { isReadable, type Tolerate, tolerating } from './invalid-values.js';
 import {
@@ -102,15 +103,7 @@ import type { Ask, AskOptions, Pin, Route } from './route.js';
 import { isInRange, positionOf } from './scan-range.js';
 import type { Session } from './session.js';
 import { SessionAttachments } from './session-attachments.js';
-import {
-  SessionCollection,
-  SessionCounterParts,
-  SessionCounters,
-  SessionParts,
-  SessionSetParts,
-  SessionSets,
-  served,
-} from './session-collection.js';
+import { SessionCollection, SessionCounters, SessionSets, served } from './session-collection.js';
 import { SessionConflicts } from './session-conflicts.js';
 import { dismissing, historyOf, historyRequestOf, restoring, writesReadIn } from './session-history.js';
 import { SessionScan } from './session-scan.js';

@@ -8,23 +8,18 @@ import {
   checkText,
   fullKey,
   SCAN_OPTIONS,
-  ttlOption,
   WATCH_OPTIONS,
-  withPartCodec,
 } from './arguments.js';
 import { allOf } from './async-loop.js';
 import type {
   AcceptedWrite,
-  BatchPart,
   CallOptions,
   Conflicts,
   ConflictsOptions,
   History,
   HistoryOptions,
-  Lasting,
   MergeOptions,
   Missing,
-  Operation,
   PutOptions,
   ReadManyOptions,
   Scan,
@@ -36,9 +31,9 @@ import type {
   Write,
 } from './calls.js';
 import type { Collection, CollectionParts, CounterParts, Counters, FieldsOf, SetParts, Sets } from './collection.js';
+import { areOptions } from './collection-parts.js';
 import { cursorWithin, encodeCursor, positionOf } from './scan-range.js';
 import type { Session } from './session.js';
-import type { ValueCodec } from './value-codec.js';
 
 const MISSING_ADVICE =
   "Try again once the replicas have synced, or start a new session to read this replica's current data.";
@@ -200,73 +195,4 @@ export function served<T extends { readonly kind: string }>(answer: T | Missing)
   const [from, stamps] = [missing.map(({ origin }) => replicaIdOf(origin)), missing.map(nameStamp)];
   const message = `the replica is missing writes from ${from.join(', ')} that this session has read or made (${stamps.join(', ')})`;
   throw new BaristaError('ERR_DEP', message, { advice: MISSING_ADVICE });
-}
-
-/** True if a merge was given its options in place of a procedure. */
-function areOptions<Options extends object>(third: string | Options, fourth: Options | undefined): third is Options {
-  return typeof third === 'object' && third !== null && fourth === undefined;
-}
-
-type TtlOption = Pick<Lasting, 'ttlMs'>;
-type MergePartOptions<V> = Omit<MergeOptions<V>, keyof CallOptions>;
-
-/** Builds the batch parts for one collection. */
-export class SessionParts<V> implements CollectionParts<V> {
-  readonly #prefix: string;
-  readonly #codec: ValueCodec<V>;
-  readonly #procedure: string;
-
-  /** `procedure` is the default for merges; by default there is none. */
-  constructor(prefix: string, codec: ValueCodec<V>, procedure = '') {
-    this.#prefix = prefix;
-    this.#codec = codec;
-    this.#procedure = procedure;
-  }
-
-  put(key: string, value: V, options: TtlOption = {}): BatchPart<never> {
-    checkOptions(options, { ttlMs: true }, 'put of a batch');
-    return this.of(key, { kind: 'put', value, ...ttlOption(options.ttlMs) });
-  }
-
-  putIfAbsent(key: string, value: V, options: TtlOption = {}): BatchPart<never> {
-    checkOptions(options, { ttlMs: true }, 'putIfAbsent of a batch');
-    return this.of(key, { kind: 'putIfAbsent', value, ...ttlOption(options.ttlMs) });
-  }
-
-  delete(key: string): BatchPart<never> {
-    return this.of(key, { kind: 'delete' });
-  }
-
-  merge(
-    key: string,
-    value: V | FieldsOf<V>,
-    procedure: string | MergePartOptions<V> = this.#procedure,
-    options?: MergePartOptions<V>,
-  ): BatchPart<never> {
-    if (areOptions(procedure, options)) return this.merge(key, value, undefined, procedure);
-    if (options !== undefined)
-      checkOptions(options, { create: true, expects: true, expectsAbsent: true, reads: true }, 'merge of a batch');
-    return this.of(key, { kind: 'merge', value: value as V, procedure, ...options });
-  }
-
-  /** Builds a part that carries this collection's codec, so that any session accepts it in a batch. */
-  protected of(key: string, operation: Operation<V>): BatchPart<never> {
-    return withPartCodec(this.#codec, { ...operation, key: fullKey(this.#prefix, key) }) as BatchPart<never>;
-  }
-}
-
-export class SessionCounterParts extends SessionParts<number> implements CounterParts {
-  increment(key: string, by = 1): BatchPart<never> {
-    return this.of(key, { kind: 'increment', by });
-  }
-}
-
-export class SessionSetParts extends SessionParts<readonly string[]> implements SetParts {
-  addToSet(key: string, member: string): BatchPart<never> {
-    return this.of(key, { kind: 'setAdd', member });
-  }
-
-  removeFromSet(key: string, member: string): BatchPart<never> {
-    return this.of(key, { kind: 'setRemove', member });
-  }
 }

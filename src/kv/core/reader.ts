@@ -4,6 +4,7 @@ import { compareOrigins, type Origin, quarantineIdOf, replicaIdOf } from '../../
 import { isRefused, type Refused, refused } from '../../base/outcome.js';
 import type { Integration } from './anti-entropy/integration.js';
 import type { Collected } from './anti-entropy/surveyor.js';
+import { ClaimedState } from './claimed-state.js';
 import { stampsOf } from './compaction/summary.js';
 import { Conflicts } from './conflicts/conflicts.js';
 import { historyPage } from './log/history-page.js';
@@ -47,8 +48,9 @@ export class Reader<Op, Value> {
   readonly #parts: ReaderParts<Op, Value>;
   readonly #snapshots: Snapshots<Op, Value>;
   readonly watches: Watches<Op, Value>;
+  readonly claimed: ClaimedState<Op, Value>;
   readonly #conflicts: Conflicts<Op, Value>;
-  #observe: (key: string) => void = () => undefined;
+  readonly #observers: ((key: string) => void)[] = [];
   /** The latest expiry that the current read observed; 0 if there is none. */
   #expired = 0;
   /** The wall clock at the last read, in milliseconds. */
@@ -58,6 +60,7 @@ export class Reader<Op, Value> {
 
   constructor(parts: ReaderParts<Op, Value>) {
     this.#parts = parts;
+    this.claimed = new ClaimedState(parts);
     let named = 0;
     this.#snapshots = new Snapshots({
       read: (key, seen, asOf) => this.#readTogether(key, seen, asOf),
@@ -206,12 +209,12 @@ export class Reader<Op, Value> {
 
   #changing(key: string): void {
     this.#snapshots.changing(key);
-    this.#observe(key);
+    for (const observer of this.#observers) observer(key);
   }
 
   /** Calls `observer` with each key that is about to change. */
   observe(observer: (key: string) => void): void {
-    this.#observe = observer;
+    this.#observers.push(observer);
   }
 
   /** Yields the present keys after `after`, ascending. Throws ERR_PROCEDURE if a merge procedure is missing. */

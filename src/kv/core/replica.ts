@@ -15,6 +15,7 @@ import { hasExpired } from './compaction/compact.js';
 import { compactDue } from './compaction/policy.js';
 import { Retention } from './compaction/retention.js';
 import { CORE_LIMITS, type CoreLimits } from './limits.js';
+import { acceptOfDevice } from './log/device-writes.js';
 import { needsWholeHistory } from './log/key-history.js';
 import { answerRetry } from './log/retries.js';
 import { WriteLog } from './log/write-log.js';
@@ -93,6 +94,8 @@ export class Replica<Op, Value> {
   readonly origin: Origin;
   readonly id: ReplicaId;
   readonly terms: ClusterTerms;
+  /** The run number, which grows with each start. */
+  readonly life: number;
   readonly reader: Reader<Op, Value>;
   readonly #storage: ReplicaStorage<Op>;
   readonly #parts: CoreParts<Op, Value>;
@@ -106,7 +109,6 @@ export class Replica<Op, Value> {
   readonly #pin = new SnapshotPin();
   readonly #steady: (() => number) | null;
   readonly #hasCopies: boolean;
-  readonly #run: number;
   #storedUptime = 0;
   /** True if a peer has shown that another process issued stamps under this replica's origin. */
   #isForked = false;
@@ -119,7 +121,7 @@ export class Replica<Op, Value> {
     this.id = replicaIdOf(origin);
     this.terms = terms;
     this.#storage = storage;
-    this.#run = config.life ?? 0;
+    this.life = config.life ?? 0;
     this.#steady = config.steady ?? null;
     this.#hasCopies = config.hasCopies !== false;
     const state = storage.loadState();
@@ -164,7 +166,7 @@ export class Replica<Op, Value> {
     this.#undeliverable = new Undeliverable(parts);
     const highest = integration.corrections.length > 0 ? this.#correction.highestTime : storage.highestTime;
     clock.observe(Math.max(highest, log.seen.highestTime(), log.baseTime, state?.clock ?? 0));
-    this.reader = new Reader({ ...parts, integration, life: this.#run, pin: (now) => this.#pin.renew(now) });
+    this.reader = new Reader({ ...parts, integration, life: this.life, pin: (now) => this.#pin.renew(now) });
     log.raiseSeen(origin, 0);
   }
 
@@ -188,7 +190,9 @@ export class Replica<Op, Value> {
     if (this.#copies.copied !== null && this.#movedTo === null) return refused('ERR_COPIED', this.#copies.copied);
     const missing = this.reader.missing(request.needs);
     if (missing !== null) return { kind: 'missing', missing };
-    const again = answerRetry(this.#log, request);
+    const saw = isBatch(request) ? request.saw : undefined;
+    // A device's retries are recognized by its mark.
+    const again = saw === undefined ? answerRetry(this.#log, request) : null;
     if (again !== null) return again;
     const denied = this.#denied(partsOf(request));
     if (denied !== null) return denied;
@@ -223,7 +227,8 @@ export class Replica<Op, Value> {
     const isFirst = this.#hasCopies && stamps.issued(acceptTime);
     // A copy with a logical clock issues the same accept times, so only those sent in batches count there.
     if (this.#hasCopies && this.terms.clock === 'hybrid') stamps.claim(acceptTime);
-    this.#log.accept(writes, known);
+    if (saw === undefined) this.#log.accept(writes, known);
+    else acceptOfDevice(this.#log, writes, Math.min(request.after, acceptTime), saw);
     if (retention.arrived(acceptTime, now) || isFirst) this.#saveState();
     return { kind: 'accepted', stamp };
   }
@@ -397,7 +402,7 @@ export class Replica<Op, Value> {
       report: limits.report === true,
       reportHops: limits.reportHops,
       clock: this.membership.attested,
-      life: this.#run,
+      life: this.life,
       outside: false,
       compacted: this.#log.baseTime === 0 ? undefined : Math.min(this.#log.emptyUpTo, this.#log.baseTime),
       compare:
@@ -544,7 +549,7 @@ export class Replica<Op, Value> {
     const { log, stamps, retention } = this.#parts;
     const move = (origin: Origin, after: number | null, shift: Shift | null = null): void => {
       if (after === null) return;
-      const movedTo = moveWrites(log, origin, after, `${this.#run} ${now}`, shift);
+      const movedTo = moveWrites(log, origin, after, `${this.life} ${now}`, shift);
       this.membership.retire(movedTo);
       retention.arrived(log.first(movedTo, 0)?.acceptTime ?? after, now);
       if (origin === this.origin) this.#movedTo = movedTo;
@@ -669,7 +674,7 @@ export class Replica<Op, Value> {
    */
   fingerprint({ restarts, lives }: { readonly restarts: boolean; readonly lives: boolean }): string {
     return [
-      `${this.origin} ${this.#run} clock ${this.#clock.latest} ${this.#pin.fingerprint()}`,
+      `${this.origin} ${this.life} clock ${this.#clock.latest} ${this.#pin.fingerprint()}`,
       this.#log.fingerprint(),
       this.membership.fingerprint(),
       this.#parts.transfers.fingerprint(this.#log.seen, restarts),

@@ -18,7 +18,10 @@ export interface Write<Op> extends AcceptStamp {
   readonly resubmitted?: true;
   /** Set in each part of a batch. The parts share stamp, client and client time, and replicate together. */
   readonly part?: true;
-  /** This operation and its client's later ones follow this accept time wherever they are accepted. Absent: 0. */
+  /**
+   * This operation and its client's later ones follow this accept time wherever they are accepted. Absent: 0. For a
+   * device it is the time at which the write was made (overruling.ts).
+   */
   readonly after?: number;
   /**
    * For a blind write or patch: the last claimed blind write that it overwrote, if any. If that was by the same client,

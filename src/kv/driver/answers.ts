@@ -6,6 +6,7 @@ import { PAGE_BYTES_MAX, type StoreReply } from '../core/messages/admin.js';
 import type { FoundValue } from '../core/messages/read.js';
 import type { Heard } from '../core/reader.js';
 import { hasSameStamp, type Write } from '../core/write.js';
+import { Feeds } from '../feed/feeds.js';
 import { type KvOperation, kvMachine } from '../machine/kv.js';
 import type { ReadContext } from './context.js';
 import { DigestHandler } from './digest-handler.js';
@@ -33,6 +34,7 @@ interface AnswersParts extends ReadContext {
 export class Answers {
   readonly digests: DigestHandler;
   readonly watches: WatchHandler;
+  readonly feeds: Feeds;
   /** The writes whose state callers wait for. */
   readonly awaited = new AwaitedStates();
   readonly #parts: AnswersParts;
@@ -46,6 +48,8 @@ export class Answers {
     this.#parts = parts;
     this.#waits = new Waits(parts, parts.askNeighbours);
     this.watches = new WatchHandler(core, parts);
+    const settle = (done: Done<void>): void => parts.gate.answer(done, succeed(undefined), 'own writes');
+    this.feeds = new Feeds(core, { ...parts, settle });
     this.digests = new DigestHandler({ ...parts, core: () => this.#core });
   }
 
@@ -59,12 +63,14 @@ export class Answers {
   open(core: Core): void {
     this.#core = core;
     this.watches.open(core);
+    this.feeds.open(core);
   }
 
   /** Rechecks the waiting calls, and logs each missing merge procedure once. */
   changed(): void {
     this.#waits.changed();
     this.watches.changed();
+    this.feeds.changed();
     for (const procedure of this.#core.lacks) {
       if (this.#lacks.has(procedure)) continue;
       this.#lacks.add(procedure);
@@ -77,6 +83,7 @@ export class Answers {
   close(): void {
     this.#waits.close();
     this.watches.close();
+    this.feeds.close();
     this.digests.close();
   }
 

@@ -19,6 +19,7 @@ import type {
 import type { FlushedStorage, ImportConnection, PeerDialer, ReplicaService } from '../core/ports.js';
 import type { Replica } from '../core/replica.js';
 import { VersionVector } from '../core/version-vector.js';
+import type { Feeds } from '../feed/feeds.js';
 import type { KvOperation } from '../machine/kv.js';
 import { pullAnnounced } from './announced.js';
 import { Answers } from './answers.js';
@@ -133,7 +134,8 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
       ...config,
       compact: (done) => {
         const claimed = this.#replica.seen();
-        const more = this.#outage.ofWrites === null && this.#replica.compact(config.clock.now());
+        const more =
+          this.#outage.ofWrites === null && this.feeds.quietly(() => this.#replica.compact(config.clock.now()));
         this.#gate.changed('claims');
         // Compaction may have claimed writes of replicas that are gone.
         if (!claimed.dominates(this.#replica.seen())) this.#notifyNeighbours();
@@ -184,6 +186,10 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
       notices: () => this.#notices.list(),
     });
     if (this.#replica.hasLeft) this.#reincarnate();
+  }
+
+  get feeds(): Feeds {
+    return this.#answers.feeds;
   }
 
   /** The link to `peer`; undefined if there is none. */
@@ -254,6 +260,18 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
     if (reply.kind === 'accepted') this.#notifyNeighbours();
     this.#gate.answer(done, outcomeOf(reply));
     if (reply.kind === 'accepted') this.#answers.changed();
+  }
+
+  /** Like `write`, for a caller that waits for the flush itself. Returns the error, or null. */
+  accept(request: Submission<KvOperation>): BaristaError | null {
+    const refusal = this.#outage.ofWrites ?? this.#gate.overload();
+    if (refusal !== null) return refusal;
+    const reply = this.#replica.accept(request, this.#config.clock.now());
+    if (isRefused(reply)) return BaristaError.of(reply.code, reply.message);
+    this.#gate.changed('own writes');
+    this.#notifyNeighbours();
+    this.#answers.changed();
+    return null;
   }
 
   authenticate(_request: AuthenticateRequest, done: Done<AuthenticateReply>): void {
@@ -455,7 +473,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
 
   /** Prunes in steps, so that no call waits long. */
   #prune(): void {
-    if (this.#outage.ofWrites !== null || !this.#replica.prune()) return;
+    if (this.#outage.ofWrites !== null || !this.feeds.quietly(() => this.#replica.prune())) return;
     this.#gate.answer(() => this.#config.timers.soon(() => this.#prune()), succeed(undefined));
   }
 

@@ -1,3 +1,4 @@
+import { isDeviceClient } from '../../base/device-id.js';
 import { BaristaError } from '../../base/errors.js';
 import { compareKeys } from '../../base/ids.js';
 import { type Done, fail, type Outcome, succeed } from '../../base/outcome.js';
@@ -13,6 +14,8 @@ import { isReserved, RESERVED } from './record.js';
 
 type Service = Answering<KvOperation, Uint8Array>;
 
+const DEVICE_ID_RESERVED = 'client IDs of the form device~ID~USER are reserved for devices';
+
 interface Keyed {
   readonly key: string;
 }
@@ -24,6 +27,7 @@ interface Keyed {
 export function withoutReserved(service: Service): Service {
   return withAnswers<KvOperation, Uint8Array>(service, {
     write: (request, done, principal) => {
+      if (isDeviceClient(request.client)) return done(fail(new BaristaError('ERR_INVALID_ID', DEVICE_ID_RESERVED)));
       const mayWriteRecords = principal !== undefined && isAuthority(principal);
       const isRefused = ({ key, operation }: BatchPart<KvOperation>): boolean =>
         (isReservedKey(key) && !(mayWriteRecords && isReserved(key))) || readsOf(operation).some(isReservedKey);

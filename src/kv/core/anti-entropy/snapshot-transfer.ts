@@ -1,6 +1,7 @@
 import { compareKeys } from '../../../base/ids.js';
 import { iterable } from '../compaction/archive.js';
 import { isIncluded, isRetryOf, join, stampsOf, summaryOf, withShare } from '../compaction/summary.js';
+import { dropAllCopies, recordOverruled } from '../log/device-writes.js';
 import type { WriteLog } from '../log/write-log.js';
 import type { Conflict } from '../messages/conflict.js';
 import type { SnapshotPage } from '../messages/messages.js';
@@ -121,6 +122,7 @@ function joinEntry<Op, Value>(
   }
   if (base === own) return false;
   log.setBase(key, base);
+  recordOverruled(log, base);
   for (const write of storage.history(key)) {
     if (theirs.includes(write) && log.order(write, base) <= 0) continue;
     // A conflict that the log shows must outlast the loser's removal from it.
@@ -184,6 +186,7 @@ export function dropCompacted<Op, Value>(log: WriteLog<Op, Value>, snapshot: Ver
     if (base !== null && log.rules.machine.isDelete(base.operation)) log.setBase(key, base);
   }
   log.baseVector.merge(snapshot);
+  dropAllCopies(log);
   log.truncated();
 }
 

@@ -1,3 +1,4 @@
+import { isDeviceClient, MARK_BYTES_MAX } from '../../../base/device-id.js';
 import { compareKeys, type Origin, type ReplicaId, replicaIdOf } from '../../../base/ids.js';
 import { BATCH_BYTES_MAX, BATCH_PARTS_MAX, ORIGINS_MAX } from '../../../base/limits.js';
 import { type Refused, refused } from '../../../base/outcome.js';
@@ -190,7 +191,8 @@ function checkStamps<Op, Value>(
     if (parts === 1) bytes = log.bytesOf(previous);
     parts += 1;
     bytes += log.bytesOf(write);
-    if (parts > BATCH_PARTS_MAX || bytes > BATCH_BYTES_MAX + parts * PART_BYTES_MAX) {
+    const marks = Number(isDeviceClient(write.client));
+    if (parts > BATCH_PARTS_MAX + marks || bytes > BATCH_BYTES_MAX + parts * PART_BYTES_MAX + marks * MARK_BYTES_MAX) {
       return broken('has an oversized batch');
     }
   }

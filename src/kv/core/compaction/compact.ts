@@ -1,7 +1,10 @@
+import { isDeviceClient, MARK_KEYS } from '../../../base/device-id.js';
 import { assert } from '../../../base/outcome.js';
 import type { Summary } from '../../../base/summary-codec.js';
 import { RunMerge } from '../anti-entropy/batch.js';
+import { dropCopies } from '../log/device-writes.js';
 import { Effects, KeyFold, type KeyRules, startAt, startOf } from '../log/key-history.js';
+import { isOverruled, overruled } from '../log/overruling.js';
 import type { WriteLog } from '../log/write-log.js';
 import type { VersionVector } from '../version-vector.js';
 import { marked, stampOf, type Write, withCausality } from '../write.js';
@@ -35,11 +38,13 @@ export function compactLog<Op, Value>(
   }
   const compacted = log.baseVector.clone();
   const isClaimed = (write: Write<Op>): boolean => log.seen.includes(write);
+  const keys = new Set(due.map((write) => write.key));
   const fold = (rules: KeyRules<Op, Value>): void => {
-    for (const key of new Set(due.map((write) => write.key))) compactKey(log, key, upTo, rules, compacted);
+    for (const key of keys) compactKey(log, key, upTo, rules, compacted);
   };
   if (log.dependencies === null) fold(log.rules);
   else log.dependencies.fold(due, log.hasBeyond(log.seen) ? isClaimed : null, fold);
+  for (const key of keys) if (key.startsWith(MARK_KEYS)) dropCopies(log, key);
   if (due.length > 0) log.truncated();
   const expired: Write<Op>[] = [];
   for (const base of log.archive.expiring(upTo)) if (expired.push(base) >= writesMax) break;
@@ -78,7 +83,11 @@ function compactKey<Op, Value>(
   const effective = due.filter((write) => effects.take(write));
   for (const { origin, acceptTime } of due) log.baseVector.raise(origin, acceptTime);
   // A retry of a compacted write would take effect without it.
-  const repeats = history.filter((write) => write.acceptTime > upTo && effects.yields(write));
+  const repeats = history.filter(
+    (write) => write.acceptTime > upTo && !isDeviceClient(write.client) && effects.yields(write),
+  );
+  // So would a write that a compacted one overrules.
+  const losers = history.filter((it) => it.acceptTime > upTo && effects.overrules(it) && !isOverruled(it, machine));
 
   const valued = effective.filter(({ replaced }) => replaced !== true);
   const blind = valued.findLastIndex(({ operation }) => machine.isBlind(operation));
@@ -94,6 +103,7 @@ function compactKey<Op, Value>(
 
   const isPrefix = history[due.length - 1] === due.at(-1);
   for (const write of repeats) log.drop(write);
+  for (const write of losers) log.exchange(overruled(write), log.storage.history(key).indexOf(write));
   // A base that is the last of these writes is not stored a second time.
   if (isPrefix && base !== null && base === due.at(-1) && !machine.isDelete(base.operation)) {
     if (due.length > 1) log.remove(key, 0, due.length - 1);

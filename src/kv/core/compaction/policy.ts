@@ -1,3 +1,4 @@
+import { isDeviceClient } from '../../../base/device-id.js';
 import { isSameReplica } from '../../../base/ids.js';
 import type { Integration } from '../anti-entropy/integration.js';
 import type { CoreParts } from '../parts.js';
@@ -36,16 +37,17 @@ export function compactDue<Op, Value>(
     ...undeliverable().map(({ acceptTime }) => acceptTime - 1),
   );
   if (upTo <= log.emptyUpTo && !hasExpired(log, upTo)) return false;
-  // An unreachable majority may compact too, and then only increments, puts and deletes can be merged.
+  // An unreachable majority may compact too, and then only increments, puts and deletes can be merged. It may also
+  // have its own copy of a device's increment.
   const { isBlind, effectOf } = log.rules.machine;
   const isCautious = isShort && upTo > sure && (members.alone || !members.haveMostPassed(upTo));
   // After an undetected disk rollback, this origin's share would replace the one that a peer has.
   const unchecked = members.alone ? Number.POSITIVE_INFINITY : stamps.uncheckedAfter;
-  const waits = ({ origin, acceptTime, operation }: Write<Op>): boolean =>
+  const waits = ({ origin, acceptTime, client, operation }: Write<Op>): boolean =>
     isCautious &&
     acceptTime > sure &&
     !isBlind(operation) &&
-    (effectOf(operation) === 'other' || (origin === self && acceptTime > unchecked));
+    (effectOf(operation) === 'other' || isDeviceClient(client) || (origin === self && acceptTime > unchecked));
   const more = compactLog(log, upTo, log.limits.compactionWrites, waits);
   save();
   return more || log.archive.tombstones > log.limits.tombstonesMax;

@@ -1,3 +1,4 @@
+import { isDeviceClient } from '../../../base/device-id.js';
 import { compareOrigins } from '../../../base/ids.js';
 import type { StateMachine } from '../../../base/state-machine.js';
 import type { Share, Summary } from '../../../base/summary-codec.js';
@@ -93,6 +94,8 @@ export function isIncluded<Op, Value>(base: Write<Op> | null, write: AcceptStamp
 
 /** True if the write is known to be another copy of an operation that the base includes. */
 export function isRetryOf<Op>(base: Write<Op>, write: Write<Op>, rules: { readonly retryWindow: number }): boolean {
+  // The copies of a device's batch are dropped whole, by its mark.
+  if (isDeviceClient(write.client)) return false;
   if (base.summary?.repeats.some((stamp) => hasSameStamp(stamp, write)) === true) return true;
   if (base.client !== write.client || base.clientTime !== write.clientTime || write.resubmitted === true) return false;
   return !hasSameStamp(base, write) && Math.abs(base.acceptTime - write.acceptTime) < rules.retryWindow;

@@ -1,8 +1,10 @@
+import type { ClientId } from '../../../base/ids.js';
 import type { Archive } from '../compaction/archive.js';
 import { anchored, commutes, isIncluded, join, summaryOf } from '../compaction/summary.js';
 import type { CoreLimits } from '../limits.js';
 import { isExpired, type KeyRules, knows, startOf } from '../log/key-history.js';
 import { nameOf } from '../log/outcomes.js';
+import { isOverruled } from '../log/overruling.js';
 import type { Conflict } from '../messages/conflict.js';
 import type { ReplicaStorage } from '../ports.js';
 import { VersionVector } from '../version-vector.js';
@@ -45,6 +47,8 @@ export class Ledger<Op, Value> {
   /** By the name of the losing write, oldest first. Loaded on first use. */
   #loaded: Map<string, Entry<Op>> | null = null;
   #bytes = 0;
+  /** By client, the conflicts that it lost. Built on first use after a change. */
+  #byLoser: Map<ClientId, Conflict<Op>[]> | null = null;
   /** The number of conflicts that were dropped for lack of room since the start. */
   evicted = 0;
 
@@ -59,6 +63,19 @@ export class Ledger<Op, Value> {
 
   get all(): readonly Conflict<Op>[] {
     return Array.from(this.#entries.values(), ({ conflict }) => conflict);
+  }
+
+  lostBy(client: ClientId): readonly Conflict<Op>[] {
+    if (this.#byLoser === null) {
+      const byLoser = new Map<ClientId, Conflict<Op>[]>();
+      for (const conflict of this.all) {
+        const own = byLoser.get(conflict.lost.client);
+        if (own === undefined) byLoser.set(conflict.lost.client, [conflict]);
+        else own.push(conflict);
+      }
+      this.#byLoser = byLoser;
+    }
+    return this.#byLoser.get(client) ?? [];
   }
 
   find(key: string, stamp: AcceptStamp): Conflict<Op> | undefined {
@@ -118,6 +135,10 @@ export class Ledger<Op, Value> {
     const { rules, storage } = this.#log;
     const { machine, order } = rules;
     const isBlind = machine.isBlind(write.operation);
+    if (isOverruled(write, machine)) {
+      if (order(write, base) < 0) this.overwritten(write, base);
+      return;
+    }
     if (order(write, base) > 0) {
       if (!isBlind || isKnown || knows(write, base) || machine.isDelete(base.operation)) return;
       if (isExpired(startOf(base, rules), write.acceptTime)) return;
@@ -173,6 +194,7 @@ export class Ledger<Op, Value> {
   #index(entries: Map<string, Entry<Op>>, entry: Entry<Op>): void {
     entries.set(nameWrite({ key: entry.conflict.key, ...entry.conflict.lost.stamp }), entry);
     this.#bytes += this.#bytesOf(entry);
+    this.#byLoser = null;
   }
 
   #bytesOf({ label, conflict }: Entry<Op>): number {
@@ -194,6 +216,7 @@ export class Ledger<Op, Value> {
     if (entry === undefined) return;
     this.#entries.delete(name);
     this.#bytes -= this.#bytesOf(entry);
+    this.#byLoser = null;
     this.#log.archive.setConflict(entry.label, null);
   }
 }

@@ -1,3 +1,4 @@
+import { isDeviceClient } from '../../../base/device-id.js';
 import type { ClientId, Origin } from '../../../base/ids.js';
 import { type KeyRules, knows, positionOf, SeenWrites } from '../log/key-history.js';
 import { isDecidedByBase, nameOf, outcomesOf } from '../log/outcomes.js';
@@ -39,6 +40,7 @@ function areConcurrent<Op>(lost: Write<Op>, winner: Write<Op>, rule: LossRule, e
   if (later.resubmitted === true) return 'unknown';
   if (earlier.resubmitted === true || replaced.includes(earlier)) return 'unknown';
   if (rule === 'overwritten' && (hasMetadata(winner) || namesOverwritten?.(winner.origin) !== false)) return 'yes';
+  if (isDeviceClient(later.client)) return rule === 'overwritten' ? 'yes' : 'unknown';
   if (earlier.origin === later.origin) return 'no';
   // A replica that knew the earlier write would have given the later one a higher accept time.
   if (earlier.acceptTime === later.acceptTime) return 'yes';
@@ -61,7 +63,7 @@ export function losersOf<Op, Value>(
   rules: KeyRules<Op, Value>,
   isSure: boolean,
 ): readonly Loser<Op>[] {
-  const outcomes = outcomesOf(base, history, rules, 0, isSure).writes;
+  const { writes: outcomes, overruled } = outcomesOf(base, history, rules, 0, isSure);
   const losers: Loser<Op>[] = [];
   const seenWrites = new SeenWrites();
   /** The clients with a later blind write that takes effect. */
@@ -76,6 +78,11 @@ export function losersOf<Op, Value>(
     if (outcome.kind === 'no-effect') {
       const isLost = outcome.rule === 'inapplicable' && machine.dismissed(write.operation) === null;
       if (isLost) losers.push({ write, rule: 'inapplicable', winner: outcome.by });
+      continue;
+    }
+    if (outcome.kind === 'overwritten' && overruled.has(at)) {
+      const isListed = write.replaced !== true && !blinds.has(write.client);
+      if (isListed) losers.push({ write, rule: 'overwritten', winner: outcome.by });
       continue;
     }
     const isBlind = machine.isBlind(write.operation);
@@ -104,7 +111,11 @@ function patchOver<Op, Value>(
   for (const run of later) {
     for (let at = run.length - 1; at >= Math.max(0, run.length - PATCHES_MAX); at--) {
       const other = run[at] as Write<Op>;
-      if (other.after === undefined || knows(other, patch) || (first !== undefined && order(first, other) < 0)) break;
+      if (first !== undefined && order(first, other) < 0) break;
+      const isKnown = other.after === undefined || knows(other, patch);
+      // The later patches of an origin know the patch too, unless they come from devices.
+      if (isKnown && !run.some(({ client }) => isDeviceClient(client))) break;
+      if (isKnown) continue;
       if (other.client !== patch.client && machine.collide(patch.operation, other.operation)) first = other;
     }
   }

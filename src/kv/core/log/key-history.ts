@@ -1,3 +1,4 @@
+import { isDeviceClient } from '../../../base/device-id.js';
 import type { ClientId } from '../../../base/ids.js';
 import { countBefore } from '../../../base/maps.js';
 import { assert } from '../../../base/outcome.js';
@@ -15,6 +16,7 @@ import {
   stampOf,
   type Write,
 } from '../write.js';
+import { isOverrulable, isOverruled, madeOf, overrules } from './overruling.js';
 
 /*
  * A key's history is its writes in the log, in stamp order. Its base is the result of its compacted writes, and its
@@ -50,15 +52,19 @@ export function positionOf<Op>(history: readonly Write<Op>[], stamp: AcceptStamp
  * A retry that two replicas accepted takes effect at the lower stamp. That copy may have been pruned by a later blind
  * write of the client, so a blind write also yields to such a write. A resubmitted write does not yield to the
  * original, but one that reads its key yields to an earlier resubmitted copy. These rules apply only within the retry
- * window, so replicas can forget older writes and still converge.
+ * window, so replicas can forget older writes and still converge. A device may retry at any time (device-writes.ts).
  */
 export function yieldsTo<Op, Value>(later: Write<Op>, earlier: Write<Op>, rules: KeyRules<Op, Value>): boolean {
-  if (later.acceptTime - earlier.acceptTime >= rules.retryWindow) return false;
+  if (isPastRetries(later, earlier, rules)) return false;
   const { isBlind } = rules.machine;
   if (earlier.clientTime !== later.clientTime) {
     return earlier.clientTime > later.clientTime && isBlind(later.operation) && isBlind(earlier.operation);
   }
   return later.resubmitted !== true || (earlier.resubmitted === true && !isBlind(later.operation));
+}
+
+function isPastRetries<Op>(later: Write<Op>, earlier: Write<Op>, rules: { readonly retryWindow: number }): boolean {
+  return later.acceptTime - earlier.acceptTime >= rules.retryWindow && !isDeviceClient(later.client);
 }
 
 /**
@@ -71,6 +77,8 @@ export class Effects<Op, Value> {
   readonly #resubmitted = new Map<string, Write<Op>[]>();
   /** By client, its writes so far that others may yield to, and the highest of their client times. */
   readonly #clients = new Map<ClientId, { highest: number; readonly effective: Write<Op>[] }>();
+  /** Of the puts and deletes so far that take effect, the one that was made last. */
+  #newest: Write<Op> | null = null;
 
   /** `history` contains all writes that may affect the result, in order. */
   constructor(history: readonly Write<Op>[], rules: KeyRules<Op, Value>) {
@@ -85,6 +93,21 @@ export class Effects<Op, Value> {
 
   /** True if the write takes effect. The caller asks for each write in order, from the first. */
   take(write: Write<Op>): boolean {
+    if (!this.takeName(write) || this.overrules(write)) return false;
+    const isNewest = this.#newest === null || madeOf(write) >= madeOf(this.#newest);
+    if (isNewest && this.#rules.machine.isBlind(write.operation)) this.#newest = write;
+    return true;
+  }
+
+  /** True if the write is overruled, by one of the earlier writes passed to `take` or by its own record. */
+  overrules(write: Write<Op>): boolean {
+    const { machine } = this.#rules;
+    if (!isOverrulable(write, machine)) return false;
+    return isOverruled(write, machine) || (this.#newest !== null && overrules(this.#newest, write));
+  }
+
+  /** Like `take`, but considers only the writes of the same client. */
+  takeName(write: Write<Op>): boolean {
     if (this.yields(write)) return false;
     if (this.#isResubmitted(write)) return setsValue(write, this.#rules);
     const client = this.#clients.get(write.client);
@@ -103,7 +126,7 @@ export class Effects<Op, Value> {
     if (client === undefined || write.clientTime > client.highest) return false;
     for (let i = client.effective.length - 1; i >= 0; i--) {
       const earlier = client.effective[i] as Write<Op>;
-      if (write.acceptTime - earlier.acceptTime >= this.#rules.retryWindow) break;
+      if (isPastRetries(write, earlier, this.#rules)) break;
       if (yieldsTo(write, earlier, this.#rules)) return true;
     }
     return false;
@@ -117,19 +140,40 @@ export class Effects<Op, Value> {
   }
 }
 
-/** True if the write at `position` takes no effect: it yields to an earlier write, or was resubmitted after it. */
+/** True if the write at `position` takes no effect: it yields to an earlier write, is overruled, or was resubmitted. */
 export function isSuperseded<Op, Value>(
   history: readonly Write<Op>[],
   position: number,
   rules: KeyRules<Op, Value>,
 ): boolean {
   const write = history[position] as Write<Op>;
+  if (mayBeOverruled(history, position, rules)) {
+    const effects = new Effects(history, rules);
+    for (let at = 0; at < position; at++) effects.take(history[at] as Write<Op>);
+    return !effects.take(write);
+  }
   if (!history.some((other) => other !== write && other.client === write.client)) return false;
   const own = history.filter(({ client }) => client === write.client);
   const effects = new Effects(own, rules);
   for (const other of own) {
     const isEffective = effects.take(other);
     if (other === write) return !isEffective;
+  }
+  return false;
+}
+
+/** False if the write at `position` is certainly not overruled. */
+export function mayBeOverruled<Op, Value>(
+  history: readonly Write<Op>[],
+  position: number,
+  { machine }: KeyRules<Op, Value>,
+): boolean {
+  const write = history[position] as Write<Op>;
+  if (!isOverrulable(write, machine)) return false;
+  if (isOverruled(write, machine)) return true;
+  for (let at = position - 1; (history[at]?.acceptTime ?? 0) > madeOf(write); at--) {
+    const earlier = history[at] as Write<Op>;
+    if (machine.isBlind(earlier.operation) && overrules(earlier, write)) return true;
   }
   return false;
 }
@@ -516,9 +560,10 @@ export function isOnlyWitness<Op>(history: readonly Write<Op>[], position: numbe
   return (over !== undefined && isOpen(over)) || overToo.some(isOpen);
 }
 
-/** True if the replica that accepted a blind write, or a patch, had the earlier write `other` or a put after it. */
-export function knows<Op>({ origin, over, overToo = [] }: Write<Op>, other: AcceptStamp): boolean {
-  if (origin === other.origin || (over !== undefined && hasSameStamp(over, other))) return true;
+/** True if the device or replica that made a blind write, or a patch, had the earlier write `other` or a put after it. */
+export function knows<Op>({ origin, client, over, overToo = [] }: Write<Op>, other: AcceptStamp): boolean {
+  if (origin === other.origin && !isDeviceClient(client)) return true;
+  if (over !== undefined && hasSameStamp(over, other)) return true;
   if ((over?.acceptTime ?? 0) > other.acceptTime) return true;
   return overToo.some((stamp) => stamp.origin === other.origin && stamp.acceptTime >= other.acceptTime);
 }
@@ -557,7 +602,9 @@ export class SeenWrites {
         return true;
       });
     }
-    if (isBlind && write.resubmitted !== true) this.#open.push(write as Write<never>);
+    // A device names all that it had.
+    const hadNothing = write.over === undefined && write.overToo === undefined && isDeviceClient(write.client);
+    if (isBlind && write.resubmitted !== true && !hadNothing) this.#open.push(write as Write<never>);
     return isSeen;
   }
 }

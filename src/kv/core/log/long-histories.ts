@@ -11,10 +11,12 @@ import {
   isSuperseded,
   KeyFold,
   type KeyRules,
+  mayBeOverruled,
   setsValue,
   startOf,
   type ValueUnder,
 } from './key-history.js';
+import { isOverrulable } from './overruling.js';
 
 /** The estimated overhead of each write and each mark, in bytes. */
 const WRITE_BYTES = 100;
@@ -136,7 +138,9 @@ export class LongHistories<Op, Value> {
     const cached = this.#of(key);
     if (cached === null) return () => false;
     const { names, highest } = cached;
-    return ({ client, clientTime, operation }) => {
+    return (write) => {
+      const { client, clientTime, operation } = write;
+      if (isOverrulable(write, this.#rules.machine)) return false;
       if (names.get(client)?.get(clientTime)?.length !== 1) return false;
       return !this.#rules.machine.isBlind(operation) || clientTime >= (highest.get(client) ?? 0);
     };
@@ -289,7 +293,8 @@ export class LongHistories<Op, Value> {
     const copies = cached.names.get(write.client)?.get(write.clientTime) ?? [];
     const { isBlind } = this.#rules.machine;
     if (isBlind(write.operation)) {
-      if (copies.length === 1 && write.clientTime >= (cached.highest.get(write.client) ?? 0)) return true;
+      const isLast = copies.length === 1 && write.clientTime >= (cached.highest.get(write.client) ?? 0);
+      if (isLast && !mayBeOverruled(history, position, this.#rules)) return true;
       return !isSuperseded(history, position, this.#rules);
     }
     if (copies.length === 1) return true;

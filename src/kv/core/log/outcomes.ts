@@ -6,6 +6,7 @@ import { Effects, type KeyRules, readingsOf, yieldsTo } from './key-history.js';
 
 const EFFECTIVE: Fate = { kind: 'stands' };
 const EXPIRED: Fate = { kind: 'expired' };
+const INAPPLICABLE: Fate = { kind: 'no-effect', rule: 'inapplicable', by: null };
 
 /** The outcomes of the writes on one key. */
 export interface KeyOutcomes {
@@ -13,6 +14,8 @@ export interface KeyOutcomes {
   readonly base: Fate | null;
   /** The outcome of each write of the history, in its order. */
   readonly writes: readonly Fate[];
+  /** The positions of the overruled writes. They count as overwritten, although they never took effect. */
+  readonly overruled: ReadonlySet<number>;
 }
 
 /** Explains `foldHistory`: the outcome of each write on a key as of `asOf`. `isSure`: every write takes effect. */
@@ -35,6 +38,7 @@ export function outcomesOf<Op, Value>(
   let last = base;
   let ofBase = base === null ? null : EFFECTIVE;
   const outcomes: Fate[] = [];
+  const overruled = new Set<number>();
   let effectiveAt: number[] = [];
   const effective = new Map<ClientId, Write<Op>[]>();
   const leave = (outcome: Fate): void => {
@@ -48,12 +52,19 @@ export function outcomesOf<Op, Value>(
   for (const [position, write] of history.entries()) {
     if (effects !== null) {
       const own = effective.get(write.client) ?? [];
-      if (!effects.take(write)) {
+      const isOverruled = effects.overrules(write) && !effects.yields(write);
+      if (!effects.take(write) && !isOverruled) {
         outcomes.push(whyYielded(write, own, history, rules));
         continue;
       }
       own.push(write);
       effective.set(write.client, own);
+      if (isOverruled) {
+        overruled.add(position);
+        // The winner may be a delete that has left the log.
+        outcomes.push(last === null ? INAPPLICABLE : { kind: 'overwritten', by: nameOf(last) });
+        continue;
+      }
     }
     if (write.replaced === true && write.resubmitted === true) {
       // The write that overwrote it precedes this resubmitted copy.
@@ -98,7 +109,7 @@ export function outcomesOf<Op, Value>(
     }
   }
   expireBy(asOf);
-  return { base: ofBase, writes: outcomes };
+  return { base: ofBase, writes: outcomes, overruled };
 }
 
 /** True if the base decides the outcome of the write: it includes it, or the write is a put or delete before it. */

@@ -1,3 +1,4 @@
+import { isDeviceClient, markKeyOf } from '../../../base/device-id.js';
 import type { Origin } from '../../../base/ids.js';
 import { ORIGINS_MAX, TIME_MAX } from '../../../base/limits.js';
 import { assert } from '../../../base/outcome.js';
@@ -33,6 +34,7 @@ import {
   yieldsTo,
 } from './key-history.js';
 import { LongHistories } from './long-histories.js';
+import { isOverruledByBase, madeOf, overruled } from './overruling.js';
 
 /** The estimated overhead of a write in a batch, in bytes. */
 const STAMP_BYTES = 16;
@@ -109,6 +111,8 @@ export class WriteLog<Op, Value> {
   readonly replaced: VersionVector;
   /** For each origin, the highest compacted accept time. */
   readonly baseVector: VersionVector;
+  /** Grows whenever received writes are claimed. */
+  claims = 0;
 
   constructor(storage: ReplicaStorage<Op>, rules: KeyRules<Op, Value>, options: Partial<WriteLogOptions> = {}) {
     const { order } = rules;
@@ -235,7 +239,7 @@ export class WriteLog<Op, Value> {
   setBase(key: string, base: Write<Op> | null): void {
     const isTombstone = base !== null && this.rules.machine.isDelete(base.operation);
     const isArchived = isTombstone && this.storage.history(key).length === 0;
-    if (isArchived) this.archive.bury(base.summary === undefined ? marked(base, false, false) : base);
+    if (isArchived) this.archive.bury(base.summary === undefined ? tombstoneOf(base) : base);
     if (isArchived && this.storage.base(key) === null) return;
     this.options.beforeChange(key, null);
     this.#storage.setBase(key, isArchived ? null : base);
@@ -295,6 +299,16 @@ export class WriteLog<Op, Value> {
         this.insert(withCausality(write, known), history.length);
       }
     }
+    this.#accepted(writes);
+  }
+
+  /** Like `accept`, for writes that have their metadata. */
+  append(writes: readonly Write<Op>[]): void {
+    for (const write of writes) this.insert(write, this.storage.history(write.key).length);
+    this.#accepted(writes);
+  }
+
+  #accepted(writes: readonly Write<Op>[]): void {
     for (const write of writes) {
       this.raiseSeen(write.origin, write.acceptTime);
       this.#pruneBefore(write);
@@ -304,14 +318,17 @@ export class WriteLog<Op, Value> {
   /** Inserts a received write, unless it or its replacement is here. One far from the end is queued in `late`. */
   #insertReceived(received: Write<Op>, receipt: Receipt, late: Map<string, Late<Op>>): void {
     if ((receipt.isRepair === true ? this.baseVector : this.seen).includes(received)) return;
-    const write = this.storage.history(received.key).length > 0 ? this.#withValue(received) : received;
+    const isOfDevice = this.baseTime > 0 && isDeviceClient(received.client);
+    if (isOfDevice && this.isCompactedCopy(received)) return;
+    const placed = isOfDevice ? this.#againstBase(received) : received;
+    const write = this.storage.history(placed.key).length > 0 ? this.#withValue(placed) : placed;
     const history = this.storage.history(write.key);
     if (history.length > 0) this.#noteReceived(write.key, write.acceptTime);
     const position = positionOf(history, write, this.order);
     const there = history[position];
     if (there !== undefined && this.order(there, write) === 0) {
       // The local copy arrived without its value, and the write that overwrote it may never arrive.
-      if (there.replaced === true && write.replaced !== true) this.#exchange(write, position);
+      if (there.replaced === true && write.replaced !== true) this.exchange(write, position);
       return;
     }
     if (this.options.prunes() && isPrunedOnArrival(history, position, write, this.seen, this.rules)) return;
@@ -324,6 +341,18 @@ export class WriteLog<Op, Value> {
     if (others === undefined) late.set(write.key, { writes: [write], positions: [position] });
   }
 
+  /** True if the write is a copy of a device's operation that is compacted already. */
+  isCompactedCopy({ client, clientTime }: Write<Op>): boolean {
+    const mark = this.storage.base(markKeyOf(client));
+    return mark !== null && mark.clientTime >= clientTime && this.baseVector.includes(mark);
+  }
+
+  /** Returns a device's write with the record that the base of its key overrules it, if it does. */
+  #againstBase(write: Write<Op>): Write<Op> {
+    const base = this.storage.base(write.key) ?? this.archive.tombstone(write.key);
+    return base !== null && isOverruledByBase(base, write, this.rules.machine) ? overruled(write) : write;
+  }
+
   /** Records the conflicts between a received write and the base of its key. False if it is a retry of a compacted one. */
   #checkAgainstBase(write: Write<Op>, { unnamed, paged }: Receipt): boolean {
     const { key } = write;
@@ -332,7 +361,7 @@ export class WriteLog<Op, Value> {
     if (base === null) return true;
     if (isRetryOf(base, write, this.rules)) return false;
     const isAfter = base.client === write.client && base.summary === undefined && this.order(base, write) < 0;
-    if (isAfter && yieldsTo(write, base, this.rules)) return false;
+    if (isAfter && !isDeviceClient(write.client) && yieldsTo(write, base, this.rules)) return false;
     if (stored === null) {
       this.#storage.setBase(key, base);
       this.#baseChanged(key);
@@ -358,7 +387,7 @@ export class WriteLog<Op, Value> {
     }
     for (const name of writes) {
       if (name.replaced !== true || name.resubmitted === true || this.seen.includes(name)) continue;
-      this.#exchange(this.#refilled(name, operation), positionOf(this.storage.history(key), name, this.order));
+      this.exchange(this.#refilled(name, operation), positionOf(this.storage.history(key), name, this.order));
     }
     return write;
   }
@@ -395,6 +424,7 @@ export class WriteLog<Op, Value> {
       if (!this.seen.covers(origin, time)) fresh = true;
       this.raiseSeen(origin, time);
     }
+    if (fresh) this.claims += 1;
     if (this.#received.size + this.#pruning.size === 0) return fresh;
     for (const [key, from] of this.#pruning) this.#noteReceived(key, from);
     this.#pruning = this.#received;
@@ -526,7 +556,7 @@ export class WriteLog<Op, Value> {
     if (history.length < 2 || this.rules.readings !== undefined || !this.options.areMembersCurrent()) return;
     for (const position of overwrittenSince(history, from, this.seen, this.rules)) {
       const write = history[position] as Write<Op>;
-      this.#exchange({ ...write, operation: this.rules.machine.emptied(write.operation), replaced: true }, position);
+      this.exchange({ ...write, operation: this.rules.machine.emptied(write.operation), replaced: true }, position);
     }
   }
 
@@ -536,7 +566,7 @@ export class WriteLog<Op, Value> {
   }
 
   /** Replaces the write at `position` by one with the same stamp. */
-  #exchange(write: Write<Op>, position: number): void {
+  exchange(write: Write<Op>, position: number): void {
     this.remove(write.key, position);
     this.insert(write, position);
   }
@@ -549,6 +579,12 @@ export class WriteLog<Op, Value> {
     if (first !== write.acceptTime) this.#pruneKey(write.key, write.acceptTime, first);
     else this.#dropValues(write.key, write.acceptTime);
   }
+}
+
+/** Returns a delete without its metadata. That of a device keeps the time at which it was made. */
+function tombstoneOf<Op>(base: Write<Op>): Write<Op> {
+  const plain = marked(base, false, false);
+  return isDeviceClient(base.client) ? withCausality(plain, { after: madeOf(base) }) : plain;
 }
 
 /** The most missing merge procedures that are listed. */

@@ -1,3 +1,4 @@
+import { isDeviceClient } from '../../../base/device-id.js';
 import { hashText } from '../../../base/hash.js';
 import { type Origin, originOf, quarantineIdOf, replicaIdOf } from '../../../base/ids.js';
 import { WRONG_MS } from '../clock.js';
@@ -51,9 +52,10 @@ export function moveWrites<Op, Value>(
     const isSound = (stamp: AcceptStamp): boolean => stamp.acceptTime >= 1 && stamp.acceptTime < acceptTime;
     const overToo = (write.overToo ?? []).map(moved).filter(isSound);
     const over = write.over && moved(write.over);
+    const shiftedAfter = isDeviceClient(write.client) ? acceptTime : 1;
     let copy = marked({ ...write, origin: apart, acceptTime }, write.resubmitted === true, write.part === true);
     copy = withCausality(copy, {
-      ...(write.after === undefined ? {} : { after: write.after < acceptTime ? write.after : 1 }),
+      ...(write.after === undefined ? {} : { after: write.after < acceptTime ? write.after : shiftedAfter }),
       ...(over !== undefined && isSound(over) ? { over } : {}),
       ...(overToo.length === 0 ? {} : { overToo }),
       ...(write.replaced === true ? { replaced: true } : {}),

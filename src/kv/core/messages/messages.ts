@@ -54,6 +54,8 @@ export interface BatchPart<Op> {
 export interface BatchRequest<Op> extends Pick<WriteRequest<Op>, 'client' | 'clientTime' | 'after' | 'needs'> {
   /** From 1 to BATCH_PARTS_MAX operations, each on a key of its own, of BATCH_BYTES_MAX bytes in all. */
   readonly parts: readonly BatchPart<Op>[];
+  /** Set for a device: by key, the accept time of the value that it had. `after` is when it made the batch. */
+  readonly saw?: ReadonlyMap<string, number>;
 }
 
 export type WriteReply =

@@ -1,0 +1,35 @@
+import type { ClientId } from './ids.js';
+
+/** The prefix of the keys that store the marks of devices, followed by the device's client ID. */
+export const MARK_KEYS = '\u0000barista-mark/';
+
+/** A mark expires this long after the last write of its device: 400 days. */
+export const MARK_TTL_MS = 400 * 86_400_000;
+
+/** The maximum size of a mark with its key. A device's batch may exceed the limits of a batch by its mark. */
+export const MARK_BYTES_MAX = 32 * 1024;
+
+export const DEVICE_ID = /^[0-9a-f]{24}$/;
+
+const PREFIX = 'device~';
+const CLIENT = /^device~[0-9a-f]{24}~/;
+const USER_AT = PREFIX.length + 25;
+
+/** The client ID under which a device writes. It includes the user, so no user can write as another's device. */
+export function deviceClientOf(device: string, user: string): ClientId {
+  return `${PREFIX}${device}~${user}` as ClientId;
+}
+
+export function isDeviceClient(client: string): boolean {
+  // Every write passes through here, so the pattern is tried last.
+  return client.charCodeAt(PREFIX.length - 1) === 0x7e && CLIENT.test(client);
+}
+
+/** The user of a device's client ID; null for any other client. */
+export function userOfDevice(client: string): string | null {
+  return isDeviceClient(client) ? client.slice(USER_AT) : null;
+}
+
+export function markKeyOf(client: ClientId): string {
+  return MARK_KEYS + client;
+}

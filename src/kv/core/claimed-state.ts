@@ -1,0 +1,152 @@
+import type { ClientId, Origin } from '../../base/ids.js';
+import { type Refused, refused } from '../../base/outcome.js';
+import type { Integration } from './anti-entropy/integration.js';
+import { acceptTimeSpan, HYBRID_TICKS_PER_MS } from './clock.js';
+import { stampsOf } from './compaction/summary.js';
+import { conflictOf, losersOf } from './conflicts/losers.js';
+import { foldHistory, isExpired, missingProcedureMessage } from './log/key-history.js';
+import type { Conflict } from './messages/conflict.js';
+import type { CoreParts } from './parts.js';
+import type { KeyEntry } from './ports.js';
+import { VersionVector } from './version-vector.js';
+import { type AcceptStamp, stampOf } from './write.js';
+
+/** The writes of a replica that no member knows count as lost once they are this much older than the stable ones. */
+const UNKNOWN_ORIGIN_MS = 86_400_000;
+/** A longer history is not searched for one client's conflicts. They are found once they are compacted. */
+const SEARCHED_WRITES_MAX = 512;
+
+export interface ClaimedValue<Value> {
+  readonly value: Value;
+  /** The last write that changed the value. */
+  readonly stamp: AcceptStamp;
+  /** The wall clock, in milliseconds, at which the value expires; null if it never does, or the clock is logical. */
+  readonly expiresAt: number | null;
+}
+
+/**
+ * How a replica relates to a follower's cursor:
+ * - `covered`: it claims every write of the cursor.
+ * - `behind`: it lacks writes that may still arrive.
+ * - `rewound`: it lacks only writes that were lost with their replica, for example by a restore.
+ */
+export type Coverage = 'covered' | 'behind' | 'rewound';
+
+/** Reads the state that the claimed writes produce. It has whole batches only, and `seen` identifies it. */
+export class ClaimedState<Op, Value> {
+  readonly #parts: CoreParts<Op, Value> & { readonly integration: Integration<Op, Value> };
+
+  constructor(parts: CoreParts<Op, Value> & { readonly integration: Integration<Op, Value> }) {
+    this.#parts = parts;
+  }
+
+  get seen(): VersionVector {
+    return this.#parts.log.seen;
+  }
+
+  /** Grows whenever received writes are claimed. */
+  get claims(): number {
+    return this.#parts.log.claims;
+  }
+
+  /** False during a snapshot transfer, whose bases cannot be told from the claimed ones. */
+  get isReadable(): boolean {
+    return this.#parts.integration.awaited === null;
+  }
+
+  /** Covers the deletes that have left no tombstone. */
+  get forgotten(): VersionVector {
+    return this.#parts.log.archive.forgotten;
+  }
+
+  coverageOf(cursor: VersionVector): Coverage {
+    const { log, members, clock } = this.#parts;
+    const missing = log.missing(cursor);
+    if (missing === null) return 'covered';
+    const stable = members.stable(clock.latest);
+    const isLost = ([origin, time]: [Origin, number]): boolean => {
+      if (members.isMember(origin) || stable === 0) return false;
+      const isKnown = log.seen.has(origin) || members.hasEnded(origin);
+      return isKnown || time + acceptTimeSpan(clock.kind, UNKNOWN_ORIGIN_MS) < stable;
+    };
+    return [...missing.entries()].every(isLost) ? 'rewound' : 'behind';
+  }
+
+  entryOf(key: string): KeyEntry<Op> {
+    const { storage } = this.#parts.log;
+    return { base: storage.base(key), history: storage.history(key) };
+  }
+
+  /** The value of a key at the wall clock `now`; null if it is absent. */
+  read(key: string, entry: KeyEntry<Op>, now: number): ClaimedValue<Value> | Refused | null {
+    const { log, clock } = this.#parts;
+    const isClaimed = (write: AcceptStamp): boolean => log.seen.includes(write);
+    const folded = this.hasUnclaimed(key, entry)
+      ? foldHistory(entry.base, entry.history.filter(isClaimed), log.rulesUnder(isClaimed))
+      : log.histories.readEntry(key, entry);
+    if (folded === null) return null;
+    if (folded.kind === 'unknown') return refused('ERR_PROCEDURE', missingProcedureMessage(key, folded));
+    const { value, last, expires } = folded;
+    if (expires !== null && isExpired(folded, clock.reading(now))) return null;
+    const isTimed = expires !== null && clock.kind === 'hybrid';
+    const expiresAt = isTimed ? Math.ceil(clock.wallAt(expires, now) / HYBRID_TICKS_PER_MS) : null;
+    return { value, stamp: stampOf(last), expiresAt };
+  }
+
+  /** True if the value of the key may change when received writes are claimed. */
+  hasUnclaimed(key: string, { history }: KeyEntry<Op>): boolean {
+    const { log } = this.#parts;
+    if (log.readsOthers(key)) return log.hasBeyond(log.seen);
+    const isLong = history.length >= log.limits.longWritesMin;
+    return (!isLong || log.hasBeyond(log.seen)) && !history.every((write) => log.seen.includes(write));
+  }
+
+  /** True if the value of the key may depend on a write that the cursor does not cover. */
+  isNewerThan(cursor: VersionVector, key: string, { base, history }: KeyEntry<Op>): boolean {
+    const isNew = (stamp: AcceptStamp): boolean => !cursor.includes(stamp);
+    return history.some(isNew) || (base !== null && stampsOf(base).some(isNew)) || this.#parts.log.readsOthers(key);
+  }
+
+  /** Visits the keys with the prefix after `after`, or from the first if that is null, until `visit` returns false. */
+  walk(prefix: string, after: string | null, visit: (key: string, entry: KeyEntry<Op>) => boolean): void {
+    if (after === null && prefix !== '') {
+      const entry = this.entryOf(prefix);
+      if ((entry.base !== null || entry.history.length > 0) && !visit(prefix, entry)) return;
+    }
+    const from = after ?? (prefix === '' ? null : prefix);
+    this.#parts.log.archive.walk(from, false, (key, entry) => key.startsWith(prefix) && visit(key, entry));
+  }
+
+  /** Like `walk`, for the keys that have a tombstone. */
+  walkDeleted(prefix: string, after: string | null, visit: (key: string, stamp: AcceptStamp) => boolean): void {
+    const { archive } = this.#parts.log;
+    const own = after === null && prefix !== '' ? archive.tombstone(prefix) : null;
+    if (archive.tombstones === 0 || (own !== null && !visit(prefix, own))) return;
+    for (const key of archive.deleted(after ?? prefix)) {
+      if (!key.startsWith(prefix) || !visit(key, archive.tombstone(key) as AcceptStamp)) return;
+    }
+  }
+
+  /** True if the log has a write of the client on the key, and `lostBy` would search it. */
+  hasWriteOf(client: ClientId, key: string): boolean {
+    const history = this.#parts.log.storage.history(key);
+    return history.length <= SEARCHED_WRITES_MAX && history.some((write) => write.client === client);
+  }
+
+  /** The conflicts that a client has lost: those in the log on these keys, and all that are compacted. */
+  lostBy(client: ClientId, keys: Iterable<string>): readonly Conflict<Op>[] {
+    const { log } = this.#parts;
+    const { order, replaced, ledger } = log;
+    const isClaimed = (write: AcceptStamp): boolean => log.seen.includes(write);
+    const conflicts = [...ledger.lostBy(client)];
+    for (const key of keys) {
+      if (!this.hasWriteOf(client, key)) continue;
+      const [base, history] = [log.storage.base(key), log.storage.history(key).filter(isClaimed)];
+      for (const loser of losersOf(base, history, log.rulesUnder(isClaimed), false)) {
+        if (loser.write.client !== client || ledger.find(key, loser.write) !== undefined) continue;
+        conflicts.push(conflictOf(loser, base, history, { order, replaced, told: new VersionVector() }));
+      }
+    }
+    return conflicts.filter((conflict) => conflict.rule !== 'late' && !ledger.isDismissed(conflict));
+  }
+}

@@ -1,0 +1,82 @@
+import { MARK_KEYS } from '../../../base/device-id.js';
+import { iterable } from '../compaction/archive.js';
+import { VersionVector } from '../version-vector.js';
+import { type Write, withCausality } from '../write.js';
+import { causalityOf } from './key-history.js';
+import { isOverruledByBase, overruled, overrules } from './overruling.js';
+import type { WriteLog } from './write-log.js';
+
+/*
+ * Each write of a device is a batch that includes the device's mark. A replica accepts only numbers above the mark, so
+ * a second copy comes from a replica that lacked the first. Copies yield to the first without a time limit, and all of
+ * them have arrived when the first is stable. If the first was compacted earlier, the compacted mark identifies them.
+ */
+
+/** Appends a device's batch. `made` is when it was made, and `saw` has the accept time that it had of each key. */
+export function acceptOfDevice<Op, Value>(
+  log: WriteLog<Op, Value>,
+  writes: readonly Write<Op>[],
+  made: number,
+  saw: ReadonlyMap<string, number>,
+): void {
+  const placed = writes.map((write) => place(log, withCausality(write, { after: made }), saw.get(write.key) ?? 0));
+  log.append(placed);
+  for (const write of placed) {
+    const base = log.storage.base(write.key);
+    if (base !== null) log.ledger.arrived(write, base, { isClaimed: true, isKnown: false });
+  }
+}
+
+/** Decides whether a write is overruled, and otherwise names the writes that its device knowingly overwrites. */
+function place<Op, Value>(log: WriteLog<Op, Value>, write: Write<Op>, saw: number): Write<Op> {
+  const { key, client, operation, after = 0 } = write;
+  const { isBlind, isPatch } = log.rules.machine;
+  if (key.startsWith(MARK_KEYS) || !(isBlind(operation) || isPatch(operation))) return write;
+  const history = log.storage.history(key);
+  const base = log.storage.base(key) ?? log.archive.tombstone(key);
+  const value = log.read(key);
+  const takesEffect = (position: number): boolean => log.histories.takesEffect(key, position);
+  if (isBlind(operation)) {
+    // The key was deleted, and its tombstone is gone.
+    const isForgotten = base === null && history.length === 0 && saw > 0 && saw < log.archive.forgotten.highestTime();
+    if (isForgotten || (base !== null && overrules(base, write))) return overruled(write);
+    const changedAt = value?.kind === 'value' ? value.last.acceptTime : 0;
+    for (let at = history.length - 1; (history[at]?.acceptTime ?? 0) > after; at--) {
+      const other = history[at] as Write<Op>;
+      const isChange = isBlind(other.operation) || other.acceptTime <= changedAt;
+      if (isChange && overrules(other, write) && log.seen.includes(other) && takesEffect(at)) return overruled(write);
+    }
+  }
+  // An accept time that two writes share does not say which of them the device had.
+  const isAmbiguous = history.filter(({ acceptTime }) => acceptTime === saw).length > 1;
+  const upTo = value === null ? Number.POSITIVE_INFINITY : saw - Number(isAmbiguous);
+  const seen = new VersionVector(Array.from(log.seen.entries(), ([origin, time]) => [origin, Math.min(time, upTo)]));
+  const known = base !== null && (base.acceptTime <= upTo || base.client === client) ? base : null;
+  return withCausality(write, causalityOf({ base: known, history }, seen, write, after, log.rules, takesEffect));
+}
+
+/** Drops the batches that repeat the compacted operations of the device with this mark. */
+export function dropCopies<Op, Value>(log: WriteLog<Op, Value>, markKey: string): void {
+  for (const { origin, acceptTime } of log.storage.history(markKey).filter((mark) => log.isCompactedCopy(mark))) {
+    for (const part of [...iterable(log.storage.run(origin, acceptTime - 1, acceptTime))]) log.drop(part);
+  }
+}
+
+/** Like `dropCopies`, for all devices. */
+export function dropAllCopies<Op, Value>(log: WriteLog<Op, Value>): void {
+  const keys: string[] = [];
+  log.archive.walk(MARK_KEYS, false, (key, { base, history }) => {
+    if (!key.startsWith(MARK_KEYS)) return false;
+    if (base !== null && history.length > 0) keys.push(key);
+    return true;
+  });
+  for (const key of keys) dropCopies(log, key);
+}
+
+/** Records in the writes on a key that its base overrules them. */
+export function recordOverruled<Op, Value>(log: WriteLog<Op, Value>, base: Write<Op>): void {
+  const { machine } = log.rules;
+  for (const [position, write] of [...log.storage.history(base.key)].entries()) {
+    if (isOverruledByBase(base, write, machine)) log.exchange(overruled(write), position);
+  }
+}

@@ -1,0 +1,280 @@
+import { BaristaError } from '../../base/errors.js';
+import { compareKeys } from '../../base/ids.js';
+import { isRefused } from '../../base/outcome.js';
+import { isReservedKey } from '../../base/reserved-keys.js';
+import type { ClaimedState, ClaimedValue } from '../core/claimed-state.js';
+import type { KeyEntry } from '../core/ports.js';
+import type { VersionVector } from '../core/version-vector.js';
+import type { KvOperation } from '../machine/kv.js';
+
+/** The most keys that one page examines. */
+const EXAMINED_MAX = 4_096;
+/** The most changed keys that wait for a follower. Beyond that the feed fails, and the follower resumes by a walk. */
+const CHANGED_KEYS_MAX = 100_000;
+/** The estimated size of a change without its key and value. */
+const CHANGE_BYTES = 32;
+
+/** Digests are added modulo this number, so that their order does not matter. */
+export const DIGEST_MODULUS = 2 ** 48;
+
+export type Claimed = ClaimedState<KvOperation, Uint8Array>;
+export type FoundValue = ClaimedValue<Uint8Array>;
+
+/** Identifies a whole state of the followed prefixes. It never expires, and is valid at every replica. */
+export interface FeedCursor {
+  readonly seen: VersionVector;
+  /** A position among the recent changes of one run of one replica. Resuming from there saves the walk. */
+  readonly recent: readonly [run: number, position: number] | null;
+}
+
+/** The progress of an interrupted walk: the follower has the keys up to `upTo` at least as of `since`. */
+export interface Walked {
+  readonly upTo: string;
+  readonly since: VersionVector;
+}
+
+export interface FeedRequest {
+  /** Ascending, and none is a prefix of another. Reserved keys are never reported. */
+  readonly prefixes: readonly string[];
+  /** The state that the follower has; null if it has none. */
+  readonly cursor: FeedCursor | null;
+  /** The prefixes that the cursor does not apply to. All their keys are reported. */
+  readonly fresh?: readonly string[];
+  readonly walked?: Walked | undefined;
+  /** Hashes an entry, below `DIGEST_MODULUS`. It is needed for `ranges`, and for `FeedPage.unchanged`. */
+  readonly digestOf?: (key: string, found: FoundValue) => number;
+  /**
+   * Replaces the cursor by the digests of the follower's keys. Each range begins at its key, the first at the empty
+   * string, and ends before the next.
+   */
+  readonly ranges?: readonly (readonly [from: string, digest: number])[] | undefined;
+  /** One more key whose changes produce a state. It is not reported. */
+  readonly wakeKey?: string;
+  /** Called when `next` may have a page again. */
+  readonly onChange: () => void;
+}
+
+export interface FeedChange {
+  readonly key: string;
+  /** Null if the key is absent. The follower may never have had it. */
+  readonly found: FoundValue | null;
+}
+
+export interface FeedPage {
+  readonly changes: readonly FeedChange[];
+  /** The positions of the `ranges` that differ. The follower drops their keys, and the later pages replace them. */
+  readonly differing?: readonly number[];
+  /** Set at the end of a walk from a cursor: the digest of the keys that it did not report. */
+  readonly unchanged?: number;
+  /** Set during a walk, for a follower that stores each page. */
+  readonly walked?: Walked;
+  /** Set if the pages so far form a whole state, with whole batches only. */
+  readonly cursor: FeedCursor | null;
+}
+
+/** Reads the recent changes of a replica. */
+export interface RecentChanges {
+  position(): readonly [run: number, position: number];
+  /** The keys that changed since a position; null if that is too old, or of another run. */
+  since(position: readonly [run: number, position: number]): Iterable<string> | null;
+}
+
+type Extras = Pick<FeedPage, 'differing' | 'unchanged' | 'walked'>;
+
+/**
+ * Follows key prefixes of a replica. It first walks their keys, and reports those that the cursor does not cover. So the
+ * cost of resuming depends only on the follower's own keys. Keys that change meanwhile are reported again afterwards,
+ * and a state is whole once none is left.
+ */
+export class Feed {
+  readonly request: FeedRequest;
+  readonly #state: Claimed;
+  readonly #recent: RecentChanges;
+  readonly #onClose: () => void;
+  readonly #changed = new Set<string>();
+  /** The keys whose values may change when received writes are claimed. */
+  readonly #unclaimed = new Set<string>();
+  #claims: number;
+  #walk: Generator<Extras, Extras> | null = null;
+  /** True if the last page did not complete a state, or there was none. */
+  #isOpen = true;
+  #failure: BaristaError | null = null;
+  /** The page that is being filled. */
+  #page = { changes: [] as FeedChange[], room: 0, examined: 0, now: 0 };
+
+  constructor(request: FeedRequest, state: Claimed, recent: RecentChanges, onClose: () => void) {
+    this.request = request;
+    this.#state = state;
+    this.#recent = recent;
+    this.#onClose = onClose;
+    this.#claims = state.claims;
+    const { cursor, fresh = [], ranges, walked, prefixes, wakeKey } = request;
+    if (wakeKey !== undefined) this.#changed.add(wakeKey);
+    const isPlain = cursor?.recent != null && fresh.length === 0 && ranges === undefined && walked === undefined;
+    const keys = isPlain ? recent.since(cursor.recent) : null;
+    if (keys === null) this.#walk = ranges === undefined ? this.#resume() : this.#compare(ranges);
+    else for (const key of keys) if (prefixes.some((prefix) => key.startsWith(prefix))) this.changing(key);
+  }
+
+  /** True if the feed must be checked again when the replica has claimed writes. */
+  get awaitsClaims(): boolean {
+    return this.#unclaimed.size > 0 || !this.#state.isReadable;
+  }
+
+  /** Notes a followed key that is about to change. */
+  changing(key: string): void {
+    if (isReservedKey(key) && key !== this.request.wakeKey) return;
+    if (this.#changed.size < CHANGED_KEYS_MAX) this.#changed.add(key);
+    else this.#failure ??= new BaristaError('ERR_OVERLOADED', `over ${CHANGED_KEYS_MAX} changed keys wait to be sent`);
+  }
+
+  fail(error: BaristaError): void {
+    this.#failure ??= error;
+  }
+
+  /**
+   * Returns the next page of about `bytesMax`, which may be empty; null if there is nothing until `onChange`. Throws if
+   * the feed has failed, or ERR_PROCEDURE. A page may be sent only after `Feeds.settle`.
+   */
+  next(bytesMax: number, now: number): FeedPage | null {
+    if (this.#failure !== null) throw this.#failure;
+    if (!this.#state.isReadable) return null;
+    const changes: FeedChange[] = [];
+    this.#page = { changes, room: bytesMax, examined: 0, now };
+    if (this.#walk !== null) {
+      const step = this.#walk.next();
+      if (step.done === true) this.#walk = null;
+      return { changes, ...step.value, cursor: null };
+    }
+    if (this.#claims !== this.#state.claims) {
+      this.#claims = this.#state.claims;
+      for (const key of this.#unclaimed) this.#changed.add(key);
+      this.#unclaimed.clear();
+    }
+    if (this.#changed.size === 0 && !this.#isOpen) return null;
+    for (const key of this.#changed) {
+      if (this.#isFull) break;
+      this.#changed.delete(key);
+      const entry = this.#state.entryOf(key);
+      this.#examine(key, entry);
+      if (key !== this.request.wakeKey) this.#report(key, this.#read(key, entry));
+    }
+    this.#isOpen = this.#changed.size > 0;
+    if (this.#isOpen) return { changes, cursor: null };
+    // A claim changes values without adding to the recent changes.
+    const recent = this.#unclaimed.size === 0 ? this.#recent.position() : null;
+    return { changes, cursor: { seen: this.#state.seen.clone(), recent } };
+  }
+
+  close(): void {
+    this.#failure ??= new BaristaError('ERR_CLOSED', 'the feed was closed');
+    this.#onClose();
+  }
+
+  *#resume(): Generator<Extras, Extras> {
+    const { prefixes, cursor, fresh = [], walked, digestOf } = this.request;
+    const state = this.#state;
+    const since = walked?.since ?? state.seen.clone();
+    let unchanged = 0;
+    for (const prefix of prefixes) {
+      const had = fresh.includes(prefix) ? undefined : cursor?.seen;
+      const isWalked = (key: string): boolean => walked !== undefined && compareKeys(key, walked.upTo) <= 0;
+      const visit = (key: string, entry: KeyEntry<KvOperation>): void => {
+        const known = isWalked(key) ? since : had;
+        if (known === undefined || state.isNewerThan(known, key, entry)) {
+          const found = this.#read(key, entry);
+          if (found !== null || known !== undefined) this.#report(key, found);
+        } else if (digestOf !== undefined) unchanged = this.#withDigest(unchanged, key, entry);
+      };
+      for (const upTo of this.#eachKey(prefix, visit)) yield isWalked(upTo) ? {} : { walked: { upTo, since } };
+      // Compaction moves deletes from the keys to the tombstones, so those come second.
+      const known = had ?? walked?.since;
+      if (known !== undefined) yield* this.#deletes(prefix, known);
+    }
+    return digestOf === undefined || cursor === null ? {} : { unchanged };
+  }
+
+  *#deletes(prefix: string, known: VersionVector): Generator<Extras, void> {
+    for (let after: string | null = null; ; yield {}) {
+      const stopped: string[] = [];
+      this.#state.walkDeleted(prefix, after, (key, stamp) => {
+        this.#page.examined += 1;
+        if (!known.includes(stamp) && !isReservedKey(key)) {
+          if (this.#read(key, this.#state.entryOf(key)) === null) this.#report(key, null);
+        }
+        return !this.#isFull || stopped.push(key) === 0;
+      });
+      if (stopped[0] === undefined) return;
+      after = stopped[0];
+    }
+  }
+
+  *#compare(ranges: NonNullable<FeedRequest['ranges']>): Generator<Extras, Extras> {
+    const { prefixes } = this.request;
+    let at = 0;
+    const rangeOf = (key: string): number => {
+      for (let next = ranges[at + 1]; next !== undefined && compareKeys(next[0], key) <= 0; next = ranges[at + 1]) at++;
+      return at;
+    };
+    const digests = ranges.map(() => 0);
+    const add = (key: string, entry: KeyEntry<KvOperation>): void => {
+      const range = rangeOf(key);
+      digests[range] = this.#withDigest(digests[range] as number, key, entry, true);
+    };
+    for (const prefix of prefixes) for (const _ of this.#eachKey(prefix, add)) yield {};
+    const differing = new Set(ranges.flatMap(([, digest], range) => (digest === digests[range] ? [] : [range])));
+    yield { differing: [...differing] };
+    at = 0;
+    const report = (key: string, entry: KeyEntry<KvOperation>): void => {
+      const found = differing.has(rangeOf(key)) ? this.#read(key, entry) : null;
+      if (found !== null) this.#report(key, found);
+    };
+    for (const prefix of differing.size === 0 ? [] : prefixes) for (const _ of this.#eachKey(prefix, report)) yield {};
+    return {};
+  }
+
+  /** Visits the ordinary keys with a prefix. It yields the last one whenever the page is full. */
+  *#eachKey(prefix: string, visit: (key: string, entry: KeyEntry<KvOperation>) => void): Generator<string, void> {
+    for (let after: string | null = null; ; yield after) {
+      const stopped: string[] = [];
+      this.#state.walk(prefix, after, (key, entry) => {
+        if (isReservedKey(key)) this.#page.examined += 1;
+        else {
+          this.#examine(key, entry);
+          visit(key, entry);
+        }
+        return !this.#isFull || stopped.push(key) === 0;
+      });
+      if (stopped[0] === undefined) return;
+      after = stopped[0];
+    }
+  }
+
+  /** Values that expire count only in ranges. They leave without a change, so they would spoil `unchanged`. */
+  #withDigest(sum: number, key: string, entry: KeyEntry<KvOperation>, isOfRange = false): number {
+    const found = this.#read(key, entry);
+    if (found === null || (found.expiresAt !== null && !isOfRange)) return sum;
+    return (sum + (this.request.digestOf?.(key, found) ?? 0)) % DIGEST_MODULUS;
+  }
+
+  get #isFull(): boolean {
+    return this.#page.room <= 0 || this.#page.examined >= EXAMINED_MAX;
+  }
+
+  #examine(key: string, entry: KeyEntry<KvOperation>): void {
+    this.#page.examined += 1;
+    if (this.#state.hasUnclaimed(key, entry)) this.#unclaimed.add(key);
+  }
+
+  #read(key: string, entry: KeyEntry<KvOperation>): FoundValue | null {
+    const found = this.#state.read(key, entry, this.#page.now);
+    if (found === null || !isRefused(found)) return found;
+    this.#failure = BaristaError.of(found.code, found.message);
+    throw this.#failure;
+  }
+
+  #report(key: string, found: FoundValue | null): void {
+    this.#page.changes.push({ key, found });
+    this.#page.room -= CHANGE_BYTES + key.length + (found?.value.length ?? 0);
+  }
+}

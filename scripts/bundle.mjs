@@ -40,6 +40,7 @@ if (isDue) {
     entryPoints: {
       library: 'src/server/library.ts',
       client: 'src/client/library.ts',
+      device: 'src/device/node/library.ts',
       kysely: 'src/client/orm/kysely.ts',
       drizzle: 'src/client/orm/drizzle.ts',
     },

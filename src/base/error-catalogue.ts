@@ -170,7 +170,7 @@ export const CATALOGUE = {
     advice: 'The transaction was rolled back. Retry it from its first statement.',
   },
   ERR_OUTCOME: {
-    when: 'A write was sent to the group but not acknowledged. It may have been committed, or may still be.',
+    when: 'A write was sent to the group but not acknowledged, or a device cannot tell whether a server accepted it.',
     advice: 'Check whether it was applied before you retry it.',
   },
   ERR_RETIRED: {
@@ -236,6 +236,14 @@ export const CATALOGUE = {
       'The write to restore or dismiss is in neither the log nor the conflict list: it was not made on that ' +
       'key, the same client overwrote it, or it was compacted.',
     advice: 'To restore it, put the value again. A conflict that is no longer listed does not need to be dismissed.',
+  },
+  ERR_NOT_LOADED: {
+    when: 'A device was asked for keys that it does not follow, or has not downloaded yet.',
+    advice: 'Follow a prefix of the keys, and connect to a server once.',
+  },
+  ERR_CONFLICT: {
+    when: 'A write of a device lost to another write, or did not apply to the value. It is listed in `device.problems`.',
+    advice: 'Compare it with the current value, and then retry or dismiss it.',
   },
   ERR_TOKEN: {
     when: 'A session token or cursor is corrupt, or belongs to another version or cluster.',
@@ -340,6 +348,7 @@ export const REASONS = {
   locked: '`ERR_SQL_BUSY`: a transaction of another process holds the write lock.',
   'locked-by-caller': '`ERR_SQL_BUSY`: a transaction of the calling process holds the write lock.',
   'closed-by-caller': '`ERR_CLOSED`: the program closed its own client or replica.',
+  downloading: '`ERR_NOT_LOADED`: the device follows the keys, and waits for their first download.',
   'invalid-line': 'A line of an input file is invalid. The message starts with its number.',
   'line-too-long': '`ERR_SYNTAX`: a line of input exceeds the length limit.',
   'not-utf8': '`ERR_SYNTAX`: a line of input is not valid UTF-8.',

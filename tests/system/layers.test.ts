@@ -18,7 +18,12 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   'kv/core': [],
   'kv/machine': [],
   'kv/driver/loop': [],
-  'kv/driver': [...KV, 'kv/driver/loop'],
+  'kv/feed': KV,
+  'kv/driver': [...KV, 'kv/feed', 'kv/driver/loop'],
+  'device/protocol': ['kv/machine'],
+  'device/core': ['device/protocol', 'kv/machine'],
+  'device/service': ['device/protocol', ...KV, 'kv/feed'],
+  device: ['device/core', 'device/protocol', 'client', 'disk', ...KV],
   'kv/storage': ['disk', 'kv/core'],
   'group/raft': [],
   'group/machine': [],
@@ -80,7 +85,8 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
 };
 
 /** Code that takes time, randomness and I/O as inputs, so that a seed replays a cluster. */
-const DETERMINISTIC = /^src\/(?:base|disk|kv|group\/(?:raft|machine|host|postgres\/failover)|lab)\//;
+const DETERMINISTIC =
+  /^src\/(?:base|disk|kv|device\/(?:core|protocol|service)|group\/(?:raft|machine|host|postgres\/failover)|lab)\//;
 
 /** Adapters to the file system, and the simulated databases, which run the real SQLite. */
 const ADAPTERS = /\/node\/|^src\/lab\/sim\/sqlite\/simulated-/;

@@ -1,0 +1,203 @@
+import type { BaristaError } from '../base/errors.js';
+import type { BatchPart, MergeOptions, Operation } from '../client/session/calls.js';
+import type { CollectionParts, CounterParts, FieldsOf, SetParts } from '../client/session/collection.js';
+import type { AnyProcedure } from '../client/session/procedures.js';
+import type { ValueCodec } from '../client/session/value-codec.js';
+import type { DeviceStorage } from './core/storage.js';
+
+/** The options of `openDevice`. */
+export interface DeviceOptions {
+  /** The name of the application. Each name and user has a storage of its own. */
+  readonly name: string;
+  /** The user, at most 224 bytes. A server accepts only a token of this user. Default: "anonymous". */
+  readonly user?: string;
+  /** The web addresses of replicas of one cluster, such as `https://a.example`. They are tried in this order. */
+  readonly servers: readonly string[];
+  /** The user's token, or a function that returns a current one. It is called for each connection. */
+  readonly token?: string | (() => string | undefined | Promise<string | undefined>);
+  /** Key prefixes to hold. The device remembers them until `unfollow`. */
+  readonly follow?: readonly string[];
+  /** Merge procedures with which to preview pending merges. The servers need them too. */
+  readonly procedures?: readonly AnyProcedure[];
+  /** In Node.js, the directory of the storage. It is created if it is missing. */
+  readonly dataDir?: string;
+  /** Another storage than the platform's. It must hold the data of this name and user only. */
+  readonly storage?: DeviceStorage;
+}
+
+/** Limits a wait. It then fails with ERR_TIMEOUT or ERR_ABORTED, which does not affect any write. */
+export interface WaitOptions {
+  /** At most an hour. Default: 10,000 for a read, and 60,000 otherwise. */
+  readonly timeoutMs?: number;
+  readonly signal?: AbortSignal;
+}
+
+/**
+ * A local copy of some key prefixes, with a durable outbox. It shows one state of a server, with its own pending writes
+ * applied to it. No call needs the network, unless it says so.
+ */
+export interface Device {
+  readonly user: string;
+  /** The same object until something changes. */
+  readonly status: DeviceStatus;
+  /** The writes that need a decision, oldest first. The same array until it changes. */
+  readonly problems: readonly Problem[];
+  /** Calls `listener` when `status` or `problems` has changed. Returns a function that ends the subscription. */
+  subscribe(listener: () => void): () => void;
+  /** Returns the keys that start with `prefix`, such as `order/`, as a collection of strings. */
+  collection(prefix: string): DeviceCollection<string>;
+  /** Returns a collection with its own codec: `device.collection('order/', json<Order>())`. */
+  collection<V>(prefix: string, codec: ValueCodec<V>): DeviceCollection<V>;
+  counters(prefix: string): DeviceCounters;
+  sets(prefix: string): DeviceSets;
+  /** Writes 1 to 128 keys atomically. Collections build the parts: `orders.part.put('7', order)`. */
+  batch(parts: readonly BatchPart<string>[]): Promise<DeviceWrite>;
+  /** Adds a prefix. It is downloaded in the background. */
+  follow(prefix: string): Promise<void>;
+  /** Removes a prefix, and deletes its keys from the device. Pending writes are still sent. */
+  unfollow(prefix: string): Promise<void>;
+  /** Waits until a server has accepted or refused all writes so far, and the followed prefixes are up to date. */
+  synced(options?: WaitOptions): Promise<void>;
+  /**
+   * Closes the device, and deletes its storage. Rejects with ERR_OPTION while there are pending writes or problems,
+   * unless `discard` deletes them too, or `keep` leaves the storage for the user's next login.
+   */
+  logout(options?: { readonly keep?: boolean; readonly discard?: boolean }): Promise<void>;
+  /** Stops syncing and releases the storage. Pending writes are sent after the next open. */
+  close(): Promise<void>;
+}
+
+export interface DeviceStatus {
+  /** `behind`: the server lacks writes that the device has seen, so the device sends to it, but keeps its own state. */
+  readonly link: 'connecting' | 'online' | 'behind' | 'offline';
+  /** The address of the connected server. */
+  readonly server: string | null;
+  /** Why the device is not online, or why the server delays its writes. */
+  readonly error: BaristaError | null;
+  /** The number of writes that no state of a server includes yet. */
+  readonly pending: number;
+  /** When the oldest of them was made, as `Date.now()` counts. */
+  readonly oldestPending: number | null;
+  /** True while the device is online, and has stored all that the server has sent. */
+  readonly caughtUp: boolean;
+  /** False if the platform may evict the storage, including its pending writes. */
+  readonly persistent: boolean;
+  /** The followed prefixes that the user may not read. */
+  readonly denied: readonly string[];
+}
+
+/** A write or batch in the durable outbox. Each wait rejects with the server's error if the write is refused. */
+export interface DeviceWrite {
+  /** Waits until a server has stored the write. */
+  accepted(options?: WaitOptions): Promise<void>;
+  /** Waits until this many replicas have it on disk. */
+  replicated(replicas: number, options?: WaitOptions): Promise<void>;
+  /** Waits until every replica has it. */
+  stable(options?: WaitOptions): Promise<void>;
+}
+
+/** An operation of a problem, with its full key. Values are strings, or bytes if they are not UTF-8. */
+export type ProblemWrite = Operation<string | Uint8Array> & { readonly key: string };
+
+/** A write of the device that did not take effect. It stays until `retry` or `dismiss`, and blocks nothing. */
+export interface Problem {
+  readonly id: string;
+  /**
+   * - `refused`: the server did not accept it.
+   * - `lost`: it lost a conflict, or a restored server lacks it and the device no longer has it.
+   * - `unsure`: a server may have accepted it. Check the value before you retry.
+   */
+  readonly kind: 'refused' | 'lost' | 'unsure';
+  readonly writes: readonly ProblemWrite[];
+  readonly error: BaristaError;
+  /** The user whose device won the conflict; null for any other client or problem. */
+  readonly wonBy: string | null;
+  /** Makes the write again, as a new write, and dismisses the problem. */
+  retry(): Promise<DeviceWrite>;
+  /** Removes the problem. A conflict is dismissed at the servers too. */
+  dismiss(): Promise<void>;
+}
+
+/** A write that lost, of any client. */
+export interface DeviceConflict<V> {
+  /** Without the collection's prefix. */
+  readonly key: string;
+  readonly operation: Operation<V>;
+  readonly rule: 'overwritten' | 'inapplicable' | 'late';
+  /** The users whose devices made the losing and the winning write; null for any other client. */
+  readonly lostBy: string | null;
+  readonly wonBy: string | null;
+  /** Makes the losing write again, and dismisses the conflict. */
+  restore(): Promise<DeviceWrite>;
+  dismiss(): Promise<DeviceWrite>;
+}
+
+export interface DeviceEntry<V> {
+  readonly key: string;
+  readonly value: V;
+  /** True if the value depends on a pending write. */
+  readonly pending: boolean;
+}
+
+/** Options of a call that reads several values. */
+export interface DeviceReadOptions extends WaitOptions {
+  /** What to do with a value that the codec cannot read: `fail`, skip it with a warning (default), or call a function. */
+  readonly onInvalid?: 'fail' | 'warn' | ((invalid: { readonly key: string; readonly error: BaristaError }) => void);
+}
+
+export interface DeviceScanOptions extends DeviceReadOptions {
+  readonly prefix?: string;
+  /** The inclusive lower and the exclusive upper bound. */
+  readonly from?: string;
+  readonly before?: string;
+  readonly reverse?: boolean;
+  readonly limit?: number;
+}
+
+/** The entries of a key range, from one state. */
+export interface DeviceScan<V> extends AsyncIterable<DeviceEntry<V>> {
+  toArray(): Promise<DeviceEntry<V>[]>;
+}
+
+export type DeviceMergeOptions<V> = Pick<MergeOptions<V>, 'create' | 'expects' | 'expectsAbsent' | 'reads'>;
+
+/**
+ * The keys with one prefix. Its methods take and return keys without the prefix, and work like those of a session's
+ * collection. A write resolves once it is in the durable outbox. A read waits for the first download of its prefix
+ * while a server may be reachable, and otherwise rejects with ERR_NOT_LOADED.
+ */
+export interface DeviceCollection<V> {
+  readonly prefix: string;
+  /** Builds parts for `device.batch`. */
+  readonly part: CollectionParts<V>;
+  get(key: string, options?: WaitOptions): Promise<V | undefined>;
+  /** Reads keys from one state. The map omits keys that do not exist. */
+  getMany(keys: readonly string[], options?: DeviceReadOptions): Promise<ReadonlyMap<string, V>>;
+  scan(options?: DeviceScanOptions): DeviceScan<V>;
+  /** Sets the value. Of two puts that did not see each other, the one that was made later wins. */
+  put(key: string, value: V, options?: { readonly ttlMs?: number }): Promise<DeviceWrite>;
+  putIfAbsent(key: string, value: V, options?: { readonly ttlMs?: number }): Promise<DeviceWrite>;
+  delete(key: string): Promise<DeviceWrite>;
+  /** Updates the given fields of a JSON value, or runs another merge procedure. The server's result is final. */
+  merge(key: string, value: V | FieldsOf<V>, procedure?: string, options?: DeviceMergeOptions<V>): Promise<DeviceWrite>;
+  merge(key: string, value: V | FieldsOf<V>, options: DeviceMergeOptions<V>): Promise<DeviceWrite>;
+  /** Asks a server for up to 1,000 conflicts of the collection, whoever lost them. It needs the network. */
+  conflicts(options?: DeviceReadOptions): Promise<readonly DeviceConflict<V>[]>;
+}
+
+/** A collection of integers. Each increment counts exactly once. */
+export interface DeviceCounters extends DeviceCollection<number> {
+  readonly part: CounterParts;
+  /** Resolves to 0 if there is no count. */
+  get(key: string, options?: WaitOptions): Promise<number>;
+  increment(key: string, by?: number): Promise<DeviceWrite>;
+}
+
+/** A collection of sets of strings. */
+export interface DeviceSets extends DeviceCollection<readonly string[]> {
+  readonly part: SetParts;
+  /** Resolves to an empty array if there is no set. */
+  get(key: string, options?: WaitOptions): Promise<readonly string[]>;
+  addToSet(key: string, member: string): Promise<DeviceWrite>;
+  removeFromSet(key: string, member: string): Promise<DeviceWrite>;
+}

@@ -1,0 +1,198 @@
+import { BaristaError } from '../base/errors.js';
+import { type Done, promised } from '../base/outcome.js';
+import { isReservedKey } from '../base/reserved-keys.js';
+import type { Cancel } from '../base/time.js';
+import { checkedMs, checkOptions, type OptionNames } from '../client/session/arguments.js';
+import type { BatchPart } from '../kv/core/messages/messages.js';
+import type { KvOperation } from '../kv/machine/kv-operation.js';
+import type { DeviceWrite, WaitOptions } from './api.js';
+import type { DeviceCore, Parts } from './core/device-core.js';
+import { settledOf } from './core/meta.js';
+import type { View } from './core/view.js';
+import type { Answers, Request } from './protocol/messages.js';
+import { fromWireError, toWire } from './protocol/values.js';
+
+/* The calls of a device's core, as promises with time limits. */
+
+const READ_MS = 10_000;
+const WAIT_MS = 60_000;
+/** The pause before a request for a write's progress is repeated. */
+const ASK_AGAIN_MS = 500;
+/** Writes are rejected while there are this many problems. */
+const PROBLEMS_MAX = 10_000;
+
+export const WAIT_OPTIONS: OptionNames<WaitOptions> = { timeoutMs: true, signal: true };
+
+/** Runs `start` within the limits of the options. `start` returns the function that stops it. */
+function limited<T>(
+  what: string,
+  options: WaitOptions,
+  defaultMs: number,
+  start: (done: Done<T>) => Cancel,
+): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const { timeoutMs = defaultMs, signal } = options;
+    const abort = (): void => end(new BaristaError('ERR_ABORTED', 'the caller aborted', { cause: signal?.reason }));
+    const expire = (): void => {
+      const advice = 'Pending writes stay in the outbox. `device.status` shows the state of the connection.';
+      end(new BaristaError('ERR_TIMEOUT', `${what} took more than ${timeoutMs} ms`, { advice }));
+    };
+    const timer = setTimeout(expire, checkedMs('timeoutMs', timeoutMs));
+    let isOver = false;
+    let stop: Cancel | null = null;
+    const end = (error: BaristaError | null): void => {
+      isOver = true;
+      clearTimeout(timer);
+      signal?.removeEventListener('abort', abort);
+      stop?.();
+      if (error !== null) reject(error);
+    };
+    if (signal?.aborted === true) return abort();
+    signal?.addEventListener('abort', abort);
+    stop = start((outcome) => {
+      if (outcome.ok) resolve(outcome.value);
+      end(outcome.ok ? null : outcome.error);
+    });
+    if (isOver) stop();
+  });
+}
+
+/** Calls `done` once `check` returns true or an error. It is called now, and after each event of the core. */
+function watch(core: DeviceCore, check: () => boolean | BaristaError, done: Done<void>): Cancel {
+  const test = (): void => {
+    const result = check() || core.closed;
+    if (result === null) return;
+    stop();
+    done(result === true ? { ok: true, value: undefined } : { ok: false, error: result });
+  };
+  const stop = core.subscribe(test);
+  test();
+  return stop;
+}
+
+/** Waits until `check` returns true, or rejects with the error that it returns. */
+export async function waitFor(
+  core: DeviceCore,
+  what: string,
+  options: WaitOptions,
+  check: () => boolean | BaristaError,
+): Promise<void> {
+  checkOptions(options, WAIT_OPTIONS, what);
+  return limited<void>(what, options, WAIT_MS, (done) => watch(core, check, done));
+}
+
+/** Reads one view. If it lacks followed keys, waits for the download while a server may be reachable. */
+export async function readView<T>(core: DeviceCore, options: WaitOptions, read: (view: View) => T): Promise<T> {
+  for (let attempt = 0; ; attempt++) {
+    const { version } = core.meta;
+    try {
+      return await promised<T>((done) => core.read(read, done));
+    } catch (error) {
+      const isComing =
+        error instanceof BaristaError && error.code === 'ERR_NOT_LOADED' && error.reason === 'downloading';
+      if (!isComing || attempt >= 3 || core.linkState.link === 'offline') throw error;
+      const check = (): boolean => core.meta.version !== version || core.linkState.link === 'offline';
+      await limited<void>('the first download', options, READ_MS, (done) => watch(core, check, done)).catch(
+        (thrown) => {
+          throw (thrown as BaristaError).code === 'ERR_TIMEOUT' ? error : thrown;
+        },
+      );
+    }
+  }
+}
+
+export function ask<R extends Request>(
+  core: DeviceCore,
+  request: R,
+  options: WaitOptions,
+): Promise<Answers[R['kind']]> {
+  return limited('the request', options, READ_MS, (done) => core.ask(request, done));
+}
+
+/** Stores validated operations in the outbox. */
+export function writeParts(core: DeviceCore, parts: readonly BatchPart<KvOperation>[]): Promise<DeviceWrite> {
+  if (parts.some(({ key }) => isReservedKey(key))) throw new BaristaError('ERR_INVALID_KEY', 'the key is reserved');
+  return writeWire(
+    core,
+    parts.map(({ key, operation }) => [key, toWire(operation)]),
+  );
+}
+
+/** A write that `settles` a problem is stored even if the device has too many problems. */
+export async function writeWire(core: DeviceCore, parts: Parts, settles = false): Promise<DeviceWrite> {
+  if (!settles && core.meta.problems.length >= PROBLEMS_MAX) {
+    const advice = 'Retry or dismiss the entries of device.problems.';
+    throw new BaristaError('ERR_OVERLOADED', `the device has ${PROBLEMS_MAX} problems`, { advice });
+  }
+  return new OutboxWrite(core, await promised<number>((done) => core.write(parts, done)));
+}
+
+class OutboxWrite implements DeviceWrite {
+  readonly #core: DeviceCore;
+  readonly #number: number;
+  readonly #store: string;
+
+  constructor(core: DeviceCore, number: number) {
+    this.#core = core;
+    this.#number = number;
+    this.#store = core.meta.store;
+  }
+
+  accepted(options: WaitOptions = {}): Promise<void> {
+    return waitFor(this.#core, 'accepted', options, () => this.#outcome());
+  }
+
+  async replicated(replicas: number, options: WaitOptions = {}): Promise<void> {
+    if (!Number.isInteger(replicas) || replicas < 1 || replicas > 16_384) {
+      throw new BaristaError('ERR_OPTION', `replicas must be an integer from 1 to 16,384, not ${replicas}`);
+    }
+    const isEnough = ({ number, holders }: Answers['progress']): boolean =>
+      number >= this.#number && holders >= replicas;
+    return this.#progress('replicated', { holders: replicas, stable: false }, isEnough, options);
+  }
+
+  stable(options: WaitOptions = {}): Promise<void> {
+    return this.#progress('stable', { holders: 0, stable: true }, ({ stable }) => stable >= this.#number, options);
+  }
+
+  #outcome(): boolean | BaristaError {
+    const { meta } = this.#core;
+    if (meta.store !== this.#store) return BaristaError.of('ERR_OUTCOME', 'the storage of the device was erased');
+    const problem = meta.problems.find(({ number }) => number === this.#number);
+    return problem === undefined ? settledOf(meta) >= this.#number : fromWireError(problem);
+  }
+
+  async #progress(
+    what: string,
+    request: { readonly holders: number; readonly stable: boolean },
+    isEnough: (progress: Answers['progress']) => boolean,
+    options: WaitOptions,
+  ): Promise<void> {
+    checkOptions(options, WAIT_OPTIONS, what);
+    const core = this.#core;
+    return limited<void>(what, options, WAIT_MS, (done) => {
+      let stop: Cancel | null = null;
+      const poll = (): void => {
+        let timer: ReturnType<typeof setTimeout> | undefined;
+        const cancel = core.ask({ kind: 'progress', ...request }, (outcome) => {
+          if (core.closed !== null) done({ ok: false, error: core.closed });
+          else if (outcome.ok && isEnough(outcome.value)) done({ ok: true, value: undefined });
+          else timer = setTimeout(poll, ASK_AGAIN_MS);
+        });
+        stop = () => {
+          cancel();
+          clearTimeout(timer);
+        };
+      };
+      const unwatch = watch(
+        core,
+        () => this.#outcome(),
+        (outcome) => (outcome.ok ? poll() : done(outcome)),
+      );
+      return () => {
+        unwatch();
+        stop?.();
+      };
+    });
+  }
+}

@@ -1,0 +1,188 @@
+import { BaristaError, toBaristaError } from '../base/errors.js';
+import { compareKeys } from '../base/ids.js';
+import { endOfPrefix } from '../base/key-prefix.js';
+import {
+  checkOptions,
+  checkPrefix,
+  decodeOperation,
+  decodeValue,
+  encodePart,
+  fullKey,
+  kindName,
+  type OptionNames,
+  utf8,
+} from '../client/session/arguments.js';
+import type { BatchPart } from '../client/session/calls.js';
+import type { CollectionParts, CounterParts, FieldsOf, SetParts } from '../client/session/collection.js';
+import type { ValueCodec } from '../client/session/value-codec.js';
+import type {
+  DeviceCollection,
+  DeviceConflict,
+  DeviceCounters,
+  DeviceEntry,
+  DeviceMergeOptions,
+  DeviceReadOptions,
+  DeviceScan,
+  DeviceScanOptions,
+  DeviceSets,
+  DeviceWrite,
+  WaitOptions,
+} from './api.js';
+import { ask, readView, WAIT_OPTIONS, writeParts, writeWire } from './calls.js';
+import type { DeviceCore } from './core/device-core.js';
+import type { Shown } from './core/view.js';
+import { dismissConflict, restoring } from './problems.js';
+import { fromWire } from './protocol/values.js';
+
+const READ_OPTIONS: OptionNames<DeviceReadOptions> = { onInvalid: true, ...WAIT_OPTIONS };
+const SCAN_OPTIONS: OptionNames<DeviceScanOptions> = {
+  prefix: true,
+  from: true,
+  before: true,
+  reverse: true,
+  limit: true,
+  ...READ_OPTIONS,
+};
+
+export class Collection<V, Parts extends CollectionParts<V> = CollectionParts<V>> implements DeviceCollection<V> {
+  readonly prefix: string;
+  readonly part: Parts;
+  readonly #core: DeviceCore;
+  readonly #codec: ValueCodec<V>;
+
+  constructor(core: DeviceCore, prefix: string, codec: ValueCodec<V>, part: Parts) {
+    this.#core = core;
+    this.prefix = prefix;
+    this.#codec = codec;
+    this.part = part;
+  }
+
+  async get(key: string, options: WaitOptions = {}): Promise<V | undefined> {
+    checkOptions(options, WAIT_OPTIONS, 'get');
+    const full = fullKey(this.prefix, key);
+    const [shown] = await readView(this.#core, options, (view) => view.getMany([full]));
+    return shown && decodeValue(this.#codec, full, shown.value);
+  }
+
+  async getMany(keys: readonly string[], options: DeviceReadOptions = {}): Promise<ReadonlyMap<string, V>> {
+    checkOptions(options, READ_OPTIONS, 'getMany');
+    if (!Array.isArray(keys)) throw new BaristaError('ERR_OPTION', `getMany takes an array, not ${kindName(keys)}`);
+    const full = keys.map((key: string) => fullKey(this.prefix, key));
+    const shown = await readView(this.#core, options, (view) => view.getMany(full));
+    return new Map(this.#entries(shown, options).map(({ key, value }) => [key, value]));
+  }
+
+  scan(options: DeviceScanOptions = {}): DeviceScan<V> {
+    checkOptions(options, SCAN_OPTIONS, 'scan');
+    const { prefix = '', from = '', before, reverse, limit = Number.POSITIVE_INFINITY } = options;
+    for (const bound of [prefix, from, before ?? '']) checkPrefix(bound);
+    if (!(limit >= 0)) throw new BaristaError('ERR_OPTION', `limit must be a number from 0, not ${limit}`);
+    const within = this.prefix + prefix;
+    const [end, bound] = [endOfPrefix(within), before === undefined ? null : this.prefix + before];
+    const range = {
+      // The key that equals the prefix does not belong to the collection.
+      from: this.prefix + ((compareKeys(from, prefix) > 0 ? from : prefix) || '\0'),
+      before: bound !== null && (end === null || compareKeys(bound, end) < 0) ? bound : end,
+    };
+    const toArray = async (): Promise<DeviceEntry<V>[]> =>
+      this.#entries(await readView(this.#core, options, (view) => view.scan(within, range, reverse, limit)), options);
+    return {
+      toArray,
+      async *[Symbol.asyncIterator]() {
+        yield* await toArray();
+      },
+    };
+  }
+
+  put(key: string, value: V, options?: { readonly ttlMs?: number }): Promise<DeviceWrite> {
+    return this.write(() => this.part.put(key, value, options));
+  }
+
+  putIfAbsent(key: string, value: V, options?: { readonly ttlMs?: number }): Promise<DeviceWrite> {
+    return this.write(() => this.part.putIfAbsent(key, value, options));
+  }
+
+  delete(key: string): Promise<DeviceWrite> {
+    return this.write(() => this.part.delete(key));
+  }
+
+  merge(
+    key: string,
+    value: V | FieldsOf<V>,
+    procedure?: string | DeviceMergeOptions<V>,
+    options?: DeviceMergeOptions<V>,
+  ): Promise<DeviceWrite> {
+    return this.write(() => this.part.merge(key, value, procedure as string | undefined, options));
+  }
+
+  async conflicts(options: DeviceReadOptions = {}): Promise<readonly DeviceConflict<V>[]> {
+    checkOptions(options, READ_OPTIONS, 'conflicts');
+    const core = this.#core;
+    const { conflicts } = await ask(core, { kind: 'conflicts', prefix: this.prefix }, options);
+    return this.#decoded(conflicts, options, ({ key, stamp, operation, rule, lostBy, wonBy }) => {
+      const dismiss = (): Promise<DeviceWrite> => dismissConflict(core, key, stamp);
+      const restore = async (): Promise<DeviceWrite> => {
+        if (rule === 'late') throw new BaristaError('ERR_OPTION', 'the write arrived late, and is in effect already');
+        const write = await writeWire(core, [[key, restoring(operation)]], true);
+        await dismiss();
+        return write;
+      };
+      const decoded = decodeOperation(this.#codec, key, fromWire(operation));
+      return { key: key.slice(this.prefix.length), operation: decoded, rule, lostBy, wonBy, restore, dismiss };
+    });
+  }
+
+  protected async write(build: () => BatchPart<never>): Promise<DeviceWrite> {
+    return writeParts(this.#core, [encodePart(utf8, build())]);
+  }
+
+  #entries(shown: readonly Shown[], options: DeviceReadOptions): DeviceEntry<V>[] {
+    return this.#decoded(shown, options, ({ key, value, isPending }) => {
+      return { key: key.slice(this.prefix.length), value: decodeValue(this.#codec, key, value), pending: isPending };
+    });
+  }
+
+  /** Skips the items that the codec cannot read, and reports them. */
+  #decoded<T extends { readonly key: string }, R>(
+    items: readonly T[],
+    { onInvalid = 'warn' }: DeviceReadOptions,
+    decode: (item: T) => R,
+  ): R[] {
+    const all: R[] = [];
+    for (const item of items) {
+      try {
+        all.push(decode(item));
+      } catch (thrown) {
+        const error = toBaristaError(thrown);
+        if (onInvalid === 'warn') console.warn(error.message);
+        else if (typeof onInvalid === 'function') onInvalid({ key: item.key.slice(this.prefix.length), error });
+        else throw error;
+      }
+    }
+    return all;
+  }
+}
+
+export class Counters extends Collection<number, CounterParts> implements DeviceCounters {
+  override async get(key: string, options?: WaitOptions): Promise<number> {
+    return (await super.get(key, options)) ?? 0;
+  }
+
+  increment(key: string, by?: number): Promise<DeviceWrite> {
+    return this.write(() => this.part.increment(key, by));
+  }
+}
+
+export class Sets extends Collection<readonly string[], SetParts> implements DeviceSets {
+  override async get(key: string, options?: WaitOptions): Promise<readonly string[]> {
+    return (await super.get(key, options)) ?? [];
+  }
+
+  addToSet(key: string, member: string): Promise<DeviceWrite> {
+    return this.write(() => this.part.addToSet(key, member));
+  }
+
+  removeFromSet(key: string, member: string): Promise<DeviceWrite> {
+    return this.write(() => this.part.removeFromSet(key, member));
+  }
+}

@@ -1,0 +1,208 @@
+import { BaristaError } from '../../base/errors.js';
+import { type Done, fail, succeed } from '../../base/outcome.js';
+import type { Random } from '../../base/random.js';
+import type { Cancel, Timers } from '../../base/time.js';
+import { PING_MS, REQUESTS_MAX } from '../protocol/limits.js';
+import type { Answers, Channel, DeviceMessage, Dial, Request, ServerMessage } from '../protocol/messages.js';
+import { fromWireError } from '../protocol/values.js';
+
+/** The pause after all servers have failed. It doubles with each round, and is shortened by up to half at random. */
+const RETRY_MS = 500;
+const RETRY_MS_MAX = 30_000;
+/**
+ * How long a reply may take, plus a millisecond for each character sent. It doubles after each timeout, because one
+ * large message may fill a slow link.
+ */
+const REPLY_MS = 15_000;
+const REPLY_MS_MAX = 20 * 60_000;
+
+/** One connection, from the moment at which the link wants it. */
+export interface Session {
+  /** Takes the messages that the link does not handle itself. */
+  receive(message: Extract<ServerMessage, { type: 'welcome' | 'state' | 'pushed' }>): void;
+  /** Called once, when the connection has ended. */
+  ended(): void;
+}
+
+export interface LinkParts {
+  readonly servers: readonly string[];
+  readonly dial: Dial;
+  readonly timers: Timers;
+  readonly random: Random;
+  /** Starts a session, which sends its hello when it is ready. */
+  begin(): Session;
+  /** The link's state has changed. */
+  changed(): void;
+}
+
+interface Asked {
+  readonly request: Request;
+  readonly done: Done<never>;
+}
+
+/** Keeps a connection to one of the servers while it is wanted: failover, backoff, pings and requests. */
+export class Link {
+  /** The error that ended the last connection; null once a connection works. */
+  error: BaristaError | null = null;
+  isWelcomed = false;
+  /** True if every server has failed since a connection last worked. */
+  isDown = false;
+  readonly #parts: LinkParts;
+  #isWanted = false;
+  #session: Session | null = null;
+  #channel: Channel | null = null;
+  #position = 0;
+  #failures = 0;
+  #replyMs = REPLY_MS;
+  #isAwaiting = false;
+  /** The pause before the next attempt, the deadline of a reply, or the time until the next ping. */
+  #cancel: Cancel | null = null;
+  readonly #asked = new Map<number, Asked>();
+  readonly #sent = new Set<number>();
+  #lastId = 0;
+
+  constructor(parts: LinkParts) {
+    this.#parts = parts;
+  }
+
+  get server(): string {
+    const { servers } = this.#parts;
+    return servers[this.#position % servers.length] ?? '';
+  }
+
+  /** Without `isWanted`, the link connects only while requests are in flight. */
+  want(isWanted: boolean): void {
+    this.#isWanted = isWanted;
+    this.restart();
+  }
+
+  /** Replaces the connection without a pause. */
+  restart(): void {
+    this.#end();
+    if (this.#parts.servers.length > 0 && (this.#isWanted || this.#asked.size > 0)) this.#session = this.#parts.begin();
+    this.#parts.changed();
+  }
+
+  /** Connects now instead of after the pause, or checks the connection. The network may have changed. */
+  wake(): void {
+    if (this.#session === null) this.restart();
+    else if (this.isWelcomed && !this.#isAwaiting) this.send({ type: 'ping' });
+  }
+
+  /** Notes that the connection has done useful work, so that the next pause is short. */
+  worked(): void {
+    [this.#failures, this.#replyMs] = [0, REPLY_MS];
+  }
+
+  /** Ends the connection, and tries the next server. */
+  fail(error: BaristaError): void {
+    const { servers, random } = this.#parts;
+    // A connection that had worked ends routinely, for example when its token expires.
+    if (this.#failures > 0 || !this.isWelcomed) this.#position += 1;
+    this.#end();
+    this.error = error;
+    const round = Math.floor(this.#failures++ / servers.length);
+    this.isDown ||= this.#failures >= servers.length;
+    const pauseMs =
+      this.#failures % servers.length === 0 ? Math.min(RETRY_MS * 2 ** round, RETRY_MS_MAX) : RETRY_MS / 8;
+    this.#arm(pauseMs - random.below(Math.ceil(pauseMs / 2)), () => this.restart());
+    if (this.isDown) this.#failRequests(error);
+    this.#parts.changed();
+  }
+
+  /** Sends a message, after connecting if it is the hello. */
+  send(message: DeviceMessage): void {
+    const session = this.#session;
+    this.#channel ??= this.#parts.dial(this.server, {
+      message: (text) => session === this.#session && this.#receive(text),
+      closed: (error) => session === this.#session && this.fail(error),
+    });
+    const text = JSON.stringify(message);
+    this.#channel.send(text);
+    if (message.type === 'ack' || message.type === 'ask') return;
+    this.#isAwaiting = true;
+    this.#arm(this.#replyMs + text.length, () => {
+      const error = new BaristaError(
+        'ERR_TIMEOUT',
+        `${this.server} did not reply for ${this.#replyMs / 1_000} seconds`,
+      );
+      // A server that never replies may be unreachable, which says nothing about the speed of the link.
+      if (this.isWelcomed) this.#replyMs = Math.min(2 * this.#replyMs, REPLY_MS_MAX);
+      this.fail(error);
+    });
+  }
+
+  /** Sends a request once a server is reachable. It fails when every server has failed. Returns its cancellation. */
+  ask<R extends Request>(request: R, done: Done<Answers[R['kind']]>): Cancel {
+    const id = ++this.#lastId;
+    this.#asked.set(id, { request, done: done as Done<never> });
+    if (this.#parts.servers.length === 0) this.#failRequests(new BaristaError('ERR_CONN', 'the device has no server'));
+    else if (this.#session === null && !this.#isWanted) this.restart();
+    else this.#sendRequests();
+    return () => void this.#asked.delete(id);
+  }
+
+  close(error: BaristaError): void {
+    this.#isWanted = false;
+    this.#end();
+    this.#failRequests(error);
+  }
+
+  #receive(text: string): void {
+    let message: ServerMessage;
+    try {
+      message = JSON.parse(text) as ServerMessage;
+      if (typeof message.type !== 'string') throw new TypeError();
+    } catch {
+      const advice = 'Check that the address is the web port of a Barista server.';
+      return this.fail(new BaristaError('ERR_PROTOCOL', `${this.server} sent an invalid message`, { advice }));
+    }
+    this.#isAwaiting = false;
+    this.#arm(PING_MS, () => this.send({ type: 'ping' }));
+    if (message.type === 'error') return this.fail(fromWireError(message.error));
+    if (message.type === 'answer') return this.#answered(message);
+    if (message.type === 'pong') return;
+    if (message.type === 'welcome') {
+      [this.isWelcomed, this.isDown, this.error] = [true, false, null];
+      this.#sendRequests();
+    }
+    this.#session?.receive(message);
+  }
+
+  #answered({ id, value, error }: Extract<ServerMessage, { type: 'answer' }>): void {
+    const asked = this.#asked.get(id);
+    this.#asked.delete(id);
+    this.#sent.delete(id);
+    asked?.done(error === undefined ? succeed(value as never) : fail(fromWireError(error)));
+    if (this.#asked.size === 0 && !this.#isWanted) this.restart();
+    else this.#sendRequests();
+  }
+
+  #sendRequests(): void {
+    for (const [id, { request }] of this.isWelcomed ? this.#asked : []) {
+      if (this.#sent.has(id) || this.#sent.size >= REQUESTS_MAX) continue;
+      this.#sent.add(id);
+      this.send({ type: 'ask', id, request });
+    }
+  }
+
+  #failRequests(error: BaristaError): void {
+    const asked = [...this.#asked.values()];
+    this.#asked.clear();
+    for (const { done } of asked) done(fail(error));
+  }
+
+  #arm(ms: number, run: () => void): void {
+    this.#cancel?.();
+    this.#cancel = this.#parts.timers.after(ms, run);
+  }
+
+  #end(): void {
+    const [session, channel] = [this.#session, this.#channel];
+    this.#cancel?.();
+    [this.#session, this.#channel, this.#cancel, this.isWelcomed, this.#isAwaiting] = [null, null, null, false, false];
+    this.#sent.clear();
+    channel?.close();
+    session?.ended();
+  }
+}

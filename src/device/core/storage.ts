@@ -1,0 +1,55 @@
+import type { Done } from '../../base/outcome.js';
+
+/** Numbered records in ascending order. */
+export type Records = readonly (readonly [number: number, text: string])[];
+
+export interface StoredRecords {
+  readonly outbox: Records;
+  readonly journal: Records;
+}
+
+/** One atomic change of the journal. */
+export interface StorageCommit {
+  /** The number under which `entry` is added to the journal. If that number is taken, nothing changes. */
+  readonly sequence: number;
+  readonly entry: string;
+  /** Pages to add. A page is never modified. */
+  readonly pages: readonly (readonly [id: string, text: string])[];
+  /** Pages to delete, if they exist. */
+  readonly dropPages: readonly string[];
+  /** Deletes the journal entries with lower numbers. */
+  readonly journalBefore: number;
+  /** Deletes the outbox records up to this number. */
+  readonly outboxUpTo: number;
+}
+
+/**
+ * Stores the data of one device and user: an outbox, a journal and pages, all of strings. Several instances may share
+ * the data. Each method is one transaction, and none needs to read before it writes. Methods reject with a
+ * `BaristaError`, normally ERR_STORAGE, and never hang. `checkDeviceStorage` tests an implementation.
+ */
+export interface DeviceStorage {
+  /**
+   * Adds a record to the outbox, and resolves to its number once it would survive a power failure. Numbers start at 1,
+   * grow in the order of the calls, and are never reused. If the call rejects, the record is not stored.
+   */
+  append(record: string): Promise<number>;
+  /** Reads the outbox records and journal entries after these numbers, from one consistent state. */
+  load(outboxAfter: number, journalAfter: number): Promise<StoredRecords>;
+  /** Reads pages; undefined for one that does not exist. */
+  pages(ids: readonly string[]): Promise<readonly (string | undefined)[]>;
+  /** Resolves to false if the sequence number is taken. A power failure may undo the latest commits, each as a whole. */
+  commit(commit: StorageCommit): Promise<boolean>;
+  /** Deletes all data, and closes the storage. */
+  destroy(): Promise<void>;
+  /** Completes the calls in flight, and releases the storage. */
+  close(): Promise<void>;
+}
+
+/** `DeviceStorage` with callbacks, which a simulation can replay. */
+export interface StoragePort {
+  append(record: string, done: Done<number>): void;
+  load(outboxAfter: number, journalAfter: number, done: Done<StoredRecords>): void;
+  pages(ids: readonly string[], done: Done<readonly (string | undefined)[]>): void;
+  commit(commit: StorageCommit, done: Done<boolean>): void;
+}

@@ -1,0 +1,297 @@
+import { BaristaError } from '../../base/errors.js';
+import type { Done } from '../../base/outcome.js';
+import type { Random } from '../../base/random.js';
+import { type Task, type TaskQueue, until } from '../../base/task.js';
+import type { Cancel, Clock, Timers } from '../../base/time.js';
+import { DEVICE_PROTOCOL, nextPageBytes, PAGE_BYTES_MIN, PUSH_WRITES_MAX } from '../protocol/limits.js';
+import type { Mark, PushedWrite, ServerMessage, StatePage, Welcome } from '../protocol/messages.js';
+import { fromWireError } from '../protocol/values.js';
+import type { Download } from './download.js';
+import { copiedBy, type Doubt, expiredAt, renewed } from './identity.js';
+import type { Link, Session } from './link.js';
+import { randomHex, settledOf } from './meta.js';
+import { type QueuedWrite, withStable } from './outbox.js';
+import type { Store } from './store.js';
+
+/** How long a device stays with a server that is behind it, if it has another. */
+const BEHIND_MS = 5_000;
+/** The pause before a delayed push is repeated. It doubles each time, and then the device tries the next server. */
+const PUSH_RETRY_MS = 250;
+const PUSH_RETRIES_MAX = 6;
+/** How often a device with writes that are not stable asks about them. */
+const STABLE_CHECK_MS = 60_000;
+/** How long the application may take to supply a token. */
+const TOKEN_MS = 30_000;
+
+/** What the sessions of one device share. */
+export interface SyncContext {
+  readonly user: string;
+  readonly token: (done: Done<string | undefined>) => void;
+  readonly serverCount: number;
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly random: Random;
+  readonly store: Store;
+  readonly link: Link;
+  readonly download: Download;
+  /** Orders the steps of all sessions, so that none overlaps with those of its predecessor. */
+  readonly steps: TaskQueue;
+  /** The server's clock minus the device's, as measured last; null before the first welcome. */
+  offset: number | null;
+  /** The highest number that a server may have accepted from this instance. */
+  sentUpTo: number;
+  changed(): void;
+}
+
+type Received = Extract<ServerMessage, { type: 'welcome' | 'state' | 'pushed' }>;
+
+/** The device's side of one connection: it stores the server's states, and sends the writes that its mark lacks. */
+export class SyncSession implements Session {
+  welcome: Welcome | null = null;
+  /** True if the last message completed a state, and that is stored. */
+  isCaughtUp = false;
+  /** Why the server delays the outbox; null if it does not. */
+  pushError: BaristaError | null = null;
+  readonly #context: SyncContext;
+  /** False for a connection that only carries requests. */
+  readonly #syncs: boolean;
+  /** The device's ID and followed prefixes in the hello. */
+  #terms = '';
+  #helloAt = 0;
+  /** The server's mark; null while a push is in flight, or none may be sent. */
+  #mark: Mark | null = null;
+  #push = { at: 0, bytes: PAGE_BYTES_MIN, isFull: false, sentBefore: 0, failures: 0 };
+  readonly #timers = new Map<string, Cancel>();
+  #hasEnded = false;
+
+  constructor(context: SyncContext, syncs: boolean) {
+    this.#context = context;
+    this.#syncs = syncs;
+    context.timers.soon(() => this.#step(this.#hello()));
+  }
+
+  receive(message: Received): void {
+    if (message.type === 'welcome') {
+      const { clock } = this.#context;
+      const [tripMs, offset] = [clock.now() - this.#helloAt, message.time - (this.#helloAt + clock.now()) / 2];
+      // Within the time of the round trip, the clocks cannot be told apart.
+      if (this.welcome === null) this.#context.offset = Math.abs(offset) <= tripMs / 2 + 1 ? 0 : Math.round(offset);
+      this.#step(this.#welcomed(message));
+    } else if (message.type === 'state') this.#step(this.#page(message));
+    else if (message.type === 'pushed') this.#step(this.#pushed(message));
+  }
+
+  ended(): void {
+    this.#hasEnded = true;
+    for (const cancel of this.#timers.values()) cancel();
+  }
+
+  /** Reacts to a change of the storage. */
+  stored(): void {
+    if (this.#hasEnded || this.#terms === '' || !this.#syncs) return;
+    if (this.#terms !== this.#currentTerms) return this.#context.link.restart();
+    // Writes of one turn share a push.
+    if (this.#mark !== null && !this.#timers.has('push')) this.#after('push', 0, () => this.#sendPush());
+  }
+
+  get #currentTerms(): string {
+    const { id, follow } = this.#context.store.meta;
+    return JSON.stringify([id, follow]);
+  }
+
+  #step(task: Task<void>): void {
+    const guarded = function* (session: SyncSession): Task<void> {
+      if (!session.#hasEnded) yield* task;
+    };
+    this.#context.steps.add(guarded(this), (outcome) => {
+      if (this.#hasEnded) return;
+      if (outcome.ok) this.#context.changed();
+      else this.#context.link.fail(outcome.error);
+    });
+  }
+
+  #after(name: string, ms: number, run: () => void): void {
+    this.#timers.get(name)?.();
+    if (this.#hasEnded) return;
+    const cancel = this.#context.timers.after(ms, () => {
+      this.#timers.delete(name);
+      run();
+    });
+    this.#timers.set(name, cancel);
+  }
+
+  *#hello(): Task<void> {
+    const { store, download, link, clock, user, timers } = this.#context;
+    const token = yield* until<string | undefined>((done) => {
+      let isOver = false;
+      const once: typeof done = (outcome) => {
+        if (isOver) return;
+        isOver = true;
+        cancel();
+        done(outcome);
+      };
+      const error = new BaristaError('ERR_TIMEOUT', `the token function took more than ${TOKEN_MS / 1_000} seconds`);
+      const cancel = timers.after(TOKEN_MS, () => once({ ok: false, error }));
+      this.#timers.set('token', () => once({ ok: false, error }));
+      this.#context.token(once);
+    });
+    yield* store.refresh();
+    const sync = this.#syncs ? { sync: yield* download.request() } : {};
+    if (this.#hasEnded) return;
+    [this.#terms, this.#helloAt] = [this.#currentTerms, clock.now()];
+    link.send({
+      type: 'hello',
+      version: DEVICE_PROTOCOL,
+      user,
+      device: store.meta.id,
+      ...(token && { token }),
+      ...sync,
+    });
+  }
+
+  *#welcomed(welcome: Welcome): Task<void> {
+    const { store, download, link, serverCount } = this.#context;
+    const { cluster, coverage, mark, time } = welcome;
+    const isFirst = this.welcome === null;
+    if (cluster !== (store.meta.cluster ?? cluster)) {
+      const message = `${link.server} belongs to the cluster ${cluster}, and the device to ${store.meta.cluster}`;
+      throw new BaristaError('ERR_CLUSTER_MISMATCH', message, { advice: 'Open the device under another name.' });
+    }
+    this.welcome = welcome;
+    if (!this.#syncs) return link.worked();
+    const offset = this.#context.offset ?? 0;
+    // From now on a server may have the device's writes.
+    if (store.meta.contact === 0) yield* store.update(() => ({ meta: { contact: time, offset, cluster } }));
+    const isExpired = (): Doubt | null => expiredAt(store, mark, time, coverage !== 'covered');
+    if (yield* this.#isRenewed(mark, coverage === 'behind' ? undefined : isExpired)) return;
+    if (coverage !== 'behind') {
+      this.#timers.get('behind')?.();
+      yield* download.begin(welcome);
+    } else if (serverCount > 1) this.#after('behind', BEHIND_MS, () => link.fail(behindError(link.server)));
+    // After a restore, the device first learns which of its writes are pending again.
+    if (isFirst && coverage !== 'rewound' && isExpired() === null) this.#pushAfter(mark);
+  }
+
+  /** Takes a new ID if the mark calls for that. True if the session ends. */
+  *#isRenewed(mark: Mark, isExpired?: () => Doubt | null): Task<boolean> {
+    const context = this.#context;
+    const { store } = context;
+    const doubt = (): Doubt | null => copiedBy(store, mark, context.sentUpTo) ?? isExpired?.() ?? null;
+    if (doubt() === null) return this.#hasEnded;
+    // Another tab may have made the write, or renewed the ID already.
+    const isRenewed = yield* store.update(() => {
+      const found = this.#terms === this.#currentTerms ? doubt() : null;
+      return found && { meta: renewed(store, found, context.random) };
+    });
+    if (isRenewed) context.sentUpTo = 0;
+    return this.#hasEnded;
+  }
+
+  *#page(page: StatePage): Task<void> {
+    const { download, link, random, store } = this.#context;
+    const { welcome } = this;
+    const { end } = page;
+    if (welcome === null) return;
+    this.isCaughtUp = false;
+    if (end === undefined) link.send({ type: 'ack' });
+    if (!(yield* download.take(page))) return void (this.#hasEnded || link.restart());
+    if (end === undefined) return;
+    const isRewound = welcome.coverage === 'rewound';
+    if (yield* this.#isRenewed(end.mark, () => expiredAt(store, end.mark, end.time, isRewound))) return;
+    const offset = this.#context.offset ?? 0;
+    const more = () => (this.#terms === this.#currentTerms ? { version: randomHex(random, 16), offset } : null);
+    const isStored = yield* download.finish(welcome, end, more);
+    if (this.#hasEnded) return;
+    if (!isStored) return link.restart();
+    link.send({ type: 'ack' });
+    link.worked();
+    this.isCaughtUp = true;
+    if (isRewound) this.welcome = { ...welcome, coverage: 'covered' };
+    if (this.#push.at === 0) this.#pushAfter(end.mark);
+    else if (this.pushError?.code === 'ERR_BEHIND') this.#sendPush();
+    if (!this.#timers.has('stable') && end.mark.number > (store.meta.stable.at(-1)?.[0] ?? 0)) this.#checkStable();
+  }
+
+  #pushAfter(mark: Mark): void {
+    this.#mark = mark;
+    this.#sendPush();
+  }
+
+  #sendPush(): void {
+    const context = this.#context;
+    const { meta, outbox } = context.store;
+    const [mark, welcome] = [this.#mark, this.welcome];
+    if (mark === null || welcome === null || this.#hasEnded) return;
+    const last = Math.max(mark.number, meta.first - 1);
+    // A server that is behind will get the writes that the device cannot, or may not, send again from its peers.
+    if (welcome.coverage === 'behind' && last < (welcome.resend ? meta.trimmed : meta.confirmed)) return;
+    const writes: PushedWrite[] = [];
+    let room = this.#push.bytes;
+    for (const write of outbox.after(last, PUSH_WRITES_MAX)) {
+      if (room <= 0) break;
+      const { number, tag, after, parts } = write;
+      const again = number <= meta.confirmed ? { again: true as const } : {};
+      writes.push({ number, tag, made: this.#madeOf(write), after, parts, ...again });
+      room -= write.length;
+    }
+    if (writes.length === 0) return;
+    this.#timers.get('push')?.();
+    this.#timers.delete('push');
+    this.#mark = null;
+    this.#push = { ...this.#push, at: context.clock.now() || 1, isFull: room <= 0, sentBefore: context.sentUpTo };
+    context.sentUpTo = Math.max(context.sentUpTo, (writes.at(-1) as PushedWrite).number);
+    context.link.send({ type: 'push', after: [mark.number, mark.tag], heard: meta.mark, writes });
+  }
+
+  /** The time that was estimated when the write was made, unless the device's clock turns out to have been reset. */
+  #madeOf({ made, at }: QueuedWrite): number {
+    const offset = this.#context.offset ?? 0;
+    const now = this.#context.clock.now() + offset;
+    return Math.max(0, Math.floor(made > 0 && made <= now ? made : Math.min(at + offset, now)));
+  }
+
+  *#pushed({ mark, error }: Extract<Received, { type: 'pushed' }>): Task<void> {
+    const context = this.#context;
+    const { clock, random, store } = context;
+    const push = this.#push;
+    if (push.isFull) push.bytes = nextPageBytes(push.bytes, clock.now() - push.at);
+    // A server accepts nothing after the mark of a copy.
+    if (copiedBy(store, mark, 0) !== null) context.sentUpTo = push.sentBefore;
+    if (yield* this.#isRenewed(mark)) return;
+    this.pushError = error === undefined ? null : fromWireError(error);
+    if (this.pushError === null) {
+      push.failures = 0;
+      return this.#pushAfter(mark);
+    }
+    if (mark.number > settledOf(store.meta) && error?.code === 'ERR_BEHIND') push.failures = 0;
+    if (push.failures >= PUSH_RETRIES_MAX) throw this.pushError;
+    const pauseMs = PUSH_RETRY_MS * 2 ** push.failures++;
+    this.#mark = mark;
+    this.#after('push', pauseMs - random.below(pauseMs / 2), () => this.#sendPush());
+  }
+
+  #checkStable(): void {
+    const { link, store, clock } = this.#context;
+    this.#after('stable', STABLE_CHECK_MS, () => {
+      link.ask({ kind: 'progress', holders: 0, stable: false }, (outcome) => {
+        if (!outcome.ok || this.#hasEnded) return;
+        const { stable: number } = outcome.value;
+        if (number < store.meta.mark) this.#checkStable();
+        const now = clock.now() + (this.#context.offset ?? 0);
+        const record = function* (): Task<void> {
+          yield* store.update(() => {
+            const { stable, mark } = store.meta;
+            const upTo = Math.min(number, mark);
+            return upTo > (stable.at(-1)?.[0] ?? 0) ? { meta: { stable: withStable(stable, upTo, now) } } : null;
+          });
+        };
+        if (number > 0) this.#step(record());
+      });
+    });
+  }
+}
+
+export function behindError(server: string): BaristaError {
+  const advice = 'The device syncs once the server has caught up. If the replica with those writes is gone, retire it.';
+  return new BaristaError('ERR_BEHIND', `${server} lacks writes that the device has seen`, { advice });
+}

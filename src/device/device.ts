@@ -1,0 +1,178 @@
+import { BaristaError, type ErrorCode } from '../base/errors.js';
+import { promised } from '../base/outcome.js';
+import {
+  checkCollectionPrefix,
+  checkedCodec,
+  checkOptions,
+  checkPrefix,
+  counter,
+  encodeParts,
+  isJson,
+  MERGE_PATCH,
+  set,
+  utf8,
+} from '../client/session/arguments.js';
+import type { BatchPart } from '../client/session/calls.js';
+import { SessionCounterParts, SessionParts, SessionSetParts } from '../client/session/collection-parts.js';
+import type { ValueCodec } from '../client/session/value-codec.js';
+import type {
+  Device,
+  DeviceCollection,
+  DeviceCounters,
+  DeviceSets,
+  DeviceStatus,
+  DeviceWrite,
+  Problem,
+  WaitOptions,
+} from './api.js';
+import { waitFor, writeParts } from './calls.js';
+import { Collection, Counters, Sets } from './collection.js';
+import type { DeviceCore } from './core/device-core.js';
+import type { Meta } from './core/meta.js';
+import type { DeviceStorage } from './core/storage.js';
+import { problemOf } from './problems.js';
+import { isUnder } from './protocol/values.js';
+
+/** The public side of a device's core. */
+export class OpenDevice implements Device {
+  readonly user: string;
+  readonly core: DeviceCore;
+  readonly #storage: DeviceStorage;
+  readonly #listeners = new Set<() => void>();
+  #persistent = true;
+  /** The last status, and its fields as JSON. */
+  #status: readonly [string, DeviceStatus] | null = null;
+  #problems: readonly [Meta['problems'], readonly Problem[]] = [[], []];
+  /** What the listeners were last called for. */
+  #announced: readonly unknown[] = [];
+  #isAnnouncing = false;
+  #closed: Promise<void> | null = null;
+
+  constructor(core: DeviceCore, storage: DeviceStorage, user: string) {
+    this.core = core;
+    this.#storage = storage;
+    this.user = user;
+    core.subscribe(() => this.#announceSoon());
+  }
+
+  get status(): DeviceStatus {
+    const { linkState, pending, meta } = this.core;
+    const { error } = linkState;
+    const rest = {
+      pending: pending.count,
+      oldestPending: pending.oldest,
+      persistent: this.#persistent,
+      denied: meta.denied,
+    };
+    const fields = JSON.stringify([linkState, rest]);
+    if (this.#status?.[0] !== fields) {
+      const thrown = error && BaristaError.of(error.code as ErrorCode, error.message, { advice: error.advice });
+      this.#status = [fields, { ...linkState, ...rest, error: thrown }];
+    }
+    return this.#status[1];
+  }
+
+  get problems(): readonly Problem[] {
+    const stored = this.core.meta.problems;
+    const [before, known] = this.#problems;
+    if (stored === before) return known;
+    const byId = new Map(known.map((problem) => [problem.id, problem]));
+    const problems = stored.map((problem) => byId.get(problem.id) ?? problemOf(this.core, problem));
+    const isSame = problems.length === known.length && problems.every((problem, i) => problem === known[i]);
+    this.#problems = [stored, isSame ? known : problems];
+    return this.#problems[1];
+  }
+
+  /** Records whether the platform has promised not to evict the storage. */
+  setPersistent(isPersistent: boolean): void {
+    this.#persistent = isPersistent;
+    this.#announceSoon();
+  }
+
+  readonly subscribe = (listener: () => void): (() => void) => {
+    this.#listeners.add(listener);
+    return () => void this.#listeners.delete(listener);
+  };
+
+  collection(prefix: string): DeviceCollection<string>;
+  collection<V>(prefix: string, codec: ValueCodec<V>): DeviceCollection<V>;
+  collection(prefix: string, codec: ValueCodec<unknown> = utf8): DeviceCollection<unknown> {
+    checkCollectionPrefix(prefix);
+    const parts = new SessionParts(prefix, checkedCodec(codec), isJson(codec) ? MERGE_PATCH : '');
+    return new Collection(this.core, prefix, codec, parts);
+  }
+
+  counters(prefix: string): DeviceCounters {
+    checkCollectionPrefix(prefix);
+    return new Counters(this.core, prefix, counter, new SessionCounterParts(prefix, counter));
+  }
+
+  sets(prefix: string): DeviceSets {
+    checkCollectionPrefix(prefix);
+    return new Sets(this.core, prefix, set, new SessionSetParts(prefix, set));
+  }
+
+  async batch(parts: readonly BatchPart<string>[]): Promise<DeviceWrite> {
+    return writeParts(this.core, encodeParts(utf8, parts));
+  }
+
+  async follow(prefix: string): Promise<void> {
+    checkPrefix(prefix);
+    return promised((done) => this.core.follow([prefix], done));
+  }
+
+  async unfollow(prefix: string): Promise<void> {
+    checkPrefix(prefix);
+    return promised((done) => this.core.unfollow(prefix, done));
+  }
+
+  synced(options: WaitOptions = {}): Promise<void> {
+    const { core } = this;
+    return waitFor(core, 'synced', options, () => {
+      const { follow, loaded, denied } = core.meta;
+      const isLoaded = follow.every((prefix) => isUnder(loaded, prefix) || denied.includes(prefix));
+      return isLoaded && core.linkState.caughtUp && core.pending.count === 0 && !core.isWriting;
+    });
+  }
+
+  async logout(options: { readonly keep?: boolean; readonly discard?: boolean } = {}): Promise<void> {
+    checkOptions(options, { keep: true, discard: true }, 'logout');
+    if (options.keep === true) return this.close();
+    const { core } = this;
+    await promised((done) => core.refresh(done));
+    const [pending, problems] = [core.pending.count + Number(core.isWriting), core.meta.problems.length];
+    if (pending + problems > 0 && options.discard !== true) {
+      const advice =
+        'Wait for device.synced() and settle device.problems, or pass { keep: true } or { discard: true }.';
+      throw new BaristaError('ERR_OPTION', `logout would delete ${pending} pending writes and ${problems} problems`, {
+        advice,
+      });
+    }
+    core.close();
+    this.#closed ??= this.#storage.destroy();
+    return this.#closed;
+  }
+
+  close(): Promise<void> {
+    const { core } = this;
+    // Writes that have begun are stored first.
+    this.#closed ??= promised<void>((done) => core.afterWrites(done)).then(() => {
+      core.close();
+      return this.#storage.close();
+    });
+    return this.#closed;
+  }
+
+  /** Listeners run outside the core's step, so that they may call the device, and may throw. */
+  #announceSoon(): void {
+    if (this.#isAnnouncing || this.#listeners.size === 0) return;
+    this.#isAnnouncing = true;
+    queueMicrotask(() => {
+      this.#isAnnouncing = false;
+      const now = [this.status, this.problems];
+      if (now.every((part, i) => part === this.#announced[i])) return;
+      this.#announced = now;
+      for (const listener of this.#listeners) queueMicrotask(listener);
+    });
+  }
+}

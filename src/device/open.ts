@@ -1,0 +1,146 @@
+import { BaristaError, messageOf, toBaristaError } from '../base/errors.js';
+import { type Done, fail, promised, succeed } from '../base/outcome.js';
+import type { Random } from '../base/random.js';
+import type { Timers } from '../base/time.js';
+import { checkOptions, checkPrefix, kindName, type OptionNames } from '../client/session/arguments.js';
+import { ProgramProcedures } from '../client/session/procedures.js';
+import { Procedures } from '../kv/machine/procedures.js';
+import type { Device, DeviceOptions } from './api.js';
+import { DeviceCore } from './core/device-core.js';
+import type { DeviceStorage, StoragePort } from './core/storage.js';
+import { OpenDevice } from './device.js';
+import type { Dial } from './protocol/messages.js';
+import { isUserName } from './protocol/values.js';
+
+/** What differs between browsers and Node.js. */
+export interface Platform {
+  readonly dial: Dial;
+  /** Opens the storage of a name and user. It is not called if the options have a storage. */
+  openStorage(name: string, user: string, options: DeviceOptions): Promise<DeviceStorage>;
+  /** Makes the device sync, or elects the tab that does. It releases its resources on the core's event `closed`. */
+  start(device: OpenDevice, name: string, options: DeviceOptions): void;
+}
+
+const OPTIONS: OptionNames<DeviceOptions> = {
+  name: true,
+  user: true,
+  servers: true,
+  token: true,
+  follow: true,
+  procedures: true,
+  dataDir: true,
+  storage: true,
+};
+
+const TIMERS: Timers = {
+  after: (delayMs, run) => {
+    // A page's shortest timeout is 4 ms, and a second in the background.
+    if (delayMs === 0) {
+      let isDue = true;
+      queueMicrotask(() => isDue && run());
+      return () => {
+        isDue = false;
+      };
+    }
+    const timer = setTimeout(run, delayMs);
+    return () => clearTimeout(timer);
+  },
+  soon: (run) => queueMicrotask(run),
+};
+
+function strongRandom(): Random {
+  const pool = new Uint32Array(64);
+  let used = pool.length;
+  return {
+    below: (limit) => {
+      if (used === pool.length) {
+        crypto.getRandomValues(pool);
+        used = 0;
+      }
+      return Math.floor(((pool[used++] as number) / 2 ** 32) * limit);
+    },
+  };
+}
+
+/** Opens a device on a platform. It needs no network. */
+export async function openOn(platform: Platform, options: DeviceOptions): Promise<Device> {
+  checkOptions(options, OPTIONS, 'openDevice');
+  const { name, user = 'anonymous', token, follow = [], procedures: own = [] } = options;
+  for (const [option, value] of Object.entries({ name, user })) {
+    if (!isUserName(value)) throw wrong(`${option} must be a string of 1 to 224 bytes without control characters`);
+  }
+  for (const [option, value] of Object.entries({ servers: options.servers, follow, procedures: own })) {
+    if (!Array.isArray(value)) throw wrong(`${option} must be an array, not ${kindName(value)}`);
+  }
+  if (!['undefined', 'string', 'function'].includes(typeof token)) {
+    throw wrong(`token must be a string or a function, not ${kindName(token)}`);
+  }
+  follow.forEach(checkPrefix);
+  const servers = options.servers.map(serverOf);
+  const procedures = new Procedures();
+  const registry = new ProgramProcedures(procedures, { info: () => undefined, warn: (_, text) => console.warn(text) });
+  for (const procedure of own) registry.register(procedure);
+  const storage = options.storage ?? (await platform.openStorage(name, user, options));
+  const core = new DeviceCore({
+    user,
+    servers,
+    token: (done) => settle(async () => tokenOf(await (typeof token === 'function' ? token() : token)), done, noToken),
+    procedures,
+    storage: portOf(storage),
+    dial: platform.dial,
+    clock: { now: () => Date.now() },
+    timers: TIMERS,
+    random: strongRandom(),
+  });
+  const device = new OpenDevice(core, storage, user);
+  try {
+    await promised((done) => core.follow(follow, done));
+    platform.start(device, name, options);
+  } catch (thrown) {
+    await device.close().catch(() => undefined);
+    throw thrown;
+  }
+  return device;
+}
+
+function wrong(message: string): BaristaError {
+  return new BaristaError('ERR_OPTION', message);
+}
+
+/** Returns the address without a final slash. */
+function serverOf(server: string): string {
+  try {
+    const { protocol, origin, pathname, search, username } = new URL(server);
+    if (/^https?:$/.test(protocol) && search + username === '') return origin + pathname.replace(/\/$/, '');
+  } catch {
+    // The message below describes every invalid address.
+  }
+  throw wrong(`the server ${JSON.stringify(server)} is not an address such as "http://localhost:7080"`);
+}
+
+function tokenOf(token: unknown): string | undefined {
+  if (typeof token === 'string' || token == null) return token ?? undefined;
+  throw new TypeError(`it returned ${kindName(token)}`);
+}
+
+function noToken(cause: unknown): BaristaError {
+  const advice = 'The device calls it again for its next connection.';
+  return new BaristaError('ERR_DENIED', `the token function failed: ${messageOf(cause)}`, { cause, advice });
+}
+
+function settle<T>(call: () => Promise<T>, done: Done<T>, errorOf: (thrown: unknown) => BaristaError): void {
+  new Promise<T>((resolve) => resolve(call())).then(
+    (value) => done(succeed(value)),
+    (thrown) => done(fail(errorOf(thrown))),
+  );
+}
+
+function portOf(storage: DeviceStorage): StoragePort {
+  const failed = (thrown: unknown): BaristaError => toBaristaError(thrown, 'ERR_STORAGE');
+  return {
+    append: (record, done) => settle(() => storage.append(record), done, failed),
+    load: (outboxAfter, journalAfter, done) => settle(() => storage.load(outboxAfter, journalAfter), done, failed),
+    pages: (ids, done) => settle(() => storage.pages(ids), done, failed),
+    commit: (commit, done) => settle(() => storage.commit(commit), done, failed),
+  };
+}

@@ -1,0 +1,37 @@
+/** The version of the messages between devices and servers. */
+export const DEVICE_PROTOCOL = 1;
+
+/** The maximum size of a message in either direction, in bytes. */
+export const MESSAGE_BYTES_MAX = 8 * 1024 * 1024;
+/** The maximum length of one write as JSON. Every valid write without control characters in its keys is shorter. */
+export const WRITE_LENGTH_MAX = 2_400_000;
+/** The most writes in one push. */
+export const PUSH_WRITES_MAX = 256;
+
+/** The most prefixes that a device follows. */
+export const PREFIXES_MAX = 256;
+/** The most key ranges in a comparison. */
+export const RANGES_MAX = 4_096;
+/** The maximum length of a token. */
+export const TOKEN_LENGTH_MAX = 16 * 1024;
+/** The maximum size of a user name, in bytes. It is a part of the device's client ID. */
+export const USER_BYTES_MAX = 224;
+/** The highest number of a write. The client time holds it together with 16 bits of the write's tag. */
+export const NUMBER_MAX = 2 ** 37 - 1;
+
+/** An idle device sends a ping this often. Common proxies close a connection after 60 idle seconds. */
+export const PING_MS = 45_000;
+/** The longest that a server holds a request for the progress of a write. */
+export const PROGRESS_WAIT_MS = 10_000;
+/** The most requests of one connection in flight. */
+export const REQUESTS_MAX = 8;
+
+/** Messages begin at the lower size, and grow while the link carries them quickly. */
+export const PAGE_BYTES_MIN = 8 * 1024;
+export const PAGE_BYTES_MAX = 256 * 1024;
+
+/** The size of the next message, after one of `bytes` took `ms` milliseconds to be acknowledged. */
+export function nextPageBytes(bytes: number, ms: number): number {
+  if (ms < 1_000) return Math.min(4 * bytes, PAGE_BYTES_MAX);
+  return ms > 8_000 ? Math.max(bytes / 2, PAGE_BYTES_MIN) : bytes;
+}

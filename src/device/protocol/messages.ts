@@ -1,0 +1,183 @@
+import type { BaristaError } from '../../base/errors.js';
+
+/* The messages between a device and a server, as JSON (docs/internals/protocol/devices.md). */
+
+/** Bytes: a string if they are ordinary text, or else their Base64 form in an array. */
+export type Data = string | readonly [base64: string];
+
+/** A key with its value. `time` is the accept time of its last change, and `expiresAt` a time of the server's clock. */
+export type Entry = readonly [key: string, value: Data, time: number, expiresAt?: number];
+
+/** A new entry, or the key alone if it is absent. */
+export type Change = Entry | readonly [key: string];
+
+export type WireOperation =
+  | { readonly kind: 'put' | 'putIfAbsent'; readonly value: Data; readonly ttlMs?: number }
+  | { readonly kind: 'delete' }
+  | { readonly kind: 'increment'; readonly by: number }
+  | { readonly kind: 'append'; readonly value: Data }
+  | { readonly kind: 'setAdd' | 'setRemove'; readonly member: string }
+  | {
+      readonly kind: 'merge';
+      readonly value: Data;
+      readonly procedure: string;
+      /** False expects an absent key. */
+      readonly expects?: Data | false;
+      readonly reads?: readonly string[];
+    };
+
+/** One operation of a write. `saw` is the `time` of the entry that the device had; 0 if it had none. */
+export type Part = readonly [key: string, operation: WireOperation, saw: number];
+
+export interface PushedWrite {
+  readonly number: number;
+  /** 32 random bits, which tell a write from that of a copy of the device with the same number. */
+  readonly tag: number;
+  /** When it was made, by the server's clock as the device estimates it. */
+  readonly made: number;
+  /** The highest accept time of the state that the device had. */
+  readonly after: number;
+  readonly parts: readonly Part[];
+  /** Set if a server had accepted it before. */
+  readonly again?: true;
+}
+
+/** The last write of a device that a server has accepted or refused. All fields are 0 if there is none. */
+export interface Mark {
+  readonly number: number;
+  readonly tag: number;
+  readonly made: number;
+}
+
+export type Refusal = readonly [number: number, code: string, message: string];
+
+export interface Cursor {
+  readonly seen: readonly (readonly [origin: string, acceptTime: number])[];
+  readonly recent: readonly [run: number, position: number] | null;
+}
+
+export interface WireConflict {
+  readonly key: string;
+  /** The stamp of the losing write, as `acceptTime@origin`. */
+  readonly stamp: string;
+  readonly operation: WireOperation;
+  readonly rule: 'overwritten' | 'inapplicable' | 'late';
+  /** The users whose devices made the losing and the winning write; null for any other client. */
+  readonly lostBy: string | null;
+  readonly wonBy: string | null;
+}
+
+export interface WireError {
+  readonly code: string;
+  readonly message: string;
+}
+
+export interface Hello {
+  readonly type: 'hello';
+  readonly version: number;
+  readonly user: string;
+  readonly device: string;
+  readonly token?: string;
+  /** Absent if the connection is only for requests. */
+  readonly sync?: SyncRequest;
+}
+
+export interface SyncRequest {
+  readonly follow: readonly string[];
+  /** The prefixes of the state at `cursor`. */
+  readonly loaded: readonly string[];
+  readonly cursor: Cursor | null;
+  /** Asks for a comparison: the first key and the digest of each range of the device's keys. */
+  readonly ranges?: readonly (readonly [from: string, digest: number])[];
+}
+
+export interface Push {
+  readonly type: 'push';
+  /** The mark that the writes follow. The server accepts nothing if its mark differs. */
+  readonly after: readonly [number: number, tag: number];
+  /** The device has stored the refusals up to this number. */
+  readonly heard: number;
+  readonly writes: readonly PushedWrite[];
+}
+
+export type Request =
+  /** Asks how far the device's writes have replicated, and waits for `holders` replicas or for stability. */
+  | { readonly kind: 'progress'; readonly holders: number; readonly stable: boolean }
+  | { readonly kind: 'conflicts'; readonly prefix: string };
+
+export interface Answers {
+  /** `holders` replicas have the writes up to `number`, and those up to `stable` are stable. */
+  readonly progress: { readonly number: number; readonly holders: number; readonly stable: number };
+  readonly conflicts: { readonly conflicts: readonly WireConflict[]; readonly more: boolean };
+}
+
+export type DeviceMessage =
+  | Hello
+  | Push
+  | { readonly type: 'ask'; readonly id: number; readonly request: Request }
+  /** Acknowledges one `state` message. */
+  | { readonly type: 'ack' }
+  | { readonly type: 'ping' };
+
+export interface Welcome {
+  readonly type: 'welcome';
+  readonly cluster: string;
+  readonly time: number;
+  readonly mark: Mark;
+  /** How the server relates to the cursor. One that is `behind` sends no state until another welcome. */
+  readonly coverage: 'covered' | 'behind' | 'rewound';
+  /** The prefixes of the states that follow. The device keeps its keys under `kept`, and drops all others. */
+  readonly prefixes: readonly string[];
+  readonly kept: readonly string[];
+  /** The followed prefixes that the user may not read. */
+  readonly denied: readonly string[];
+  /** False if the server refuses writes that were accepted before. */
+  readonly resend: boolean;
+}
+
+/** A page of a state. The device shows nothing of it before `end`. */
+export interface StatePage {
+  readonly type: 'state';
+  readonly changes: readonly Change[];
+  /** The positions of the ranges that differ. The device drops their keys. */
+  readonly differing?: readonly number[];
+  /** The digest of the kept entries without expiry that no page has named so far. */
+  readonly unchanged?: number;
+  /** The conflicts that the device has lost since its last state. */
+  readonly lost?: readonly WireConflict[];
+  readonly end?: StateEnd;
+}
+
+export interface StateEnd {
+  readonly cursor: Cursor;
+  readonly mark: Mark;
+  readonly refused: readonly Refusal[];
+  readonly time: number;
+}
+
+export type ServerMessage =
+  | Welcome
+  | StatePage
+  /** Answers a push. With `error`, the remaining writes may be sent again later. */
+  | { readonly type: 'pushed'; readonly mark: Mark; readonly error?: WireError }
+  | { readonly type: 'answer'; readonly id: number; readonly value?: unknown; readonly error?: WireError }
+  | { readonly type: 'pong' }
+  /** The last message of a connection. */
+  | { readonly type: 'error'; readonly error: WireError };
+
+/** One end of a connection that delivers whole messages in order. */
+export interface Channel {
+  /** Queues a message. It may be called before the connection is established. */
+  send(text: string): void;
+  /** Closes the connection after the queued messages. No event follows. */
+  close(): void;
+}
+
+export interface ChannelEvents {
+  message(text: string): void;
+  /** The connection failed, or the other side closed it. No event follows. */
+  closed(error: BaristaError): void;
+}
+
+/** Connects a device to a server. It does not throw, and calls no event before it returns. */
+export type Dial = (server: string, events: ChannelEvents) => Channel;

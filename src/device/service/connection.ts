@@ -1,0 +1,230 @@
+import { deviceClientOf } from '../../base/device-id.js';
+import { BaristaError, toBaristaError } from '../../base/errors.js';
+import type { ClientId } from '../../base/ids.js';
+import { type Done, succeed } from '../../base/outcome.js';
+import { runTask, type Task, until } from '../../base/task.js';
+import type { Cancel } from '../../base/time.js';
+import type { VersionVector } from '../../kv/core/version-vector.js';
+import { REQUESTS_MAX } from '../protocol/limits.js';
+import type { Channel, DeviceMessage, Hello, Push, ServerMessage, Welcome } from '../protocol/messages.js';
+import { isUnder, outermost, toWireError } from '../protocol/values.js';
+import { Downloads, vectorOf } from './downloads.js';
+import { malformed, parseMessage } from './parse.js';
+import type { Authorize, Grant, ServiceContext } from './ports.js';
+import { Requests } from './requests.js';
+import { Uploads } from './uploads.js';
+
+/** How long a connection may take to be authenticated. A comparison in the hello may be large, and the link slow. */
+const HELLO_MS = 5 * 60_000;
+/** How long a device may be silent. It sends a ping much earlier, unless one large message fills its link. */
+const SILENT_MS = 30 * 60_000;
+/** How often a replica that lacks the writes of a cursor checks for them. */
+const BEHIND_CHECK_MS = 500;
+/** A connection's sustained rate of writes, and of messages without writes, per second. */
+const WRITES_PER_SECOND = 5_000;
+const MESSAGES_PER_SECOND = 50;
+/** The rate may be exceeded by the work of this many milliseconds. */
+const BURST_MS = 10_000;
+
+export interface ConnectionContext<G extends Grant> extends ServiceContext<G> {
+  /** Asks the other replicas for the writes of a cursor, and for the reports that show whether those are lost. */
+  readonly search: (cursor: VersionVector) => void;
+}
+
+interface Admitted<G extends Grant> {
+  readonly client: ClientId;
+  readonly grant: G;
+  readonly uploads: Uploads<G>;
+  readonly requests: Requests;
+}
+
+/** The server's side of one device's connection. Any invalid message ends it with an `error` message. */
+export class DeviceConnection<G extends Grant> {
+  readonly #context: ConnectionContext<G>;
+  readonly #channel: Channel;
+  readonly #authorize: Authorize<G>;
+  readonly #onClose: () => void;
+  #hasHello = false;
+  #admitted: Admitted<G> | null = null;
+  #downloads: Downloads | null = null;
+  #isPushing = false;
+  #requestsInFlight = 0;
+  #heardAt: number;
+  /** The time at which the work so far is paid for, at the sustained rates. */
+  #busyUntil = 0;
+  #cancelCheck: Cancel | null = null;
+  #isClosed = false;
+
+  constructor(context: ConnectionContext<G>, channel: Channel, authorize: Authorize<G>, onClose: () => void) {
+    this.#context = context;
+    this.#channel = channel;
+    this.#authorize = authorize;
+    this.#onClose = onClose;
+    this.#heardAt = context.clock.now();
+  }
+
+  /** The permissions of the connection; null until it is authenticated. */
+  get grant(): G | null {
+    return this.#admitted?.grant ?? null;
+  }
+
+  receive(text: string): void {
+    if (this.#isClosed) return;
+    this.#heardAt = this.#context.clock.now();
+    let message: DeviceMessage;
+    try {
+      message = parseMessage(text);
+    } catch (thrown) {
+      return this.fail(toBaristaError(thrown));
+    }
+    if (message.type === 'hello' && !this.#hasHello) {
+      this.#hasHello = true;
+      return runTask(this.#hello(message), this.#failOnError);
+    }
+    const admitted = this.#admitted;
+    if (admitted === null || message.type === 'hello')
+      return this.fail(malformed(`unexpected ${message.type} message`));
+    if (message.type === 'ack' && this.#downloads?.acknowledged() === true) return;
+    if (this.#hasExpired()) return;
+    if (message.type === 'push') return runTask(this.#push(admitted, message), this.#failOnError);
+    if (this.#spend(1_000 / MESSAGES_PER_SECOND) > BURST_MS) {
+      return this.fail(new BaristaError('ERR_OVERLOADED', `more than ${MESSAGES_PER_SECOND} messages per second`));
+    }
+    if (message.type === 'ping') this.#send({ type: 'pong' });
+    else if (message.type === 'ask') this.#ask(admitted, message);
+  }
+
+  /** Ends the connection if it has been silent for too long, or its token has expired. */
+  checkTime(): void {
+    const limitMs = this.#admitted === null ? HELLO_MS : SILENT_MS;
+    if (this.#context.clock.now() - this.#heardAt <= limitMs) this.#hasExpired();
+    else this.fail(new BaristaError('ERR_TIMEOUT', `the device was silent for ${limitMs / 1_000} seconds`));
+  }
+
+  /** Ends the connection, and tells the device why. */
+  fail(error: BaristaError): void {
+    if (this.#isClosed) return;
+    if (error.code === 'ERR_INTERNAL')
+      this.#context.log.warn({ code: error.code }, `cannot serve a device: ${error.message}`);
+    if (error.code !== 'ERR_CLOSED') this.#context.counts.rejected += 1;
+    this.#send({ type: 'error', error: toWireError(error) });
+    this.close();
+    this.#channel.close();
+  }
+
+  /** Releases the connection after its channel has closed. */
+  close(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.#cancelCheck?.();
+    this.#downloads?.close();
+    this.#onClose();
+  }
+
+  readonly #failOnError: Done<void> = (outcome) => {
+    if (!outcome.ok) this.fail(outcome.error);
+  };
+
+  #hasExpired(): boolean {
+    const expiresAt = this.grant?.expiresAt ?? null;
+    if (expiresAt === null || this.#context.clock.now() < expiresAt) return false;
+    this.fail(new BaristaError('ERR_DENIED', 'the token has expired'));
+    return true;
+  }
+
+  /** Accounts for work, and returns by how many milliseconds the connection exceeds its rate. */
+  #spend(ms: number): number {
+    const now = this.#context.clock.now();
+    // The wall clock may have been set back.
+    this.#busyUntil = Math.min(Math.max(this.#busyUntil, now), now + 2 * BURST_MS) + ms;
+    return this.#busyUntil - now;
+  }
+
+  *#hello({ user, token, device, sync }: Hello): Task<void> {
+    const context = this.#context;
+    const grant = yield* until<G>((done) => this.#authorize(user, token, done));
+    if (this.#isClosed) return;
+    if (grant.user !== user) {
+      const message = `the token belongs to ${JSON.stringify(grant.user)}, but the device to ${JSON.stringify(user)}`;
+      throw new BaristaError('ERR_DENIED', message);
+    }
+    const client = deviceClientOf(device, user);
+    const uploads = new Uploads(context, client, grant, (key) => this.#downloads?.suspect(key));
+    this.#admitted = { client, grant, uploads, requests: new Requests(context, grant) };
+    const follow = sync?.follow ?? [];
+    const prefixes = outermost(follow.filter((prefix) => isUnder(grant.read, prefix)));
+    const denied = follow.filter((prefix) => !isUnder(grant.read, prefix));
+    const loaded = sync?.cursor == null ? [] : sync.loaded;
+    const kept = sync?.ranges === undefined ? prefixes.filter((prefix) => isUnder(loaded, prefix)) : prefixes;
+    const cursor = vectorOf(sync?.cursor ?? null);
+    for (let isFirst = true; !this.#isClosed; isFirst = false) {
+      const { core } = context.host.feeds;
+      const coverage = core.reader.claimed.isReadable ? core.reader.claimed.coverageOf(cursor) : 'behind';
+      uploads.isBehind = coverage === 'behind';
+      if (isFirst || coverage !== 'behind') {
+        const { cluster } = core.terms;
+        const [{ mark }, resend] = [uploads.mark, context.resend !== false];
+        yield* until<void>(context.host.feeds.settle);
+        const time = Math.floor(context.clock.now());
+        const welcome: Welcome = { type: 'welcome', cluster, time, mark, coverage, prefixes, kept, denied, resend };
+        this.#send(welcome);
+      }
+      if (sync === undefined || this.#isClosed) return;
+      if (coverage !== 'behind') {
+        if (core !== context.host.feeds.core) throw new BaristaError('ERR_CONN', 'the replica reopened its data');
+        const send = (message: ServerMessage): void => void (this.#hasExpired() || this.#send(message));
+        this.#downloads = new Downloads(context, { client, send, fail: (it) => this.fail(it) }, sync, {
+          prefixes,
+          kept,
+        });
+        return this.#downloads.send();
+      }
+      context.search(cursor);
+      yield* this.#sleep(BEHIND_CHECK_MS, (cancel) => {
+        this.#cancelCheck = cancel;
+      });
+    }
+  }
+
+  #sleep(ms: number, keep: (cancel: Cancel) => void = () => undefined): Task<void> {
+    return until((done) => keep(this.#context.timers.after(ms, () => done(succeed(undefined)))));
+  }
+
+  *#push({ uploads }: Admitted<G>, push: Push): Task<void> {
+    if (this.#isPushing) throw malformed('a push arrived before the last one was answered');
+    this.#isPushing = true;
+    const excessMs = this.#spend(((push.writes.length + 1) * 1_000) / WRITES_PER_SECOND) - BURST_MS / 2;
+    if (excessMs > 0) yield* this.#sleep(excessMs);
+    let error: BaristaError | null = null;
+    try {
+      if (!this.#isClosed) yield* uploads.push(push);
+    } catch (thrown) {
+      if (!(thrown instanceof BaristaError)) throw thrown;
+      error = thrown;
+    }
+    const { mark } = uploads.mark;
+    yield* until<void>(this.#context.host.feeds.settle);
+    this.#isPushing = false;
+    this.#send({ type: 'pushed', mark, ...(error && { error: toWireError(error) }) });
+  }
+
+  #ask({ uploads, requests }: Admitted<G>, { id, request }: Extract<DeviceMessage, { type: 'ask' }>): void {
+    if (this.#requestsInFlight >= REQUESTS_MAX) {
+      const error = { code: 'ERR_OVERLOADED', message: `${REQUESTS_MAX} requests are in flight already` };
+      return this.#send({ type: 'answer', id, error });
+    }
+    this.#requestsInFlight += 1;
+    runTask(requests.answer(request, uploads.mark), (outcome) => {
+      this.#requestsInFlight -= 1;
+      this.#send({
+        type: 'answer',
+        id,
+        ...(outcome.ok ? { value: outcome.value } : { error: toWireError(outcome.error) }),
+      });
+    });
+  }
+
+  #send(message: ServerMessage): void {
+    if (!this.#isClosed) this.#channel.send(JSON.stringify(message));
+  }
+}

@@ -1,0 +1,37 @@
+import { bytesOf, lossyTextOf } from '../../base/byte-codec.js';
+import { MARK_TTL_MS, markKeyOf } from '../../base/device-id.js';
+import type { ClientId } from '../../base/ids.js';
+import { isRefused } from '../../base/outcome.js';
+import type { BatchPart } from '../../kv/core/messages/messages.js';
+import type { AcceptStamp } from '../../kv/core/write.js';
+import type { Claimed } from '../../kv/feed/feed.js';
+import type { KvOperation } from '../../kv/machine/kv.js';
+import type { Mark, Refusal } from '../protocol/messages.js';
+
+export interface StoredMark {
+  readonly mark: Mark;
+  /** The refused writes that the device may not have heard of. */
+  readonly refused: readonly Refusal[];
+  /** Null if the device has no mark. */
+  readonly stamp: AcceptStamp | null;
+}
+
+/** The value of a mark's key, as JSON. */
+type MarkValue = readonly [number: number, tag: number, made: number, ...refused: Refusal[]];
+
+const NO_MARK: StoredMark = { mark: { number: 0, tag: 0, made: 0 }, refused: [], stamp: null };
+
+/** Reads a device's mark from the claimed state. */
+export function readMark(state: Claimed, client: ClientId, now: number): StoredMark {
+  const key = markKeyOf(client);
+  const found = state.read(key, state.entryOf(key), now);
+  if (found === null || isRefused(found)) return NO_MARK;
+  const [number, tag, made, ...refused] = JSON.parse(lossyTextOf(found.value)) as MarkValue;
+  return { mark: { number, tag, made }, refused, stamp: found.stamp };
+}
+
+/** The part of a device's batch that sets its mark. */
+export function markPart(client: ClientId, mark: Mark, refused: readonly Refusal[]): BatchPart<KvOperation> {
+  const value = bytesOf(JSON.stringify([mark.number, mark.tag, mark.made, ...refused] satisfies MarkValue));
+  return { key: markKeyOf(client), operation: { kind: 'put', value, ttlMs: MARK_TTL_MS } };
+}

@@ -1,0 +1,176 @@
+import { isWellFormed } from '../../base/byte-codec.js';
+import { checkKey } from '../../base/checks.js';
+import { DEVICE_ID } from '../../base/device-id.js';
+import { BaristaError } from '../../base/errors.js';
+import { compareKeys } from '../../base/ids.js';
+import { BATCH_PARTS_MAX, DEFAULT_LIMITS, ORIGINS_MAX } from '../../base/limits.js';
+import {
+  DEVICE_PROTOCOL,
+  MESSAGE_BYTES_MAX,
+  NUMBER_MAX,
+  PREFIXES_MAX,
+  PUSH_WRITES_MAX,
+  RANGES_MAX,
+  TOKEN_LENGTH_MAX,
+} from '../protocol/limits.js';
+import type { DeviceMessage, PushedWrite, SyncRequest } from '../protocol/messages.js';
+import { isUserName } from '../protocol/values.js';
+
+/** Tests one value. Unknown fields are ignored, so that a later version may add some. */
+type Check = (value: unknown) => boolean;
+
+const integer =
+  (max = Number.MAX_SAFE_INTEGER): Check =>
+  (value) =>
+    Number.isSafeInteger(value) && (value as number) >= 0 && (value as number) <= max;
+const text =
+  (lengthMax = MESSAGE_BYTES_MAX): Check =>
+  (value) =>
+    typeof value === 'string' && value.length <= lengthMax;
+const list =
+  (each: Check, lengthMax: number): Check =>
+  (value) =>
+    Array.isArray(value) && value.length <= lengthMax && value.every(each);
+const tuple =
+  (...checks: readonly Check[]): Check =>
+  (value) =>
+    Array.isArray(value) && value.length === checks.length && checks.every((check, i) => check(value[i]));
+const or =
+  (other: unknown, check: Check): Check =>
+  (value) =>
+    value === other || check(value);
+const optional = (check: Check): Check => or(undefined, check);
+
+type Fields = Readonly<Record<string, Check>>;
+
+/** The first field that fails its check; undefined if none does. */
+function wrongField(value: object, fields: Fields): string | undefined {
+  return Object.keys(fields).find((name) => !fields[name]?.((value as Readonly<Record<string, unknown>>)[name]));
+}
+
+const isObject = (value: unknown): value is Readonly<Record<string, unknown>> =>
+  typeof value === 'object' && value !== null;
+const object =
+  (fields: Fields): Check =>
+  (value) =>
+    isObject(value) && wrongField(value, fields) === undefined;
+const kinds =
+  (table: Readonly<Record<string, Fields>>): Check =>
+  (value) => {
+    const kind = isObject(value) ? value['kind'] : undefined;
+    return typeof kind === 'string' && Object.hasOwn(table, kind) && object(table[kind] as Fields)(value);
+  };
+
+const isNumber: Check = (value) => typeof value === 'number';
+const isBoolean: Check = (value) => typeof value === 'boolean';
+const isBase64: Check = (value) =>
+  typeof value === 'string' && value.length % 4 === 0 && /^[A-Za-z0-9+/]*={0,2}$/.test(value);
+const isData: Check = (value) => (typeof value === 'string' ? isWellFormed(value) : tuple(isBase64)(value));
+const isPrefix: Check = (value) => value === '' || (typeof value === 'string' && checkKey(value) === null);
+const isTag = integer(2 ** 32 - 1);
+
+// Keys and values beyond their limits are refused with their write, and do not end the connection.
+const OPERATION = kinds({
+  put: { value: isData, ttlMs: optional(isNumber) },
+  putIfAbsent: { value: isData, ttlMs: optional(isNumber) },
+  delete: {},
+  increment: { by: isNumber },
+  append: { value: isData },
+  setAdd: { member: text() },
+  setRemove: { member: text() },
+  merge: {
+    value: isData,
+    procedure: text(256),
+    expects: optional(or(false, isData)),
+    reads: optional(list(text(), BATCH_PARTS_MAX)),
+  },
+});
+
+const WRITES = list(
+  object({
+    number: integer(NUMBER_MAX),
+    tag: isTag,
+    made: integer(),
+    after: integer(),
+    parts: list(tuple(text(), OPERATION, integer()), 2 * BATCH_PARTS_MAX),
+    again: optional((value) => value === true),
+  }),
+  PUSH_WRITES_MAX,
+);
+
+const RANGES = list(tuple(text(DEFAULT_LIMITS.keyBytesMax + 1), integer()), RANGES_MAX + 2);
+
+function areAscending<T>(items: readonly T[], compare: (a: T, b: T) => number): boolean {
+  return items.every((item, i) => i === 0 || compare(items[i - 1] as T, item) < 0);
+}
+
+const areRanges: Check = (value) => {
+  const ranges = value as NonNullable<SyncRequest['ranges']>;
+  return RANGES(value) && ranges[0]?.[0] === '' && areAscending(ranges, (a, b) => compareKeys(a[0], b[0]));
+};
+
+const isOrigin: Check = (value) => typeof value === 'string' && value.length <= 300 && /.#\d{1,16}$/su.test(value);
+
+const MESSAGES: Readonly<Record<DeviceMessage['type'], Fields>> = {
+  hello: {
+    user: isUserName,
+    device: (value) => typeof value === 'string' && DEVICE_ID.test(value),
+    token: optional(text(TOKEN_LENGTH_MAX)),
+    sync: optional(
+      object({
+        follow: list(isPrefix, PREFIXES_MAX),
+        loaded: list(isPrefix, PREFIXES_MAX),
+        cursor: or(
+          null,
+          object({
+            seen: list(tuple(isOrigin, integer()), ORIGINS_MAX),
+            recent: or(null, tuple(integer(), integer())),
+          }),
+        ),
+        ranges: optional(areRanges),
+      }),
+    ),
+  },
+  push: {
+    after: tuple(integer(NUMBER_MAX), isTag),
+    heard: integer(),
+    writes: (value) => WRITES(value) && areAscending(value as PushedWrite[], (a, b) => a.number - b.number),
+  },
+  ask: {
+    id: integer(),
+    request: kinds({
+      progress: { holders: integer(ORIGINS_MAX), stable: isBoolean },
+      conflicts: { prefix: isPrefix },
+    }),
+  },
+  ack: {},
+  ping: {},
+};
+
+/** Parses a device's message. Throws ERR_PROTOCOL, ERR_FRAME_TOO_LARGE or ERR_VERSION_MISMATCH. */
+export function parseMessage(message: string): DeviceMessage {
+  if (message.length > MESSAGE_BYTES_MAX) {
+    const advice = 'Send less at a time.';
+    throw new BaristaError('ERR_FRAME_TOO_LARGE', `the message exceeds ${MESSAGE_BYTES_MAX} bytes`, { advice });
+  }
+  let value: unknown;
+  try {
+    value = JSON.parse(message);
+  } catch {
+    throw malformed('the message is not JSON');
+  }
+  const type = isObject(value) ? value['type'] : undefined;
+  if (!isObject(value) || typeof type !== 'string' || !Object.hasOwn(MESSAGES, type)) {
+    throw malformed('the message has no known type');
+  }
+  if (type === 'hello' && value['version'] !== DEVICE_PROTOCOL) {
+    throw new BaristaError('ERR_VERSION_MISMATCH', `the server has version ${DEVICE_PROTOCOL} of the device protocol`);
+  }
+  const wrong = wrongField(value, MESSAGES[type as DeviceMessage['type']]);
+  if (wrong !== undefined) throw malformed(`the field "${wrong}" of the ${type} message is invalid`);
+  return value as unknown as DeviceMessage;
+}
+
+export function malformed(message: string): BaristaError {
+  return new BaristaError('ERR_PROTOCOL', message, { advice: 'Connect with openDevice from barista/device.' });
+}

@@ -1,0 +1,145 @@
+import { checkKey } from '../../base/checks.js';
+import { BaristaError, type ErrorCode, toBaristaError } from '../../base/errors.js';
+import type { ClientId } from '../../base/ids.js';
+import { isReservedKey } from '../../base/reserved-keys.js';
+import { type Task, until } from '../../base/task.js';
+import { HYBRID_TICKS_PER_MS } from '../../kv/core/clock.js';
+import { MADE_MIN } from '../../kv/core/log/overruling.js';
+import type { BatchPart } from '../../kv/core/messages/messages.js';
+import { checkOperation, type KvOperation, kvMachine } from '../../kv/machine/kv.js';
+import { checkParts } from '../../kv/machine/kv-batch.js';
+import type { Push, PushedWrite, Refusal } from '../protocol/messages.js';
+import { fromWire, isUnder } from '../protocol/values.js';
+import { markPart, readMark, type StoredMark } from './marks.js';
+import type { Grant, ServiceContext } from './ports.js';
+
+/** The most refusals in a mark. Further writes wait until the device has heard of these. */
+const REFUSALS_MAX = 16;
+const REFUSAL_LENGTH_MAX = 300;
+/** The client time is the write's number, followed by this many values of its tag. */
+const TAGS = 2 ** 16;
+
+/** The errors of a replica that would recur, so that the write is refused instead of delayed. */
+const PERMANENT: ReadonlySet<ErrorCode> = new Set(['ERR_PROCEDURE', 'ERR_PRUNED', 'ERR_DENIED']);
+
+type Parts = readonly BatchPart<KvOperation>[];
+
+/** Accepts the writes of one connection, each in a batch with the device's mark. */
+export class Uploads<G extends Grant> {
+  /** True while the replica lacks writes that the device has seen. */
+  isBehind = false;
+  readonly #context: ServiceContext<G>;
+  readonly #client: ClientId;
+  readonly #grant: G;
+  readonly #onAccepted: (key: string) => void;
+
+  constructor(context: ServiceContext<G>, client: ClientId, grant: G, onAccepted: (key: string) => void) {
+    this.#context = context;
+    this.#client = client;
+    this.#grant = grant;
+    this.#onAccepted = onAccepted;
+  }
+
+  get mark(): StoredMark {
+    const { host, clock } = this.#context;
+    return readMark(host.feeds.core.reader.claimed, this.#client, clock.now());
+  }
+
+  /** Accepts or refuses the writes in order. It stops if the mark is not the expected one, and throws to delay the rest. */
+  *push({ after, heard, writes }: Push): Task<void> {
+    const { host, counts } = this.#context;
+    let [number, tag] = after;
+    const current = (): StoredMark | null => {
+      const { core } = host.feeds;
+      // During a snapshot transfer the mark may be ahead of the writes that it stands for.
+      if (!core.reader.claimed.isReadable) throw behind('the replica is catching up');
+      if (core.membership.isMixed) {
+        const message = 'the cluster accepts writes of devices once all its replicas are upgraded';
+        throw new BaristaError('ERR_VERSION_MISMATCH', message);
+      }
+      const stored = this.mark;
+      return stored.mark.number === number && stored.mark.tag === tag ? stored : null;
+    };
+    for (const write of writes) {
+      if (current() === null || write.number <= number) return;
+      const parts = write.parts.map(([key, operation]) => ({ key, operation: fromWire(operation) }));
+      let refusal = this.#refusalOf(write, parts) ?? (yield* this.#validate(parts));
+      // Another connection of the device may have written while the hook ran.
+      const stored = current();
+      if (stored === null) return;
+      const refused = stored.refused.filter(([of]) => of > heard);
+      if (refusal === null) {
+        refusal = this.#accept(write, parts, stored, refused);
+        if (refusal !== null && !PERMANENT.has(refusal.code)) throw refusal;
+      }
+      if (refusal === null) {
+        counts.accepted += 1;
+        for (const { key } of parts) this.#onAccepted(key);
+      } else {
+        if (refused.length >= REFUSALS_MAX) throw behind('the device has not stored its last refusals yet');
+        const entry: Refusal = [write.number, refusal.code, refusal.message.slice(0, REFUSAL_LENGTH_MAX)];
+        const error = this.#accept(write, [], stored, [...refused, entry]);
+        if (error !== null) throw error;
+        counts.refused += 1;
+      }
+      ({ number, tag } = write);
+    }
+  }
+
+  #refusalOf({ again }: PushedWrite, parts: Parts): BaristaError | null {
+    const { read, write, user } = this.#grant;
+    const denied = (what: string, key: string): BaristaError =>
+      new BaristaError('ERR_DENIED', `${user} may not ${what} ${JSON.stringify(key.slice(0, 64))}`);
+    for (const { key, operation } of parts) {
+      const wrong = checkKey(key) ?? checkOperation(operation);
+      if (wrong !== null) return wrong;
+      if (isReservedKey(key) || !isUnder(write, key)) return denied('write', key);
+      const hidden = kvMachine.reads(operation).find((other) => isReservedKey(other) || !isUnder(read, other));
+      if (hidden !== undefined) return denied('read', hidden);
+    }
+    if (again === true && this.#context.resend === false) {
+      return new BaristaError('ERR_DENIED', 'the server was restored to a time before this write');
+    }
+    // A single value may be as large as a whole batch.
+    return parts.length === 1 ? null : checkParts(parts);
+  }
+
+  *#validate(parts: Parts): Task<BaristaError | null> {
+    const { validate } = this.#context;
+    if (validate === undefined) return null;
+    try {
+      yield* until<void>((done) => validate(parts, this.#grant, done));
+      return null;
+    } catch (thrown) {
+      const error = toBaristaError(thrown);
+      if (error.code !== 'ERR_DENIED') throw error;
+      return error;
+    }
+  }
+
+  /** Stamps the batch, without waiting for the flush. Returns the replica's error, or null. */
+  #accept(write: PushedWrite, parts: Parts, stored: StoredMark, refused: readonly Refusal[]): BaristaError | null {
+    const { host, clock } = this.#context;
+    const { core } = host.feeds;
+    const now = clock.now();
+    const reading = core.reading(now);
+    // The write must follow what the device had, but a device must not move the replica's clock.
+    if (write.after > reading && this.isBehind) return behind('the replica lacks writes that the device has seen');
+    const madeMs = Math.min(Math.max(write.made, stored.mark.made), Math.floor(now));
+    const byClock = core.terms.clock === 'hybrid' ? (madeMs + 1) * HYBRID_TICKS_PER_MS - 1 : 0;
+    const { number, tag } = write;
+    const request = {
+      client: this.#client,
+      clientTime: number * TAGS + (tag % TAGS),
+      after: Math.max(Math.min(Math.max(byClock, write.after), reading), MADE_MIN),
+      needs: null,
+      parts: [...parts, markPart(this.#client, { number, tag, made: madeMs }, refused)],
+      saw: new Map(write.parts.map(([key, , saw]) => [key, saw])),
+    };
+    return host.accept(request);
+  }
+}
+
+function behind(message: string): BaristaError {
+  return new BaristaError('ERR_BEHIND', message, { advice: 'The device sends the write again later.' });
+}

@@ -1,0 +1,180 @@
+import { describe, expect, test } from 'vitest';
+import { memoryStorage } from './memory-storage.js';
+import { DAY, MINUTE, World } from './world.js';
+
+/** Makes increments that the device's first server accepts, while no reply and no state reaches the device. */
+async function incrementUnheard(world, device, count) {
+  await device.sync();
+  await device.offline();
+  for (let i = 0; i < count; i++) await device.counters('n/').increment('sold');
+  device.net.drops = ({ type }) => type !== 'welcome';
+  device.net.up = true;
+  device.core.wake();
+  await world.pass(100);
+  await device.offline();
+  device.net.drops = () => false;
+}
+
+describe('a write whose reply was lost', () => {
+  test('counts once when it is sent to the same server after compaction', async () => {
+    const world = new World();
+    const [a, b] = await world.cluster('a', 'b');
+    const device = await world.device([a]);
+    await incrementUnheard(world, device, 10);
+    expect([a.get('n/sold'), device.status.pending]).toEqual(['10', 10]);
+    await world.compact([a, b], 21 * DAY);
+    expect(a.core.logSize).toBe(0);
+    await device.sync();
+    expect([a.get('n/sold'), await device.counters('n/').get('sold')]).toEqual(['10', 10]);
+  });
+
+  test('counts once when it is sent weeks later to a server that had not heard of it', async () => {
+    const world = new World();
+    const [a, b, c] = await world.cluster('a', 'b', 'c');
+    const device = await world.device([a, b]);
+    await incrementUnheard(world, device, 10);
+    a.stop();
+    world.jump(21 * DAY);
+    await device.counters('n/').increment('sold', 5);
+    await device.sync();
+    expect([a.get('n/sold'), b.get('n/sold')]).toEqual(['10', '15']);
+    await world.exchange(a, b, c);
+    expect([a, b, c].map((server) => server.get('n/sold'))).toEqual(['15', '15', '15']);
+    await world.compact([a, b, c]);
+    expect([a, b, c].map((server) => [server.get('n/sold'), server.core.logSize, server.losers()])).toEqual(
+      Array(3).fill(['15', 0, []]),
+    );
+    await device.sync();
+    expect(await device.counters('n/').get('sold')).toBe(15);
+  });
+
+  test.each([
+    ['was retired', (b) => b.core.retire('a'), 30 * MINUTE],
+    ['was away beyond the horizon', () => undefined, 40 * DAY],
+  ])('counts once when its first server %s and returns', async (_, leave, awayMs) => {
+    const world = new World();
+    const [a, b, c] = await world.cluster('a', 'b', 'c');
+    const device = await world.device([a, b]);
+    await incrementUnheard(world, device, 10);
+    a.stop();
+    leave(b);
+    await device.counters('n/').increment('sold', 5);
+    await device.sync();
+    a.compact();
+    await world.compact([b, c], awayMs);
+    a.compact();
+    expect([a.get('n/sold'), b.get('n/sold'), b.core.logSize]).toEqual(['10', '15', 0]);
+    await world.exchange(a, b, c);
+    expect([a, b, c].map((server) => server.get('n/sold'))).toEqual(['15', '15', '15']);
+    await world.compact([a, b, c]);
+    expect([a, b, c].map((server) => server.get('n/sold'))).toEqual(['15', '15', '15']);
+  });
+
+  test('is unsure once the mark may have expired', async () => {
+    const world = new World();
+    const [a] = await world.cluster('a');
+    const device = await world.device([a]);
+    await incrementUnheard(world, device, 1);
+    world.jump(401 * DAY);
+    await device.counters('n/').increment('sold', 5);
+    await device.sync();
+    expect(a.get('n/sold')).toBe('6');
+    expect(device.problems).toMatchObject([{ kind: 'unsure', writes: [{ key: 'n/sold', kind: 'increment', by: 1 }] }]);
+  });
+});
+
+describe('a server that was restored from a backup', () => {
+  async function restored(options) {
+    const world = new World(options);
+    const [a] = await world.cluster('a');
+    const device = await world.device([a]);
+    const sold = device.counters('n/');
+    await sold.increment('sold');
+    await device.sync();
+    const backup = a.backup();
+    await sold.increment('sold');
+    await sold.increment('sold');
+    a.put('other', 'lost');
+    await device.sync();
+    return { world, device, restore: () => world.server('a', backup, 2) };
+  }
+
+  test('gets the writes that it lost again, and the device drops what is gone', async () => {
+    const { world, device, restore } = await restored();
+    const a = restore();
+    await world.pass(2_000);
+    await device.sync();
+    expect([a.get('n/sold'), await device.values(), device.problems]).toEqual(['3', { 'n/sold': '3' }, []]);
+  });
+
+  test('refuses them if the operator forbids resending, and the device keeps them as problems', async () => {
+    const { world, device, restore } = await restored({ resend: false });
+    const a = restore();
+    await world.pass(2_000);
+    await device.counters('n/').increment('sold', 10);
+    await device.sync();
+    expect([a.get('n/sold'), device.problems.map(({ kind }) => kind)]).toEqual(['11', ['refused', 'refused']]);
+  });
+
+  test('is reported for the writes that have left the outbox', async () => {
+    const { world, device, restore } = await restored();
+    await world.pass(2 * MINUTE);
+    world.jump(9 * DAY);
+    await device.counters('n/').increment('sold', 10);
+    await device.sync();
+    const a = restore();
+    await world.pass(2_000);
+    await device.sync();
+    expect(a.get('n/sold')).toBe('11');
+    expect(device.problems).toMatchObject([{ kind: 'lost', writes: [], error: { code: 'ERR_GONE' } }]);
+  });
+});
+
+describe('a device that was restored from a backup', () => {
+  test('takes a new ID, sends its new writes, and reports the older pending ones as unsure', async () => {
+    const world = new World();
+    const [a] = await world.cluster('a');
+    const phone = await world.device([a]);
+    await phone.sync();
+    await phone.offline();
+    await phone.counters('n/').increment('sold', 1);
+    const backup = structuredClone(phone.storage.data);
+    await phone.counters('n/').increment('sold', 10);
+    await phone.sync();
+    await phone.close();
+    world.jump(DAY);
+    const copy = await world.device([a], { storage: memoryStorage(backup), net: { up: false } });
+    await copy.counters('n/').increment('sold', 100);
+    await copy.sync();
+    expect([a.get('n/sold'), await copy.counters('n/').get('sold')]).toEqual(['111', 111]);
+    expect(copy.problems).toMatchObject([{ kind: 'unsure', writes: [{ by: 1 }] }]);
+  });
+
+  test('and its original both count when they write under one number at servers that are apart', async () => {
+    const world = new World();
+    const [a, b] = await world.cluster('a', 'b');
+    const phone = await world.device([a]);
+    await phone.sync();
+    const copy = await world.device([b], { storage: memoryStorage(structuredClone(phone.storage.data)) });
+    for (const round of [1, 10]) {
+      for (const device of [phone, copy]) await device.counters('n/').increment('sold', round);
+      for (const device of [phone, copy]) await device.sync();
+      await world.exchange(a, b);
+      await world.pass(1_000);
+    }
+    await world.compact([a, b]);
+    expect([a.get('n/sold'), b.get('n/sold')]).toEqual(['22', '22']);
+  });
+});
+
+test('a full batch of a device replicates with its mark', async () => {
+  const world = new World();
+  const [a, b] = await world.cluster('a', 'b');
+  const device = await world.device([a]);
+  const notes = device.collection('k/');
+  await device.batch(Array.from({ length: 128 }, (_, i) => notes.part.put(`${i}`.padStart(3, '0'), 'x'.repeat(8_187))));
+  await notes.put('large', 'y'.repeat(1024 * 1024));
+  await device.sync();
+  await world.exchange(a, b);
+  expect([device.problems, b.get('k/127').length, b.get('k/large').length]).toEqual([[], 8_187, 1024 * 1024]);
+});

@@ -1,0 +1,142 @@
+import { describe, expect, test } from 'vitest';
+import { json } from '../../src/client/session/json-codec.js';
+import { DAY, World } from './world.js';
+
+async function cafe(ids = ['a', 'b'], options = {}) {
+  const world = new World(options);
+  const servers = await world.cluster(...ids);
+  servers[0].put('note', 'Sunday');
+  await world.exchange(...servers);
+  const ana = await world.device([servers[0]]);
+  const ben = await world.device([servers.at(-1)], { user: 'ben' });
+  for (const device of [ana, ben]) {
+    await device.sync();
+    await device.offline();
+  }
+  const write = async (device, value) => {
+    world.jump(DAY);
+    await (value === null ? device.collection('').delete('note') : device.collection('').put('note', value));
+  };
+  return { world, servers, ana, ben, write };
+}
+
+const ORDERS = [
+  ['in order', false],
+  ['in reverse', true],
+];
+const PLACES = [
+  ['one server', ['a'], false],
+  ['one server that compacts in between', ['a'], true],
+  ['two servers that are apart', ['a', 'b'], false],
+];
+
+describe.each(PLACES)("of Monday's and Tuesday's write, at %s,", (_, ids, compacts) => {
+  describe.each(ORDERS)('arriving %s,', (_, isReversed) => {
+    test.each([
+      ['Monday', 'Tuesday'],
+      ['Monday', null],
+      [null, 'Tuesday'],
+    ])('the later one wins (%s, %s), and the other is a conflict', async (monday, tuesday) => {
+      const { world, servers, ana, ben, write } = await cafe(ids, { limits: { aloneWritesMax: 0 } });
+      await write(ana, monday);
+      await write(ben, tuesday);
+      for (const device of isReversed ? [ben, ana] : [ana, ben]) {
+        world.jump(DAY);
+        await device.sync();
+        if (compacts) await world.compact(servers);
+      }
+      // An overwritten delete has no value to restore, and is listed only while it is in the log.
+      const losers = monday === null ? expect.toBeOneOf([[], ['delete']]) : [monday];
+      for (const pass of [() => world.exchange(...servers), () => world.compact(servers)]) {
+        await pass();
+        for (const server of servers)
+          expect([server.get('note'), server.losers()]).toEqual([tuesday ?? undefined, losers]);
+        for (const device of [ana, ben]) await device.sync();
+        for (const device of [ana, ben]) expect((await device.values()).note).toBe(tuesday ?? undefined);
+        expect(ben.problems).toEqual([]);
+        if (monday !== null)
+          expect(ana.problems).toMatchObject([{ kind: 'lost', writes: [{ key: 'note', value: monday }] }]);
+      }
+    });
+  });
+});
+
+test('a loser stays overruled when the winner is compacted before it', async () => {
+  const { world, servers, ana, write } = await cafe();
+  const [a, b] = servers;
+  await write(ana, 'Monday');
+  world.jump(DAY);
+  b.put('note', 'Tuesday');
+  world.jump(DAY);
+  await ana.sync();
+  await world.compact(servers, 1_000);
+  for (const server of servers) server.put('tick', '');
+  for (let i = 0; i < 3; i++) {
+    expect([a.get('note'), b.get('note'), a.losers()]).toEqual(['Tuesday', 'Tuesday', ['Monday']]);
+    await world.compact(servers, 11 * 60_000);
+  }
+  expect(a.core.logSize).toBe(0);
+});
+
+test('a write over a value that the device had is no conflict, even with a clock that is years behind', async () => {
+  const { world, servers, ana } = await cafe(['a']);
+  await ana.sync();
+  servers[0].put('note', 'Monday');
+  await world.pass(10);
+  await ana.offline();
+  world.jump(-3_000 * DAY);
+  await ana.collection('').put('note', 'Tuesday');
+  world.jump(3_001 * DAY);
+  await ana.sync();
+  expect([servers[0].get('note'), servers[0].losers()]).toEqual(['Tuesday', []]);
+});
+
+test('a write made under a clock that is years ahead does not win against later writes', async () => {
+  const { world, servers, ana, ben, write } = await cafe(['a']);
+  world.jump(3_000 * DAY);
+  await ana.collection('').put('note', 'future');
+  world.jump(-3_000 * DAY);
+  await ana.sync();
+  await write(ben, 'Monday');
+  await ben.sync();
+  expect(servers[0].get('note')).toBe('Monday');
+});
+
+test('a key that was deleted without a trace stays deleted', async () => {
+  const { world, servers, ana, write } = await cafe(['a'], { limits: { aloneWritesMax: 0, tombstonesMax: 0 } });
+  await write(ana, 'Monday');
+  world.jump(DAY);
+  servers[0].put('note', null);
+  await world.compact(servers);
+  expect(servers[0].core.counts.tombstones).toBe(0);
+  await ana.sync();
+  expect([servers[0].get('note'), await ana.values()]).toEqual([undefined, {}]);
+  expect(ana.problems).toMatchObject([{ kind: 'lost', writes: [{ value: 'Monday' }] }]);
+});
+
+test('retrying a lost write restores it, and dismisses its conflict everywhere', async () => {
+  const { world, servers, ana, ben, write } = await cafe();
+  await write(ana, 'Monday');
+  await write(ben, 'Tuesday');
+  for (const device of [ana, ben]) await device.sync();
+  await world.exchange(...servers);
+  await ana.sync();
+  expect(await world.until(ben.collection('').conflicts())).toMatchObject([
+    { key: 'note', lostBy: 'ana', wonBy: 'ben' },
+  ]);
+  const [problem] = ana.problems;
+  await Promise.all([problem.retry(), problem.retry()]);
+  await ana.sync();
+  await world.exchange(...servers);
+  expect([ana.problems, servers[1].get('note'), servers[1].losers()]).toEqual([[], 'Monday', []]);
+});
+
+test('offline patches of different fields both apply, and those of one field conflict', async () => {
+  const { world, servers, ana, ben } = await cafe(['a']);
+  await ana.collection('order/', json()).merge('1', { drink: 'tea', table: 4 });
+  world.jump(DAY);
+  await ben.collection('order/', json()).merge('1', { drink: 'wine', paid: true });
+  for (const device of [ana, ben, ana]) await device.sync();
+  expect(JSON.parse(servers[0].get('order/1'))).toEqual({ drink: 'wine', table: 4, paid: true });
+  expect(ana.problems).toMatchObject([{ kind: 'lost', wonBy: 'ben' }]);
+});

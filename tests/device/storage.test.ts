@@ -1,0 +1,66 @@
+import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { DirectoryStorage } from '../../src/device/node/directory-storage.js';
+import { checkDeviceStorage, openDevice } from '../../src/device/node/library.js';
+import { emptyData, memoryStorage } from './memory-storage.js';
+
+function temporary() {
+  const path = mkdtempSync(join(tmpdir(), 'barista-device-'));
+  onTestFinished(() => rmSync(path, { recursive: true, force: true }));
+  return path;
+}
+
+function inMemory(change = (storage) => storage) {
+  const data = {};
+  return async (name) => {
+    data[name] ??= emptyData();
+    return change(memoryStorage(data[name]));
+  };
+}
+
+test('the storages conform', async () => {
+  const path = temporary();
+  expect(await checkDeviceStorage(async (name) => new DirectoryStorage(join(path, name)))).toHaveLength(8);
+  expect(await checkDeviceStorage(inMemory())).toHaveLength(8);
+});
+
+test('the conformance suite fails a storage that overwrites a journal entry', async () => {
+  const overwriting = (storage) => ({
+    ...storage,
+    commit: (commit) => {
+      storage.data.journal.delete(commit.sequence);
+      return storage.commit(commit);
+    },
+  });
+  await expect(checkDeviceStorage(inMemory(overwriting))).rejects.toThrow('a commit under a number that is taken');
+});
+
+test('in Node.js each user has a directory, which one process opens at a time', async () => {
+  const options = { name: 'pad', servers: [], dataDir: temporary() };
+  const ana = await openDevice({ ...options, user: 'ana' });
+  void ana.collection('').put('order', 'tea');
+  await expect(openDevice({ ...options, user: 'ana' })).rejects.toMatchObject({ code: 'ERR_LOCKED' });
+  await ana.close();
+  const [again, other] = await Promise.all(['ana', 'Ana'].map((user) => openDevice({ ...options, user })));
+  expect([await again.collection('').get('order'), again.status.pending, other.status.pending]).toEqual(['tea', 1, 0]);
+  await other.logout();
+  await again.close();
+  const [directory, ...others] = readdirSync(options.dataDir);
+  expect(others).toEqual([]);
+  writeFileSync(join(options.dataDir, directory, 'device.sqlite'), 'x'.repeat(8_192));
+  await expect(openDevice({ ...options, user: 'ana' })).rejects.toMatchObject({ code: 'ERR_CORRUPT' });
+});
+
+test.each([
+  [{ dataDir: undefined }, 'dataDir'],
+  [{ servers: 'http://localhost:7080' }, 'servers must be an array'],
+  [{ servers: ['localhost:7080'] }, 'not an address'],
+  [{ user: '' }, 'user must be'],
+  [{ token: 7 }, 'token must be'],
+  [{ folow: [] }, 'did you mean "follow"'],
+])('openDevice rejects %o', async (wrong, message) => {
+  const opening = openDevice({ name: 'pad', servers: [], dataDir: temporary(), ...wrong });
+  await expect(opening).rejects.toMatchObject({ code: 'ERR_OPTION', message: expect.stringContaining(message) });
+});

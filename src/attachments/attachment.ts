@@ -33,16 +33,22 @@ export interface Attachment extends AttachmentReference {
 /** Yields the bytes of a range that is not empty, in pieces of any size. */
 export type ReadRange = (start: number, end: number, options: TransferOptions) => AsyncIterable<Uint8Array>;
 
-export function attachmentOf(reference: AttachmentReference, read: ReadRange): Attachment {
+/** `discard` removes a local copy that did not match the hash. */
+export function attachmentOf(
+  reference: AttachmentReference,
+  read: ReadRange,
+  discard?: () => Promise<void>,
+): Attachment {
   const all = async (options?: ContentOptions): Promise<Uint8Array<ArrayBuffer>[]> => {
     const pieces: Uint8Array<ArrayBuffer>[] = [];
-    for await (const piece of verified(reference, read, options)) pieces.push(piece as Uint8Array<ArrayBuffer>);
+    for await (const piece of verified(reference, read, discard, options))
+      pieces.push(piece as Uint8Array<ArrayBuffer>);
     return pieces;
   };
   return {
     ...reference,
     stream: (options) => {
-      const pieces = verified(reference, read, options);
+      const pieces = verified(reference, read, discard, options);
       const source = {
         pull: async (controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> => {
           const next = await pieces.next();
@@ -62,6 +68,7 @@ export function attachmentOf(reference: AttachmentReference, read: ReadRange): A
 async function* verified(
   { hash, size }: AttachmentReference,
   read: ReadRange,
+  discard: (() => Promise<void>) | undefined,
   { start = 0, end = size, ...options }: ContentOptions = {},
 ): AsyncGenerator<Uint8Array> {
   if (![start, end].every((offset) => Number.isInteger(offset) && offset >= 0)) {
@@ -83,7 +90,10 @@ async function* verified(
       }
     }
     done += piece.length;
-    if (hasher !== null && done >= size && (await hasher.content()).hash !== hash) throw mismatch();
+    if (hasher !== null && done >= size && (await hasher.content()).hash !== hash) {
+      await discard?.();
+      throw mismatch();
+    }
     options.onProgress?.(done);
     yield piece;
   }

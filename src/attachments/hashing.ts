@@ -1,6 +1,7 @@
 import { concatBytes } from '../base/byte-codec.js';
 import { BaristaError } from '../base/errors.js';
 import { ATTACHMENT_BYTES_MAX, type Content } from './reference.js';
+import { sha256 } from './sha256.js';
 
 /** Content is hashed in chunks, because WebCrypto cannot hash a stream, and so that a range can be verified. */
 export const CHUNK_BYTES = 256 * 1024;
@@ -10,11 +11,6 @@ export const BLOCK_BYTES = 4 * CHUNK_BYTES;
 
 /** The bytes to store: a `Blob` or `File`, bytes, a web stream, or a stream of Node.js. */
 export type AttachmentSource = Blob | Uint8Array | ArrayBuffer | ReadableStream<Uint8Array> | AsyncIterable<Uint8Array>;
-
-export async function sha256(bytes: Uint8Array): Promise<Uint8Array> {
-  if (crypto.subtle === undefined) throw new BaristaError('ERR_OPTION', 'attachments require HTTPS or localhost');
-  return new Uint8Array(await crypto.subtle.digest('SHA-256', bytes as Uint8Array<ArrayBuffer>));
-}
 
 export function hexOf(bytes: Uint8Array): string {
   return Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('');

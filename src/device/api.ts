@@ -1,3 +1,6 @@
+import type { Attachment } from '../attachments/attachment.js';
+import type { AttachmentSource } from '../attachments/hashing.js';
+import type { AttachmentReference } from '../attachments/reference.js';
 import type { BaristaError } from '../base/errors.js';
 import type { BatchPart, MergeOptions, Operation } from '../client/session/calls.js';
 import type { CollectionParts, CounterParts, FieldsOf, SetParts } from '../client/session/collection.js';
@@ -19,6 +22,8 @@ export interface DeviceOptions {
   readonly follow?: readonly string[];
   /** Merge procedures with which to preview pending merges. The servers need them too. */
   readonly procedures?: readonly AnyProcedure[];
+  /** `withAttachments()` enables `device.attachments`. An application that omits it does not bundle their code. */
+  readonly attachments?: AttachmentSupport;
   /** In Node.js, the directory of the storage. It is created if it is missing. */
   readonly dataDir?: string;
   /** Another storage than the platform's. It must hold the data of this name and user only. */
@@ -50,6 +55,8 @@ export interface Device {
   collection<V>(prefix: string, codec: ValueCodec<V>): DeviceCollection<V>;
   counters(prefix: string): DeviceCounters;
   sets(prefix: string): DeviceSets;
+  /** Returns the keys that start with `prefix` as files of up to 1 GiB, which never delay other writes. */
+  attachments(prefix: string): DeviceAttachments;
   /** Writes 1 to 128 keys atomically. Collections build the parts: `orders.part.put('7', order)`. */
   batch(parts: readonly BatchPart<string>[]): Promise<DeviceWrite>;
   /** Adds a prefix. It is downloaded in the background. */
@@ -59,7 +66,7 @@ export interface Device {
   /** Waits until a server has accepted or refused all writes so far, and the followed prefixes are up to date. */
   synced(options?: WaitOptions): Promise<void>;
   /**
-   * Closes the device, and deletes its storage. Rejects with ERR_OPTION while there are pending writes or problems,
+   * Closes the device, and deletes its storage. Rejects with ERR_OPTION while there are pending writes, uploads or problems,
    * unless `discard` deletes them too, or `keep` leaves the storage for the user's next login.
    */
   logout(options?: { readonly keep?: boolean; readonly discard?: boolean }): Promise<void>;
@@ -72,12 +79,14 @@ export interface DeviceStatus {
   readonly link: 'connecting' | 'online' | 'behind' | 'offline';
   /** The address of the connected server. */
   readonly server: string | null;
-  /** Why the device is not online, or why the server delays its writes. */
+  /** Why the device is not online, or why its writes or uploads are delayed. */
   readonly error: BaristaError | null;
   /** The number of writes that no state of a server includes yet. */
   readonly pending: number;
   /** When the oldest of them was made, as `Date.now()` counts. */
   readonly oldestPending: number | null;
+  /** The number of attachments whose content no server has confirmed yet. `synced` does not wait for them. */
+  readonly uploads: number;
   /** True while the device is online, and has stored all that the server has sent. */
   readonly caughtUp: boolean;
   /** False if the platform may evict the storage, including its pending writes. */
@@ -200,4 +209,44 @@ export interface DeviceSets extends DeviceCollection<readonly string[]> {
   get(key: string, options?: WaitOptions): Promise<readonly string[]>;
   addToSet(key: string, member: string): Promise<DeviceWrite>;
   removeFromSet(key: string, member: string): Promise<DeviceWrite>;
+}
+
+/** The options of `DeviceAttachments.put`. */
+export interface DevicePutOptions {
+  /** The media type. Default: that of the `Blob`, or `application/octet-stream`. */
+  readonly type?: string;
+  readonly ttlMs?: number;
+  readonly signal?: AbortSignal;
+}
+
+/** The write of an attachment. The waits of `DeviceWrite` cover only its reference. */
+export interface AttachmentWrite extends DeviceWrite {
+  /** Waits until a server has stored the content, or no longer needs it because the key was overwritten. */
+  uploaded(options?: WaitOptions): Promise<void>;
+}
+
+/** The keys with one prefix, as files of up to 1 GiB. The device holds their references, and fetches content on demand. */
+export interface DeviceAttachments {
+  readonly prefix: string;
+  /** The references as a collection: for scans, queries, batches and conflicts. */
+  readonly references: DeviceCollection<AttachmentReference>;
+  /** Stores the content durably on the device, and writes the reference. The content is uploaded in the background. */
+  put(key: string, content: AttachmentSource, options?: DevicePutOptions): Promise<AttachmentWrite>;
+  /** Like `put`, without the write. A batch must write the reference to this key within a week. */
+  upload(
+    key: string,
+    content: AttachmentSource,
+    options?: Omit<DevicePutOptions, 'ttlMs'>,
+  ): Promise<AttachmentReference>;
+  /** Reads only the reference. Reading the content needs a server, unless the device has it. */
+  get(key: string, options?: WaitOptions): Promise<Attachment | undefined>;
+  /** Returns the attachment for a reference of the key, such as one from a scan or a conflict. */
+  open(key: string, reference: AttachmentReference): Attachment;
+  delete(key: string): Promise<DeviceWrite>;
+}
+
+/** The result of `withAttachments`. */
+export interface AttachmentSupport {
+  /** The most content that the device keeps for reading offline, in bytes, besides its pending uploads. */
+  readonly cacheBytes: number;
 }

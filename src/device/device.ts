@@ -17,6 +17,7 @@ import { SessionCounterParts, SessionParts, SessionSetParts } from '../client/se
 import type { ValueCodec } from '../client/session/value-codec.js';
 import type {
   Device,
+  DeviceAttachments,
   DeviceCollection,
   DeviceCounters,
   DeviceSets,
@@ -25,6 +26,7 @@ import type {
   Problem,
   WaitOptions,
 } from './api.js';
+import { type AttachmentModule, UPLOADS } from './attachments/module.js';
 import { waitFor, writeParts } from './calls.js';
 import { Collection, Counters, Sets } from './collection.js';
 import type { DeviceCore } from './core/device-core.js';
@@ -39,6 +41,7 @@ export class OpenDevice implements Device {
   readonly core: DeviceCore;
   readonly #storage: DeviceStorage;
   readonly #listeners = new Set<() => void>();
+  #attachments: AttachmentModule | null = null;
   #persistent = true;
   /** The last status, and its fields as JSON. */
   #status: readonly [string, DeviceStatus] | null = null;
@@ -57,14 +60,16 @@ export class OpenDevice implements Device {
 
   get status(): DeviceStatus {
     const { linkState, pending, meta } = this.core;
-    const { error } = linkState;
+    const uploads = this.#attachments?.uploads;
+    const error = linkState.error ?? uploads?.error ?? null;
     const rest = {
       pending: pending.count,
       oldestPending: pending.oldest,
+      uploads: uploads?.count ?? 0,
       persistent: this.#persistent,
       denied: meta.denied,
     };
-    const fields = JSON.stringify([linkState, rest]);
+    const fields = JSON.stringify([linkState, rest, error?.message]);
     if (this.#status?.[0] !== fields) {
       const thrown = error && BaristaError.of(error.code as ErrorCode, error.message, { advice: error.advice });
       this.#status = [fields, { ...linkState, ...rest, error: thrown }];
@@ -112,6 +117,15 @@ export class OpenDevice implements Device {
     return new Sets(this.core, prefix, set, new SessionSetParts(prefix, set));
   }
 
+  attachments(prefix: string): DeviceAttachments {
+    if (this.#attachments !== null) return this.#attachments.under(prefix);
+    throw new BaristaError('ERR_OPTION', 'open the device with the option `attachments: withAttachments()`');
+  }
+
+  async startAttachments(start: (changed: () => void) => Promise<AttachmentModule>): Promise<void> {
+    this.#attachments = await start(() => this.#announceSoon());
+  }
+
   async batch(parts: readonly BatchPart<string>[]): Promise<DeviceWrite> {
     return writeParts(this.core, encodeParts(utf8, parts));
   }
@@ -140,13 +154,18 @@ export class OpenDevice implements Device {
     if (options.keep === true) return this.close();
     const { core } = this;
     await promised((done) => core.refresh(done));
-    const [pending, problems] = [core.pending.count + Number(core.isWriting), core.meta.problems.length];
+    const uploads = (await this.#storage.blobs?.list(UPLOADS))?.length ?? 0;
+    const [pending, problems] = [core.pending.count + Number(core.isWriting) + uploads, core.meta.problems.length];
     if (pending + problems > 0 && options.discard !== true) {
       const advice =
-        'Wait for device.synced() and settle device.problems, or pass { keep: true } or { discard: true }.';
-      throw new BaristaError('ERR_OPTION', `logout would delete ${pending} pending writes and ${problems} problems`, {
-        advice,
-      });
+        'Wait for device.synced() and status.uploads, and settle device.problems, or pass { keep: true } or { discard: true }.';
+      throw new BaristaError(
+        'ERR_OPTION',
+        `logout would delete ${pending} pending writes or uploads, and ${problems} problems`,
+        {
+          advice,
+        },
+      );
     }
     core.close();
     this.#closed ??= this.#storage.destroy();

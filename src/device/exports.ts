@@ -1,4 +1,7 @@
 /** Exported by `barista/device` on every platform. */
+export type { Attachment, ContentOptions, TransferOptions } from '../attachments/attachment.js';
+export type { AttachmentSource } from '../attachments/hashing.js';
+export type { AttachmentReference } from '../attachments/reference.js';
 export { BaristaError, type ErrorCode } from '../base/errors.js';
 export { utf8 } from '../client/session/arguments.js';
 export type { BatchPart, Operation } from '../client/session/calls.js';
@@ -7,5 +10,6 @@ export { type JsonOptions, type JsonValue, json } from '../client/session/json-c
 export type { AnyProcedure, MergeProcedure } from '../client/session/procedures.js';
 export type { ValueCodec } from '../client/session/value-codec.js';
 export type * from './api.js';
-export type { DeviceStorage, Records, StorageCommit, StoredRecords } from './core/storage.js';
+export { withAttachments } from './attachments/transfers.js';
+export type { BlobStorage, DeviceStorage, Records, StorageCommit, StoredRecords } from './core/storage.js';
 export { checkDeviceStorage } from './storage-conformance.js';

@@ -6,6 +6,7 @@ import { checkOptions, checkPrefix, kindName, type OptionNames } from '../client
 import { ProgramProcedures } from '../client/session/procedures.js';
 import { Procedures } from '../kv/machine/procedures.js';
 import type { Device, DeviceOptions } from './api.js';
+import type { AttachmentStarter } from './attachments/module.js';
 import { DeviceCore } from './core/device-core.js';
 import type { DeviceStorage, StoragePort } from './core/storage.js';
 import { OpenDevice } from './device.js';
@@ -28,6 +29,7 @@ const OPTIONS: OptionNames<DeviceOptions> = {
   token: true,
   follow: true,
   procedures: true,
+  attachments: true,
   dataDir: true,
   storage: true,
 };
@@ -75,16 +77,21 @@ export async function openOn(platform: Platform, options: DeviceOptions): Promis
   if (!['undefined', 'string', 'function'].includes(typeof token)) {
     throw wrong(`token must be a string or a function, not ${kindName(token)}`);
   }
+  const attachments = options.attachments as AttachmentStarter | undefined;
+  if (attachments !== undefined && typeof attachments?.start !== 'function')
+    throw wrong('attachments must be withAttachments()');
   follow.forEach(checkPrefix);
   const servers = options.servers.map(serverOf);
   const procedures = new Procedures();
   const registry = new ProgramProcedures(procedures, { info: () => undefined, warn: (_, text) => console.warn(text) });
   for (const procedure of own) registry.register(procedure);
   const storage = options.storage ?? (await platform.openStorage(name, user, options));
+  const currentToken = async (): Promise<string | undefined> =>
+    tokenOf(await (typeof token === 'function' ? token() : token));
   const core = new DeviceCore({
     user,
     servers,
-    token: (done) => settle(async () => tokenOf(await (typeof token === 'function' ? token() : token)), done, noToken),
+    token: (done) => settle(currentToken, done, noToken),
     procedures,
     storage: portOf(storage),
     dial: platform.dial,
@@ -95,6 +102,8 @@ export async function openOn(platform: Platform, options: DeviceOptions): Promis
   const device = new OpenDevice(core, storage, user);
   try {
     await promised((done) => core.follow(follow, done));
+    const parts = { core, device, servers, token: currentToken, blobs: storage.blobs };
+    if (attachments !== undefined) await device.startAttachments((changed) => attachments.start({ ...parts, changed }));
     platform.start(device, name, options);
   } catch (thrown) {
     await device.close().catch(() => undefined);

@@ -72,6 +72,18 @@ function cases(): Readonly<Record<string, Case>> {
       const again = await reopen();
       expect((await again.load(0, 0)).outbox, [[await appended, 'last']]);
     },
+    'blobs, if it has them, are replaced, listed and deleted by prefix, and destroyed': async (storage, reopen) => {
+      if (storage.blobs === undefined) return;
+      const under = async (from: DeviceStorage, prefix: string) => (await from.blobs?.list(prefix))?.map(String).sort();
+      for (const [i, name] of ['a/1', 'a/1', 'a/2', 'a0', 'b/1'].entries()) {
+        await storage.blobs.put(name, Uint8Array.of(9, i, 0, 255).subarray(1), i % 2 === 0);
+      }
+      await storage.blobs.delete('b/');
+      const again = await reopen();
+      expect([await under(again, 'a/'), await under(again, 'b/')], [['1,0,255', '2,0,255'], []]);
+      await again.destroy();
+      expect(await under(await reopen(), 'a'), []);
+    },
     'destroy deletes everything': async (storage, reopen) => {
       await storage.append('a');
       await storage.commit(commitOf(1, { pages: [['p', 'text']] }));

@@ -22,8 +22,8 @@ function inMemory(change = (storage) => storage) {
 
 test('the storages conform', async () => {
   const path = temporary();
-  expect(await checkDeviceStorage(async (name) => new DirectoryStorage(join(path, name)))).toHaveLength(8);
-  expect(await checkDeviceStorage(inMemory())).toHaveLength(8);
+  expect(await checkDeviceStorage(async (name) => new DirectoryStorage(join(path, name)))).toHaveLength(9);
+  expect(await checkDeviceStorage(inMemory())).toHaveLength(9);
 });
 
 test('the conformance suite fails a storage that overwrites a journal entry', async () => {

@@ -23,7 +23,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   'device/protocol': ['kv/machine'],
   'device/core': ['device/protocol', 'kv/machine'],
   'device/service': ['device/protocol', ...KV, 'kv/feed'],
-  device: ['device/core', 'device/protocol', 'client', 'disk', ...KV],
+  device: ['attachments', 'device/core', 'device/protocol', 'client', 'disk', ...KV],
   'kv/storage': ['disk', 'kv/core'],
   'group/raft': [],
   'group/machine': [],

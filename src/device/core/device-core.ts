@@ -10,7 +10,7 @@ import { isUnder, outermost } from '../protocol/values.js';
 import { Download } from './download.js';
 import { Link } from './link.js';
 import { type Meta, randomHex, settledOf } from './meta.js';
-import type { OutboxRecord } from './outbox.js';
+import type { OutboxRecord, PendingPart } from './outbox.js';
 import type { StoragePort } from './storage.js';
 import { Store, type Update } from './store.js';
 import { behindError, type SyncContext, SyncSession } from './sync-session.js';
@@ -106,6 +106,15 @@ export class DeviceCore {
   get pending(): { readonly count: number; readonly oldest: number | null } {
     const { outbox, meta } = this.#store;
     return { count: outbox.pendingCount, oldest: outbox.after(settledOf(meta), 1)[0]?.at ?? null };
+  }
+
+  get isLeader(): boolean {
+    return this.#isLeader;
+  }
+
+  /** The pending operations on a key; undefined if there are none. */
+  pendingOn(key: string): readonly PendingPart[] | undefined {
+    return this.#store.outbox.pendingOn.get(key);
   }
 
   get isWriting(): boolean {

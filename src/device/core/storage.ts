@@ -29,6 +29,8 @@ export interface StorageCommit {
  * `BaristaError`, normally ERR_STORAGE, and never hang. `checkDeviceStorage` tests an implementation.
  */
 export interface DeviceStorage {
+  /** Holds the content of attachments. Without it, a device can read attachments from a server, but not put them. */
+  readonly blobs?: BlobStorage;
   /**
    * Adds a record to the outbox, and resolves to its number once it would survive a power failure. Numbers start at 1,
    * grow in the order of the calls, and are never reused. If the call rejects, the record is not stored.
@@ -44,6 +46,16 @@ export interface DeviceStorage {
   destroy(): Promise<void>;
   /** Completes the calls in flight, and releases the storage. */
   close(): Promise<void>;
+}
+
+/** Stores bytes of up to 1 MiB under ASCII names. Each method is one transaction. `destroy` deletes them too. */
+export interface BlobStorage {
+  /** Adds or replaces a blob. With `isDurable`, it resolves once the blob would survive a power failure. */
+  put(name: string, bytes: Uint8Array, isDurable: boolean): Promise<void>;
+  /** Reads the blobs whose names start with `prefix`, in any order. */
+  list(prefix: string): Promise<readonly Uint8Array[]>;
+  /** Deletes the blobs whose names start with `prefix`. */
+  delete(prefix: string): Promise<void>;
 }
 
 /** `DeviceStorage` with callbacks, which a simulation can replay. */

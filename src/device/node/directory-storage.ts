@@ -1,11 +1,12 @@
 import { createHash } from 'node:crypto';
 import { mkdirSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
+import { setImmediate as yieldTurn } from 'node:timers/promises';
 import { DatabaseSync } from '@photostructure/sqlite';
 import { BaristaError, messageOf } from '../../base/errors.js';
 import { type DirectoryLock, lockDirectory } from '../../disk/node/directory-lock.js';
 import { fileFailure } from '../../disk/node/file-failure.js';
-import type { DeviceStorage, Records, StorageCommit, StoredRecords } from '../core/storage.js';
+import type { BlobStorage, DeviceStorage, Records, StorageCommit, StoredRecords } from '../core/storage.js';
 
 const FILE = 'device.sqlite';
 
@@ -17,7 +18,10 @@ const SCHEMA = `
   CREATE TABLE IF NOT EXISTS outbox (number INTEGER PRIMARY KEY AUTOINCREMENT, text TEXT NOT NULL);
   CREATE TABLE IF NOT EXISTS journal (number INTEGER PRIMARY KEY, text TEXT NOT NULL);
   CREATE TABLE IF NOT EXISTS pages (id TEXT PRIMARY KEY, text TEXT NOT NULL);
+  CREATE TABLE IF NOT EXISTS blobs (name TEXT PRIMARY KEY, bytes BLOB NOT NULL);
 `;
+
+const UNDER = 'name >= ? AND name < ?';
 
 type Database = InstanceType<typeof DatabaseSync>;
 type Statement = ReturnType<Database['prepare']>;
@@ -43,6 +47,24 @@ export class DirectoryStorage implements DeviceStorage {
   /** The appends of this turn, which share one flush. */
   #appends: Append[] = [];
   #isClosed = false;
+
+  readonly blobs: BlobStorage = {
+    put: async (name, bytes, isDurable) => {
+      const put = () => this.#prepared('INSERT OR REPLACE INTO blobs VALUES (?, ?)').run(name, bytes);
+      this.#transaction(isDurable ? 'FULL' : 'NORMAL', put);
+      // A long attachment must not keep the event loop from other writes.
+      await yieldTurn();
+    },
+    list: async (prefix) => {
+      const list = () => this.#prepared(`SELECT bytes FROM blobs WHERE ${UNDER}`).all(prefix, `${prefix}\x7f`);
+      return this.#guarded(list).map((row) => row['bytes'] as Uint8Array);
+    },
+    delete: async (prefix) => {
+      this.#transaction('NORMAL', () =>
+        this.#prepared(`DELETE FROM blobs WHERE ${UNDER}`).run(prefix, `${prefix}\x7f`),
+      );
+    },
+  };
 
   /** Throws ERR_LOCKED, ERR_CORRUPT or ERR_STORAGE. */
   constructor(directory: string) {

@@ -1,7 +1,7 @@
 import { LANES_MAX } from './limits.js';
 import type { Lane, Scene, Step } from './recording.js';
 import { CELL, path, text, wall } from './shapes.js';
-import { cellsOf, markup, wrapped } from './text.js';
+import { cellsOf, markup, prefixOf, visible } from './text.js';
 
 /** With more lanes than this, they are narrow and their names slant. */
 const WIDE_LANES_MAX = 10;
@@ -103,8 +103,13 @@ export class Lanes {
   }
 }
 
+/** Shortens a name in its middle, since similar names often differ only at one end. */
 function shortName(id: string): string {
-  return wrapped(id, NAME_CELLS_MAX, 1)[0] as string;
+  const name = visible(id);
+  if (cellsOf(name) <= NAME_CELLS_MAX) return name;
+  const reversed = (part: string): string => [...part].reverse().join('');
+  const half = NAME_CELLS_MAX / 2;
+  return `${prefixOf(name, half)}…${reversed(prefixOf(reversed(name), half - 1))}`;
 }
 
 interface Span {

@@ -101,7 +101,7 @@ export class Observer implements Listener {
     if (known.lines.length < DETAILS_MAX) known.lines.push(line);
   }
 
-  /** Reads the replicas after a step, and adds what changed. A baseline adds contents, but no events. */
+  /** Reads the replicas after a step, and adds what changed. The events of a baseline are never drawn. */
   async read(replicas: readonly string[], step: Step, isBaseline: boolean): Promise<void> {
     const due = replicas.filter((id) => this.#stage.isRunning(id));
     const findings = await Promise.all(due.map((id) => this.#read(id, step, isBaseline)));
@@ -116,7 +116,10 @@ export class Observer implements Listener {
       if (isBeforeRead) step.events.unshift(exchange);
       else this.#reserve(step)(exchange);
     }
-    for (const [i, { conflicts }] of findings.entries()) this.#addConflicts(due[i] as string, conflicts, step);
+    for (const [i, { conflicts }] of findings.entries()) {
+      // A replica reports an old loss again when its winner is pruned, so the baseline's are remembered too.
+      this.#addConflicts(due[i] as string, conflicts, step);
+    }
     this.noteFollowers(step);
     this.#isTransferring = false;
   }
@@ -155,7 +158,7 @@ export class Observer implements Listener {
     totals.vector = status.seen.clone();
     const hasGroup = this.#members.size > 0;
     const [conflicts, group] = await Promise.all([
-      isBaseline ? probe.skipConflicts().then(() => []) : probe.newConflicts(),
+      isBaseline ? probe.oldConflicts() : probe.newConflicts(),
       hasGroup ? probe.groupStatus() : null,
     ]);
     if (group !== null) this.#memberState(replica, group);

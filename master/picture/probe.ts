@@ -29,10 +29,12 @@ export class Probe {
     return this.#inspect<GroupStatus>('groupState');
   }
 
-  /** Makes `newConflicts` omit the conflicts that exist now. */
-  async skipConflicts(): Promise<void> {
+  /** Returns the conflicts that exist now, up to the limit. `newConflicts` then omits those beyond it too. */
+  async oldConflicts(): Promise<readonly Conflict<KvOperation>[]> {
+    const found = await this.newConflicts();
     this.#conflictsFrom = { kind: 'now' };
     await this.newConflicts();
+    return found;
   }
 
   /** Returns the conflicts that the replica found since the last call. It may repeat some. */

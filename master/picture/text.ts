@@ -51,7 +51,7 @@ export function wrapped(text: string, cellsMax: number, linesMax: number): strin
   return [...lines, rest];
 }
 
-function prefixOf(text: string, cellsMax: number): string {
+export function prefixOf(text: string, cellsMax: number): string {
   let prefix = '';
   let cells = 0;
   for (const character of text) {

@@ -67,6 +67,19 @@ describe.skipIf(!hasChromium)('in Chromium', () => {
     expect(await page.evaluate(misplacedTexts)).toEqual([]);
   });
 
+  test('long names, wide characters and large values stay in their columns', async () => {
+    const [north, south] = ['north', 'south'].map((side) => `warehouse-in-the-far-${side}`);
+    const values = ['W'.repeat(500_000), '漢字'.repeat(90), '😀'.repeat(150), 'שלום '.repeat(30)];
+    const puts = values.map((value, i) => `put 客户端客户端客户端 k${i} ${value}\nget 客户端客户端客户端 k${i}`);
+    const joins = [`joinServer ${north}`, `joinServer ${south}`, `joinClient 客户端客户端客户端 ${north}`];
+    const { path, source } = await draw([...joins, ...puts, 'stabilize'].join('\n'));
+    await open(path);
+    expect(await page.evaluate(misplacedTexts)).toEqual([]);
+    expect(source.length).toBeLessThan(30_000);
+    expect(source).toContain('>warehou…-north<');
+    expect(source).toContain('>warehou…-south<');
+  });
+
   test('each step shows the log, vector and store that the script would print there', async () => {
     const commands = example('late-write').split('\n');
     await open((await draw(commands.join('\n'), [], 'html')).path, '#L5');

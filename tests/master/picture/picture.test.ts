@@ -31,6 +31,14 @@ describe('the picture shows', () => {
     expect(text).not.toContain('conflict');
   });
 
+  test('no conflict from before its range of lines', async () => {
+    const script = `${PAIR}put x k 1\nput y k 2\nstabilize\nput y k 3\nstabilize`;
+    expect((await draw(script)).text.match(/conflict on k/g)).toHaveLength(1);
+    const { text } = await draw(script, ['--picture-lines', '8-']);
+    expect(text).toContain('stamped 2@b#1');
+    expect(text).not.toContain('conflict');
+  });
+
   test('a partition only while no path is left, and not for a command that failed', async () => {
     const script = `${PAIR}joinServer c\nbreakConnection a c\nbreakConnection b c c\nbreakConnection b c\nkillServer c`;
     const { text } = await draw(script);

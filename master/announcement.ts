@@ -16,6 +16,8 @@ export type Announcement =
       readonly resqlitePort: number | null;
       /** The port for clients of Barista SQL; null if there is none. */
       readonly baristaSqlPort: number | null;
+      /** The URL for devices; null if there is none. */
+      readonly web: string | null;
     }
   | { readonly event: 'failed'; readonly code: string; readonly message: string; readonly advice: string | null }
   /** The line is none of the above. */
@@ -60,6 +62,7 @@ function parse(line: string): Announcement {
       postgresDirectPort: portOf('postgresDirectPort'),
       resqlitePort: portOf('resqlitePort'),
       baristaSqlPort: portOf('baristaSqlPort'),
+      web: typeof fields['web'] === 'string' ? fields['web'] : null,
     };
   }
   if (event === 'failed' && typeof code === 'string' && typeof message === 'string') {

@@ -21,6 +21,8 @@ import type { TieBreak } from '../kv/core/write.js';
 import { Procedures } from '../kv/machine/procedures.js';
 import { TLS_OPTIONS, type TlsOptions } from '../net/tls/options.js';
 import { type RunningReplica, startReplica } from './replica.js';
+import type { DeviceServer, HttpServer, ServeDevicesOptions, WebOptions } from './web/api.js';
+import type { WebPortOptions } from './web/web.js';
 
 /** The options of `openReplica`. */
 export interface OpenOptions {
@@ -107,6 +109,8 @@ export interface OpenOptions {
   readonly order?: 'raft' | 'vr' | 'paxos';
   /** True to also host the group's SQL databases. Must be the same on all members. Default: false. */
   readonly sql?: boolean;
+  /** Serves devices and the HTTP API: a port on localhost, `host:port`, or options. Default: no web port. */
+  readonly web?: number | string | WebOptions;
   /** Merge procedures to register at startup. */
   readonly procedures?: readonly AnyProcedure[];
   /**
@@ -137,6 +141,7 @@ const OPEN_OPTIONS: OptionNames<OpenOptions> = {
   group: true,
   order: true,
   sql: true,
+  web: true,
   procedures: true,
   log: true,
 };
@@ -147,10 +152,17 @@ export interface EmbeddedReplica extends Sessions, Bundles, AsyncDisposable {
   readonly origin: string;
   /** The address that it listens on; null if it does not. */
   readonly address: Address | null;
+  /** The URL of its web port, for the option `servers` of a device; null if it has none. */
+  readonly web: string | null;
   /** The strongly consistent tree and keys of the group named in the option `group`. */
   readonly group: Group;
   /** The replica's merge procedures. */
   readonly procedures: ProcedureRegistry;
+  /**
+   * Serves devices and the HTTP API on the program's own server. The server's listeners keep all other requests and
+   * upgrades. Rejects with ERR_OPTION for an invalid option.
+   */
+  serveDevices(server: HttpServer, options?: ServeDevicesOptions): Promise<DeviceServer>;
   /** Returns the replica's identity, replication progress and links. */
   status(): Promise<Status>;
   /**
@@ -209,6 +221,7 @@ export async function openReplica(options: OpenOptions): Promise<EmbeddedReplica
     group: options.group,
     order: options.order === undefined ? undefined : oneOf('order', options.order, ORDER_NAMES),
     sql: options.sql === true,
+    web: webOf(options.web),
     procedures,
     log,
     // `close` never rejects.
@@ -235,6 +248,14 @@ class Embedded extends RoutedStore<LocalRoute> implements EmbeddedReplica {
 
   get address(): Address | null {
     return this.#replica.listener?.address ?? null;
+  }
+
+  get web(): string | null {
+    return this.#replica.web?.url ?? null;
+  }
+
+  async serveDevices(server: HttpServer, options: ServeDevicesOptions = {}): Promise<DeviceServer> {
+    return (await this.#replica.openWeb()).serve(server, options);
   }
 
   async status(): Promise<Status> {
@@ -290,14 +311,23 @@ function addressesOf({ listen, peers = [], advertise, group, order, sql }: OpenO
   if (group !== undefined && listen === undefined) {
     throw new BaristaError('ERR_OPTION', 'group requires listen: the other members connect to this replica');
   }
-  // A port from an environment variable is a string.
-  const isPort = typeof listen === 'number' || /^\d+$/.test(listen ?? '');
-  const host = isPort ? { host: '127.0.0.1', port: portOf(Number(listen), 0) } : null;
   return {
-    listen: listen === undefined ? null : (host ?? addressOf('listen', `${listen}`, 0)),
+    listen: listen === undefined ? null : listenAddressOf('listen', listen),
     peers: peers.map((peer) => addressOf('a peer', peer, 1)),
     advertised: advertise === undefined ? null : addressOf('advertise', advertise, 1),
   };
+}
+
+function webOf(web: OpenOptions['web']): WebPortOptions | undefined {
+  if (web === undefined) return undefined;
+  if (typeof web !== 'object' || web === null) return { listen: listenAddressOf('web', web) };
+  return { ...web, listen: listenAddressOf('web.listen', web.listen) };
+}
+
+function listenAddressOf(what: string, listen: number | string): Address {
+  // A port from an environment variable is a string.
+  const isPort = typeof listen === 'number' || /^\d+$/.test(listen);
+  return isPort ? { host: '127.0.0.1', port: portOf(Number(listen), 0) } : addressOf(what, `${listen}`, 0);
 }
 
 function addressOf(what: string, text: string, portMin: number): Address {

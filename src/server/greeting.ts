@@ -20,12 +20,14 @@ export function greeting(
     postgresDirectAt,
     resqliteAt,
     baristaSql,
+    web,
   }: {
     readonly [Name in 'metricsAt' | 'metadrAt' | 'postgresAt' | 'postgresDirectAt' | 'resqliteAt']?:
       | Address
       | undefined;
   } & {
     readonly baristaSql?: BaristaSqlPorts | undefined;
+    readonly web?: string | undefined;
   } = {},
 ): string {
   // A replica that listens on all addresses is reachable over loopback.
@@ -40,6 +42,7 @@ export function greeting(
       ? 'Its data is in memory, and is lost when it exits. Use --data-dir DIR to persist it.'
       : `It stores its data in ${dataDir}.`,
     ...(peers.length === 0 ? [] : [`It syncs with ${peers.map((peer) => peer.id).join(', ')}.`]),
+    ...(web === undefined ? [] : [`It serves devices and the HTTP API at ${web}.`]),
     ...(metricsAt === undefined ? [] : [`It serves metrics at http://${formatAddress(metricsAt)}/metrics.`]),
     ...(metadrAt === undefined ? [] : [`It serves metaDR clients at ${formatAddress(metadrAt)}.`]),
     ...(postgresAt === undefined ? [] : [`It serves PostgreSQL clients at ${formatAddress(postgresAt)}.`]),

@@ -11,3 +11,4 @@ export type { VersionVector } from '../kv/core/version-vector.js';
 export type { TieBreak } from '../kv/core/write.js';
 export type { TlsOptions } from '../net/tls/options.js';
 export { type EmbeddedReplica, type OpenOptions, openReplica } from './embedded.js';
+export type * from './web/api.js';

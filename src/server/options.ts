@@ -5,6 +5,7 @@ import type { TlsOptions } from '../net/tls/options.js';
 import type { DataOptions } from './data.js';
 import type { LogLevel } from './log.js';
 import type { PostgresRequest } from './replica.js';
+import type { WebPortOptions } from './web/web.js';
 
 export interface ServerOptions extends DataOptions {
   readonly host: string;
@@ -41,6 +42,8 @@ export interface ServerOptions extends DataOptions {
   readonly resqlitePort?: number | undefined;
   /** The ports that serve that PostgreSQL to Barista SQL clients; absent: none. */
   readonly baristaSql?: BaristaSqlPorts | undefined;
+  /** The port for devices and the HTTP API; absent: none. */
+  readonly web?: WebPortOptions | undefined;
   /** Modules that export merge procedures. */
   readonly procedureFiles: readonly string[];
   /** The server's certificates; null: no encryption and no authentication. */

@@ -43,6 +43,7 @@ import { type DataOptions, openData } from './data.js';
 import { FileGroupDisk } from './group-disk.js';
 import type { DiskWatch } from './metrics/disk-watch.js';
 import { reachedFrom } from './reached-from.js';
+import type { Web, WebPortOptions } from './web/web.js';
 
 /**
  * If the clock is behind the last incarnation, the next one is at most this much higher, so that the clock soon catches
@@ -93,6 +94,8 @@ export interface ReplicaOptions extends DataOptions {
   readonly resqlitePort?: number | undefined;
   /** The ports, on the host of `listen`, that serve that PostgreSQL to Barista SQL clients; absent: none. */
   readonly baristaSql?: BaristaSqlPorts | undefined;
+  /** The port for devices and the HTTP API; absent: none. */
+  readonly web?: WebPortOptions | undefined;
   readonly log: Log;
   readonly metrics?: Metrics;
   /** Called on a shutdown request over the network. */
@@ -131,6 +134,10 @@ export interface RunningReplica {
   readonly resqlite: CallListener | null;
   /** The Barista SQL gateway; null if it has no port. */
   readonly baristaSql: RunningBaristaSql | null;
+  /** The web endpoints; null until one is requested. */
+  readonly web: Web | null;
+  /** Loads the web modules on first use. */
+  openWeb(): Promise<Web>;
   origin(): Origin;
   status(done: Done<Status>): void;
   access(): Access;
@@ -273,7 +280,17 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
       const all = [...(disk?.notice == null ? [] : [disk.notice]), ...(control?.notices() ?? []), ...notices];
       done(succeed({ ...rest, notices: all, ...access() }));
     });
+  let web: Web | null = null;
+  let isClosed = false;
+  const openWeb = async (): Promise<Web> => {
+    const { Web } = await import('./web/web.js');
+    if (isClosed) throw new BaristaError('ERR_CLOSED', `replica ${options.id} was closed`);
+    web ??= new Web({ driver, attachments, hasCertificates: certificates !== null, log });
+    return web;
+  };
   const close = (done: () => void): void => {
+    isClosed = true;
+    web?.close();
     disk?.close();
     watch?.close();
     metadr?.close();
@@ -365,6 +382,7 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
         });
       }
     }
+    if (options.web !== undefined) await (await openWeb()).listen(options.web);
   } catch (thrown) {
     await new Promise<void>((resolve) => close(resolve));
     throw thrown;
@@ -379,6 +397,10 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
     postgres,
     resqlite,
     baristaSql,
+    get web() {
+      return web;
+    },
+    openWeb,
     origin,
     status,
     access,

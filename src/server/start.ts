@@ -39,7 +39,7 @@ export async function startServer(options: ServerOptions): Promise<void> {
   let monitoring: MonitoringServer | null = null;
   try {
     monitoring = await startMonitoring(options, log);
-    const { listener, metadr, postgres, resqlite, baristaSql } = await run(
+    const { listener, metadr, postgres, resqlite, baristaSql, web } = await run(
       options,
       isInteractive,
       log,
@@ -50,6 +50,7 @@ export async function startServer(options: ServerOptions): Promise<void> {
     const isOpen = options.tls === null && !isLocal;
     const postgresDirectPort = postgres?.state()?.directPort;
     const others = {
+      ...(web?.url == null ? {} : { web: web.url }),
       ...(monitoring === null ? {} : { metricsPort: monitoring.address.port }),
       ...(metadr === null ? {} : { metadrPort: metadr.address.port }),
       ...(postgres === null ? {} : { postgresPort: postgres.address.port }),
@@ -68,6 +69,7 @@ export async function startServer(options: ServerOptions): Promise<void> {
             postgresDirectPort === undefined ? undefined : { host: address.host, port: postgresDirectPort },
           resqliteAt: resqlite?.address,
           baristaSql: baristaSql?.ports,
+          web: web?.url ?? undefined,
         }),
       );
     else announce({ event: 'listening', ...address, pid: process.pid, ...(isOpen ? { open: true } : {}), ...others });
@@ -99,7 +101,9 @@ async function run(
   log: Log,
   monitoring: MonitoringServer | null,
   hangups: Hangups,
-): Promise<Pick<RunningReplica, 'metadr' | 'postgres' | 'resqlite' | 'baristaSql'> & { readonly listener: Listener }> {
+): Promise<
+  Pick<RunningReplica, 'metadr' | 'postgres' | 'resqlite' | 'baristaSql' | 'web'> & { readonly listener: Listener }
+> {
   for (const { id } of options.peers) {
     const wrong = checkId(id);
     if (wrong !== null) throw wrong;
@@ -124,7 +128,7 @@ async function run(
   });
   monitoring?.watch(replica);
   hangups.reload(() => replica.reloadCertificates());
-  const { listener, metadr, postgres, resqlite, baristaSql } = replica;
+  const { listener, metadr, postgres, resqlite, baristaSql, web } = replica;
   if (listener === null) throw new BaristaError('ERR_START', `replica ${options.id} is not listening`);
   if (!options.lifeline) notifyServiceManager(process.env, log);
   // Ctrl-C also reaches the parent, which handles it. A master stops its replicas itself.
@@ -139,7 +143,7 @@ async function run(
   }
   // Scripts wait for this log message.
   if (!isGreeted) log.info({ origin: replica.origin(), port: listener.address.port }, 'replica listens');
-  return { listener, metadr, postgres, resqlite, baristaSql };
+  return { listener, metadr, postgres, resqlite, baristaSql, web };
 }
 
 function announce(line: Readonly<Record<string, string | number | boolean>>): void {

@@ -51,6 +51,8 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     'group/sqlite',
   ],
   server: [
+    'device/protocol',
+    'device/service',
     'attachments',
     'disk',
     'net',

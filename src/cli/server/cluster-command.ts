@@ -33,6 +33,8 @@ export interface ClusterRequest {
   readonly resqlite: boolean;
   /** True to also serve Barista SQL clients. */
   readonly baristaSql: boolean;
+  /** True to also serve devices and the HTTP API. */
+  readonly web: boolean;
   readonly json: boolean;
 }
 
@@ -47,7 +49,8 @@ With --json, prints one line instead:
   {"replicas":[{"id":"1","at":"127.0.0.1:PORT"}, ...]}
 --group adds "leader", the ID of the leader. --metadr, --postgres,
 --postgres-direct, --barista-sql and --resqlite add the address for those
-clients to each replica, such as "metadr":"127.0.0.1:PORT".
+clients to each replica, such as "metadr":"127.0.0.1:PORT". --web adds the URL
+for devices, as "web":"http://127.0.0.1:PORT".
 
 Examples:
   barista cluster 3
@@ -75,6 +78,7 @@ export function addClusterCommand(program: Command, run: (request: ClusterReques
     .option('--postgres-direct', 'with --postgres, also accept direct connections to each PostgreSQL, on a free port')
     .option('--resqlite', 'with --sql, also serve ReSqlite clients, on a free port per replica')
     .option('--barista-sql', 'with --postgres, also serve Barista SQL clients, on a free port per replica')
+    .option('--web', 'also serve devices and the HTTP API, on a free port per replica')
     .option('--json', 'print one line of JSON, for programs')
     .addHelpText('after', HELP)
     .action(async (replicas: number, options: Readonly<Record<string, unknown>>) => {
@@ -105,6 +109,7 @@ export function addClusterCommand(program: Command, run: (request: ClusterReques
         postgresDirect: options['postgresDirect'] === true,
         resqlite: options['resqlite'] === true,
         baristaSql: options['baristaSql'] === true,
+        web: options['web'] === true,
         json: options['json'] === true,
       });
     });

@@ -36,7 +36,7 @@ const POSTGRES_MS_MAX = 120_000;
 
 /** The gateway addresses of a replica, each as `HOST:PORT`; undefined if that gateway is off. */
 type GatewayAddresses = {
-  readonly [Name in 'metadr' | 'postgres' | 'postgresDirect' | 'resqlite' | 'baristaSql']: string | undefined;
+  readonly [Name in 'metadr' | 'postgres' | 'postgresDirect' | 'resqlite' | 'baristaSql' | 'web']: string | undefined;
 };
 
 interface Listening {
@@ -134,6 +134,7 @@ function start(n: number, request: ClusterRequest): Running {
     ...(postgresDirect ? ['--postgres-direct-port', '0'] : []),
     ...(resqlite ? ['--resqlite', '0'] : []),
     ...(baristaSql ? ['--barista-sql', '0'] : []),
+    ...(request.web ? ['--web', '0'] : []),
     '--lifeline',
   ];
   const child = spawn(process.execPath, [CLI, ...words], {
@@ -170,6 +171,7 @@ async function addressOf({ id, process, exited }: Running): Promise<Listening | 
         postgresDirect: gatewayAt(postgresDirectPort),
         resqlite: gatewayAt(resqlitePort),
         baristaSql: gatewayAt(baristaSqlPort),
+        web: announcement.web ?? undefined,
       },
     };
   }
@@ -234,13 +236,14 @@ function describe(
     replicas.length === 1
       ? 'One replica is running on this machine:'
       : `${replicas.length} linked replicas are running on this machine:`,
-    ...replicas.map(({ id, at, metadr, postgres, postgresDirect, resqlite, baristaSql }) => {
+    ...replicas.map(({ id, at, metadr, postgres, postgresDirect, resqlite, baristaSql, web }) => {
       const gateways = Object.entries({
         metaDR: metadr,
         PostgreSQL: postgres,
         direct: postgresDirect,
         ReSqlite: resqlite,
         'Barista SQL': baristaSql,
+        web,
       });
       return `  ${id}  ${at}${gateways.map(([name, gateway]) => (gateway === undefined ? '' : `  ${name}: ${gateway}`)).join('')}`;
     }),

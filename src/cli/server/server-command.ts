@@ -64,6 +64,7 @@ interface Options extends TlsFlags {
   readonly resqlite?: number;
   readonly baristaSql?: number;
   readonly baristaSqlJson?: number;
+  readonly web?: number;
   readonly lifeline?: true;
   readonly runId?: string;
 }
@@ -187,6 +188,7 @@ export function addServerCommand(program: Command, run: (options: ServerOptions)
         portOrAny,
       )
       .option('--barista-sql-json <port>', 'serve Barista SQL clients that use JSON on this port', portOrAny)
+      .option('--web <port>', 'serve devices and the HTTP API on this port; 0 picks a free one', portOrAny)
       .addOption(proceduresOption())
       .addOption(tlsCertOption('replica'))
       .addOption(tlsKeyOption())
@@ -237,6 +239,7 @@ export function addServerCommand(program: Command, run: (options: ServerOptions)
           postgres: postgresOf(options),
           resqlitePort: options.resqlite,
           baristaSql: baristaSqlOf(options),
+          web: options.web === undefined ? undefined : { listen: { host: options.host, port: options.web } },
           incarnation: options.incarnation ?? null,
           newIncarnation: options.newIncarnation === true,
           peers: options.peer,

@@ -1,0 +1,48 @@
+import { BaristaError, messageOf } from '../../base/errors.js';
+import type { Log } from '../../base/log.js';
+import { isUserName, outermost } from '../../device/protocol/values.js';
+import type { Credentials, DevicePermissions, WebAccessOptions } from './api.js';
+import { callHook } from './hooks.js';
+import type { WebGrant } from './http.js';
+import { HOOK_MS_DEFAULT } from './limits.js';
+
+/** Rejects with ERR_DENIED for wrong credentials, and with another code if they cannot be checked now. */
+export type Authenticate = (credentials: Credentials) => Promise<WebGrant>;
+
+const EVERYTHING = [''];
+const NO_CLAIMS = Object.freeze({});
+
+export async function authenticatorOf(options: WebAccessOptions, log: Log): Promise<Authenticate> {
+  const { authorize, hookTimeoutMs = HOOK_MS_DEFAULT } = options;
+  if (authorize === undefined) {
+    return async ({ user = 'anonymous' }) => ({
+      user,
+      read: EVERYTHING,
+      write: EVERYTHING,
+      expiresAt: null,
+      claims: NO_CLAIMS,
+    });
+  }
+  return async (credentials) => {
+    try {
+      const permissions = await callHook('authorize', hookTimeoutMs, () => authorize(credentials));
+      if (!permissions) throw new BaristaError('ERR_DENIED', 'the server refused the credentials');
+      return grantOf(permissions);
+    } catch (thrown) {
+      if (thrown instanceof BaristaError && thrown.code === 'ERR_DENIED') throw thrown;
+      // The program's error may hold details that an unauthenticated client must not see.
+      log.warn({}, `the authorize hook failed: ${messageOf(thrown)}`);
+      throw new BaristaError('ERR_CONN', 'the server cannot check credentials now; its log has the reason');
+    }
+  };
+}
+
+function grantOf({ user, read = [], write = [], expiresAt = null, claims = NO_CLAIMS }: DevicePermissions): WebGrant {
+  if (!isUserName(user)) throw new TypeError('it must return { user, read, write }, with a valid user name');
+  if (![read, write].every((list) => Array.isArray(list) && list.every((prefix) => typeof prefix === 'string'))) {
+    throw new TypeError('read and write must be arrays of key prefixes');
+  }
+  if (expiresAt !== null && !Number.isFinite(expiresAt)) throw new TypeError('expiresAt must be a number');
+  if (expiresAt !== null && expiresAt <= Date.now()) throw new BaristaError('ERR_DENIED', 'the token has expired');
+  return { user, read: outermost([...read, ...write]), write: outermost(write), expiresAt, claims };
+}

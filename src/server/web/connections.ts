@@ -1,0 +1,117 @@
+import { BaristaError, toBaristaError } from '../../base/errors.js';
+import { type Done, fail, succeed } from '../../base/outcome.js';
+import type { Channel } from '../../device/protocol/messages.js';
+import type { DeviceConnection } from '../../device/service/connection.js';
+import type { DeviceService } from '../../device/service/service.js';
+import { ConnectionTable, type TableEntry } from '../../net/connection-table.js';
+import type { RequestHeaders } from './api.js';
+import type { Authenticate } from './authentication.js';
+import type { WebGrant } from './http.js';
+import { DEVICES_BYTES_MAX, PENDING_BYTES_MAX, PENDING_IDLE_MS, PENDING_MAX, UNSENT_BYTES_MAX } from './limits.js';
+
+/** A WebSocket, or a sequence of polls. */
+export interface Transport extends Channel {
+  /** Drops the connection and its buffers at once. */
+  destroy(): void;
+}
+
+/**
+ * Limits the number and the memory of an endpoint's device connections. Those that are not authenticated have limits of
+ * their own, so that they cannot displace the others.
+ */
+export class Connections {
+  readonly service: DeviceService<WebGrant>;
+  readonly authenticate: Authenticate;
+  readonly devicesMax: number;
+  readonly pending = new ConnectionTable<Connection>({
+    connectionsMax: PENDING_MAX,
+    heldBytesMax: PENDING_BYTES_MAX,
+    idleMsMin: PENDING_IDLE_MS,
+  });
+  readonly admitted: ConnectionTable<Connection>;
+
+  constructor(service: DeviceService<WebGrant>, authenticate: Authenticate, devicesMax: number) {
+    this.service = service;
+    this.authenticate = authenticate;
+    this.devicesMax = devicesMax;
+    this.admitted = new ConnectionTable({ connectionsMax: devicesMax, heldBytesMax: DEVICES_BYTES_MAX, idleMsMin: 0 });
+  }
+
+  /** Throws ERR_OVERLOADED if there is no room for another connection. */
+  makeRoom(): void {
+    const refusal = this.pending.makeRoom();
+    if (refusal !== null) throw new BaristaError('ERR_OVERLOADED', `the server is busy: ${refusal}`);
+  }
+}
+
+/** Joins a transport to the device service. The transport calls `ended` once it holds nothing more. */
+export class Connection implements TableEntry {
+  readonly #all: Connections;
+  readonly #transport: Transport;
+  readonly #device: DeviceConnection<WebGrant>;
+  /** Null after the end. */
+  #table: ConnectionTable<Connection> | null;
+  /** Kept only until the hello. */
+  #headers: RequestHeaders;
+
+  constructor(all: Connections, transport: Transport, headers: RequestHeaders) {
+    this.#all = all;
+    this.#transport = transport;
+    this.#headers = headers;
+    this.#table = all.pending;
+    all.pending.add(this);
+    this.#device = all.service.connect(transport, (user, token, done) => this.#authorize(user, token, done));
+  }
+
+  /** Only connections that are not authenticated may be evicted. */
+  get isIdle(): boolean {
+    return this.#table === this.#all.pending;
+  }
+
+  receive(text: string): void {
+    this.#device.receive(text);
+  }
+
+  /** Records the bytes of the incomplete incoming message, and of the unsent messages. */
+  holds(incoming: number, unsent: number): void {
+    if (unsent > UNSENT_BYTES_MAX) return this.evict();
+    if (incoming > 0) this.#table?.used(this);
+    this.#table?.holds(this, incoming + unsent);
+  }
+
+  fail(error: BaristaError): void {
+    this.#device.fail(error);
+  }
+
+  evict(): void {
+    if (this.#table !== null) this.#all.service.counts.rejected += 1;
+    this.ended();
+    this.#transport.destroy();
+  }
+
+  ended(): void {
+    this.#table?.remove(this);
+    this.#table = null;
+    this.#device.close();
+  }
+
+  #authorize(user: string, token: string | undefined, done: Done<WebGrant>): void {
+    const { authenticate, admitted, pending, devicesMax } = this.#all;
+    const headers = this.#headers;
+    this.#headers = {};
+    authenticate({ user, token, headers }).then(
+      (grant) => {
+        if (admitted.load.connections >= devicesMax) {
+          return done(fail(new BaristaError('ERR_OVERLOADED', `the server has its limit of ${devicesMax} devices`)));
+        }
+        if (this.#table !== null && grant.user === user) {
+          pending.remove(this);
+          admitted.add(this);
+          this.#table = admitted;
+        }
+        done(succeed(grant));
+      },
+      (thrown: unknown) => done(fail(toBaristaError(thrown))),
+    );
+  }
+}

@@ -1,0 +1,191 @@
+import { type IncomingMessage, type ServerResponse, STATUS_CODES } from 'node:http';
+import type { Duplex } from 'node:stream';
+import { BaristaError, toBaristaError } from '../../base/errors.js';
+import type { Log } from '../../base/log.js';
+import type { DeviceCounts } from '../../device/service/ports.js';
+import { DeviceService } from '../../device/service/service.js';
+import type { Driver } from '../../kv/driver/driver.js';
+import { systemClock, systemTimers } from '../../net/system.js';
+import { throttledLog } from '../../net/throttled-log.js';
+import type { AttachmentService } from '../attachments/service.js';
+import type { ServeDevicesOptions } from './api.js';
+import { type Authenticate, authenticatorOf } from './authentication.js';
+import { Connections } from './connections.js';
+import { HttpError, sendError, statusOf, type WebGrant, type WebRoute } from './http.js';
+import { DEVICES_MAX_DEFAULT } from './limits.js';
+import { OriginPolicy } from './origins.js';
+import { acceptSocket } from './sockets.js';
+
+/** The parts of a replica that an endpoint serves. */
+export interface WebHost {
+  readonly driver: Driver;
+  readonly attachments: AttachmentService;
+  /** True if the replica authenticates its other clients. */
+  readonly hasCertificates: boolean;
+  readonly log: Log;
+}
+
+/** Stored values come from users, so no response may run as a page or a script, or be embedded by another site. */
+const SECURITY_HEADERS = {
+  'cache-control': 'no-store',
+  'content-security-policy': "default-src 'none'; sandbox",
+  'cross-origin-resource-policy': 'same-origin',
+  'x-content-type-options': 'nosniff',
+  vary: 'Origin',
+};
+
+/** Serves devices and the HTTP API under one path prefix, on any HTTP server. */
+export class WebEndpoint {
+  readonly #prefix: string;
+  readonly #policy: OriginPolicy;
+  readonly #connections: Connections;
+  readonly #routes: ReadonlyMap<string, WebRoute>;
+  readonly #log: Log;
+
+  private constructor(host: WebHost, options: ServeDevicesOptions, authenticate: Authenticate, log: Log) {
+    const { jwt, authorize, open, origins = [], hosts = [], resend, devicesMax = DEVICES_MAX_DEFAULT } = options;
+    this.#prefix = `${options.path?.replace(/\/$/, '') ?? ''}/`;
+    this.#policy = new OriginPolicy(origins, hosts, jwt === undefined && authorize === undefined && open !== true);
+    this.#log = log;
+    const service = new DeviceService<WebGrant>({
+      host: host.driver,
+      clock: systemClock,
+      timers: systemTimers,
+      log,
+      resend,
+    });
+    this.#connections = new Connections(service, authenticate, devicesMax);
+    // Each route serves the paths that begin with its name.
+    this.#routes = new Map<string, WebRoute>([
+      ['device', () => Promise.reject(new HttpError(426, 'ERR_PROTOCOL', 'connect with WebSocket'))],
+    ]);
+  }
+
+  /** Rejects with ERR_OPTION for an invalid option. */
+  static async open(host: WebHost, options: ServeDevicesOptions): Promise<WebEndpoint> {
+    const log = throttledLog(host.log);
+    return new WebEndpoint(host, options, await authenticatorOf(options, log), log);
+  }
+
+  get connected(): number {
+    return this.#connections.admitted.load.connections;
+  }
+
+  get counts(): DeviceCounts {
+    return this.#connections.service.counts;
+  }
+
+  /** Serves a request. Returns false, without touching it, if its path belongs to no route. */
+  request(request: IncomingMessage, response: ServerResponse): boolean {
+    const target = this.#targetOf(request);
+    if (target === null) return false;
+    this.#serve(target, request, response).catch((thrown: unknown) => {
+      const error = thrown instanceof HttpError ? thrown : toBaristaError(thrown);
+      if (statusOf(error) === 500) this.#log.warn({ code: error.code }, `cannot serve a web request: ${error.message}`);
+      sendError(response, error);
+    });
+    return true;
+  }
+
+  /** Serves an upgrade request. Returns false, without touching it, unless it is the WebSocket of a device. */
+  upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): boolean {
+    const target = this.#targetOf(request);
+    if (target?.name !== 'device' || request.headers.upgrade?.toLowerCase() !== 'websocket') return false;
+    try {
+      this.#checkOrigin(request);
+      this.#connections.makeRoom();
+    } catch (thrown) {
+      refuseUpgrade(socket, toBaristaError(thrown));
+      return true;
+    }
+    acceptSocket(this.#connections, request, socket, head);
+    return true;
+  }
+
+  /** True if the path belongs to a route. */
+  serves(request: IncomingMessage): boolean {
+    return this.#targetOf(request) !== null;
+  }
+
+  disconnect(user: string): void {
+    const error = new BaristaError('ERR_CLOSED', 'the server asks the device to authenticate again');
+    for (const connection of [...this.#connections.service.connections]) {
+      if (connection.grant?.user === user) connection.fail(error);
+    }
+  }
+
+  close(): void {
+    const { service, pending, admitted } = this.#connections;
+    service.close();
+    for (const connection of [...pending.connections(), ...admitted.connections()]) connection.evict();
+  }
+
+  #targetOf({ url = '' }: IncomingMessage): Target | null {
+    if (!url.startsWith(this.#prefix)) return null;
+    // The URL class would resolve `.` and `..`, which are ordinary parts of a key.
+    const [, name = '', path = '', query = ''] = /^([^/?]*)([^?]*)(.*)$/s.exec(url.slice(this.#prefix.length)) ?? [];
+    const route = this.#routes.get(name);
+    return route === undefined ? null : { name, route, path, query };
+  }
+
+  #checkOrigin(request: IncomingMessage): void {
+    const refusal = this.#policy.refusalOf(request);
+    if (refusal === null) return;
+    this.counts.rejected += 1;
+    this.#log.info({}, `refused a web request: ${refusal}`);
+    throw new BaristaError('ERR_DENIED', refusal);
+  }
+
+  async #serve(
+    { name, route, path, query }: Target,
+    request: IncomingMessage,
+    response: ServerResponse,
+  ): Promise<void> {
+    const { headers } = request;
+    for (const [header, value] of Object.entries(SECURITY_HEADERS)) response.setHeader(header, value);
+    // A page cannot see why its WebSocket was refused. It can read the refusal of its first poll, which holds no data.
+    if (name === 'device') response.setHeader('access-control-allow-origin', '*');
+    this.#checkOrigin(request);
+    if (headers.origin !== undefined) {
+      response.setHeader('access-control-allow-origin', headers.origin);
+      response.setHeader('access-control-expose-headers', '*');
+    }
+    if (request.method === 'OPTIONS') {
+      response.writeHead(204, {
+        'access-control-allow-methods': 'GET, HEAD, POST, PUT, PATCH, DELETE',
+        'access-control-allow-headers': headers['access-control-request-headers'] ?? '',
+        'access-control-allow-private-network': 'true',
+        'access-control-max-age': '7200',
+      });
+      return void response.end();
+    }
+    await route({ request, response, path, query: new URLSearchParams(query), grant: () => this.#grantOf(request) });
+  }
+
+  async #grantOf({ headers }: IncomingMessage): Promise<WebGrant> {
+    const token = /^Bearer +(\S+)$/i.exec(headers.authorization ?? '')?.[1];
+    try {
+      return await this.#connections.authenticate({ user: undefined, token, headers });
+    } catch (thrown) {
+      const error = toBaristaError(thrown);
+      if (error.code !== 'ERR_DENIED') throw error;
+      this.counts.rejected += 1;
+      throw new HttpError(401, error.code, error.message);
+    }
+  }
+}
+
+interface Target {
+  readonly name: string;
+  readonly route: WebRoute;
+  readonly path: string;
+  readonly query: string;
+}
+
+function refuseUpgrade(socket: Duplex, error: BaristaError): void {
+  const status = statusOf(error);
+  const body = `${JSON.stringify({ error: { code: error.code, message: error.message } })}\n`;
+  const head = `HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\nconnection: close\r\ncontent-type: application/json`;
+  socket.on('error', () => undefined);
+  socket.end(`${head}\r\ncontent-length: ${Buffer.byteLength(body)}\r\n\r\n${body}`, () => socket.destroy());
+}

@@ -1,0 +1,81 @@
+import type { IncomingMessage } from 'node:http';
+import { BaristaError } from '../../base/errors.js';
+import { quoted } from '../../base/printable.js';
+import { isLoopback } from '../../net/compression.js';
+
+const LOCAL_NAME = /^(?:(?:[a-z0-9-]+\.)*localhost|127(?:\.\d{1,3}){3}|\[::1\])$/;
+const HOST = /^([a-z0-9._-]+|\[[0-9a-f:.]+\])(?::\d{1,5})?$/;
+const HOST_PATTERN = /^(?:\*|(?:\*\.)?[a-z0-9._-]+|\[[0-9a-f:.]+\])$/;
+/** Apps in a web view have schemes of their own, such as `capacitor://localhost`. */
+const ORIGIN_PATTERN = /^(?:\*|[a-z][a-z0-9+.-]*:\/\/(?:(?:\*\.)?[a-z0-9._-]+|\[[0-9a-f:.]+\])(?::\d{1,5})?)$/;
+const PROXY_HEADERS = ['forwarded', 'x-forwarded-for', 'x-forwarded-host', 'x-real-ip', 'via'];
+
+/**
+ * Decides which requests may reach an endpoint. The origin check keeps foreign pages out. The host check does so after
+ * DNS rebinding, when the browser takes the endpoint for the page's own origin.
+ */
+export class OriginPolicy {
+  readonly #origins: readonly string[] | null;
+  readonly #hosts: readonly string[];
+  readonly #isLocalOnly: boolean;
+
+  /** Throws ERR_OPTION for an invalid pattern. With `isLocalOnly`, other machines and proxies are refused. */
+  constructor(origins: readonly string[], hosts: readonly string[], isLocalOnly: boolean) {
+    this.#origins = origins.length === 0 ? null : origins.map(originPattern);
+    this.#hosts = hosts.map(hostPattern);
+    this.#isLocalOnly = isLocalOnly;
+  }
+
+  /** Returns why the request is refused, or null. */
+  refusalOf({ headers, socket }: IncomingMessage): string | null {
+    if (this.#isLocalOnly && (!isLoopback(socket.remoteAddress) || PROXY_HEADERS.some((name) => name in headers))) {
+      return 'the server has no authentication configured, so it serves only direct connections from its own machine';
+    }
+    const host = headers.host?.toLowerCase() ?? '';
+    const name = HOST.exec(host)?.[1]?.replace(/\.$/, '') ?? '';
+    const own = socket.localAddress?.replace(/^::ffff:/, '');
+    const isOwn = LOCAL_NAME.test(name) || name === own || name === `[${own}]`;
+    if (!isOwn && !this.#hosts.some((pattern) => matches(pattern, name))) {
+      return `the host name ${quoted(host.slice(0, 100))} is not allowed; list it in --web-allow-host or the option hosts`;
+    }
+    const origin = headers.origin?.toLowerCase();
+    if (origin === undefined) {
+      // Browsers send no origin for images, scripts and links.
+      return headers['sec-fetch-site'] === 'cross-site' ? 'a page of another site must use CORS' : null;
+    }
+    if (origin === `https://${host}` || origin === `http://${host}` || this.#allows(origin)) return null;
+    return `the origin ${quoted(origin.slice(0, 100))} is not allowed; list it in --web-allow-origin or the option origins`;
+  }
+
+  #allows(origin: string): boolean {
+    if (this.#origins !== null) return this.#origins.some((pattern) => matches(pattern, origin));
+    return LOCAL_NAME.test(HOST.exec(/^https?:\/\/(.*)$/.exec(origin)?.[1] ?? '')?.[1] ?? '');
+  }
+}
+
+function matches(pattern: string, text: string): boolean {
+  if (pattern === '*') return true;
+  const [before = '', after] = pattern.split('*');
+  if (after === undefined) return text === pattern;
+  return (
+    text.startsWith(before) && text.endsWith(after) && /^[a-z0-9._-]+$/.test(text.slice(before.length, -after.length))
+  );
+}
+
+function originPattern(text: string): string {
+  // Browsers omit the default port.
+  const pattern = text
+    .toLowerCase()
+    .replace(/\/$/, '')
+    .replace(/^(http:.*):80$|^(https:.*):443$/, '$1$2');
+  if (ORIGIN_PATTERN.test(pattern)) return pattern;
+  throw new BaristaError(
+    'ERR_OPTION',
+    `${quoted(text)} is not an origin such as "https://app.example", without a path`,
+  );
+}
+
+function hostPattern(text: string): string {
+  if (HOST_PATTERN.test(text.toLowerCase())) return text.toLowerCase();
+  throw new BaristaError('ERR_OPTION', `${quoted(text)} is not a host name such as "sync.example", without a port`);
+}

@@ -1,0 +1,67 @@
+import type { IncomingMessage } from 'node:http';
+import type { Duplex } from 'node:stream';
+import { type WebSocket, WebSocketServer } from 'ws';
+import { MESSAGE_BYTES_MAX } from '../../device/protocol/limits.js';
+import { malformed } from '../../device/service/parse.js';
+import type { RequestHeaders } from './api.js';
+import { Connection, type Connections, type Transport } from './connections.js';
+import { LINGER_MS } from './limits.js';
+
+// Compression would keep about 300 kB for each connection.
+const UPGRADER = new WebSocketServer({
+  noServer: true,
+  clientTracking: false,
+  perMessageDeflate: false,
+  maxPayload: MESSAGE_BYTES_MAX,
+});
+
+/** Completes the WebSocket handshake of a device. */
+export function acceptSocket(all: Connections, request: IncomingMessage, raw: Duplex, head: Buffer): void {
+  UPGRADER.handleUpgrade(request, raw, head, (socket) => new SocketTransport(all, socket, raw, request.headers));
+}
+
+class SocketTransport implements Transport {
+  readonly #socket: WebSocket;
+  readonly #connection: Connection;
+  /** The bytes received since the last complete message. */
+  #incoming = 0;
+  #linger: NodeJS.Timeout | undefined;
+
+  constructor(all: Connections, socket: WebSocket, raw: Duplex, headers: RequestHeaders) {
+    this.#socket = socket;
+    const connection = new Connection(all, this, headers);
+    this.#connection = connection;
+    raw.prependListener('data', (chunk: Buffer) => {
+      this.#incoming += chunk.length;
+      this.#account();
+    });
+    socket.on('message', (data, isBinary) => {
+      this.#incoming = 0;
+      if (isBinary) connection.fail(malformed('the message is binary, not text'));
+      else connection.receive(data.toString());
+      this.#account();
+    });
+    // The library has sent a close frame with the reason, such as 1009 for an oversized message.
+    socket.on('error', ({ message }) => connection.fail(malformed(message)));
+    socket.on('close', () => {
+      clearTimeout(this.#linger);
+      connection.ended();
+    });
+  }
+
+  send(text: string): void {
+    this.#socket.send(text, this.#account);
+    this.#account();
+  }
+
+  close(): void {
+    this.#socket.close(1000);
+    this.#linger ??= setTimeout(() => this.destroy(), LINGER_MS).unref();
+  }
+
+  destroy(): void {
+    this.#socket.terminate();
+  }
+
+  readonly #account = (): void => this.#connection.holds(this.#incoming, this.#socket.bufferedAmount);
+}

@@ -70,7 +70,6 @@ test('a loser stays overruled when the winner is compacted before it', async () 
   world.jump(DAY);
   await ana.sync();
   await world.compact(servers, 1_000);
-  for (const server of servers) server.put('tick', '');
   for (let i = 0; i < 3; i++) {
     expect([a.get('note'), b.get('note'), a.losers()]).toEqual(['Tuesday', 'Tuesday', ['Monday']]);
     await world.compact(servers, 11 * 60_000);

@@ -55,7 +55,7 @@ describe('a device', () => {
     for (let i = 0; i < 600; i++) await device.counters('n/').increment('sold');
     fill(a, 3_000);
     const shown = new Set();
-    device.core.subscribe(
+    const stop = device.core.subscribe(
       () =>
         void device
           .counters('n/')
@@ -63,6 +63,7 @@ describe('a device', () => {
           .then((count) => shown.add(count)),
     );
     await device.sync();
+    stop();
     expect([[...shown], a.get('n/sold')]).toEqual([[600], '600']);
   });
 

@@ -215,9 +215,10 @@ class Server {
       );
       Object.assign(request.value, { report: true, writesMax });
       const batch = from.core.serve(request.value, Date.now());
+      if (batch.code === 'ERR_RETIRED') return this.driver.renew(from.id, request.value);
       if (batch.kind === 'refused') return;
       const { value } = await new Promise((resolve) => this.driver.integrate(from.id, request.value, batch, resolve));
-      if (value.kind === 'renew' || value.code === 'ERR_RETIRED') return this.driver.renew(from.id, request.value);
+      if (value.kind === 'renew') return this.driver.renew(from.id, request.value);
       if (value.kind === 'refused') throw new Error(value.message);
       if (!value.more) return;
     }

@@ -132,10 +132,13 @@ export class DirectoryStorage implements DeviceStorage {
     this.#flushAppends();
     this.#isClosed = true;
     try {
-      this.#database.close();
-    } finally {
-      this.#lock.release();
+      // The connection lasts until its statements are garbage-collected, so it must release the log now.
+      this.#database.exec('PRAGMA journal_mode = DELETE');
+    } catch {
+      // On a full disk the log stays, and the next open reads it.
     }
+    this.#database.close();
+    this.#lock.release();
   }
 
   #flushAppends(): void {

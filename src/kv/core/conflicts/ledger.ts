@@ -115,7 +115,7 @@ export class Ledger<Op, Value> {
     const { order } = rules;
     const { isBlind, isPatch, dismissed } = rules.machine;
     const last = history[count - 1] as Write<Op>;
-    if (history.length === 1 && isBlind(last.operation)) return;
+    if (history.length === 1 && isBlind(last.operation) && !isOverruled(last, rules.machine)) return;
     const due = history.slice(0, count);
     const ahead = due.some(({ operation }) => isPatch(operation)) ? PATCHES_AHEAD : 0;
     const end = Math.max(count + ahead, history.findLastIndex(({ operation }) => isBlind(operation)) + 1);

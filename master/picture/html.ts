@@ -1,3 +1,4 @@
+import { compareIds } from '../../src/base/ids.js';
 import type { Band, Diagram, Slice } from './diagram.js';
 import type { Contents, Listing, Step } from './recording.js';
 import { DIAGRAM_STYLE } from './svg.js';
@@ -70,7 +71,8 @@ function viewerData(steps: readonly Step[], bands: ReadonlyMap<Step, Band>): obj
   const unresponsive = new Set<string>();
   const shown = new Map<string, string>();
   const changesOf = ({ contents: read, scene }: Step): unknown[] => {
-    for (const [id, reported] of read) {
+    // Sorted, so that the file does not depend on which replica answered first.
+    for (const [id, reported] of [...read].sort(([a], [b]) => compareIds(a, b))) {
       if (reported === null) unresponsive.add(id);
       else {
         unresponsive.delete(id);

@@ -16,7 +16,7 @@ const root = fileURLToPath(new URL('..', import.meta.url));
 // `../../../package.json`.
 const outdir = join(root, 'dist/src/bin');
 const made = changedAt(join(outdir, 'main-code.cache'));
-const isDue = ['src', 'master', 'package-lock.json', 'scripts/bundle.mjs'].some(
+const isDue = ['src', 'master', 'package-lock.json', 'scripts/bundle.mjs', 'scripts/bundle-browser.mjs'].some(
   (path) => lastChange(join(root, path)) > made,
 );
 if (isDue) {
@@ -45,6 +45,7 @@ if (isDue) {
       drizzle: 'src/client/orm/drizzle.ts',
     },
   });
+  await (await import('./bundle-browser.mjs')).bundleBrowser(root, outdir);
   // Executables, which find each other by name in this directory.
   await build({
     ...split,

@@ -37,9 +37,9 @@ export function lossyTextOf(bytes: Uint8Array): string {
   return DECODER.decode(bytes);
 }
 
-/** True if the string has no lone surrogate, and so can be encoded as UTF-8. The ES2023 types lack this method. */
+/** True if the string has no lone surrogate, and so can be encoded as UTF-8. Older browsers lack the method. */
 export function isWellFormed(text: string): boolean {
-  return (text as string & { isWellFormed(): boolean }).isWellFormed();
+  return (text as { isWellFormed?(): boolean }).isWellFormed?.() ?? utf8Length(text) >= 0;
 }
 
 /** The length of `text` in UTF-8, or -1 if it holds a lone surrogate and so has no UTF-8 form. */

@@ -35,6 +35,13 @@ import type { DeviceStorage } from './core/storage.js';
 import { problemOf } from './problems.js';
 import { isUnder } from './protocol/values.js';
 
+/** The message with which a logout closes the device. A browser then closes it in the other tabs too. */
+export const LOGGED_OUT = 'the user has logged out';
+
+export function loggedOut(where = ''): BaristaError {
+  return new BaristaError('ERR_CLOSED', LOGGED_OUT + where, { advice: 'Open the device again after the next login.' });
+}
+
 /** The public side of a device's core. */
 export class OpenDevice implements Device {
   readonly user: string;
@@ -151,7 +158,7 @@ export class OpenDevice implements Device {
 
   async logout(options: { readonly keep?: boolean; readonly discard?: boolean } = {}): Promise<void> {
     checkOptions(options, { keep: true, discard: true }, 'logout');
-    if (options.keep === true) return this.close();
+    if (options.keep === true) return this.end(loggedOut());
     const { core } = this;
     await promised((done) => core.refresh(done));
     const uploads = (await this.#storage.blobs?.list(UPLOADS))?.length ?? 0;
@@ -167,16 +174,21 @@ export class OpenDevice implements Device {
         },
       );
     }
-    core.close();
+    core.close(loggedOut());
     this.#closed ??= this.#storage.destroy();
     return this.#closed;
   }
 
   close(): Promise<void> {
+    return this.end();
+  }
+
+  /** Closes the device. Later calls fail with `error`, and the status shows it. */
+  end(error?: BaristaError): Promise<void> {
     const { core } = this;
     // Writes that have begun are stored first.
     this.#closed ??= promised<void>((done) => core.afterWrites(done)).then(() => {
-      core.close();
+      core.close(error);
       return this.#storage.close();
     });
     return this.#closed;

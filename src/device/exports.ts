@@ -1,3 +1,5 @@
+/// <reference lib="esnext.disposable" preserve="true" />
+
 /** Exported by `barista/device` on every platform. */
 export type { Attachment, ContentOptions, TransferOptions } from '../attachments/attachment.js';
 export type { AttachmentSource } from '../attachments/hashing.js';

@@ -25,6 +25,9 @@ import type {
 import { TIMEOUT_MS_MAX } from './limits.js';
 import type { ValueCodec } from './value-codec.js';
 
+/** Only sessions call this. Devices import the module too, and compile without the types of Node.js. */
+declare function setImmediate(run: () => void): unknown;
+
 /*
  * Validates the arguments of library calls (options, keys, timeouts, operations and values), and converts them to their
  * protocol form.

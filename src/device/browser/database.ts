@@ -1,0 +1,169 @@
+import { BaristaError, messageOf } from '../../base/errors.js';
+
+const VERSION = 1;
+/** How long IndexedDB may take to open a database, or to end a transaction. Some browsers never answer after a fault. */
+const ANSWER_MS = 20_000;
+/** How long a deletion waits for other tabs to close the database. */
+const DELETE_MS = 2_000;
+
+export const STORES = ['outbox', 'journal', 'pages', 'blobs'] as const;
+
+export type StoreName = (typeof STORES)[number];
+
+export type Requests = (store: (name: StoreName) => IDBObjectStore) => readonly IDBRequest[];
+
+export interface DatabaseEvents {
+  /** The connection was lost, and the browser may have erased the data. The next call opens another. */
+  lost(): void;
+  /** Another tab is deleting or upgrading the database. All further calls fail with this error. */
+  ended(error: BaristaError): void;
+}
+
+/**
+ * A connection to an IndexedDB database, which is replaced after a fault. Its methods reject with a `BaristaError` if
+ * trying again cannot help, and otherwise with the browser's error.
+ */
+export class Database {
+  readonly #name: string;
+  readonly #events: DatabaseEvents;
+  #opening: Promise<IDBDatabase> | null = null;
+  #current: IDBDatabase | null = null;
+  #ended: BaristaError | null = null;
+
+  constructor(name: string, events: DatabaseEvents) {
+    this.#name = name;
+    this.#events = events;
+  }
+
+  connect(): Promise<IDBDatabase> {
+    if (this.#ended !== null) return Promise.reject(this.#ended);
+    this.#opening ??= this.#open().catch((thrown) => {
+      this.#opening = null;
+      throw final(thrown) ?? thrown;
+    });
+    return this.#opening;
+  }
+
+  /**
+   * Makes the requests of one transaction, and commits it at once. It therefore never waits for this tab's script, so a
+   * frozen tab cannot block the others. `durability` is null for a read. Resolves to the results of the requests that
+   * `request` returns, or to null if the first of them found its key taken.
+   */
+  async transact(
+    connection: IDBDatabase,
+    names: readonly StoreName[],
+    durability: IDBTransactionDurability | null,
+    request: Requests,
+  ): Promise<unknown[] | null> {
+    try {
+      return await answered((resolve, reject) => {
+        const mode = durability === null ? 'readonly' : 'readwrite';
+        const transaction = connection.transaction(names, mode, { durability: durability ?? 'default' });
+        try {
+          const requests = request((name) => transaction.objectStore(name));
+          const errorOf = (it: IDBRequest | undefined) => (it?.readyState === 'done' ? it.error : null);
+          transaction.oncomplete = () => {
+            // A read can fail after its transaction has committed, if the file of a long value is missing.
+            const failed = requests.find((it) => it.readyState !== 'done' || it.error !== null);
+            if (failed === undefined) resolve(requests.map(({ result }) => result));
+            else reject(errorOf(failed) ?? new Error('a request did not end'));
+          };
+          transaction.onabort = () => {
+            if (errorOf(requests[0])?.name === 'ConstraintError') resolve(null);
+            else reject([transaction.error, ...requests.map(errorOf)].find(isFull) ?? transaction.error);
+          };
+        } catch (thrown) {
+          transaction.abort();
+          throw thrown;
+        }
+        transaction.commit();
+      });
+    } catch (thrown) {
+      if (isFull(thrown)) throw final(thrown);
+      this.#lose(connection);
+      throw thrown;
+    }
+  }
+
+  /** The transactions in flight still complete. */
+  close(error = new BaristaError('ERR_CLOSED', 'the device was closed')): void {
+    this.#ended ??= error;
+    this.#current?.close();
+    this.#current = null;
+  }
+
+  /** Closes and deletes the database. If a frozen tab holds it open, the browser deletes it later. */
+  delete(): Promise<unknown> {
+    this.close();
+    return new Promise((resolve) => {
+      const timer = setTimeout(resolve, DELETE_MS);
+      const request = indexedDB.deleteDatabase(this.#name);
+      request.onsuccess = request.onerror = () => resolve(clearTimeout(timer));
+    });
+  }
+
+  async #open(): Promise<IDBDatabase> {
+    const request = indexedDB.open(this.#name, VERSION);
+    request.onupgradeneeded = () => {
+      for (const name of STORES) request.result.createObjectStore(name, { autoIncrement: name === 'outbox' });
+    };
+    const connection = await answered<IDBDatabase>((resolve, reject) => {
+      request.onsuccess = () => resolve(request.result);
+      request.onerror = () => reject(request.error);
+    }).finally(() => {
+      // A connection that arrives too late would block other tabs.
+      request.onsuccess = () => request.result.close();
+    });
+    this.#current = connection;
+    connection.onclose = () => this.#lose(connection);
+    connection.onversionchange = ({ newVersion }) => {
+      const advice = 'Open the device again.';
+      const deleted = new BaristaError('ERR_CLOSED', 'another tab has deleted the storage', { advice });
+      const error = newVersion === null ? deleted : outdated();
+      this.close(error);
+      this.#events.ended(error);
+    };
+    if (this.#ended === null) return connection;
+    this.close();
+    throw this.#ended;
+  }
+
+  #lose(connection: IDBDatabase): void {
+    if (connection !== this.#current) return;
+    connection.close();
+    [this.#current, this.#opening] = [null, null];
+    this.#events.lost();
+  }
+}
+
+/** The error of a call that has failed for the last time. */
+export function storageError(cause: unknown): BaristaError {
+  if (cause instanceof BaristaError) return cause;
+  const advice = 'Check that the browser lets this site store data. Close its other tabs, and load the page again.';
+  return new BaristaError('ERR_STORAGE', `cannot use IndexedDB: ${messageOf(cause)}`, { cause, advice });
+}
+
+function answered<T>(start: (resolve: (value: T) => void, reject: (error: unknown) => void) => void): Promise<T> {
+  let timer: ReturnType<typeof setTimeout>;
+  return new Promise<T>((resolve, reject) => {
+    timer = setTimeout(() => reject(new Error(`no answer for ${ANSWER_MS / 1_000} seconds`)), ANSWER_MS);
+    start(resolve, reject);
+  }).finally(() => clearTimeout(timer));
+}
+
+function isFull(thrown: unknown): boolean {
+  return (thrown as Error | null)?.name === 'QuotaExceededError';
+}
+
+/** Null for a fault that another connection may not have. */
+function final(cause: unknown): BaristaError | null {
+  if ((cause as Error | null)?.name === 'VersionError') return outdated();
+  if (!isFull(cause)) return null;
+  const advice = 'Free space on the device, or unfollow a prefix. Nothing was changed.';
+  return new BaristaError('ERR_STORAGE', "the browser's storage for this site is full", { cause, advice });
+}
+
+function outdated(): BaristaError {
+  const advice = 'Load the current version of the application. Pending writes are kept.';
+  return new BaristaError('ERR_VERSION_MISMATCH', 'a later version of Barista has upgraded the storage', { advice });
+}

@@ -12,7 +12,7 @@ export const MARK_BYTES_MAX = 32 * 1024;
 export const DEVICE_ID = /^[0-9a-f]{24}$/;
 
 const PREFIX = 'device~';
-const CLIENT = /^device~[0-9a-f]{24}~/;
+const SEPARATOR = 0x7e;
 const USER_AT = PREFIX.length + 25;
 
 /** The client ID under which a device writes. It includes the user, so no user can write as another's device. */
@@ -21,8 +21,8 @@ export function deviceClientOf(device: string, user: string): ClientId {
 }
 
 export function isDeviceClient(client: string): boolean {
-  // Every write passes through here, so the pattern is tried last.
-  return client.charCodeAt(PREFIX.length - 1) === 0x7e && CLIENT.test(client);
+  // Every write passes through here.
+  return client.length > USER_AT && client.charCodeAt(USER_AT - 1) === SEPARATOR && client.startsWith(PREFIX);
 }
 
 /** The user of a device's client ID; null for any other client. */

@@ -1,6 +1,6 @@
 import { MARK_KEYS } from '../../../base/device-id.js';
+import { countBefore } from '../../../base/maps.js';
 import { iterable } from '../compaction/archive.js';
-import { VersionVector } from '../version-vector.js';
 import { type Write, withCausality } from '../write.js';
 import { causalityOf } from './key-history.js';
 import { isOverruledByBase, overruled, overrules } from './overruling.js';
@@ -43,16 +43,19 @@ function place<Op, Value>(log: WriteLog<Op, Value>, write: Write<Op>, saw: numbe
     const changedAt = value?.kind === 'value' ? value.last.acceptTime : 0;
     for (let at = history.length - 1; (history[at]?.acceptTime ?? 0) > after; at--) {
       const other = history[at] as Write<Op>;
+      if (!overrules(other, write)) continue;
       const isChange = isBlind(other.operation) || other.acceptTime <= changedAt;
-      if (isChange && overrules(other, write) && log.seen.includes(other) && takesEffect(at)) return overruled(write);
+      if (isChange && log.seen.includes(other) && takesEffect(at)) return overruled(write);
     }
   }
   // An accept time that two writes share does not say which of them the device had.
-  const isAmbiguous = history.filter(({ acceptTime }) => acceptTime === saw).length > 1;
+  const countUpTo = (time: number): number =>
+    countBefore(history.length, (at) => (history[at] as Write<Op>).acceptTime <= time);
+  const isAmbiguous = countUpTo(saw) - countUpTo(saw - 1) > 1;
   const upTo = value === null ? Number.POSITIVE_INFINITY : saw - Number(isAmbiguous);
-  const seen = new VersionVector(Array.from(log.seen.entries(), ([origin, time]) => [origin, Math.min(time, upTo)]));
   const known = base !== null && (base.acceptTime <= upTo || base.client === client) ? base : null;
-  return withCausality(write, causalityOf({ base: known, history }, seen, write, after, log.rules, takesEffect));
+  const had = { base: known, history: history.slice(0, countUpTo(upTo)) };
+  return withCausality(write, causalityOf(had, log.seen, write, after, log.rules, takesEffect));
 }
 
 /** Drops the batches that repeat the compacted operations of the device with this mark. */

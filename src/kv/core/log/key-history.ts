@@ -171,9 +171,10 @@ export function mayBeOverruled<Op, Value>(
   const write = history[position] as Write<Op>;
   if (!isOverrulable(write, machine)) return false;
   if (isOverruled(write, machine)) return true;
-  for (let at = position - 1; (history[at]?.acceptTime ?? 0) > madeOf(write); at--) {
+  const made = madeOf(write);
+  for (let at = position - 1; at >= 0 && (history[at] as Write<Op>).acceptTime > made; at--) {
     const earlier = history[at] as Write<Op>;
-    if (machine.isBlind(earlier.operation) && overrules(earlier, write)) return true;
+    if (overrules(earlier, write) && machine.isBlind(earlier.operation)) return true;
   }
   return false;
 }

@@ -1,4 +1,4 @@
-import { isDeviceClient } from '../../../base/device-id.js';
+import { isDeviceClient, MARK_KEYS } from '../../../base/device-id.js';
 import type { StateMachine } from '../../../base/state-machine.js';
 import { marked, type Write, withCausality } from '../write.js';
 
@@ -23,9 +23,9 @@ export function madeOf<Op>({ client, after, acceptTime }: Write<Op>): number {
   return after !== undefined && isDeviceClient(client) ? after : acceptTime;
 }
 
-/** True for a put or delete of a device. */
-export function isOverrulable<Op>({ client, operation }: Write<Op>, machine: Machine<Op>): boolean {
-  return isDeviceClient(client) && machine.isBlind(operation);
+/** True for a put or delete of a device, except on its mark, which no other client writes. */
+export function isOverrulable<Op>({ client, key, operation }: Write<Op>, machine: Machine<Op>): boolean {
+  return isDeviceClient(client) && machine.isBlind(operation) && !key.startsWith(MARK_KEYS);
 }
 
 /** True if the write records that it is overruled. */

@@ -575,7 +575,11 @@ export class WriteLog<Op, Value> {
     assert(this.seen.includes(write), 'only claimed writes replace older ones');
     const isAlone = this.storage.history(write.key).length === 1;
     if (isAlone || !this.rules.machine.isBlind(write.operation) || !this.options.prunes()) return;
-    const first = this.histories.firstOf(write);
+    // A device's writes are batches, whose parts may stay long after they are replaced. Only the last is newly replaced.
+    const isPrevious = (other: Write<Op>): boolean =>
+      other.client === write.client && other.acceptTime < write.acceptTime;
+    const previous = isDeviceClient(write.client) ? this.storage.history(write.key).findLast(isPrevious) : undefined;
+    const first = previous?.acceptTime ?? this.histories.firstOf(write);
     if (first !== write.acceptTime) this.#pruneKey(write.key, write.acceptTime, first);
     else this.#dropValues(write.key, write.acceptTime);
   }

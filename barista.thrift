@@ -1340,6 +1340,10 @@ struct StatusReply {
   14: optional i64 certificatesEnd
   /** Absent if the replica runs edition 1 or 2. */
   15: optional Horizon horizon
+  /** The URL of its web port. Absent: it has none. */
+  16: optional string web
+  /** The number of connected devices. Absent: it serves none. */
+  17: optional i64 devices
 }
 
 /** Pulls from several neighbours concurrently until nothing remains. */

@@ -1,5 +1,15 @@
-import { BaristaError } from '../base/errors.js';
-import type { Dial } from './protocol/messages.js';
+import { BaristaError, messageOf } from '../base/errors.js';
+import type { Channel, ChannelEvents, Dial, WireError } from './protocol/messages.js';
+import { fromWireError } from './protocol/values.js';
+
+/** A WebSocket that has not echoed its probe after this long gets a polling channel as its rival. */
+const RIVAL_MS = 2_000;
+/** After this long it is closed, because some filters allow only one connection to a server. */
+const PROBE_MS = 4_000;
+/** For this long a server is polled without trying a WebSocket first. A polling channel tries one as often. */
+const REMEMBER_MS = 300_000;
+/** A request takes no further message beyond this length. */
+const SEND_LENGTH = 65_536;
 
 /** The part of a WebSocket that a device uses. Browsers, React Native and the package `ws` have it. */
 interface Socket {
@@ -13,34 +23,184 @@ export type SocketConstructor = new (url: string) => Socket;
 /** The part of `fetch` that a device uses. */
 export type Fetch = (
   url: string,
-  init: { method: string; body: string; signal: AbortSignal },
+  init: { method: string; body: string; headers: Record<string, string>; signal: AbortSignal },
 ) => Promise<{ readonly status: number; text(): Promise<string> }>;
 
-/** Returns the function that connects a device to a server: by WebSocket, or else by long polling. */
-export function dialWith(WebSocket: SocketConstructor, _fetch: Fetch): Dial {
-  return (server, events) => {
-    const socket = new WebSocket(`${server.replace(/^http/, 'ws')}/device`);
-    let queued: string[] | null = [];
+/**
+ * Returns the function that connects a device to a server: by WebSocket, or else by long polling. No message is sent
+ * before one of the two has made a round trip, so none is sent twice, and the size of the hello does not affect the choice.
+ */
+export function dialWith(WebSocket: SocketConstructor, fetch: Fetch): Dial {
+  /** When each server was last found to need polling. */
+  const polledAt = new Map<string, number>();
+  return (server: string, events: ChannelEvents): Channel => {
+    const queue: string[] = [];
+    const requests = new AbortController();
+    const timers: ReturnType<typeof setTimeout>[] = [];
+    let socket: Socket | undefined;
+    let chosen: 'socket' | 'polling' | undefined;
+    /** Sends the queue; undefined until a transport is chosen. */
+    let flush: (() => void) | undefined;
+    let hasPolled = false;
+    /** Why polling failed while the WebSocket still had a chance. */
+    let pollError: unknown;
     let isClosed = false;
-    socket.addEventListener('open', () => {
-      for (const text of queued ?? []) socket.send(text);
-      queued = null;
-    });
-    socket.addEventListener(
-      'message',
-      (event) => isClosed || events.message(String((event as { data: unknown }).data)),
-    );
-    socket.addEventListener('error', () => undefined);
-    socket.addEventListener(
-      'close',
-      () => isClosed || events.closed(new BaristaError('ERR_CONN', `the connection to ${server} failed`)),
-    );
+
+    const after = (ms: number, run: () => void): unknown => timers.push(setTimeout(run, ms));
+    const clearTimers = (): void => timers.splice(0).forEach(clearTimeout);
+    const dropSocket = (): void => {
+      const old = socket;
+      socket = undefined;
+      old?.close();
+    };
+    const close = (): void => {
+      isClosed = true;
+      clearTimers();
+      requests.abort();
+      dropSocket();
+    };
+    const fail = (thrown: unknown): void => {
+      if (isClosed) return;
+      close();
+      // The `fetch` of Node.js has the reason in the cause.
+      const reason = messageOf((thrown as Error).cause ?? thrown);
+      events.closed(thrown instanceof BaristaError ? thrown : new BaristaError('ERR_CONN', `${server}: ${reason}`));
+    };
+
+    /** Opens a WebSocket and sends an empty message, which the server echoes. */
+    const probe = (works: (opened: Socket) => void, ended: () => void): void => {
+      let own: Socket;
+      try {
+        own = new WebSocket(`${server.replace(/^http/, 'ws')}/device`);
+      } catch {
+        return ended();
+      }
+      socket = own;
+      let isProven = false;
+      const end = (): void => {
+        if (socket !== own) return;
+        dropSocket();
+        ended();
+      };
+      own.addEventListener('open', () => own.send(''));
+      own.addEventListener('error', end);
+      own.addEventListener('close', end);
+      own.addEventListener('message', (event) => {
+        if (socket !== own) return;
+        if (isProven) return events.message(String((event as { data: unknown }).data));
+        isProven = true;
+        works(own);
+      });
+      after(PROBE_MS, end);
+    };
+
+    const post = async (path: string, channel?: string, body = ''): Promise<string> => {
+      const headers: Record<string, string> = channel === undefined ? {} : { 'barista-channel': channel };
+      // Each request has a signal of its own, because `fetch` leaves a listener on it.
+      const request = new AbortController();
+      const abort = (): void => request.abort();
+      requests.signal.addEventListener('abort', abort);
+      try {
+        const response = await fetch(`${server}/device/${path}`, {
+          method: 'POST',
+          body,
+          headers,
+          signal: request.signal,
+        });
+        const text = await response.text();
+        if (response.status < 300) return text;
+        const error = jsonOf(text)?.error;
+        throw typeof error?.code === 'string' ? fromWireError(error) : new Error(`HTTP status ${response.status}`);
+      } finally {
+        requests.signal.removeEventListener('abort', abort);
+      }
+    };
+
+    /** Ends a polling channel once a WebSocket works, so that the device reconnects with one. */
+    const probeLater = (): void => {
+      clearTimers();
+      after(REMEMBER_MS, () =>
+        probe(() => {
+          polledAt.delete(server);
+          fail('switching from polling to WebSocket');
+        }, probeLater),
+      );
+    };
+
+    const poll = async (): Promise<void> => {
+      const id = jsonOf(await post('open'))?.channel;
+      if (chosen || isClosed) return;
+      if (typeof id !== 'string') throw new Error('it is not the web port of a Barista server');
+      chosen = 'polling';
+      if (!isRemembered) polledAt.set(server, Date.now());
+      dropSocket();
+      probeLater();
+      let [sent, received, isSending] = [0, 0, false];
+      const send = async (): Promise<void> => {
+        for (isSending = true; queue.length > 0 && !isClosed; ) {
+          const channel = `${id} ${sent}`;
+          let [body, count] = [queue[0] as string, 1];
+          while (count < queue.length && body.length + (queue[count] as string).length < SEND_LENGTH)
+            body += `\n${queue[count++]}`;
+          sent += queue.splice(0, count).length;
+          await post('send', channel, body);
+        }
+        isSending = false;
+      };
+      flush = () => void (isSending || send().catch(fail));
+      flush();
+      while (!isClosed) {
+        const lines = (await post('poll', `${id} ${received}`)).split('\n');
+        if (lines.pop() !== '') throw new Error('a response was cut off');
+        received += lines.length;
+        for (const line of lines) if (!isClosed) events.message(line);
+      }
+    };
+
+    const fallBack = (): void => {
+      if (pollError !== undefined && socket === undefined) return fail(pollError);
+      if (hasPolled) return;
+      hasPolled = true;
+      poll().catch((thrown: unknown) => {
+        pollError = thrown;
+        if (socket !== undefined && chosen !== 'polling') return;
+        if (!isClosed && !chosen) polledAt.delete(server);
+        fail(thrown);
+      });
+    };
+
+    const isRemembered = Math.abs(Date.now() - (polledAt.get(server) ?? 0)) < REMEMBER_MS;
+    if (isRemembered) fallBack();
+    else {
+      after(RIVAL_MS, fallBack);
+      probe(
+        (opened) => {
+          chosen = 'socket';
+          clearTimers();
+          requests.abort();
+          flush = () => {
+            for (const text of queue.splice(0)) opened.send(text);
+          };
+          flush();
+        },
+        () => (chosen === 'socket' ? fail('the connection was closed') : fallBack()),
+      );
+    }
     return {
-      send: (text) => void (queued === null ? socket.send(text) : queued.push(text)),
-      close: () => {
-        isClosed = true;
-        socket.close();
+      send: (text) => {
+        if (isClosed) return;
+        queue.push(text);
+        flush?.();
       },
+      close,
     };
   };
+}
+
+function jsonOf(text: string): { readonly channel?: unknown; readonly error?: WireError } | null {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return null;
+  }
 }

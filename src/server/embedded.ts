@@ -22,7 +22,7 @@ import { Procedures } from '../kv/machine/procedures.js';
 import { TLS_OPTIONS, type TlsOptions } from '../net/tls/options.js';
 import { type RunningReplica, startReplica } from './replica.js';
 import type { DeviceServer, HttpServer, ServeDevicesOptions, WebOptions } from './web/api.js';
-import type { WebPortOptions } from './web/web.js';
+import type { WebPortOptions } from './web/options.js';
 
 /** The options of `openReplica`. */
 export interface OpenOptions {

@@ -5,7 +5,7 @@ import type { TlsOptions } from '../net/tls/options.js';
 import type { DataOptions } from './data.js';
 import type { LogLevel } from './log.js';
 import type { PostgresRequest } from './replica.js';
-import type { WebPortOptions } from './web/web.js';
+import type { WebPortOptions } from './web/options.js';
 
 export interface ServerOptions extends DataOptions {
   readonly host: string;

@@ -43,7 +43,8 @@ import { type DataOptions, openData } from './data.js';
 import { FileGroupDisk } from './group-disk.js';
 import type { DiskWatch } from './metrics/disk-watch.js';
 import { reachedFrom } from './reached-from.js';
-import type { Web, WebPortOptions } from './web/web.js';
+import type { WebPortOptions } from './web/options.js';
+import type { Web } from './web/web.js';
 
 /**
  * If the clock is behind the last incarnation, the next one is at most this much higher, so that the clock soon catches
@@ -226,6 +227,7 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
   let postgres: RunningPostgres | null = null;
   let resqlite: CallListener | null = null;
   let baristaSql: RunningBaristaSql | null = null;
+  let web: Web | null = null;
   let stalls: StallWatch | null = null;
   let keeper: LinkKeeper | null = null;
   // A script may initialize a group from the replicas that its master runs.
@@ -264,8 +266,8 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
         });
   const watch = certificates === null ? null : new CertificateWatch(certificates, log);
   const access = (): Access => {
-    if (certificates !== null) return { certificatesEnd: certificates.current().ends };
-    return listener?.isLocal === false ? { open: true } : {};
+    const isOpen = web?.isOpen === true || (certificates === null && listener?.isLocal === false);
+    return { ...(isOpen && { open: true }), ...(certificates && { certificatesEnd: certificates.current().ends }) };
   };
   const onGone = (error: BaristaError): void => {
     log.warn({ code: error.code }, `${error.message}. ${error.advice}`);
@@ -278,14 +280,15 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
       if (!outcome.ok) return done(outcome);
       const { notices = [], ...rest } = outcome.value;
       const all = [...(disk?.notice == null ? [] : [disk.notice]), ...(control?.notices() ?? []), ...notices];
-      done(succeed({ ...rest, notices: all, ...access() }));
+      const devices = web && { devices: web.counts().connected, ...(web.url !== null && { web: web.url }) };
+      done(succeed({ ...rest, notices: all, ...access(), ...devices }));
     });
-  let web: Web | null = null;
+  const local = withoutReserved(withAnswers<KvOperation, Uint8Array>(driver, attachments.calls));
   let isClosed = false;
   const openWeb = async (): Promise<Web> => {
     const { Web } = await import('./web/web.js');
     if (isClosed) throw new BaristaError('ERR_CLOSED', `replica ${options.id} was closed`);
-    web ??= new Web({ driver, attachments, hasCertificates: certificates !== null, log });
+    web ??= new Web({ driver, service: local, attachments, hasCertificates: certificates !== null, log });
     return web;
   };
   const close = (done: () => void): void => {
@@ -389,7 +392,7 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
   }
   return {
     driver,
-    service: withoutReserved(withAnswers<KvOperation, Uint8Array>(driver, attachments.calls)),
+    service: local,
     attachments,
     group: group ?? NO_GROUP,
     listener,
@@ -407,6 +410,7 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
     reloadCertificates: () => {
       certificates?.reload();
       postgres?.reloadCertificate();
+      web?.reloadCertificate();
     },
     close,
   };

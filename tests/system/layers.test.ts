@@ -53,6 +53,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   server: [
     'device/protocol',
     'device/service',
+    'kv/feed',
     'attachments',
     'disk',
     'net',

@@ -458,9 +458,10 @@ With --json:
      "lastError": string | null, "oneWay": "out" | "in",
      "drift": {"id": string, "incarnation": number, "aheadMs": number} | null,
      "progress": {"done": number, "total": number, "perSecond": number} | null
-   }], "notices": [string], "open": true, "certificatesEnd": number}
-"oneWay", "notices", "open" (access anyone) and "certificatesEnd" (in Unix
-milliseconds) are omitted when they do not apply.
+   }], "notices": [string], "web": string, "devices": number, "open": true,
+   "certificatesEnd": number}
+"oneWay", "notices", "web", "devices", "open" (access anyone) and
+"certificatesEnd" (in Unix milliseconds) are omitted when they do not apply.
 ${PRINTING_HELP}
 Examples:
   barista status --at 127.0.0.1:7070 --at 127.0.0.1:7071

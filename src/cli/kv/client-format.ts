@@ -14,7 +14,7 @@ import { printableLines } from '../printable-lines.js';
 /** Formats a status with one fact per line, its name first, so that grep and awk find it. */
 export function formatStatus(status: Status): readonly string[] {
   const { origin, terms, seen, writes, base, stable, waitsFor, unmet, retired, links, lacks, notices = [] } = status;
-  const { open, certificatesEnd, horizon } = status;
+  const { open, certificatesEnd, horizon, web, devices } = status;
   return [
     `replica ${formatMember(origin)}`,
     `cluster ${printable(terms.cluster)}`,
@@ -42,6 +42,8 @@ export function formatStatus(status: Status): readonly string[] {
     ...links.flatMap(({ peer, drift }) =>
       drift === null ? [] : [`drift ${printable(peer)} ${formatMember(drift.origin)} ${drift.aheadMs}`],
     ),
+    ...(web === undefined ? [] : [`web ${printable(web)}`]),
+    ...(devices === undefined ? [] : [`devices ${devices}`]),
     ...(open === true ? ['access anyone'] : []),
     ...(certificatesEnd === undefined ? [] : [`certificates-end ${new Date(certificatesEnd).toISOString()}`]),
     ...notices.map((notice) => `notice ${printable(notice)}`),
@@ -58,7 +60,7 @@ function formatHorizon(ms: number | null): string {
 
 export function formatStatusJson(status: Status): string {
   const { origin, terms, seen, writes, base, stable, waitsFor, unmet, retired, links, lacks, notices = [] } = status;
-  const { open, certificatesEnd, horizon } = status;
+  const { open, certificatesEnd, horizon, web, devices } = status;
   return JSON.stringify({
     id: replicaIdOf(origin),
     incarnation: incarnationOf(origin),
@@ -87,6 +89,8 @@ export function formatStatusJson(status: Status): string {
       ...(oneWay === undefined ? {} : { oneWay }),
     })),
     ...(notices.length === 0 ? {} : { notices }),
+    web,
+    devices,
     ...(open === true ? { open } : {}),
     ...(certificatesEnd === undefined ? {} : { certificatesEnd }),
   });

@@ -8,6 +8,7 @@ import { count, port } from '../option-values.js';
 import { checkOrder, orderOption } from '../order-option.js';
 import { checkBaristaSql, checkPostgres } from '../postgres/postgres-options.js';
 import { tlsCaOption, tlsCertOption, tlsOfReplicas } from '../tls-options.js';
+import { addWebAccessOptions, webArguments } from './web-options.js';
 
 export interface ClusterRequest {
   readonly replicas: number;
@@ -33,8 +34,8 @@ export interface ClusterRequest {
   readonly resqlite: boolean;
   /** True to also serve Barista SQL clients. */
   readonly baristaSql: boolean;
-  /** True to also serve devices and the HTTP API. */
-  readonly web: boolean;
+  /** The replicas' arguments for serving devices and the HTTP API; empty for none. */
+  readonly web: readonly string[];
   readonly json: boolean;
 }
 
@@ -59,7 +60,7 @@ Examples:
 `;
 
 export function addClusterCommand(program: Command, run: (request: ClusterRequest) => Promise<void>): void {
-  program
+  const cluster = program
     .command('cluster')
     .summary('run a local cluster for development')
     .description('Starts linked replicas with the IDs 1, 2, 3 and so on, and stops them on exit.')
@@ -78,7 +79,8 @@ export function addClusterCommand(program: Command, run: (request: ClusterReques
     .option('--postgres-direct', 'with --postgres, also accept direct connections to each PostgreSQL, on a free port')
     .option('--resqlite', 'with --sql, also serve ReSqlite clients, on a free port per replica')
     .option('--barista-sql', 'with --postgres, also serve Barista SQL clients, on a free port per replica')
-    .option('--web', 'also serve devices and the HTTP API, on a free port per replica')
+    .option('--web', 'also serve devices and the HTTP API, on a free port per replica');
+  addWebAccessOptions(cluster)
     .option('--json', 'print one line of JSON, for programs')
     .addHelpText('after', HELP)
     .action(async (replicas: number, options: Readonly<Record<string, unknown>>) => {
@@ -109,7 +111,7 @@ export function addClusterCommand(program: Command, run: (request: ClusterReques
         postgresDirect: options['postgresDirect'] === true,
         resqlite: options['resqlite'] === true,
         baristaSql: options['baristaSql'] === true,
-        web: options['web'] === true,
+        web: [...(options['web'] === true ? ['--web', '0'] : []), ...webArguments(cluster)],
         json: options['json'] === true,
       });
     });

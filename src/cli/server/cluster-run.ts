@@ -134,7 +134,7 @@ function start(n: number, request: ClusterRequest): Running {
     ...(postgresDirect ? ['--postgres-direct-port', '0'] : []),
     ...(resqlite ? ['--resqlite', '0'] : []),
     ...(baristaSql ? ['--barista-sql', '0'] : []),
-    ...(request.web ? ['--web', '0'] : []),
+    ...request.web,
     '--lifeline',
   ];
   const child = spawn(process.execPath, [CLI, ...words], {
@@ -253,6 +253,7 @@ function describe(
     `  ${barista()} put table-4 'two espressos' --at ${first}`,
     `  ${barista()} get table-4 --at ${last}`,
     `  ${barista()} status --at ${second}`,
+    ...(replicas[0]?.web === undefined ? [] : [`  curl ${replicas[0].web}/keys/table-4`]),
     ...(group ? [`  ${barista()} tree create /first 'hello' --at ${last}`] : []),
     ...(sql ? [`  ${barista()} sql --at ${last}`] : []),
     ...(metadr === undefined ? [] : [`  ${barista()} metadr ${metadr}`]),

@@ -26,6 +26,7 @@ import {
 import { checkOrder, orderOption } from '../order-option.js';
 import { checkBaristaSql, checkPostgres, postgresCertificateOf } from '../postgres/postgres-options.js';
 import { type TlsFlags, tlsCaOption, tlsCertOption, tlsKeyOption, tlsOf } from '../tls-options.js';
+import { addWebOptions, webOf } from './web-options.js';
 
 interface Options extends TlsFlags {
   readonly id: string;
@@ -64,7 +65,6 @@ interface Options extends TlsFlags {
   readonly resqlite?: number;
   readonly baristaSql?: number;
   readonly baristaSqlJson?: number;
-  readonly web?: number;
   readonly lifeline?: true;
   readonly runId?: string;
 }
@@ -78,7 +78,7 @@ Examples:
       --postgres-port 5432`;
 
 export function addServerCommand(program: Command, run: (options: ServerOptions) => Promise<void>): Command {
-  return (
+  return addWebOptions(
     program
       .command('server')
       .summary('run one replica')
@@ -188,7 +188,6 @@ export function addServerCommand(program: Command, run: (options: ServerOptions)
         portOrAny,
       )
       .option('--barista-sql-json <port>', 'serve Barista SQL clients that use JSON on this port', portOrAny)
-      .option('--web <port>', 'serve devices and the HTTP API on this port; 0 picks a free one', portOrAny)
       .addOption(proceduresOption())
       .addOption(tlsCertOption('replica'))
       .addOption(tlsKeyOption())
@@ -239,7 +238,7 @@ export function addServerCommand(program: Command, run: (options: ServerOptions)
           postgres: postgresOf(options),
           resqlitePort: options.resqlite,
           baristaSql: baristaSqlOf(options),
-          web: options.web === undefined ? undefined : { listen: { host: options.host, port: options.web } },
+          web: webOf(command),
           incarnation: options.incarnation ?? null,
           newIncarnation: options.newIncarnation === true,
           peers: options.peer,
@@ -263,7 +262,7 @@ export function addServerCommand(program: Command, run: (options: ServerOptions)
           lifeline: options.lifeline === true,
           runId: options.runId ?? null,
         });
-      })
+      }),
   );
 }
 

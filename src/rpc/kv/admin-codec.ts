@@ -128,7 +128,13 @@ export const statusReply: Codec<Status> = structOf<Status>('StatusReply')
   .optional(11, 'unmet', list(peerName), ({ unmet }) => (unmet.length === 0 ? null : unmet))
   .optional(12, 'notices', list(message), ({ notices = [] }) => (notices.length === 0 ? null : notices))
   .buildWith(
-    { open: flag(13), certificatesEnd: optional(14, time), horizon: optional(15, horizon) },
+    {
+      open: flag(13),
+      certificatesEnd: optional(14, time),
+      horizon: optional(15, horizon),
+      web: optional(16, message),
+      devices: optional(17, time),
+    },
     (origin, terms, seen, writes, base, stable, waitsFor, retired, links, lacks, unmet, notices) => ({
       origin,
       terms,

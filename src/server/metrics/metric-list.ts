@@ -4,6 +4,7 @@ import type { Status } from '../../kv/core/messages/admin.js';
 import type { Observation, PeerObservation } from '../../kv/driver/observation.js';
 import type { Load } from '../../net/connection-table.js';
 import type { AttachmentCounts } from '../attachments/service.js';
+import type { WebCounts } from '../web/web.js';
 import type { DiskUse } from './disk.js';
 import { BOUNDS_SECONDS, type Meter, type OperationStats } from './meter.js';
 
@@ -13,6 +14,8 @@ export interface Readings {
   readonly meter: Meter;
   readonly load: Load;
   readonly attachments: AttachmentCounts;
+  /** Absent if the replica serves no devices. */
+  readonly web?: WebCounts | undefined;
   /** Null if the data is in memory. */
   readonly disk: DiskUse | null;
   readonly access: Pick<Status, 'open' | 'certificatesEnd'>;
@@ -66,6 +69,28 @@ export const METRICS: readonly MetricKind[] = [
   ),
   gauge('barista_connections', 'Open connections from clients and replicas', ({ load }) => [[load.connections]]),
   gauge('barista_held_bytes', 'Memory used by partially received or sent messages', ({ load }) => [[load.heldBytes]]),
+
+  gauge('barista_devices', 'Connected devices', ({ web }) => (web ? [[web.connected]] : [])),
+  gauge('barista_devices_pending', 'Device connections that are not authenticated yet', ({ web }) =>
+    web ? [[web.pending]] : [],
+  ),
+  gauge('barista_device_held_bytes', 'Memory used by partially received or sent messages of devices', ({ web }) =>
+    web ? [[web.heldBytes]] : [],
+  ),
+  counter('barista_device_writes_total', 'Writes of devices, by outcome: accepted or refused', ({ web }) =>
+    web
+      ? [
+          [web.accepted, { outcome: 'accepted' }],
+          [web.refused, { outcome: 'refused' }],
+        ]
+      : [],
+  ),
+  counter('barista_device_states_total', 'Whole states sent to devices', ({ web }) => (web ? [[web.states]] : [])),
+  counter(
+    'barista_web_rejections_total',
+    'Web connections and requests rejected for their origin, token, form or a limit',
+    ({ web }) => (web ? [[web.rejected]] : []),
+  ),
 
   counter('barista_flushes_total', 'Flushes that calls waited for, by code', ({ meter }) => resultsOf(meter.flushes)),
   histogram('barista_flush_seconds', 'Longest wait of any call for each flush', ({ meter }) =>

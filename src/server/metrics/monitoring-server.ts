@@ -137,6 +137,7 @@ export class MonitoringServer {
       meter: this.meter,
       load: listener?.load ?? { connections: 0, heldBytes: 0 },
       attachments: this.#replica.attachments.counts(),
+      web: this.#replica.web?.counts(),
       disk,
       access: this.#replica.access(),
       group: await groupOf(this.#replica),

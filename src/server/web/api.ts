@@ -79,11 +79,11 @@ export interface JwtOptions {
   readonly jwksUrl?: string | undefined;
   /** The required `iss` claim. Default: any. */
   readonly issuer?: string | undefined;
-  /** The required `aud` claim. Required with `jwksUrl`. Default: only tokens without an audience are accepted. */
+  /** The required `aud` claim. Default: only tokens without an audience are accepted. */
   readonly audience?: string | undefined;
   /** How far the issuer's clock may differ. Default: 30,000. */
   readonly clockToleranceMs?: number | undefined;
-  /** Templates of the prefixes that a user may read, such as `shop/{shops}/`. Each `{name}` is a claim. */
+  /** Templates of the prefixes that a user may read, such as `shop/{shops}/` with a claim; `*` for all. */
   readonly read?: readonly string[] | undefined;
   /** Templates of the prefixes that a user may write and read, such as `user/{sub}/`. */
   readonly write?: readonly string[] | undefined;

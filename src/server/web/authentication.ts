@@ -2,7 +2,7 @@ import { BaristaError, messageOf } from '../../base/errors.js';
 import type { Log } from '../../base/log.js';
 import { isUserName, outermost } from '../../device/protocol/values.js';
 import type { Credentials, DevicePermissions, WebAccessOptions } from './api.js';
-import { callHook } from './hooks.js';
+import { withinTime } from './hooks.js';
 import type { WebGrant } from './http.js';
 import { HOOK_MS_DEFAULT } from './limits.js';
 
@@ -13,7 +13,12 @@ const EVERYTHING = [''];
 const NO_CLAIMS = Object.freeze({});
 
 export async function authenticatorOf(options: WebAccessOptions, log: Log): Promise<Authenticate> {
-  const { authorize, hookTimeoutMs = HOOK_MS_DEFAULT } = options;
+  const { jwt, authorize, hookTimeoutMs = HOOK_MS_DEFAULT } = options;
+  if (jwt !== undefined) {
+    const verify = (await import('./jwt.js')).tokenVerifier(jwt, log);
+    return ({ token }) => verify(token);
+  }
+  const late = (): Error => new Error(`it took longer than ${hookTimeoutMs} ms`);
   if (authorize === undefined) {
     return async ({ user = 'anonymous' }) => ({
       user,
@@ -25,7 +30,7 @@ export async function authenticatorOf(options: WebAccessOptions, log: Log): Prom
   }
   return async (credentials) => {
     try {
-      const permissions = await callHook('authorize', hookTimeoutMs, () => authorize(credentials));
+      const permissions = await withinTime(authorize(credentials), hookTimeoutMs, late);
       if (!permissions) throw new BaristaError('ERR_DENIED', 'the server refused the credentials');
       return grantOf(permissions);
     } catch (thrown) {

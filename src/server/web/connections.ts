@@ -7,7 +7,7 @@ import { ConnectionTable, type TableEntry } from '../../net/connection-table.js'
 import type { RequestHeaders } from './api.js';
 import type { Authenticate } from './authentication.js';
 import type { WebGrant } from './http.js';
-import { DEVICES_BYTES_MAX, PENDING_BYTES_MAX, PENDING_IDLE_MS, PENDING_MAX, UNSENT_BYTES_MAX } from './limits.js';
+import { DEVICES_BYTES_MAX, PENDING_AGE_MS, PENDING_BYTES_MAX, PENDING_MAX, UNSENT_BYTES_MAX } from './limits.js';
 
 /** A WebSocket, or a sequence of polls. */
 export interface Transport extends Channel {
@@ -26,7 +26,7 @@ export class Connections {
   readonly pending = new ConnectionTable<Connection>({
     connectionsMax: PENDING_MAX,
     heldBytesMax: PENDING_BYTES_MAX,
-    idleMsMin: PENDING_IDLE_MS,
+    idleMsMin: PENDING_AGE_MS,
   });
   readonly admitted: ConnectionTable<Connection>;
 
@@ -53,6 +53,8 @@ export class Connection implements TableEntry {
   #table: ConnectionTable<Connection> | null;
   /** Kept only until the hello. */
   #headers: RequestHeaders;
+  /** The hello stays in memory while it is authenticated. */
+  #helloLength = 0;
 
   constructor(all: Connections, transport: Transport, headers: RequestHeaders) {
     this.#all = all;
@@ -69,14 +71,14 @@ export class Connection implements TableEntry {
   }
 
   receive(text: string): void {
+    if (this.isIdle) this.#helloLength += text.length;
     this.#device.receive(text);
   }
 
   /** Records the bytes of the incomplete incoming message, and of the unsent messages. */
   holds(incoming: number, unsent: number): void {
     if (unsent > UNSENT_BYTES_MAX) return this.evict();
-    if (incoming > 0) this.#table?.used(this);
-    this.#table?.holds(this, incoming + unsent);
+    this.#table?.holds(this, incoming + unsent + this.#helloLength);
   }
 
   fail(error: BaristaError): void {
@@ -108,6 +110,7 @@ export class Connection implements TableEntry {
           pending.remove(this);
           admitted.add(this);
           this.#table = admitted;
+          this.#helloLength = 0;
         }
         done(succeed(grant));
       },

@@ -2,24 +2,32 @@ import { type IncomingMessage, type ServerResponse, STATUS_CODES } from 'node:ht
 import type { Duplex } from 'node:stream';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
 import type { Log } from '../../base/log.js';
+import { LocalRoute } from '../../client/session/local-route.js';
 import type { DeviceCounts } from '../../device/service/ports.js';
 import { DeviceService } from '../../device/service/service.js';
+import type { Answering } from '../../kv/core/calls.js';
 import type { Driver } from '../../kv/driver/driver.js';
+import type { KvOperation } from '../../kv/machine/kv.js';
 import { systemClock, systemTimers } from '../../net/system.js';
-import { throttledLog } from '../../net/throttled-log.js';
 import type { AttachmentService } from '../attachments/service.js';
 import type { ServeDevicesOptions } from './api.js';
 import { type Authenticate, authenticatorOf } from './authentication.js';
 import { Connections } from './connections.js';
 import { HttpError, sendError, statusOf, type WebGrant, type WebRoute } from './http.js';
-import { DEVICES_MAX_DEFAULT } from './limits.js';
+import { keysRoute } from './keys.js';
+import { DEVICES_MAX_DEFAULT, HOOK_MS_DEFAULT, PENDING_MAX } from './limits.js';
+import { hasAccessRule } from './options.js';
 import { OriginPolicy } from './origins.js';
+import { pollRoute } from './polls.js';
 import { acceptSocket } from './sockets.js';
+import { validatorOf } from './validation.js';
 
 /** The parts of a replica that an endpoint serves. */
 export interface WebHost {
   readonly driver: Driver;
   readonly attachments: AttachmentService;
+  /** The replica's calls, without the reserved keys. */
+  readonly service: Answering<KvOperation, Uint8Array>;
   /** True if the replica authenticates its other clients. */
   readonly hasCertificates: boolean;
   readonly log: Log;
@@ -36,16 +44,24 @@ const SECURITY_HEADERS = {
 
 /** Serves devices and the HTTP API under one path prefix, on any HTTP server. */
 export class WebEndpoint {
+  /** True if anyone may read and write. */
+  readonly isOpen: boolean;
   readonly #prefix: string;
   readonly #policy: OriginPolicy;
   readonly #connections: Connections;
   readonly #routes: ReadonlyMap<string, WebRoute>;
   readonly #log: Log;
+  /** The requests that are being authenticated. */
+  #authenticating = 0;
 
-  private constructor(host: WebHost, options: ServeDevicesOptions, authenticate: Authenticate, log: Log) {
-    const { jwt, authorize, open, origins = [], hosts = [], resend, devicesMax = DEVICES_MAX_DEFAULT } = options;
+  private constructor(host: WebHost, options: ServeDevicesOptions, authenticate: Authenticate) {
+    const { log } = host;
+    const { hookTimeoutMs = HOOK_MS_DEFAULT } = options;
+    const validate = options.validate && validatorOf(options.validate, hookTimeoutMs, host.driver.feeds, log);
+    const { origins = [], hosts = [], resend, devicesMax = DEVICES_MAX_DEFAULT } = options;
     this.#prefix = `${options.path?.replace(/\/$/, '') ?? ''}/`;
-    this.#policy = new OriginPolicy(origins, hosts, jwt === undefined && authorize === undefined && open !== true);
+    this.#policy = new OriginPolicy(origins, hosts, !hasAccessRule(options));
+    this.isOpen = options.open === true;
     this.#log = log;
     const service = new DeviceService<WebGrant>({
       host: host.driver,
@@ -53,22 +69,28 @@ export class WebEndpoint {
       timers: systemTimers,
       log,
       resend,
+      validate,
     });
     this.#connections = new Connections(service, authenticate, devicesMax);
     // Each route serves the paths that begin with its name.
     this.#routes = new Map<string, WebRoute>([
-      ['device', () => Promise.reject(new HttpError(426, 'ERR_PROTOCOL', 'connect with WebSocket'))],
+      ['device', pollRoute(this.#connections)],
+      ['keys', keysRoute(new LocalRoute(host.driver.feeds.core.terms.cluster, host.service), validate)],
     ]);
   }
 
   /** Rejects with ERR_OPTION for an invalid option. */
   static async open(host: WebHost, options: ServeDevicesOptions): Promise<WebEndpoint> {
-    const log = throttledLog(host.log);
-    return new WebEndpoint(host, options, await authenticatorOf(options, log), log);
+    return new WebEndpoint(host, options, await authenticatorOf(options, host.log));
   }
 
-  get connected(): number {
-    return this.#connections.admitted.load.connections;
+  get load(): { readonly connected: number; readonly pending: number; readonly heldBytes: number } {
+    const [admitted, pending] = [this.#connections.admitted.load, this.#connections.pending.load];
+    return {
+      connected: admitted.connections,
+      pending: pending.connections,
+      heldBytes: admitted.heldBytes + pending.heldBytes,
+    };
   }
 
   get counts(): DeviceCounts {
@@ -164,6 +186,8 @@ export class WebEndpoint {
 
   async #grantOf({ headers }: IncomingMessage): Promise<WebGrant> {
     const token = /^Bearer +(\S+)$/i.exec(headers.authorization ?? '')?.[1];
+    if (this.#authenticating >= PENDING_MAX) throw new BaristaError('ERR_OVERLOADED', 'the server is busy');
+    this.#authenticating += 1;
     try {
       return await this.#connections.authenticate({ user: undefined, token, headers });
     } catch (thrown) {
@@ -171,6 +195,8 @@ export class WebEndpoint {
       if (error.code !== 'ERR_DENIED') throw error;
       this.counts.rejected += 1;
       throw new HttpError(401, error.code, error.message);
+    } finally {
+      this.#authenticating -= 1;
     }
   }
 }

@@ -1,13 +1,13 @@
-import { BaristaError } from '../../base/errors.js';
+/** True if a hook of the program has returned a promise, of any library. */
+export function isPromise(value: unknown): value is PromiseLike<unknown> {
+  return typeof (value as Partial<PromiseLike<unknown>> | null | undefined)?.then === 'function';
+}
 
-/** Runs a function of the program. Rejects with ERR_TIMEOUT if its promise does not settle in time. */
-export async function callHook<T>(name: string, timeoutMs: number, hook: () => T | Promise<T>): Promise<T> {
-  const result = hook();
-  if (typeof (result as Partial<Promise<T>> | null)?.then !== 'function') return result;
+/** Awaits the result of a hook, and rejects with `late()` if that takes too long. */
+export function withinTime<T>(result: T | PromiseLike<T>, timeoutMs: number, late: () => Error): Promise<T> {
   let timer: NodeJS.Timeout | undefined;
-  const late = new Promise<never>((_, reject) => {
-    const message = `the server's ${name} hook took longer than ${timeoutMs} ms`;
-    timer = setTimeout(() => reject(new BaristaError('ERR_TIMEOUT', message)), timeoutMs).unref();
+  const timeout = new Promise<never>((_, reject) => {
+    timer = setTimeout(() => reject(late()), timeoutMs).unref();
   });
-  return Promise.race([result, late]).finally(() => clearTimeout(timer));
+  return Promise.race([result, timeout]).finally(() => clearTimeout(timer));
 }

@@ -43,7 +43,7 @@ export function mount(server: Server, endpoint: WebEndpoint): () => void {
  * Serves an upgrade request as an ordinary one, as a server without an upgrade listener does. `curl --http2` and Java's
  * HTTP client offer an upgrade to HTTP/2 with ordinary requests.
  */
-function serveWithoutUpgrade(server: Server, request: IncomingMessage, socket: Duplex, head: Buffer): true {
+export function serveWithoutUpgrade(server: Server, request: IncomingMessage, socket: Duplex, head: Buffer): true {
   const { method, url, httpVersion, rawHeaders } = request;
   const lines = rawHeaders.flatMap((name, at) =>
     at % 2 === 1 || name.toLowerCase() === 'upgrade' ? [] : [`${name}: ${rawHeaders[at + 1]}\r\n`],

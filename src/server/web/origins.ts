@@ -49,7 +49,7 @@ export class OriginPolicy {
 
   #allows(origin: string): boolean {
     if (this.#origins !== null) return this.#origins.some((pattern) => matches(pattern, origin));
-    return LOCAL_NAME.test(HOST.exec(/^https?:\/\/(.*)$/.exec(origin)?.[1] ?? '')?.[1] ?? '');
+    return LOCAL_NAME.test(HOST.exec(/^[a-z]+:\/\/(.*)$/.exec(origin)?.[1] ?? '')?.[1] ?? '');
   }
 }
 

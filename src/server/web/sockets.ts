@@ -25,6 +25,7 @@ class SocketTransport implements Transport {
   readonly #connection: Connection;
   /** The bytes received since the last complete message. */
   #incoming = 0;
+  #isFirst = true;
   #linger: NodeJS.Timeout | undefined;
 
   constructor(all: Connections, socket: WebSocket, raw: Duplex, headers: RequestHeaders) {
@@ -38,7 +39,7 @@ class SocketTransport implements Transport {
     socket.on('message', (data, isBinary) => {
       this.#incoming = 0;
       if (isBinary) connection.fail(malformed('the message is binary, not text'));
-      else connection.receive(data.toString());
+      else this.#receive(data.toString());
       this.#account();
     });
     // The library has sent a close frame with the reason, such as 1009 for an oversized message.
@@ -61,6 +62,14 @@ class SocketTransport implements Transport {
 
   destroy(): void {
     this.#socket.terminate();
+  }
+
+  /** A device may begin with an empty message, whose echo shows that no proxy holds messages back. */
+  #receive(text: string): void {
+    const isProbe = this.#isFirst && text === '';
+    this.#isFirst = false;
+    if (isProbe) this.send('');
+    else this.#connection.receive(text);
   }
 
   readonly #account = (): void => this.#connection.holds(this.#incoming, this.#socket.bufferedAmount);

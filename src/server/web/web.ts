@@ -1,53 +1,120 @@
-import { createServer, type Server } from 'node:http';
-import { type Address, formatAddress } from '../../base/address.js';
-import { listenAt } from '../../net/listen.js';
-import type { DeviceServer, HttpServer, ServeDevicesOptions, WebOptions } from './api.js';
+import type { Server } from 'node:http';
+import { formatAddress } from '../../base/address.js';
+import { BaristaError } from '../../base/errors.js';
+import type { DeviceCounts } from '../../device/service/ports.js';
+import { throttledLog } from '../../net/throttled-log.js';
+import type { DeviceServer, HttpServer, ServeDevicesOptions } from './api.js';
 import { WebEndpoint, type WebHost } from './endpoint.js';
-import { HttpError, sendError } from './http.js';
 import { mount } from './mount.js';
+import { checkPortOptions, checkServeOptions, hasAccessRule, noAccessRule, type WebPortOptions } from './options.js';
+import { WebPort } from './port.js';
+import { loadValidate } from './validation.js';
 
-/** The options of a replica's own web port. */
-export interface WebPortOptions extends Omit<WebOptions, 'listen'> {
-  readonly listen: Address;
+/** The load of a replica's web endpoints, and their totals since the start. */
+export interface WebCounts extends Readonly<DeviceCounts> {
+  readonly connected: number;
+  /** The connections that are not authenticated yet. */
+  readonly pending: number;
+  readonly heldBytes: number;
 }
 
 /** The web endpoints of a replica: its own port, and those on a program's servers. */
 export class Web {
-  /** The address of the replica's own web port, such as `http://127.0.0.1:7080`; null if it has none. */
-  url: string | null = null;
   readonly #host: WebHost;
-  readonly #closers = new Set<() => void>();
+  #port: WebPort | null = null;
+  /** Each open endpoint, with the function that detaches it from its server. */
+  readonly #endpoints = new Map<WebEndpoint, () => void>();
+  /** The totals of the closed endpoints. */
+  readonly #past: DeviceCounts = { accepted: 0, refused: 0, states: 0, rejected: 0 };
+  #isClosed = false;
 
   constructor(host: WebHost) {
-    this.#host = host;
+    this.#host = { ...host, log: throttledLog(host.log) };
   }
 
+  /** The address of the replica's own web port, such as `http://127.0.0.1:7080`; null if it has none. */
+  get url(): string | null {
+    return this.#port?.url ?? null;
+  }
+
+  /** True if an endpoint lets anyone read and write. */
+  get isOpen(): boolean {
+    return [...this.#endpoints.keys()].some(({ isOpen }) => isOpen);
+  }
+
+  counts(): WebCounts {
+    const sum = { ...this.#past, connected: 0, pending: 0, heldBytes: 0 };
+    for (const { counts, load } of this.#endpoints.keys()) addTo(sum, { ...counts, ...load });
+    return sum;
+  }
+
+  /** Opens the replica's own port. If it rejects, `close` releases the port. */
   async listen(options: WebPortOptions): Promise<void> {
-    const server = createServer((_, response) => sendError(response, new HttpError(404, 'ERR_NOT_FOUND', 'not found')));
-    await this.serve(server, options);
-    this.url = `http://${formatAddress(await listenAt(server, options.listen))}`;
-    this.#closers.add(() => server.close().closeAllConnections());
+    checkPortOptions(options);
+    const { log } = this.#host;
+    const validate = options.validateFile === undefined ? options.validate : await loadValidate(options.validateFile);
+    const endpoint = await this.#open({ ...options, validate });
+    const port = new WebPort(options, endpoint, log);
+    this.#endpoints.set(endpoint, () => port.close());
+    await port.listen();
+    this.#port = port;
+    // Only the bound address shows what a host name stands for. Until here, the endpoint has refused other machines.
+    if (port.isLocal) return;
+    if (!hasAccessRule(options))
+      throw noAccessRule(`other machines can reach the replica at ${formatAddress(options.listen)}`);
+    if (options.open !== true && options.tls === undefined) {
+      log.warn(
+        {},
+        'the web port has no certificate: tokens travel unencrypted, unless a proxy in front of it uses HTTPS',
+      );
+    }
   }
 
   async serve(server: HttpServer, options: ServeDevicesOptions): Promise<DeviceServer> {
-    const endpoint = await WebEndpoint.open(this.#host, options);
-    const unmount = mount(server as Server, endpoint);
-    const close = (): void => {
-      this.#closers.delete(close);
-      unmount();
-      endpoint.close();
-    };
-    this.#closers.add(close);
+    checkServeOptions(options);
+    if (typeof (server as Partial<Server> | null)?.closeAllConnections !== 'function') {
+      const message = 'serveDevices takes a server of node:http or node:https, such as the result of app.listen()';
+      throw new BaristaError('ERR_OPTION', message);
+    }
+    const endpoint = await this.#open(options);
+    this.#endpoints.set(endpoint, mount(server as Server, endpoint));
     return {
       get connected() {
-        return endpoint.connected;
+        return endpoint.load.connected;
       },
       disconnect: (user) => endpoint.disconnect(user),
-      close,
+      close: () => this.#close(endpoint),
     };
   }
 
-  close(): void {
-    for (const close of [...this.#closers]) close();
+  reloadCertificate(): void {
+    this.#port?.reloadCertificate();
   }
+
+  close(): void {
+    this.#isClosed = true;
+    for (const endpoint of [...this.#endpoints.keys()]) this.#close(endpoint);
+  }
+
+  async #open(options: ServeDevicesOptions): Promise<WebEndpoint> {
+    const { hasCertificates, log } = this.#host;
+    if (hasCertificates && !hasAccessRule(options)) throw noAccessRule('the replica authenticates its clients');
+    const endpoint = await WebEndpoint.open(this.#host, options);
+    if (this.#isClosed) throw new BaristaError('ERR_CLOSED', 'the replica was closed');
+    if (endpoint.isOpen) log.warn({}, 'anyone who can connect to the web port may read and write');
+    return endpoint;
+  }
+
+  #close(endpoint: WebEndpoint): void {
+    const detach = this.#endpoints.get(endpoint);
+    if (detach === undefined) return;
+    this.#endpoints.delete(endpoint);
+    addTo(this.#past, endpoint.counts);
+    endpoint.close();
+    detach();
+  }
+}
+
+function addTo<Name extends string>(sum: Record<Name, number>, more: Readonly<Record<NoInfer<Name>, number>>): void {
+  for (const name of Object.keys(sum) as Name[]) sum[name] += more[name];
 }

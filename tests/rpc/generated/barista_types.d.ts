@@ -1353,8 +1353,10 @@ declare class StatusReply {
     public open?: boolean;
     public certificatesEnd?: Int64;
     public horizon?: Horizon;
+    public web?: string;
+    public devices?: Int64;
 
-      constructor(args?: { origin: Origin; terms: ClusterTerms; seen: VectorEntry[]; writes: Int64; base: Int64; stable: Int64; waitsFor: Origin[]; retired: Origin[]; links: LinkStatus[]; lacks?: string[]; unmet?: string[]; notices?: string[]; open?: boolean; certificatesEnd?: Int64; horizon?: Horizon; });
+      constructor(args?: { origin: Origin; terms: ClusterTerms; seen: VectorEntry[]; writes: Int64; base: Int64; stable: Int64; waitsFor: Origin[]; retired: Origin[]; links: LinkStatus[]; lacks?: string[]; unmet?: string[]; notices?: string[]; open?: boolean; certificatesEnd?: Int64; horizon?: Horizon; web?: string; devices?: Int64; });
   }
 
 /**

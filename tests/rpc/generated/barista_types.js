@@ -10417,6 +10417,8 @@ const StatusReply = module.exports.StatusReply = class {
     this.open = null;
     this.certificatesEnd = null;
     this.horizon = null;
+    this.web = null;
+    this.devices = null;
     if (args) {
       if (args.origin !== undefined && args.origin !== null) {
         this.origin = new ttypes.Origin(args.origin);
@@ -10480,6 +10482,12 @@ const StatusReply = module.exports.StatusReply = class {
       }
       if (args.horizon !== undefined && args.horizon !== null) {
         this.horizon = new ttypes.Horizon(args.horizon);
+      }
+      if (args.web !== undefined && args.web !== null) {
+        this.web = args.web;
+      }
+      if (args.devices !== undefined && args.devices !== null) {
+        this.devices = args.devices;
       }
     }
   }
@@ -10662,6 +10670,20 @@ const StatusReply = module.exports.StatusReply = class {
           input.skip(ftype);
         }
         break;
+        case 16:
+        if (ftype == Thrift.Type.STRING) {
+          this.web = input.readString();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 17:
+        if (ftype == Thrift.Type.I64) {
+          this.devices = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -10795,6 +10817,16 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.horizon !== null && this.horizon !== undefined) {
       output.writeFieldBegin('horizon', Thrift.Type.STRUCT, 15);
       this.horizon.write(output);
+      output.writeFieldEnd();
+    }
+    if (this.web !== null && this.web !== undefined) {
+      output.writeFieldBegin('web', Thrift.Type.STRING, 16);
+      output.writeString(this.web);
+      output.writeFieldEnd();
+    }
+    if (this.devices !== null && this.devices !== undefined) {
+      output.writeFieldBegin('devices', Thrift.Type.I64, 17);
+      output.writeI64(this.devices);
       output.writeFieldEnd();
     }
     output.writeFieldStop();

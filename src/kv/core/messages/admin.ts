@@ -72,12 +72,16 @@ export interface Status {
   readonly lacks: readonly string[];
   /** Warnings for the operator, with advice: why writes do not replicate, or will soon be refused. */
   readonly notices?: readonly string[];
-  /** True if anyone who reaches the replica may read and write: it listens beyond its machine without certificates. */
+  /** True if anyone who reaches the replica may read and write: it has no certificates, or an open web port. */
   readonly open?: true;
   /** When the first of its certificates expires, in Unix milliseconds. Absent if it has none. */
   readonly certificatesEnd?: number;
   /** How long compaction waits for absent members. Absent if the replica runs an earlier version. */
   readonly horizon?: Horizon;
+  /** The URL of its web port. Absent if it has none. */
+  readonly web?: string;
+  /** The number of connected devices. Absent if it serves none. */
+  readonly devices?: number;
 }
 
 export interface StabilizeRequest {

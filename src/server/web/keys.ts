@@ -1,0 +1,139 @@
+import { textOf } from '../../base/byte-codec.js';
+import { checkKey } from '../../base/checks.js';
+import { BaristaError } from '../../base/errors.js';
+import { DEFAULT_LIMITS, TTL_MS_MAX } from '../../base/limits.js';
+import { promised } from '../../base/outcome.js';
+import { quoted } from '../../base/printable.js';
+import { isReservedKey } from '../../base/reserved-keys.js';
+import { binary } from '../../client/session/binary-codec.js';
+import { openSession } from '../../client/session/replica-session.js';
+import type { Route } from '../../client/session/route.js';
+import type { Session } from '../../client/session/session.js';
+import { isUnder } from '../../device/protocol/values.js';
+import type { KvOperation } from '../../kv/machine/kv.js';
+import { ConnectionTable, type TableEntry } from '../../net/connection-table.js';
+import { checkMethod, HttpError, readBody, type WebCall, type WebGrant, type WebRoute } from './http.js';
+import { API_BYTES_MAX, API_REQUESTS_MAX, LIST_BYTES, LIST_DEFAULT, LIST_MAX } from './limits.js';
+import type { Validator } from './validation.js';
+
+/** Replies are never of a type that a browser would run. */
+type Reply = readonly [
+  type: 'text/plain; charset=utf-8' | 'application/octet-stream' | 'application/json',
+  body: Uint8Array,
+];
+
+/** The HTTP API: `GET`, `PUT` and `DELETE` of `/keys/KEY`, and `GET /keys?prefix=`. */
+export function keysRoute(route: Route, validate: Validator | undefined): WebRoute {
+  // All requests go to one replica, so session guarantees would add nothing.
+  const session = openSession(route, { codec: binary, guarantees: [] });
+  const limits = { connectionsMax: API_REQUESTS_MAX, heldBytesMax: API_BYTES_MAX, idleMsMin: 0 };
+  const requests = new ConnectionTable<TableEntry>(limits);
+  return async (call) => {
+    const { request, response, path } = call;
+    const isList = path === '' || path === '/';
+    checkMethod(call, 'GET', 'HEAD', ...(isList ? [] : ['PUT', 'DELETE']));
+    const grant = await call.grant();
+    if (response.destroyed) return;
+    if (requests.load.connections >= API_REQUESTS_MAX) {
+      throw new BaristaError('ERR_OVERLOADED', `${API_REQUESTS_MAX} requests are in flight already`);
+    }
+    const entry = { isIdle: false, evict: () => void request.socket.destroy() };
+    requests.add(entry);
+    response.once('close', () => requests.remove(entry));
+    if (request.method === 'PUT' || request.method === 'DELETE') {
+      const key = keyOf(path, grant, 'write');
+      const operation = await operationOf(call, (bytes) => requests.holds(entry, bytes));
+      if (validate !== undefined) await promised<void>((done) => validate([{ key, operation }], grant, done));
+      if ((await session.write(key, operation)).kind !== 'accepted') throw behind();
+      return void response.writeHead(204).end();
+    }
+    const [type, body] = await (isList ? list(session, call, grant) : get(session, call, grant));
+    requests.holds(entry, body.length);
+    response.writeHead(200, { 'content-type': type, 'content-length': body.length }).end(body);
+  };
+}
+
+async function operationOf(
+  call: WebCall,
+  holds: (bytes: number) => void,
+): Promise<Extract<KvOperation, { kind: 'put' | 'delete' }>> {
+  const isPut = call.request.method === 'PUT';
+  checkParameters(call, isPut ? ['ttlMs'] : []);
+  // Ignoring them would overwrite what the client meant to protect, or store compressed bytes.
+  const header = ['if-match', 'if-none-match', 'content-encoding'].find((name) => name in call.request.headers);
+  if (header !== undefined) throw new BaristaError('ERR_OPTION', `the header ${header} is not supported`);
+  if (!isPut) return { kind: 'delete' };
+  const ttlMs = integerOf(call, 'ttlMs', TTL_MS_MAX);
+  const value = await readBody(call.request, DEFAULT_LIMITS.valueBytesMax, holds);
+  return { kind: 'put', value, ...(ttlMs !== undefined && { ttlMs }) };
+}
+
+async function get(session: Session<Uint8Array>, call: WebCall, grant: WebGrant): Promise<Reply> {
+  checkParameters(call, []);
+  const key = keyOf(call.path, grant, 'read');
+  const read = await session.get(key);
+  if (read.kind === 'absent') throw new HttpError(404, 'ERR_NOT_FOUND', `the key ${quoted(key)} does not exist`);
+  if (read.kind !== 'found') throw behind();
+  return [textOf(read.value) === null ? 'application/octet-stream' : 'text/plain; charset=utf-8', read.value];
+}
+
+async function list(session: Session<Uint8Array>, call: WebCall, grant: WebGrant): Promise<Reply> {
+  checkParameters(call, ['prefix', 'from', 'limit']);
+  const [prefix, from] = [call.query.get('prefix') ?? '', call.query.get('from') ?? ''];
+  const limit = integerOf(call, 'limit', LIST_MAX) ?? LIST_DEFAULT;
+  checkPermission(prefix, grant, 'read');
+  const scan = await session.scan({ prefix, ...(from !== '' && { from }), limit: limit + 1, snapshot: false });
+  if (scan.kind !== 'scan') throw behind();
+  const entries: string[] = [];
+  let [length, next]: [number, string | null] = [0, null];
+  for await (const { key, value } of scan) {
+    if (entries.length >= limit || length >= LIST_BYTES) {
+      next = key;
+      break;
+    }
+    const text = textOf(value);
+    const entry = JSON.stringify(
+      text === null ? { key, base64: Buffer.from(value).toString('base64') } : { key, value: text },
+    );
+    entries.push(entry);
+    length += entry.length;
+  }
+  return ['application/json', Buffer.from(`{"entries":[${entries.join(',')}],"next":${JSON.stringify(next)}}\n`)];
+}
+
+function keyOf(path: string, grant: WebGrant, access: 'read' | 'write'): string {
+  let key: string;
+  try {
+    // Node.js gives the bytes of an unencoded path as Latin-1.
+    key = decodeURIComponent(path.slice(1).replace(/[\x80-\xff]/g, (byte) => `%${byte.charCodeAt(0).toString(16)}`));
+  } catch {
+    throw new BaristaError('ERR_INVALID_KEY', 'the key is not percent-encoded UTF-8');
+  }
+  const wrong = checkKey(key);
+  if (wrong !== null) throw wrong;
+  checkPermission(key, grant, access);
+  return key;
+}
+
+function checkPermission(key: string, grant: WebGrant, access: 'read' | 'write'): void {
+  if (isUnder(grant[access], key) && !isReservedKey(key)) return;
+  throw new BaristaError('ERR_DENIED', `${grant.user} may not ${access} ${key === '' ? 'all keys' : quoted(key)}`);
+}
+
+function checkParameters({ query }: WebCall, known: readonly string[]): void {
+  const unknown = [...query.keys()].find((name) => !known.includes(name));
+  if (unknown === undefined) return;
+  const hint = known.length === 0 ? 'write a "?" in a key as %3F' : `the request takes ${known.join(', ')}`;
+  throw new BaristaError('ERR_OPTION', `unknown parameter ${quoted(unknown)}; ${hint}`);
+}
+
+function integerOf({ query }: WebCall, name: string, max: number): number | undefined {
+  const text = query.get(name);
+  if (text === null) return undefined;
+  if (/^[1-9]\d*$/.test(text) && Number(text) <= max) return Number(text);
+  throw new BaristaError('ERR_OPTION', `${name} must be an integer from 1 to ${max}`);
+}
+
+function behind(): HttpError {
+  return new HttpError(503, 'ERR_BEHIND', 'the replica is catching up');
+}

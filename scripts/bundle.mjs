@@ -46,6 +46,8 @@ if (isDue) {
     },
   });
   await (await import('./bundle-browser.mjs')).bundleBrowser(root, outdir);
+  // Pages load the hooks too, so they share no chunk with the modules for Node.js.
+  await build({ ...options, platform: 'neutral', entryPoints: { react: 'src/react/library.ts' } });
   // Executables, which find each other by name in this directory.
   await build({
     ...split,

@@ -2,6 +2,7 @@ import type { Attachment } from '../attachments/attachment.js';
 import type { AttachmentSource } from '../attachments/hashing.js';
 import type { AttachmentReference } from '../attachments/reference.js';
 import type { BaristaError } from '../base/errors.js';
+import type { Queryable } from '../client/query/api.js';
 import type { BatchPart, MergeOptions, Operation } from '../client/session/calls.js';
 import type { CollectionParts, CounterParts, FieldsOf, SetParts } from '../client/session/collection.js';
 import type { AnyProcedure } from '../client/session/procedures.js';
@@ -175,7 +176,7 @@ export type DeviceMergeOptions<V> = Pick<MergeOptions<V>, 'create' | 'expects' |
  * collection. A write resolves once it is in the durable outbox. A read waits for the first download of its prefix
  * while a server may be reachable, and otherwise rejects with ERR_NOT_LOADED.
  */
-export interface DeviceCollection<V> {
+export interface DeviceCollection<V, Absent = undefined> extends Queryable<V, Absent> {
   readonly prefix: string;
   /** Builds parts for `device.batch`. */
   readonly part: CollectionParts<V>;
@@ -195,7 +196,7 @@ export interface DeviceCollection<V> {
 }
 
 /** A collection of integers. Each increment counts exactly once. */
-export interface DeviceCounters extends DeviceCollection<number> {
+export interface DeviceCounters extends DeviceCollection<number, number> {
   readonly part: CounterParts;
   /** Resolves to 0 if there is no count. */
   get(key: string, options?: WaitOptions): Promise<number>;
@@ -203,7 +204,7 @@ export interface DeviceCounters extends DeviceCollection<number> {
 }
 
 /** A collection of sets of strings. */
-export interface DeviceSets extends DeviceCollection<readonly string[]> {
+export interface DeviceSets extends DeviceCollection<readonly string[], readonly string[]> {
   readonly part: SetParts;
   /** Resolves to an empty array if there is no set. */
   get(key: string, options?: WaitOptions): Promise<readonly string[]>;

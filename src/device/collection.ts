@@ -1,9 +1,8 @@
 import { BaristaError, toBaristaError } from '../base/errors.js';
-import { compareKeys } from '../base/ids.js';
-import { endOfPrefix } from '../base/key-prefix.js';
+import { keyRangeOf } from '../client/query/order.js';
+import { QueryableCollection } from '../client/query/queryable.js';
 import {
   checkOptions,
-  checkPrefix,
   decodeOperation,
   decodeValue,
   encodePart,
@@ -33,6 +32,7 @@ import type { DeviceCore } from './core/device-core.js';
 import type { Shown } from './core/view.js';
 import { dismissConflict, restoring } from './problems.js';
 import { fromWire } from './protocol/values.js';
+import { queriesOf } from './query-source.js';
 
 const READ_OPTIONS: OptionNames<DeviceReadOptions> = { onInvalid: true, ...WAIT_OPTIONS };
 const SCAN_OPTIONS: OptionNames<DeviceScanOptions> = {
@@ -44,15 +44,17 @@ const SCAN_OPTIONS: OptionNames<DeviceScanOptions> = {
   ...READ_OPTIONS,
 };
 
-export class Collection<V, Parts extends CollectionParts<V> = CollectionParts<V>> implements DeviceCollection<V> {
-  readonly prefix: string;
+export class Collection<V, Parts extends CollectionParts<V> = CollectionParts<V>, Absent = undefined>
+  extends QueryableCollection<V, Absent>
+  implements DeviceCollection<V, Absent>
+{
   readonly part: Parts;
   readonly #core: DeviceCore;
   readonly #codec: ValueCodec<V>;
 
   constructor(core: DeviceCore, prefix: string, codec: ValueCodec<V>, part: Parts) {
+    super(queriesOf(core), prefix, codec);
     this.#core = core;
-    this.prefix = prefix;
     this.#codec = codec;
     this.part = part;
   }
@@ -74,16 +76,9 @@ export class Collection<V, Parts extends CollectionParts<V> = CollectionParts<V>
 
   scan(options: DeviceScanOptions = {}): DeviceScan<V> {
     checkOptions(options, SCAN_OPTIONS, 'scan');
-    const { prefix = '', from = '', before, reverse, limit = Number.POSITIVE_INFINITY } = options;
-    for (const bound of [prefix, from, before ?? '']) checkPrefix(bound);
+    const { prefix = '', reverse, limit = Number.POSITIVE_INFINITY } = options;
+    const [within, range] = [this.prefix + prefix, keyRangeOf(this.prefix, options)];
     if (!(limit >= 0)) throw new BaristaError('ERR_OPTION', `limit must be a number from 0, not ${limit}`);
-    const within = this.prefix + prefix;
-    const [end, bound] = [endOfPrefix(within), before === undefined ? null : this.prefix + before];
-    const range = {
-      // The key that equals the prefix does not belong to the collection.
-      from: this.prefix + ((compareKeys(from, prefix) > 0 ? from : prefix) || '\0'),
-      before: bound !== null && (end === null || compareKeys(bound, end) < 0) ? bound : end,
-    };
     const toArray = async (): Promise<DeviceEntry<V>[]> =>
       this.#entries(await readView(this.#core, options, (view) => view.scan(within, range, reverse, limit)), options);
     return {
@@ -163,7 +158,9 @@ export class Collection<V, Parts extends CollectionParts<V> = CollectionParts<V>
   }
 }
 
-export class Counters extends Collection<number, CounterParts> implements DeviceCounters {
+export class Counters extends Collection<number, CounterParts, number> implements DeviceCounters {
+  protected override readonly absent = 0;
+
   override async get(key: string, options?: WaitOptions): Promise<number> {
     return (await super.get(key, options)) ?? 0;
   }
@@ -173,7 +170,9 @@ export class Counters extends Collection<number, CounterParts> implements Device
   }
 }
 
-export class Sets extends Collection<readonly string[], SetParts> implements DeviceSets {
+export class Sets extends Collection<readonly string[], SetParts, readonly string[]> implements DeviceSets {
+  protected override readonly absent = [];
+
   override async get(key: string, options?: WaitOptions): Promise<readonly string[]> {
     return (await super.get(key, options)) ?? [];
   }

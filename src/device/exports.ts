@@ -5,6 +5,7 @@ export type { Attachment, ContentOptions, TransferOptions } from '../attachments
 export type { AttachmentSource } from '../attachments/hashing.js';
 export type { AttachmentReference } from '../attachments/reference.js';
 export { BaristaError, type ErrorCode } from '../base/errors.js';
+export type * from '../client/query/api.js';
 export { utf8 } from '../client/session/arguments.js';
 export type { BatchPart, Operation } from '../client/session/calls.js';
 export type { CollectionParts, CounterParts, FieldsOf, SetParts } from '../client/session/collection.js';

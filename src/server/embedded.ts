@@ -9,10 +9,12 @@ import { promised } from '../base/outcome.js';
 import type { Bundles } from '../client/bundle/library.js';
 import { RoutedStore } from '../client/bundle/routed-store.js';
 import type { Group } from '../client/group/group.js';
+import type { LocalSession, LocalSessions } from '../client/query/local-session.js';
+import { Queries } from '../client/query/queries.js';
 import { checkOptions, kindName, type OptionNames } from '../client/session/arguments.js';
+import type { SessionOptions } from '../client/session/calls.js';
 import { LocalRoute } from '../client/session/local-route.js';
 import { type AnyProcedure, type ProcedureRegistry, ProgramProcedures } from '../client/session/procedures.js';
-import type { Sessions } from '../client/session/session.js';
 import { ORDER_NAMES } from '../group/raft/election-policy.js';
 import type { ClockKind } from '../kv/core/clock.js';
 import type { Status } from '../kv/core/messages/admin.js';
@@ -20,6 +22,7 @@ import type { HistoryKind } from '../kv/core/messages/messages.js';
 import type { TieBreak } from '../kv/core/write.js';
 import { Procedures } from '../kv/machine/procedures.js';
 import { TLS_OPTIONS, type TlsOptions } from '../net/tls/options.js';
+import { ReplicaSource } from './query-source.js';
 import { type RunningReplica, startReplica } from './replica.js';
 import type { DeviceServer, HttpServer, ServeDevicesOptions, WebOptions } from './web/api.js';
 import type { WebPortOptions } from './web/options.js';
@@ -147,7 +150,7 @@ const OPEN_OPTIONS: OptionNames<OpenOptions> = {
 };
 
 /** A replica in this process. Until it is closed, it holds its directory and port, and keeps the process alive. */
-export interface EmbeddedReplica extends Sessions, Bundles, AsyncDisposable {
+export interface EmbeddedReplica extends LocalSessions, Bundles, AsyncDisposable {
   /** The replica, as `id#incarnation`. */
   readonly origin: string;
   /** The address that it listens on; null if it does not. */
@@ -237,7 +240,9 @@ class Embedded extends RoutedStore<LocalRoute> implements EmbeddedReplica {
   #closed: Promise<void> | null = null;
 
   constructor(replica: RunningReplica, cluster: string, procedures: ProcedureRegistry) {
-    super(new LocalRoute(cluster, replica.service, replica.group));
+    super(
+      new LocalRoute(cluster, replica.service, replica.group, new Queries(new ReplicaSource(replica.driver.feeds))),
+    );
     this.#replica = replica;
     this.procedures = procedures;
   }
@@ -256,6 +261,11 @@ class Embedded extends RoutedStore<LocalRoute> implements EmbeddedReplica {
 
   async serveDevices(server: HttpServer, options: ServeDevicesOptions = {}): Promise<DeviceServer> {
     return (await this.#replica.openWeb()).serve(server, options);
+  }
+
+  override session<V>(options?: SessionOptions<V>): LocalSession<V> {
+    // The collections of every session have the query methods, which work on a route with `queries`.
+    return super.session(options) as LocalSession<V>;
   }
 
   async status(): Promise<Status> {

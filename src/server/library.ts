@@ -3,6 +3,8 @@ export type { Address } from '../base/address.js';
 export type { Origin, ReplicaId } from '../base/ids.js';
 export type { Log, LogFields } from '../base/log.js';
 export * from '../client/bundle/exports.js';
+export type * from '../client/query/api.js';
+export type * from '../client/query/local-session.js';
 export * from '../client/session/exports.js';
 export type { ClockKind } from '../kv/core/clock.js';
 export type { LinkStatus, OneWay, Progress, Status } from '../kv/core/messages/admin.js';

@@ -24,6 +24,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   'device/core': ['device/protocol', 'kv/machine'],
   'device/service': ['device/protocol', ...KV, 'kv/feed'],
   device: ['attachments', 'device/core', 'device/protocol', 'client', 'disk', ...KV],
+  react: ['client', 'device'],
   'kv/storage': ['disk', 'kv/core'],
   'group/raft': [],
   'group/machine': [],
@@ -51,6 +52,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     'group/sqlite',
   ],
   server: [
+    'kv/feed',
     'device/protocol',
     'device/service',
     'kv/feed',

@@ -3,6 +3,7 @@ import { type Done, fail, type Outcome } from '../../base/outcome.js';
 import { type GroupCallName, type GroupService, isGroupCall, NO_GROUP } from '../../group/host/calls.js';
 import { type Answering, answerCall, Caller, type CallName } from '../../kv/core/calls.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
+import type { Queries } from '../query/queries.js';
 import { CALLS_MAX } from './limits.js';
 import type { Ask, AskOptions, Connection, Route } from './route.js';
 import { tooManyCalls } from './too-many-calls.js';
@@ -36,6 +37,7 @@ interface Counted {
 /** Sends requests to a replica in this process. */
 export class LocalRoute implements Route {
   readonly cluster: string;
+  readonly queries: Queries | undefined;
   readonly #connection: Connection;
   readonly #pending = new Set<(error: BaristaError) => void>();
   readonly #writes = new Set<(error: BaristaError) => void>();
@@ -46,7 +48,13 @@ export class LocalRoute implements Route {
   /** Called when the last write in flight completes. */
   #written = (): void => undefined;
 
-  constructor(cluster: string, service: Answering<KvOperation, Uint8Array>, group: GroupService = NO_GROUP) {
+  constructor(
+    cluster: string,
+    service: Answering<KvOperation, Uint8Array>,
+    group: GroupService = NO_GROUP,
+    queries?: Queries,
+  ) {
+    this.queries = queries;
     this.cluster = cluster;
     this.#connection = new LocalConnection(service, group, () => void this.close());
   }
@@ -72,6 +80,7 @@ export class LocalRoute implements Route {
    */
   close(): Promise<void> {
     this.#closed = true;
+    this.queries?.close(closed());
     for (const end of [...this.#pending]) end(closed());
     return new Promise((resolve) => {
       this.#written = resolve;

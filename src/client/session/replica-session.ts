@@ -103,7 +103,7 @@ import type { Ask, AskOptions, Pin, Route } from './route.js';
 import { isInRange, positionOf } from './scan-range.js';
 import type { Session } from './session.js';
 import { SessionAttachments } from './session-attachments.js';
-import { SessionCollection, SessionCounters, SessionSets, served } from './session-collection.js';
+import { type CollectionView, SessionCollection, SessionCounters, SessionSets, served } from './session-collection.js';
 import { SessionConflicts } from './session-conflicts.js';
 import { dismissing, historyOf, historyRequestOf, restoring, writesReadIn } from './session-history.js';
 import { SessionScan } from './session-scan.js';
@@ -219,9 +219,11 @@ class ReplicaSession<V> implements Session<V> {
   }
 
   /** Returns a view of this session that uses a collection's codec and strips its prefix from keys. */
-  #viewOf<W>(prefix: string, codec: ValueCodec<W>): Session<W> {
+  #viewOf<W>(prefix: string, codec: ValueCodec<W>): CollectionView<W> {
     checkCollectionPrefix(prefix);
-    return new ReplicaSession(this.#route, this.#needs, this.#defaults, { codec, hidden: prefix, onInvalid: 'warn' });
+    const view: View<W> = { codec, hidden: prefix, onInvalid: 'warn' };
+    const session = new ReplicaSession(this.#route, this.#needs, this.#defaults, view);
+    return { session, codec, queries: this.#route.queries };
   }
 
   get guarantees(): readonly Guarantee[] {

@@ -1,6 +1,8 @@
 import { BaristaError } from '../../base/errors.js';
 import { replicaIdOf } from '../../base/ids.js';
 import { nameStamp } from '../../kv/core/write.js';
+import type { Queries } from '../query/queries.js';
+import { QueryableCollection } from '../query/queryable.js';
 import {
   CONFLICTS_OPTIONS,
   checkOptions,
@@ -34,21 +36,31 @@ import type { Collection, CollectionParts, CounterParts, Counters, FieldsOf, Set
 import { areOptions } from './collection-parts.js';
 import { cursorWithin, encodeCursor, positionOf } from './scan-range.js';
 import type { Session } from './session.js';
+import type { ValueCodec } from './value-codec.js';
 
 const MISSING_ADVICE =
   "Try again once the replicas have synced, or start a new session to read this replica's current data.";
 
+/** A session with a collection's codec, and the queries of its route. */
+export interface CollectionView<V> {
+  readonly session: Session<V>;
+  readonly codec: ValueCodec<V>;
+  readonly queries: Queries | undefined;
+}
+
 /** Delegates to a session view that has the collection's codec and strips its prefix from keys. */
-export class SessionCollection<V, Parts extends CollectionParts<V> = CollectionParts<V>> implements Collection<V> {
-  readonly prefix: string;
+export class SessionCollection<V, Parts extends CollectionParts<V> = CollectionParts<V>, Absent = undefined>
+  extends QueryableCollection<V, Absent>
+  implements Collection<V>
+{
   readonly part: Parts;
   protected readonly session: Session<V>;
   readonly #procedure: string;
 
   /** `procedure` is the default for merges; by default there is none. */
-  constructor(session: Session<V>, prefix: string, part: Parts, procedure = '') {
+  constructor({ session, codec, queries }: CollectionView<V>, prefix: string, part: Parts, procedure = '') {
+    super(queries, prefix, codec);
     this.session = session;
-    this.prefix = prefix;
     this.part = part;
     this.#procedure = procedure;
   }
@@ -136,7 +148,9 @@ export class SessionCollection<V, Parts extends CollectionParts<V> = CollectionP
   }
 }
 
-export class SessionCounters extends SessionCollection<number, CounterParts> implements Counters {
+export class SessionCounters extends SessionCollection<number, CounterParts, number> implements Counters {
+  protected override readonly absent = 0;
+
   override async get(key: string, options?: CallOptions): Promise<number> {
     return (await super.get(key, options)) ?? 0;
   }
@@ -146,7 +160,9 @@ export class SessionCounters extends SessionCollection<number, CounterParts> imp
   }
 }
 
-export class SessionSets extends SessionCollection<readonly string[], SetParts> implements Sets {
+export class SessionSets extends SessionCollection<readonly string[], SetParts, readonly string[]> implements Sets {
+  protected override readonly absent = [];
+
   override async get(key: string, options?: CallOptions): Promise<readonly string[]> {
     return (await super.get(key, options)) ?? [];
   }

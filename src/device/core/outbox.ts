@@ -31,6 +31,8 @@ export class Outbox {
   pendingLength = 0;
   /** The pending operations on each key, in order. */
   readonly pendingOn = new Map<string, PendingPart[]>();
+  /** The keys with a pending merge that reads other keys. Any change may alter their previews. */
+  readonly #reading = new Set<string>();
   #writes: QueuedWrite[] = [];
   #settled = 0;
 
@@ -55,6 +57,7 @@ export class Outbox {
     this.highest = write.number;
     this.#writes.push(write);
     if (write.number > this.#settled) this.#index(write, changed);
+    this.#addReading(changed);
   }
 
   /** Makes the writes after `settled` the pending ones, and forgets those up to `trimmed`. */
@@ -78,6 +81,7 @@ export class Outbox {
         changed.add(key);
       }
     }
+    this.#addReading(changed);
     const dropped = this.#countUpTo(Math.min(trimmed, settled));
     if (dropped > 0) this.#writes = this.#writes.slice(dropped);
   }
@@ -95,6 +99,13 @@ export class Outbox {
     return Math.max(upTo, trimmed, first - 1);
   }
 
+  #addReading(changed: Set<string>): void {
+    for (const key of this.#reading) {
+      if (this.pendingOn.has(key)) changed.add(key);
+      else this.#reading.delete(key);
+    }
+  }
+
   #countUpTo(number: number): number {
     return countBefore(this.#writes.length, (at) => (this.#writes[at] as QueuedWrite).number <= number);
   }
@@ -105,6 +116,7 @@ export class Outbox {
       const pending = this.pendingOn.get(key);
       if (pending === undefined) this.pendingOn.set(key, [{ number, operation }]);
       else pending.push({ number, operation });
+      if (operation.kind === 'merge' && operation.reads?.length) this.#reading.add(key);
       changed.add(key);
     }
   }

@@ -192,7 +192,9 @@ export class Store {
     this.outbox.settle(settledOf(this.meta), this.meta.trimmed, changed);
     for (const write of writes) if (write.number > this.meta.trimmed) this.outbox.add(write, changed);
     this.outbox.highest = Math.max(this.outbox.highest, this.meta.trimmed);
-    if (entries.length + writes.length > 0) this.#events.changed(start < 0 ? changed : null);
+    // A checkpoint that replaces no page lists all changes since the pages were written.
+    const isListed = from === 'continued' && entries.every(([, , { garbage }]) => garbage === undefined);
+    if (entries.length + writes.length > 0) this.#events.changed(isListed ? changed : null);
     return true;
   }
 

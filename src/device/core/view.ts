@@ -19,7 +19,7 @@ export interface Shown {
   readonly value: Uint8Array;
   /** True if a write on the key is pending. */
   readonly isPending: boolean;
-  /** When the value expires, by the device's clock; null if it never does. */
+  /** When the value expires, by the server's clock; null if it never does. */
   readonly expiresAt: number | null;
 }
 
@@ -27,15 +27,13 @@ export interface Shown {
 export class View {
   readonly #store: Store;
   readonly #procedures: Procedures;
-  /** The server's clock, and that minus the device's. */
-  readonly #now: number;
-  readonly #offset: number;
+  /** The server's clock. */
+  readonly now: number;
 
   constructor(store: Store, procedures: Procedures, now: number, offset: number) {
     this.#store = store;
     this.#procedures = procedures;
-    this.#now = now + offset;
-    this.#offset = offset;
+    this.now = now + offset;
   }
 
   /** True if the device has all keys with this prefix. */
@@ -98,7 +96,7 @@ export class View {
 
   /** Replays the pending operations with numbers below `before`. */
   #show(key: string, stored: Entry | undefined, before = Number.POSITIVE_INFINITY, depth = 0): Shown | undefined {
-    const entry = stored !== undefined && (stored[3] ?? Number.POSITIVE_INFINITY) > this.#now ? stored : undefined;
+    const entry = stored !== undefined && (stored[3] ?? Number.POSITIVE_INFINITY) > this.now ? stored : undefined;
     const pending = this.#store.outbox.pendingOn.get(key);
     let value = entry && fromData(entry[1]);
     let expires = entry?.[3] ?? null;
@@ -107,20 +105,19 @@ export class View {
       for (const part of pending) if (part.number < before) this.#preview(folding, part, depth);
       [value, expires] = [folding.value(), folding.expires];
     }
-    const expiresAt = expires === null ? null : expires - this.#offset;
-    return value && { key, value, isPending: pending !== undefined, expiresAt };
+    return value && { key, value, isPending: pending !== undefined, expiresAt: expires };
   }
 
   /** A merge is left out if the device lacks its procedure, or a key that it reads. */
   #preview(folding: KvFolding, { number, operation: wire }: PendingPart, depth: number): void {
     const operation: KvOperation = fromWire(wire);
-    if (operation.kind !== 'merge') return void folding.apply(operation, this.#now);
+    if (operation.kind !== 'merge') return void folding.apply(operation, this.now);
     const { procedure, reads = [] } = operation;
     if (this.#procedures.find(procedure) === undefined) return;
     if (reads.some((key) => depth >= READS_DEPTH_MAX || !this.isLoaded(key))) return;
     const readings = reads.map((key): Reading<Uint8Array> => {
       return { value: this.#show(key, this.#store.pages.get(key), number, depth + 1)?.value, lacks: null };
     });
-    folding.apply({ ...operation, exact: true }, this.#now, readings);
+    folding.apply({ ...operation, exact: true }, this.now, readings);
   }
 }

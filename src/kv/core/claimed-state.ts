@@ -117,6 +117,17 @@ export class ClaimedState<Op, Value> {
     this.#parts.log.archive.walk(from, false, (key, entry) => key.startsWith(prefix) && visit(key, entry));
   }
 
+  /** Like `walk`, from `from` on, or backwards from before `before`. `visit` must stop at the other bound. */
+  walkRange(
+    from: string,
+    before: string | null,
+    reverse: boolean,
+    visit: (key: string, entry: KeyEntry<Op>) => boolean,
+  ): void {
+    if (reverse || visit(from, this.entryOf(from)))
+      this.#parts.log.archive.walk(reverse ? before : from, reverse, visit);
+  }
+
   /** Like `walk`, for the keys that have a tombstone. */
   walkDeleted(prefix: string, after: string | null, visit: (key: string, stamp: AcceptStamp) => boolean): void {
     const { archive } = this.#parts.log;

@@ -50,6 +50,8 @@ export interface FeedRequest {
   readonly ranges?: readonly (readonly [from: string, digest: number])[] | undefined;
   /** One more key whose changes produce a state. It is not reported. */
   readonly wakeKey?: string;
+  /** True to report only the keys that change from now on, each as absent. The follower reads the values itself. */
+  readonly keysOnly?: boolean;
   /** Called when `next` may have a page again. */
   readonly onChange: () => void;
 }
@@ -111,7 +113,7 @@ export class Feed {
     const { cursor, fresh = [], ranges, walked, prefixes, wakeKey } = request;
     if (wakeKey !== undefined) this.#changed.add(wakeKey);
     const isPlain = cursor?.recent != null && fresh.length === 0 && ranges === undefined && walked === undefined;
-    const keys = isPlain ? recent.since(cursor.recent) : null;
+    const keys = request.keysOnly === true ? [] : isPlain ? recent.since(cursor.recent) : null;
     if (keys === null) this.#walk = ranges === undefined ? this.#resume() : this.#compare(ranges);
     else for (const key of keys) if (prefixes.some((prefix) => key.startsWith(prefix))) this.changing(key);
   }
@@ -126,6 +128,11 @@ export class Feed {
     if (isReservedKey(key) && key !== this.request.wakeKey) return;
     if (this.#changed.size < CHANGED_KEYS_MAX) this.#changed.add(key);
     else this.#failure ??= new BaristaError('ERR_OVERLOADED', `over ${CHANGED_KEYS_MAX} changed keys wait to be sent`);
+  }
+
+  /** Notes a key that the follower has read, and whose value may change when received writes are claimed. */
+  unclaimed(key: string): void {
+    this.#unclaimed.add(key);
   }
 
   fail(error: BaristaError): void {
@@ -157,7 +164,7 @@ export class Feed {
       this.#changed.delete(key);
       const entry = this.#state.entryOf(key);
       this.#examine(key, entry);
-      if (key !== this.request.wakeKey) this.#report(key, this.#read(key, entry));
+      if (key !== this.request.wakeKey) this.#report(key, this.request.keysOnly ? null : this.#read(key, entry));
     }
     this.#isOpen = this.#changed.size > 0;
     if (this.#isOpen) return { changes, cursor: null };

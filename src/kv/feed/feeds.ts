@@ -81,6 +81,12 @@ export class Feeds {
     return page;
   }
 
+  /** Has the feed report these keys after the next claim. It is for a follower that reads values itself. */
+  awaitClaims(feed: Feed, keys: readonly string[]): void {
+    for (const key of keys) feed.unclaimed(key);
+    this.#awaitingClaims.add(feed);
+  }
+
   /** Runs a step that changes no value, such as compaction, without waking feeds. */
   quietly<T>(step: () => T): T {
     // With a logical clock, followers learn of an expiry only from its compaction.

@@ -1,0 +1,102 @@
+import { BaristaError } from '../../base/errors.js';
+import { compareKeys } from '../../base/ids.js';
+import { endOfPrefix } from '../../base/key-prefix.js';
+import { countBefore } from '../../base/maps.js';
+import { checkPrefix, kindName } from '../session/arguments.js';
+import type { IndexQuery, KeyQuery } from './api.js';
+import type { Range } from './source.js';
+
+/** A sorted array is rebuilt for more changes than this, and otherwise changed in place. */
+const SPLICES_MAX = 128;
+
+const BITS = new DataView(new ArrayBuffer(8));
+
+/**
+ * Encodes an index value so that `compareKeys` orders it, and no encoding starts with another. A string or array ends
+ * with a terminator. Returns undefined if the value is or contains undefined, and throws if it is no index value.
+ */
+export function rankOf(value: unknown): string | undefined {
+  if (value === undefined) return undefined;
+  if (value === null) return 'a';
+  if (typeof value === 'boolean') return value ? 'c' : 'b';
+  if (typeof value === 'string') return `e${value.replaceAll('\x01', '\x01\x02').replaceAll('\0', '\x01\x01')}\0`;
+  if (Array.isArray(value)) {
+    const ranks = Array.from(value, rankOf);
+    return ranks.includes(undefined) ? undefined : `f${ranks.join('')}\0`;
+  }
+  if (typeof value !== 'number' || Number.isNaN(value)) {
+    const advice = 'Use null, a boolean, a number, a string, or an array of them.';
+    const name = typeof value === 'number' ? 'NaN' : kindName(value);
+    throw new BaristaError('ERR_OPTION', `${name} is not an index value`, { advice });
+  }
+  // The bits of a magnitude sort as it does. Those of a negative number are inverted, and -0 equals 0.
+  BITS.setFloat64(0, Math.abs(value));
+  const words = [0, 2, 4, 6].map((at) => BITS.getUint16(at) ^ (value < 0 ? 0xffff : 0));
+  return `d${value < 0 ? 0 : 1}${words.map((word) => word.toString(16).padStart(4, '0')).join('')}`;
+}
+
+/** The range of full keys that a query selects in the collection with the prefix `base`. */
+export function keyRangeOf(base: string, query: Omit<KeyQuery, 'onInvalid'>): Range {
+  const { prefix = '', from = '', after, upTo, before } = query;
+  for (const bound of [prefix, from, after, upTo, before]) if (bound !== undefined) checkPrefix(bound);
+  const sorted = (...keys: (string | undefined)[]): string[] =>
+    keys.flatMap((key) => (key === undefined ? [] : base + key)).sort(compareKeys);
+  const next = (key: string | undefined): string | undefined => (key === undefined ? key : `${key}\0`);
+  const [end, bound = null] = [endOfPrefix(base + prefix), ...sorted(before, next(upTo))];
+  return {
+    // The key that equals the prefix does not belong to the collection.
+    from: sorted('\0', prefix, from, next(after)).at(-1) as string,
+    before: bound !== null && (end === null || compareKeys(bound, end) < 0) ? bound : (end ?? null),
+  };
+}
+
+/** Returns a function that selects the range of a query from items that are sorted by their rank. */
+export function selectorOf(query: IndexQuery): <T extends { readonly rank: string }>(items: readonly T[]) => T[] {
+  const { reverse, limit = Number.POSITIVE_INFINITY } = query;
+  const [equals, prefix, from, after, upTo, before] = (
+    ['equals', 'prefix', 'from', 'after', 'upTo', 'before'] as const
+  ).map((name) => {
+    const rank = rankOf(query[name]);
+    // An unset variable must not select everything.
+    if (rank === undefined && (name === 'equals' ? name in query : query[name] !== undefined)) {
+      throw new BaristaError('ERR_OPTION', `${name} is or contains undefined, which no index lists`);
+    }
+    return rank;
+  });
+  if (prefix !== undefined && prefix < 'e') throw new BaristaError('ERR_OPTION', 'prefix must be a string or an array');
+  const open = prefix?.slice(0, -1);
+  return (items) => {
+    const counts = (isInclusive: boolean, ...bounds: (string | undefined)[]): number[] =>
+      bounds.flatMap((bound) => {
+        if (bound === undefined) return [];
+        return countBefore(items.length, (at) => {
+          const { rank } = items[at] as { readonly rank: string };
+          return compareKeys(rank, bound) < 0 || (isInclusive && rank.startsWith(bound));
+        });
+      });
+    const start = Math.max(0, ...counts(false, equals, open, from), ...counts(true, after));
+    const end = Math.min(items.length, ...counts(true, equals, open, upTo), ...counts(false, before));
+    if (reverse === true) return items.slice(Math.max(start, end - limit), end).reverse();
+    return items.slice(start, Math.min(end, start + limit));
+  };
+}
+
+/** Removes and adds items of a sorted array. No two may be equal. Returns the array, or its replacement. */
+export function resorted<T>(
+  items: T[],
+  compare: (a: T, b: T) => number,
+  removed: readonly T[],
+  added: readonly T[],
+): T[] {
+  if (removed.length + added.length > SPLICES_MAX) {
+    const gone = new Set(removed);
+    return items
+      .filter((item) => !gone.has(item))
+      .concat(added)
+      .sort(compare);
+  }
+  const positionOf = (item: T): number => countBefore(items.length, (at) => compare(items[at] as T, item) < 0);
+  for (const item of removed) items.splice(positionOf(item), 1);
+  for (const item of added) items.splice(positionOf(item), 0, item);
+  return items;
+}

@@ -1,0 +1,41 @@
+import type { BaristaError } from '../../base/errors.js';
+import type { Cancel } from '../../base/time.js';
+
+/** Keys from `from` on and before `before`; null where there is no bound. */
+export interface Range {
+  readonly from: string;
+  readonly before: string | null;
+}
+
+export interface Stored {
+  readonly key: string;
+  readonly value: Uint8Array;
+  readonly isPending: boolean;
+  /** When the value expires, by the clock of `State.now`; null if it never does. */
+  readonly expiresAt: number | null;
+}
+
+/** One state, with whole batches only. A read that throws a `BaristaError` fails only the queries that need it. */
+export interface State {
+  readonly now: number;
+  /** Omits absent keys. */
+  getMany(keys: readonly string[]): readonly Stored[];
+  /** The range lies within `prefix`. */
+  scan(prefix: string, range: Range, reverse: boolean, limit: number): readonly Stored[];
+}
+
+/** The data of a device or replica. */
+export interface Source {
+  /**
+   * Reports changed keys, which include all with the prefix; null if any may have changed. It need not report an
+   * expiry. It may report an empty list first, and the keys only at the start of the next `read`.
+   */
+  watch(prefix: string, changed: (keys: Iterable<string> | null) => void): Cancel;
+  /**
+   * Calls `read`, and resolves once its state may be shown. A call that throws may be repeated. While there is no whole
+   * state, it resolves without a call, and reports a change later.
+   */
+  read(read: (state: State) => void): Promise<void>;
+  /** True if queries should wait instead of failing with this error. A change is reported when that ends. */
+  isTransient(error: BaristaError): boolean;
+}

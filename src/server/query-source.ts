@@ -1,0 +1,106 @@
+import { BaristaError } from '../base/errors.js';
+import { compareKeys } from '../base/ids.js';
+import { isRefused, promised } from '../base/outcome.js';
+import { isReservedKey } from '../base/reserved-keys.js';
+import type { Cancel } from '../base/time.js';
+import type { Source, State, Stored } from '../client/query/source.js';
+import type { KeyEntry } from '../kv/core/ports.js';
+import type { Feed } from '../kv/feed/feed.js';
+import type { Feeds } from '../kv/feed/feeds.js';
+import type { KvOperation } from '../kv/machine/kv.js';
+
+interface Watcher {
+  readonly prefix: string;
+  readonly changed: (keys: Iterable<string> | null) => void;
+  /** Null until the next read opens it. */
+  feed: Feed | null;
+}
+
+/** A replica's claimed state, which has whole batches only, as the source of its indexes and live queries. */
+export class ReplicaSource implements Source {
+  readonly #feeds: Feeds;
+  readonly #watchers = new Set<Watcher>();
+
+  constructor(feeds: Feeds) {
+    this.#feeds = feeds;
+  }
+
+  watch(prefix: string, changed: Watcher['changed']): Cancel {
+    const watcher: Watcher = { prefix, changed, feed: null };
+    this.#watchers.add(watcher);
+    return () => {
+      this.#watchers.delete(watcher);
+      watcher.feed?.close();
+    };
+  }
+
+  async read(read: (state: State) => void): Promise<void> {
+    // The replica keeps serving between the steps that build an index, and between queries in a loop.
+    await new Promise((resolve) => setImmediate(resolve));
+    for (const watcher of this.#watchers) this.#drain(watcher);
+    if (!this.#feeds.core.reader.claimed.isReadable) return;
+    const unclaimed: string[] = [];
+    read(this.#stateAt(Date.now(), unclaimed));
+    for (const { prefix, feed } of unclaimed.length === 0 ? [] : this.#watchers) {
+      const keys = unclaimed.filter((key) => key.startsWith(prefix));
+      if (feed !== null && keys.length > 0) this.#feeds.awaitClaims(feed, keys);
+    }
+    await promised<void>((done) => this.#feeds.settle(done));
+  }
+
+  isTransient(): boolean {
+    return false;
+  }
+
+  /** Reports all changes so far. Throws while the replica cannot be read. */
+  #drain(watcher: Watcher): void {
+    const { prefix, changed, feed } = watcher;
+    const next = (from: Feed) => this.#feeds.next(from, Number.POSITIVE_INFINITY);
+    if (feed !== null) {
+      try {
+        for (let page = next(feed); page !== null; page = next(feed)) changed(page.changes.map(({ key }) => key));
+        return;
+      } catch {
+        // The feed has overflowed, or the replica has reopened its data.
+        feed.close();
+        watcher.feed = null;
+      }
+    }
+    watcher.feed = this.#feeds.follow({
+      prefixes: [prefix],
+      cursor: null,
+      keysOnly: true,
+      onChange: () => changed([]),
+    });
+    next(watcher.feed);
+    changed(null);
+  }
+
+  /** It adds the keys that it reads to `unclaimed` if a claim may change them. */
+  #stateAt(now: number, unclaimed: string[]): State {
+    const { claimed } = this.#feeds.core.reader;
+    const storedOf = (key: string, entry: KeyEntry<KvOperation>): Stored[] => {
+      if (isReservedKey(key)) return [];
+      if (claimed.hasUnclaimed(key, entry)) unclaimed.push(key);
+      const found = claimed.read(key, entry, now);
+      if (found === null) return [];
+      if (isRefused(found)) throw BaristaError.of(found.code, found.message);
+      return [{ key, value: found.value, isPending: false, expiresAt: found.expiresAt }];
+    };
+    return {
+      now,
+      getMany: (keys) => keys.flatMap((key) => storedOf(key, claimed.entryOf(key))),
+      scan: (_, { from, before }, reverse, limit) => {
+        const all: Stored[] = [];
+        const visit = (key: string, entry: KeyEntry<KvOperation>): boolean => {
+          const isInside = compareKeys(key, from) >= 0 && (before === null || compareKeys(key, before) < 0);
+          if (!isInside || all.length >= limit) return false;
+          all.push(...storedOf(key, entry));
+          return true;
+        };
+        claimed.walkRange(from, before, reverse, visit);
+        return all;
+      },
+    };
+  }
+}

@@ -62,12 +62,15 @@ export class Database {
         try {
           const requests = request((name) => transaction.objectStore(name));
           const errorOf = (it: IDBRequest | undefined) => (it?.readyState === 'done' ? it.error : null);
-          transaction.oncomplete = () => {
-            // A read can fail after its transaction has committed, if the file of a long value is missing.
-            const failed = requests.find((it) => it.readyState !== 'done' || it.error !== null);
-            if (failed === undefined) resolve(requests.map(({ result }) => result));
-            else reject(errorOf(failed) ?? new Error('a request did not end'));
+          const finish = (): void => {
+            // Chromium keeps a long value in a file, which it reads after the transaction has completed.
+            const late = requests.find(({ readyState }) => readyState !== 'done');
+            const error = requests.map(errorOf).find(Boolean);
+            if (error) reject(error);
+            else if (late === undefined) resolve(requests.map(({ result }) => result));
+            else late.onsuccess = late.onerror = finish;
           };
+          transaction.oncomplete = finish;
           transaction.onabort = () => {
             if (errorOf(requests[0])?.name === 'ConstraintError') resolve(null);
             else reject([transaction.error, ...requests.map(errorOf)].find(isFull) ?? transaction.error);

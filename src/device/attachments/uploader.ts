@@ -31,15 +31,23 @@ export class Uploader {
   #isRunning = false;
   #isDue = false;
   #pauseMs = PAUSE_MS;
+  /** True if a server lacks writes of the device, and so may lack content that was uploaded before. */
+  #offersAgain = false;
   /** The prefixes for which the cache was last evicted. */
   #evictedFor = '';
 
   constructor(core: DeviceCore, contents: Contents, http: ContentHttp, changed: () => void) {
     [this.#core, this.#contents, this.#http, this.#changed] = [core, contents, http, changed];
+    let wasBehind = false;
     core.subscribe(({ kind }) => {
-      if (kind !== 'closed') return this.wake();
-      clearTimeout(this.#timer);
-      http.close();
+      if (kind === 'closed') {
+        clearTimeout(this.#timer);
+        return http.close();
+      }
+      const isBehind = core.meta.mark < core.meta.confirmed || core.linkState.link === 'behind';
+      this.#offersAgain ||= isBehind && !wasBehind;
+      wasBehind = isBehind;
+      this.wake();
     });
   }
 
@@ -76,6 +84,7 @@ export class Uploader {
       error = toBaristaError(thrown, 'ERR_STORAGE');
     };
     try {
+      if (this.#offersAgain && this.#core.isLeader) await this.#queueAgain();
       for (const held of await this.queued()) {
         // One upload that fails must not hold up the others.
         if (this.#core.isLeader) await this.#send(held).catch(failed);
@@ -93,6 +102,16 @@ export class Uploader {
     // No event reports the end of another tab's upload.
     const isPolling = this.count > 0 && !this.#core.isLeader && this.#core.linkState.link === 'online';
     if (this.#isDue || error !== null || isPolling) this.wake();
+  }
+
+  /** Queues the cached content that the device wrote. A server that has it ends its upload at the first piece. */
+  async #queueAgain(): Promise<void> {
+    this.#offersAgain = false;
+    const queued = await this.queued();
+    for (const held of await this.#contents.list('e/')) {
+      if (held.stage === undefined || queued.some(({ id }) => id === held.id)) continue;
+      await this.#contents.queue({ ...held, stage: 'written' });
+    }
   }
 
   async #send(held: Held): Promise<void> {

@@ -99,6 +99,16 @@ export class AttachmentService {
     return { count, bytes, corrupt, missing: this.#replicator.missing, collected: this.#collector.collected };
   }
 
+  /** True if the key's value, a write in the log or a conflict refers to the content. */
+  isReferenced({ key, hash, size }: messages.AttachmentName): boolean {
+    const { storage, driver } = this.#parts;
+    const refers = (write: Parameters<typeof nameIn>[0] | null): boolean => {
+      const name = write?.key === key ? nameIn(write) : null;
+      return name?.hash === hash && name.size === size;
+    };
+    return refers(storage.base(key)) || storage.history(key).some(refers) || driver.retainedConflicts().some(refers);
+  }
+
   /** Resolves when nothing uses the storage or the files any more. */
   async close(): Promise<void> {
     clearTimeout(this.#timer);
@@ -149,18 +159,10 @@ export class AttachmentService {
     if (bytes !== null) return { bytes, received: name.size };
     this.#checkOpen();
     // A caller cannot make the replica fetch content that its key does not refer to.
-    if (this.#isReferenced(name)) this.#replicator.want(name);
+    if (this.isReferenced(name)) this.#replicator.want(name);
     // Two replicas that both miss the content would otherwise keep asking each other.
     if (!replicates) this.#replicator.hurry(name);
     return { bytes, received: await this.store.received(name) };
-  }
-
-  #isReferenced({ key, hash, size }: messages.AttachmentName): boolean {
-    const { storage } = this.#parts;
-    return [storage.base(key), ...storage.history(key)].some((write) => {
-      const name = write && nameIn(write);
-      return name?.hash === hash && name.size === size;
-    });
   }
 
   async #check(after: string | null): Promise<messages.CheckAttachmentsReply> {

@@ -11,6 +11,7 @@ import type { KvOperation } from '../../kv/machine/kv.js';
 import { systemClock, systemTimers } from '../../net/system.js';
 import type { AttachmentService } from '../attachments/service.js';
 import type { ServeDevicesOptions } from './api.js';
+import { attachmentsRoute } from './attachments.js';
 import { type Authenticate, authenticatorOf } from './authentication.js';
 import { Connections } from './connections.js';
 import { HttpError, sendError, statusOf, type WebGrant, type WebRoute } from './http.js';
@@ -72,10 +73,12 @@ export class WebEndpoint {
       validate,
     });
     this.#connections = new Connections(service, authenticate, devicesMax);
+    const route = new LocalRoute(host.driver.feeds.core.terms.cluster, host.service);
     // Each route serves the paths that begin with its name.
     this.#routes = new Map<string, WebRoute>([
       ['device', pollRoute(this.#connections)],
-      ['keys', keysRoute(new LocalRoute(host.driver.feeds.core.terms.cluster, host.service), validate)],
+      ['keys', keysRoute(route, validate)],
+      ['attachments', attachmentsRoute({ attachments: host.attachments, route, validate })],
     ]);
   }
 

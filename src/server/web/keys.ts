@@ -101,7 +101,7 @@ async function list(session: Session<Uint8Array>, call: WebCall, grant: WebGrant
   return ['application/json', Buffer.from(`{"entries":[${entries.join(',')}],"next":${JSON.stringify(next)}}\n`)];
 }
 
-function keyOf(path: string, grant: WebGrant, access: 'read' | 'write'): string {
+export function keyOf(path: string, grant: WebGrant, access: 'read' | 'write'): string {
   let key: string;
   try {
     // Node.js gives the bytes of an unencoded path as Latin-1.
@@ -120,14 +120,14 @@ function checkPermission(key: string, grant: WebGrant, access: 'read' | 'write')
   throw new BaristaError('ERR_DENIED', `${grant.user} may not ${access} ${key === '' ? 'all keys' : quoted(key)}`);
 }
 
-function checkParameters({ query }: WebCall, known: readonly string[]): void {
+export function checkParameters({ query }: WebCall, known: readonly string[]): void {
   const unknown = [...query.keys()].find((name) => !known.includes(name));
   if (unknown === undefined) return;
   const hint = known.length === 0 ? 'write a "?" in a key as %3F' : `the request takes ${known.join(', ')}`;
   throw new BaristaError('ERR_OPTION', `unknown parameter ${quoted(unknown)}; ${hint}`);
 }
 
-function integerOf({ query }: WebCall, name: string, max: number): number | undefined {
+export function integerOf({ query }: WebCall, name: string, max: number): number | undefined {
   const text = query.get(name);
   if (text === null) return undefined;
   if (/^[1-9]\d*$/.test(text) && Number(text) <= max) return Number(text);

@@ -52,3 +52,6 @@ export const GRANTED_PREFIXES_MAX = 1_024;
 export const JWKS_TIMEOUT_MS = 5_000;
 export const JWKS_CACHE_MS = 600_000;
 export const JWKS_PAUSE_MS = 30_000;
+/** The most requests for attachments in flight, in total and of one user. */
+export const TRANSFERS_MAX = 256;
+export const USER_TRANSFERS_MAX = 64;

@@ -1,6 +1,7 @@
 import { createCipheriv } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { createServer as createHttpServer } from 'node:http';
 import { connect as connectSocket, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -38,6 +39,16 @@ export async function client(...targets) {
   const connected = await connect({ endpoints: targets.map(at), attemptMs: 10_000 });
   onTestFinished(() => connected.close());
   return connected;
+}
+
+/** Serves devices of user ana. Her token `ana` may write photos and orders, and `reader` may only read them. */
+export async function webOf(served, access = {}) {
+  const server = createHttpServer();
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => void server.close().closeAllConnections());
+  const read = ['photo/', 'order/'];
+  const authorize = ({ token }) => ({ ana: { user: 'ana', write: read }, reader: { user: 'ana', read } })[token];
+  return { address: server.address(), devices: await served.serveDevices(server, { authorize, ...access }) };
 }
 
 export const photos = (store) => store.session({ timeoutMs: 60_000 }).attachments('photo/');

@@ -1,0 +1,162 @@
+import { pipeline } from 'node:stream/promises';
+import { BLOCK_BYTES } from '../../attachments/hashing.js';
+import { ATTACHMENT_BYTES_MAX, type AttachmentReference, isContent, REFERENCES } from '../../attachments/reference.js';
+import { BaristaError } from '../../base/errors.js';
+import { TTL_MS_MAX } from '../../base/limits.js';
+import { promised } from '../../base/outcome.js';
+import { quoted } from '../../base/printable.js';
+import type { Attachments } from '../../client/session/attachments.js';
+import { openSession } from '../../client/session/replica-session.js';
+import type { Route } from '../../client/session/route.js';
+import type { AttachmentName, ReadAttachmentReply } from '../../kv/core/messages/attachment.js';
+import type { AttachmentService } from '../attachments/service.js';
+import { checkMethod, HttpError, readBody, sendJson, type WebCall, type WebGrant, type WebRoute } from './http.js';
+import { checkParameters, integerOf, keyOf } from './keys.js';
+import { TRANSFERS_MAX, USER_TRANSFERS_MAX } from './limits.js';
+import type { Validator } from './validation.js';
+
+/** The types that no browser executes. Any other content is served as plain bytes. */
+const PASSIVE_TYPE =
+  /^(?:image\/(?:png|jpeg|gif|webp|avif|heic)|(?:audio|video)\/[\w.-]+|application\/pdf|text\/plain)$/i;
+const BYTES_TYPE = 'application/octet-stream';
+
+interface Parts {
+  readonly attachments: AttachmentService;
+  readonly route: Route;
+  readonly validate: Validator | undefined;
+}
+
+interface Host extends Parts {
+  readonly all: Attachments;
+}
+
+/** Serves `/attachments/KEY`, or `/attachments?key=KEY`, under the permissions of the key. */
+export function attachmentsRoute(parts: Parts): WebRoute {
+  const host = { ...parts, all: openSession(parts.route, { guarantees: [] }).attachments('') };
+  /** Each request in flight holds a few blocks of memory. */
+  const inFlight = new Set<{ readonly user: string }>();
+  return async (call) => {
+    checkMethod(call, 'GET', 'HEAD', 'PUT', 'PATCH');
+    const { request, path, query } = call;
+    const grant = await call.grant();
+    const isRead = request.method === 'GET' || request.method === 'HEAD';
+    const encoded = path.length > 1 ? path : `/${encodeURIComponent(query.get('key') ?? '')}`;
+    const key = keyOf(encoded, grant, isRead ? 'read' : 'write');
+    checkParameters(call, request.method === 'PUT' ? ['key', 'ttlMs'] : ['key', 'hash', 'size']);
+    const own = [...inFlight].filter(({ user }) => user === grant.user).length;
+    if (inFlight.size >= TRANSFERS_MAX || own >= USER_TRANSFERS_MAX) {
+      throw new BaristaError('ERR_OVERLOADED', 'too many attachments are being transferred');
+    }
+    const transfer = { user: grant.user };
+    inFlight.add(transfer);
+    try {
+      if (isRead) await sendContent(host, call, key);
+      else await (request.method === 'PUT' ? receiveWhole(host, call, key, grant) : receivePiece(host, call, key));
+    } finally {
+      inFlight.delete(transfer);
+    }
+  };
+}
+
+/** Stores a request's body, and then validates and writes its reference. */
+async function receiveWhole({ all, validate }: Host, call: WebCall, key: string, grant: WebGrant): Promise<void> {
+  const { request, response } = call;
+  const { 'content-type': type = '', 'content-length': length } = request.headers;
+  const header = ['if-match', 'if-none-match', 'content-encoding', 'content-range'].find(
+    (name) => name in request.headers,
+  );
+  if (header !== undefined) throw new BaristaError('ERR_OPTION', `the header ${header} is not supported`);
+  if (Number(length) > ATTACHMENT_BYTES_MAX) {
+    throw new HttpError(413, 'ERR_INVALID_VALUE', `an attachment has at most ${ATTACHMENT_BYTES_MAX} bytes`);
+  }
+  const ttlMs = integerOf(call, 'ttlMs', TTL_MS_MAX);
+  const lasting = ttlMs === undefined ? {} : { ttlMs };
+  // After a failure the rest is discarded, because closing the connection could keep the client from reading the error.
+  const reference = await all.upload(key, request.iterator({ destroyOnReturn: false }), { type }).catch((thrown) => {
+    request.resume();
+    throw thrown instanceof BaristaError ? thrown : new BaristaError('ERR_CONN', 'the client disconnected');
+  });
+  const operation = { kind: 'put', value: REFERENCES.encode(reference), ...lasting } as const;
+  if (validate !== undefined) await promised<void>((done) => validate([{ key, operation }], grant, done));
+  await all.references.put(key, reference, lasting);
+  sendJson(response, 200, reference);
+}
+
+function nameOf({ query }: WebCall, key: string): AttachmentName {
+  const name = { key, hash: query.get('hash') ?? '', size: countOf(query.get('size')) };
+  if (isContent(name)) return name;
+  throw new BaristaError('ERR_OPTION', 'hash must be 64 hexadecimal digits, and size at most 1 GiB');
+}
+
+function countOf(text: unknown): number {
+  return typeof text === 'string' && /^\d{1,15}$/.test(text) ? Number(text) : Number.NaN;
+}
+
+/** Continues the upload of content that the key refers to, so that the validation of the reference covers it. */
+async function receivePiece({ attachments }: Host, call: WebCall, key: string): Promise<void> {
+  const name = nameOf(call, key);
+  const offset = countOf(call.request.headers['upload-offset']);
+  if (Number.isNaN(offset)) throw new BaristaError('ERR_OPTION', 'the header Upload-Offset must be an integer');
+  const bytes = await readBody(call.request, BLOCK_BYTES);
+  if (!attachments.isReferenced(name))
+    throw new HttpError(409, 'ERR_GONE', `${quoted(key)} does not refer to this content`);
+  sendJson(call.response, 200, {
+    received: await attachments.store.write({ key, upload: null, content: name, offset, bytes }),
+  });
+}
+
+async function currentOf({ all }: Host, key: string): Promise<AttachmentReference> {
+  const reference = await all.references.get(key);
+  if (reference === undefined) throw new HttpError(404, 'ERR_NOT_FOUND', `the key ${quoted(key)} does not exist`);
+  return reference;
+}
+
+async function sendContent(host: Host, call: WebCall, key: string): Promise<void> {
+  const { request, response, query } = call;
+  const { hash, size, type } = query.has('hash')
+    ? { ...nameOf(call, key), type: BYTES_TYPE }
+    : await currentOf(host, key);
+  const etag = `"${hash}"`;
+  const range = (request.headers['if-range'] ?? etag) === etag ? rangeOf(call, size) : null;
+  const [start, end] = range ?? [0, size];
+  const read = async (offset: number): Promise<Uint8Array> => {
+    const asked = { name: { key, hash, size }, offset, bytesMax: Math.max(1, end - offset), replicates: false };
+    const { bytes, received } = await promised<ReadAttachmentReply>((done) =>
+      host.attachments.calls.readAttachment(asked, done),
+    );
+    if (bytes !== null) return bytes;
+    throw new BaristaError('ERR_NO_CONTENT', `the server has ${received} of the ${size} bytes of ${quoted(key)}`);
+  };
+  const first = await read(start);
+  const [essence = ''] = type.split(/ ?;/);
+  response.writeHead(range === null ? 200 : 206, {
+    'content-type': PASSIVE_TYPE.test(essence) ? essence : BYTES_TYPE,
+    'content-disposition': 'attachment',
+    'content-length': end - start,
+    'accept-ranges': 'bytes',
+    etag,
+    ...(range !== null && { 'content-range': `bytes ${start}-${end - 1}/${size}` }),
+  });
+  if (request.method === 'HEAD') return void response.end();
+  async function* pieces(): AsyncGenerator<Uint8Array> {
+    yield first;
+    for (let offset = start + first.length; offset < end; ) {
+      const bytes = await read(offset);
+      offset += bytes.length;
+      yield bytes;
+    }
+  }
+  // After the header, a failure can only break off the response, which `pipeline` does.
+  await pipeline(pieces(), response).catch(() => undefined);
+}
+
+/** Returns the start and the exclusive end of a single range; null for the whole content. */
+function rangeOf({ request, response }: WebCall, size: number): readonly [number, number] | null {
+  const [, first = '', last = ''] = /^bytes=(\d{0,15})-(\d{0,15})$/.exec(request.headers.range ?? '') ?? [];
+  if (first + last === '') return null;
+  const start = first === '' ? Math.max(0, size - Number(last)) : Number(first);
+  const end = first === '' || last === '' ? size : Math.min(Number(last) + 1, size);
+  if (start < end) return [start, end];
+  response.setHeader('content-range', `bytes */${size}`);
+  throw new HttpError(416, 'ERR_OPTION', `the range is outside the ${size} bytes of the attachment`);
+}

@@ -120,7 +120,7 @@ export interface Problem {
   readonly kind: 'refused' | 'lost' | 'unsure';
   readonly writes: readonly ProblemWrite[];
   readonly error: BaristaError;
-  /** The user whose device won the conflict; null for any other client or problem. */
+  /** The user whose device won the conflict; null for any other client or problem, and for a key that is not followed. */
   readonly wonBy: string | null;
   /** Makes the write again, as a new write, and dismisses the problem. */
   retry(): Promise<DeviceWrite>;

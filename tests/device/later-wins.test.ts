@@ -130,6 +130,16 @@ test('retrying a lost write restores it, and dismisses its conflict everywhere',
   expect([ana.problems, servers[1].get('note'), servers[1].losers()]).toEqual([[], 'Monday', []]);
 });
 
+test('a device that may not read a key learns that its write lost, but not to whom', async () => {
+  const { servers, ana, ben, write } = await cafe(['a']);
+  await write(ana, 'Monday');
+  await write(ben, 'Tuesday');
+  await ben.sync();
+  servers[0].grant.read = [];
+  await ana.sync();
+  expect(ana.problems).toMatchObject([{ kind: 'lost', wonBy: null, writes: [{ value: 'Monday' }] }]);
+});
+
 test('offline patches of different fields both apply, and those of one field conflict', async () => {
   const { world, servers, ana, ben } = await cafe(['a']);
   await ana.collection('order/', json()).merge('1', { drink: 'tea', table: 4 });

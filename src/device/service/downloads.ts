@@ -7,7 +7,7 @@ import type { AcceptStamp } from '../../kv/core/write.js';
 import type { Feed, FeedPage, FoundValue } from '../../kv/feed/feed.js';
 import { nextPageBytes, PAGE_BYTES_MAX, PAGE_BYTES_MIN } from '../protocol/limits.js';
 import type { Entry, StatePage, SyncRequest, Welcome, WireConflict } from '../protocol/messages.js';
-import { digestOf, toData } from '../protocol/values.js';
+import { digestOf, isUnder, toData } from '../protocol/values.js';
 import { readMark } from './marks.js';
 import type { Grant, ServiceContext } from './ports.js';
 import { bytesOfConflict, toWireConflict } from './requests.js';
@@ -136,7 +136,10 @@ export class Downloads {
     const time = Math.floor(clock.now());
     const { mark, refused } = readMark(state, client, time);
     const end = { cursor: { seen: [...cursor.seen.entries()], recent: cursor.recent }, mark, refused, time };
-    return [...lostPages(lost.map(toWireConflict)), { ...page, end }];
+    // The device may write keys that it may not read, and must not learn who else writes them.
+    const { prefixes } = this.#feed.request;
+    const conflicts = lost.map((it) => toWireConflict(isUnder(prefixes, it.key) ? it : { ...it, winner: null }));
+    return [...lostPages(conflicts), { ...page, end }];
   }
 }
 

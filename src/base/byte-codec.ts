@@ -65,7 +65,7 @@ export function utf8Length(text: string): number {
 const SLAB_BYTES = 8 * 1024;
 const SHARE_BYTES_MAX = 1024;
 /** The length in bytes up to which a loop copies faster than a call. */
-const LOOP_BYTES_MAX = 128;
+const LOOP_BYTES_MAX = 40;
 /** The alignment of each copy, so that numbers of any size can be read from its start. */
 const ALIGNED_BYTES = 8;
 
@@ -87,7 +87,7 @@ export class Slab {
   copyOf(bytes: Uint8Array, start = 0, length = bytes.length): Uint8Array {
     const copy = this.#allocate(length);
     if (length <= LOOP_BYTES_MAX) for (let at = 0; at < length; at++) copy[at] = bytes[start + at] as number;
-    else copy.set(bytes.subarray(start, start + length));
+    else copy.set(length === bytes.length ? bytes : bytes.subarray(start, start + length));
     return copy;
   }
 
@@ -152,19 +152,22 @@ export class ByteWriter {
   /** Writes an integer from 0 to 2^53 - 1 as a varint: 7 bits per byte, lowest first. For mostly small numbers. */
   number(value: number): void {
     this.#reserve(8);
-    let rest = value;
-    while (rest >= 0x80) {
-      this.#buffer[this.#end++] = (rest % 0x80) + 0x80;
-      rest = Math.floor(rest / 0x80);
-    }
-    this.#buffer[this.#end++] = rest;
+    const buffer = this.#buffer;
+    let end = this.#end;
+    let large = value;
+    // A bitwise operator takes the low 32 bits of any integer, and is much faster than `%` on a float.
+    for (; large > 0x7fff_ffff; large = Math.floor(large / 0x80)) buffer[end++] = large | 0x80;
+    let rest = large | 0;
+    for (; rest >= 0x80; rest >>= 7) buffer[end++] = rest | 0x80;
+    buffer[end++] = rest;
+    this.#end = end;
   }
 
   /** Writes an integer from 0 to 2^53 - 1 in 7 bytes. For mostly large numbers. */
   time(value: number): void {
     this.#reserve(TIME_BYTES);
     const buffer = this.#buffer;
-    let low = value % LOW_BITS;
+    let low = value >>> 0;
     let high = (value - low) / LOW_BITS;
     for (let i = 0; i < 4; i++, low >>>= 8) buffer[this.#end++] = low & 0xff;
     for (let i = 0; i < 3; i++, high >>>= 8) buffer[this.#end++] = high & 0xff;
@@ -249,6 +252,25 @@ export class ByteWriter {
   }
 }
 
+const NO_BYTES = new Uint8Array();
+
+/** The length in bytes up to which building an ASCII string in JavaScript is faster than a call into the runtime. */
+const SHORT_TEXT_BYTES = 32;
+/** A reusable array of each of these lengths. */
+const CHAR_CODES = Array.from({ length: SHORT_TEXT_BYTES + 1 }, (_, length) => Array.from({ length }, () => 0));
+
+/** Decodes a short ASCII string; null if the bytes are too many, or not ASCII. */
+function shortAsciiAt(bytes: Uint8Array, start: number, length: number): string | null {
+  if (length > SHORT_TEXT_BYTES) return null;
+  const codes = CHAR_CODES[length] as number[];
+  for (let at = 0; at < length; at++) {
+    const code = bytes[start + at] as number;
+    if (code > 0x7f) return null;
+    codes[at] = code;
+  }
+  return String.fromCharCode(...codes);
+}
+
 const newTexts = (): string[] => new Array<string>(TEXT_CACHE_SLOTS).fill('');
 
 /** The cache and slab shared by single-use readers, for which allocating their own would cost more than the read. */
@@ -257,7 +279,7 @@ const SHARED = { texts: newTexts(), slab: new Slab() };
 /** Reads data that a ByteWriter wrote. Throws a RangeError beyond the end. */
 export class ByteReader {
   readonly #texts: string[];
-  #bytes: Uint8Array = new Uint8Array();
+  #bytes: Uint8Array = NO_BYTES;
   #at = 0;
   #end = 0;
   readonly #slab: Slab;
@@ -283,6 +305,14 @@ export class ByteReader {
 
   number(): number {
     const bytes = this.#bytes;
+    // Up to four bytes fit a small integer, which avoids arithmetic on floats.
+    for (let at = this.#at, shift = 0, small = 0; shift < 28 && at < this.#end; shift += 7) {
+      const byte = bytes[at++] as number;
+      small |= (byte & 0x7f) << shift;
+      if (byte >= 0x80) continue;
+      this.#at = at;
+      return small;
+    }
     let value = 0;
     for (let factor = 1; ; factor *= 0x80) {
       if (this.#at >= this.#end || factor > 2 ** 49) throw new RangeError('unterminated varint');
@@ -368,6 +398,8 @@ export class ByteReader {
   }
 
   #textAt(start: number): string {
+    const short = shortAsciiAt(this.#bytes, start, this.#at - start);
+    if (short !== null) return short;
     const { buffer, byteOffset } = this.#bytes;
     return lossyTextOf(new Uint8Array(buffer, byteOffset + start, this.#at - start));
   }

@@ -420,7 +420,7 @@ export class BinaryWriter {
   i64(value: number): void {
     this.#reserve(8);
     this.#putI32(this.#at, Math.floor(value / 0x1_0000_0000));
-    this.#putI32(this.#at + 4, (value % 0x1_0000_0000) | 0);
+    this.#putI32(this.#at + 4, value | 0);
     this.#at += 8;
   }
 

@@ -8,8 +8,8 @@ export interface StorageLimits {
   /** The log growth that triggers a checkpoint. It bounds the startup time and the memory of the layers. */
   readonly checkpointLogBytes: number;
   /**
-   * The number of changed keys that also triggers a checkpoint. Entries copied from the table count towards the log
-   * size.
+   * The number of changed keys, or of decoded writes in their entries, that also triggers a checkpoint. Entries copied
+   * from the table count towards the log size.
    */
   readonly layerKeysMax: number;
   /** The maximum numbers of writes and of keys per checkpoint commit, which blocks the thread. */

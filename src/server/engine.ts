@@ -15,7 +15,11 @@ const FLAGS = [
 const MASTERED_FLAGS = process.versions.node.startsWith('20.') ? ['--interrupt-budget=500000'] : [];
 
 /** The maximum memory use, including buffers, at which a heap counts as small. */
-const SMALL_BYTES = 128 * 1024 * 1024;
+const SMALL_BYTES = 256 * 1024 * 1024;
+/** The garbage that a small heap may gather between full collections, and the bounds of that as a share of its size. */
+const GARBAGE_BYTES = 64 * 1024 * 1024;
+const GROWTH_PERCENT_MIN = 50;
+const GROWTH_PERCENT_MAX = 300;
 const POLL_MS = 1_000;
 
 /**
@@ -24,13 +28,22 @@ const POLL_MS = 1_000;
  */
 export function tuneEngine(hasMaster: boolean): void {
   for (const flag of hasMaster ? [...FLAGS, ...MASTERED_FLAGS] : FLAGS) setFlagsFromString(flag);
-  let wasSmall = false;
+  let current = 0;
   setInterval(() => {
     const { used_heap_size: objects, external_memory: buffers } = getHeapStatistics();
-    const isSmall = objects + buffers <= SMALL_BYTES;
-    // By default V8 runs a full collection about every 16 MB, which pauses every call several times a second while
-    // clients send large values. So a small heap may grow fourfold between collections.
-    if (isSmall !== wasSmall) setFlagsFromString(`--heap-growing-percent=${isSmall ? 300 : 0}`);
-    wasSmall = isSmall;
+    const percent = growthPercent(objects + buffers);
+    if (percent !== current) setFlagsFromString(`--heap-growing-percent=${percent}`);
+    current = percent;
   }, POLL_MS).unref();
+}
+
+/**
+ * How much a heap may grow between full collections; 0 leaves that to V8. For a small heap, V8 collects about every
+ * 16 MB while clients send large values, which pauses every call several times a second. At other times it lets the
+ * heap grow fourfold.
+ */
+function growthPercent(bytes: number): number {
+  if (bytes > SMALL_BYTES) return 0;
+  const percent = GROWTH_PERCENT_MIN * Math.round((100 * GARBAGE_BYTES) / bytes / GROWTH_PERCENT_MIN);
+  return Math.min(Math.max(percent, GROWTH_PERCENT_MIN), GROWTH_PERCENT_MAX);
 }

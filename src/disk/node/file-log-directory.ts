@@ -63,7 +63,8 @@ export class FileLogDirectory implements LogDirectory {
     const path = join(this.#path, name);
     return attempt('read', path, () => {
       const bytes = readFileSync(path);
-      return bytes.subarray(0, endOf(bytes));
+      // Views of a plain array are cheaper than those of a Buffer, and the replay makes one for each record.
+      return new Uint8Array(bytes.buffer, bytes.byteOffset, endOf(bytes));
     });
   }
 

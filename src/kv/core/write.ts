@@ -37,7 +37,7 @@ export interface Write<Op> extends AcceptStamp {
 }
 
 /** A write under construction. On Node.js 20, spreading an object and adding fields takes microseconds. */
-type Draft<Op> = { -readonly [Field in keyof Write<Op>]: Write<Op>[Field] };
+export type Draft<Op> = { -readonly [Field in keyof Write<Op>]: Write<Op>[Field] };
 
 /** Returns the write with these flags, and no metadata. */
 export function marked<Op>(write: Write<Op>, resubmitted: boolean, part: boolean): Write<Op> {

@@ -1,4 +1,4 @@
-import { bytesOf, textOf } from '../../base/byte-codec.js';
+import { bytesOf, type Slab, textOf } from '../../base/byte-codec.js';
 import { checkReads } from '../../base/checks.js';
 import { DEFAULT_LIMITS, TIME_MAX, TTL_MS_MAX } from '../../base/limits.js';
 import { exactUnder, nameOfExact } from './exact-procedures.js';
@@ -106,7 +106,7 @@ function bodyBytesMax(kind: number): number {
 }
 
 /** Returns an operation that shares no buffer with other data, copying it if necessary. */
-function detached(operation: KvOperation): KvOperation {
+function detached(operation: KvOperation, slab?: Slab): KvOperation {
   switch (operation.kind) {
     case 'delete':
     case 'increment':
@@ -114,12 +114,12 @@ function detached(operation: KvOperation): KvOperation {
     case 'setRemove':
       return operation;
     case 'append': {
-      const bytes = unshared(operation.bytes);
+      const bytes = unshared(operation.bytes, slab);
       return bytes === operation.bytes ? operation : { kind: 'append', bytes };
     }
     default: {
       // `expects` of a merge was copied when the merge was decoded.
-      const value = unshared(operation.value);
+      const value = unshared(operation.value, slab);
       if (value === operation.value) return operation;
       // Most operations are plain puts, and spreading a polymorphic object is slower.
       const isPlain = operation.kind === 'put' && operation.expires === undefined && operation.ttlMs === undefined;
@@ -135,9 +135,12 @@ function detached(operation: KvOperation): KvOperation {
 const HEAP_BYTES_MAX = 64;
 
 /** Returns the bytes in a buffer of their own. */
-function unshared(bytes: Uint8Array): Uint8Array {
+function unshared(bytes: Uint8Array, slab?: Slab): Uint8Array {
   const { length } = bytes;
-  if (length > HEAP_BYTES_MAX) return bytes.buffer.byteLength === length ? bytes : new Uint8Array(bytes);
+  if (length > HEAP_BYTES_MAX) {
+    if (bytes.buffer.byteLength === length) return bytes;
+    return slab === undefined ? new Uint8Array(bytes) : slab.copyOf(bytes);
+  }
   const copy = new Uint8Array(length);
   for (let at = 0; at < length; at++) copy[at] = bytes[at] as number;
   return copy;

@@ -368,7 +368,10 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
   #noteWrite(write: Write<Op>, isFirst: boolean): void {
     const run = this.#layers.live.run(write.origin);
     if (isFirst) run.insertInEntry(write);
-    else run.insert(write, write);
+    else {
+      run.insert(write, write);
+      this.#layers.live.decodedWrites += 1;
+    }
     this.#origins.add(write.origin);
     this.#size += 1;
     this.#highestTime = Math.max(this.#highestTime, write.acceptTime);
@@ -446,6 +449,7 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
     const writes = entry.history.splice(position, count);
     if (writes.length < count) throw new RangeError(`no write at position ${position + writes.length}`);
     for (const write of writes) this.#layers.live.run(write.origin).remove(write);
+    this.#layers.live.decodedWrites -= count;
     this.#size -= count;
     return writes;
   }
@@ -513,7 +517,9 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
     const { live } = this.#layers;
     // A key with a long history is rewritten in full, so the checkpoint waits until as much other data has changed.
     const due = Math.max(bytes, 2 * live.copiedBytesMax);
-    return this.#logBytes + live.copiedBytes >= due || live.entries.size >= keys;
+    if (this.#logBytes + live.copiedBytes >= due || live.entries.size >= keys) return true;
+    // After a failure, only the limits above delay the next attempt.
+    return this.#checkpointFailure === null && live.decodedWrites >= Math.max(keys, 2 * live.copiedWritesMax);
   }
 
   #commit(layer: Layer<Op>, meta: CheckpointMeta): void {

@@ -1,4 +1,4 @@
-import type { BytesPart } from '../../base/byte-codec.js';
+import { type BytesPart, Slab } from '../../base/byte-codec.js';
 import type { Origin } from '../../base/ids.js';
 import { BloomFilter, countBefore, hashOf, KeyTable, type SortedCursor, SortedMap } from '../../base/maps.js';
 import { STORAGE_LIMITS, type StorageLimits } from '../../disk/limits.js';
@@ -192,7 +192,10 @@ export class Layers<Op> {
     if (isEmpty(entry)) return noEntry();
     this.#live.copiedBytes += bytes;
     this.#live.copiedBytesMax = Math.max(this.#live.copiedBytesMax, bytes);
-    return position === 'bytes' ? this.#format.detached(entry) : { base: entry.base, history: [...entry.history] };
+    this.#live.decodedWrites += entry.history.length;
+    this.#live.copiedWritesMax = Math.max(this.#live.copiedWritesMax, entry.history.length);
+    if (position === 'bytes') return this.#format.detached(entry, this.#live.values);
+    return { base: entry.base, history: [...entry.history] };
   }
 
   /** Finds the entry of a key; null if there is none. */
@@ -401,6 +404,12 @@ export class Layer<Op> {
   copiedBytes = 0;
   /** The size of the largest of them. */
   copiedBytesMax = 0;
+  /** The number of writes that the entries hold as objects. Each takes several times the memory of its encoding. */
+  decodedWrites = 0;
+  /** The length of the longest history that was copied into this layer. */
+  copiedWritesMax = 0;
+  /** Holds the values of the copied entries, which are released together. */
+  readonly values = new Slab();
   #isPartlyStored: boolean;
   readonly #chunkLengthMax: number;
   readonly #sortedKeys: SortedKeys;
@@ -454,6 +463,8 @@ export class Layer<Op> {
   absorb(above: Layer<Op>): void {
     this.copiedBytes += above.copiedBytes;
     this.copiedBytesMax = Math.max(this.copiedBytesMax, above.copiedBytesMax);
+    this.decodedWrites += above.decodedWrites;
+    this.copiedWritesMax = Math.max(this.copiedWritesMax, above.copiedWritesMax);
     const moved = this.encoded.absorb(above.encoded);
     for (const key of above.entries.keys()) {
       const entry = above.entries.get(key) as Entry<Op> | number;
@@ -480,10 +491,17 @@ export class Layer<Op> {
   }
 }
 
-/** The maximum on-disk size of the entries in each half of the cache. */
+/** The maximum size of the entries in each half of the cache, as `weightOf` counts it. */
 const BYTES_MAX = 4 * 1024 * 1024;
+/** The approximate memory of a decoded write, without its key and value. */
+const DECODED_WRITE_BYTES = 512;
 /** Larger entries are not cached: one would evict many others, and the lookup is a small part of its cost. */
 const ENTRY_BYTES_MAX = 16 * 1024;
+
+/** The on-disk size of an entry, plus the memory of its further writes. The number of keys bounds that of the first. */
+function weightOf({ bytes, entry }: Found<unknown>): number {
+  return bytes + DECODED_WRITE_BYTES * Math.max(entry.history.length - 1, 0);
+}
 
 interface Keys {
   readonly size: number;
@@ -533,13 +551,13 @@ export class EntryCache<Op> {
 
   /** Caches an entry, which must not share memory with data that is not kept. */
   keep(found: Found<Op>): void {
-    if (this.#younger.size >= this.#limits.cachedKeysMax || this.#youngerBytes + found.bytes > BYTES_MAX) {
+    if (this.#younger.size >= this.#limits.cachedKeysMax || this.#youngerBytes + weightOf(found) > BYTES_MAX) {
       this.#older = this.#younger;
       this.#younger = new Map();
       this.#youngerBytes = 0;
     }
     this.#younger.set(found.key, found);
-    this.#youngerBytes += found.bytes;
+    this.#youngerBytes += weightOf(found);
   }
 
   /** Invalidates the keys in `changed`, iterating over the smaller of the two sets. */
@@ -549,7 +567,7 @@ export class EntryCache<Op> {
     const keys = changed.size < size ? changed.keys() : [...this.#younger.keys(), ...this.#older.keys()];
     for (const key of keys) {
       if (!changed.has(key)) continue;
-      this.#youngerBytes -= this.#younger.get(key)?.bytes ?? 0;
+      this.#youngerBytes -= weightOf(this.#younger.get(key) ?? NOTHING);
       this.#younger.delete(key);
       this.#older.delete(key);
     }

@@ -1,11 +1,11 @@
-import { ByteReader, type BytesPart, ByteWriter } from '../../base/byte-codec.js';
+import { ByteReader, type BytesPart, ByteWriter, type Slab } from '../../base/byte-codec.js';
 import { BaristaError } from '../../base/errors.js';
 import type { ClientId, Origin } from '../../base/ids.js';
 import { assert } from '../../base/outcome.js';
-import { readSummary, writeSummary } from '../../base/summary-codec.js';
+import { readSummary, type Summary, writeSummary } from '../../base/summary-codec.js';
 import type { CompactionState, ReplicaState } from '../core/ports.js';
 import { VersionVector } from '../core/version-vector.js';
-import { type AcceptStamp, type Causality, marked, type Write, withCausality, withOperation } from '../core/write.js';
+import { type AcceptStamp, type Draft, type Write, withOperation } from '../core/write.js';
 import type { EntryArena } from './entry-arena.js';
 
 /** The data that storage keeps for one key. */
@@ -149,12 +149,12 @@ export class RecordFormat<Op> {
         return { kind: 'insert', position: 0, write: this.#read(reader, key) };
       }
       case REMOVE:
-        return { kind: 'remove', position: reader.number(), key: reader.text(), count: 1 };
+        return { kind: 'remove', position: reader.number(), key: reader.uncachedText(), count: 1 };
       case REMOVE_MORE:
-        return { kind: 'remove', position: reader.number(), key: reader.text(), count: reader.number() };
+        return { kind: 'remove', position: reader.number(), key: reader.uncachedText(), count: reader.number() };
       case SETTLE_ABSENT:
       case SETTLE_PRESENT:
-        return { kind: 'settle', key: reader.text(), present: kind === SETTLE_PRESENT };
+        return { kind: 'settle', key: reader.uncachedText(), present: kind === SETTLE_PRESENT };
       case BASE: {
         const key = reader.text();
         return { kind: 'base', key, base: this.#read(reader, key) };
@@ -225,16 +225,16 @@ export class RecordFormat<Op> {
     }
   }
 
-  /** Returns the entry without shared buffers, so that it can be retained. */
-  detached({ base, history }: Entry<Op>): Entry<Op> {
+  /** Returns the entry without shared buffers other than those of `slab`, so that it can be retained. */
+  detached({ base, history }: Entry<Op>, slab?: Slab): Entry<Op> {
     return {
-      base: base === null ? null : this.#detached(base),
-      history: history.map((write) => this.#detached(write)),
+      base: base === null ? null : this.#detached(base, slab),
+      history: history.map((write) => this.#detached(write, slab)),
     };
   }
 
-  #detached(write: Write<Op>): Write<Op> {
-    const operation = this.#codec.detached(write.operation);
+  #detached(write: Write<Op>, slab?: Slab): Write<Op> {
+    const operation = this.#codec.detached(write.operation, slab);
     return operation === write.operation ? write : withOperation(write, operation);
   }
 
@@ -314,17 +314,18 @@ export class RecordFormat<Op> {
     writer.number(acceptTime - over.acceptTime);
   }
 
-  #readKnowledge(reader: ByteReader, acceptTime: number): Causality {
+  #readCausality(reader: ByteReader, write: Draft<Op>): void {
+    const { acceptTime } = write;
     const knows = reader.number();
-    return {
-      ...((knows & HAS_AFTER) === 0 ? {} : { after: acceptTime - reader.number() }),
-      ...((knows & HAS_OVER) === 0 ? {} : { over: this.#readOver(reader, acceptTime) }),
-      ...((knows & HAS_OVER_TOO) === 0 ? {} : { overToo: this.#readOverToo(reader, acceptTime) }),
-      ...((knows & REPLACED) === 0 ? {} : { replaced: true }),
-      ...((knows & HAS_SUMMARY) === 0
-        ? {}
-        : { summary: readSummary(reader, () => this.#dictionary.originAt(reader.number())) }),
-    };
+    if ((knows & HAS_AFTER) !== 0) write.after = acceptTime - reader.number();
+    if ((knows & HAS_OVER) !== 0) write.over = this.#readOver(reader, acceptTime);
+    if ((knows & HAS_OVER_TOO) !== 0) write.overToo = this.#readOverToo(reader, acceptTime);
+    if ((knows & REPLACED) !== 0) write.replaced = true;
+    if ((knows & HAS_SUMMARY) !== 0) write.summary = this.#readSummary(reader);
+  }
+
+  #readSummary(reader: ByteReader): Summary {
+    return readSummary(reader, () => this.#dictionary.originAt(reader.number()));
   }
 
   #readOverToo(reader: ByteReader, acceptTime: number): readonly AcceptStamp[] {
@@ -346,10 +347,11 @@ export class RecordFormat<Op> {
     const word = reader.number();
     if (word > KIND_WORD_MAX) throw new RangeError(`invalid write flags ${word}`);
     const operation = this.#codec.decode((word % PART) >>> 1, reader.bytes());
-    const write: Write<Op> = { origin, acceptTime, client, clientTime, key, operation };
-    if (word < PART && word % 2 === 0) return write;
-    const known = marked(write, word % 2 === 1, (word & PART) !== 0);
-    return word < KNOWS ? known : withCausality(known, this.#readKnowledge(reader, acceptTime));
+    const write: Draft<Op> = { origin, acceptTime, client, clientTime, key, operation };
+    if ((word & RESUBMITTED) !== 0) write.resubmitted = true;
+    if ((word & PART) !== 0) write.part = true;
+    if ((word & KNOWS) !== 0) this.#readCausality(reader, write);
+    return write;
   }
 
   #writeOrigins(origins: readonly Origin[]): void {
@@ -441,8 +443,8 @@ export interface OperationCodec<Op> {
   bodyOf(operation: Op): Uint8Array;
   /** Decodes an operation, which may keep `body`. Throws a RangeError if there is no such operation. */
   decode(kind: number, body: Uint8Array): Op;
-  /** Returns an operation that shares no buffer with other data, copying it if necessary. */
-  detached(operation: Op): Op;
+  /** Returns an operation that shares no buffer with other data, except in `slab`, copying it if necessary. */
+  detached(operation: Op, slab?: Slab): Op;
   /** The accept time at which the result of the operation expires; null if it never does. */
   expiresOf(operation: Op): number | null;
 }

@@ -159,6 +159,24 @@ test('a key with a long history is not written again for each of its writes', ()
   expect(many).toBeLessThan(some + 20);
 });
 
+test('few keys with many writes each are checkpointed like many keys, and one long history ever more rarely', () => {
+  const commitsFor = (keys: number, writes: number): number => {
+    const table = new MemoryTable();
+    const config = { directory: new FaultyDirectory(1), table, codec: kvOperationCodec, checksum };
+    const storage = new EagerStorage({ ...config, limits: { layerKeysMax: 100 } });
+    const operation = { kind: 'put', value: new Uint8Array(100).fill(7) } as const;
+    for (let i = 0; i < writes; i++) {
+      const rest = { client: `c${i}` as ClientId, clientTime: 1, key: `k${i % keys}`, operation };
+      storage.insert({ origin: originOf('a' as ReplicaId, 1), acceptTime: i + 1, ...rest }, Math.floor(i / keys));
+    }
+    expect(storage.history('k0').map((write) => write.operation)).toEqual(Array(writes / keys).fill(operation));
+    return table.commits;
+  };
+  expect(commitsFor(20, 80)).toBe(0);
+  expect(commitsFor(20, 200)).toBeGreaterThan(0);
+  expect(commitsFor(1, 1_000)).toBeLessThan(commitsFor(1, 250) + 5);
+});
+
 describe('a data directory on disk', () => {
   const folders: string[] = [];
   afterAll(() => {

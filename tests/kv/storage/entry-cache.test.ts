@@ -43,6 +43,14 @@ describe('the cache of entries', () => {
     expect(held(cache, once)).toHaveLength(0);
   });
 
+  test('holds fewer entries if they have several writes, which take more memory than their encoding', () => {
+    const cache = new EntryCache<null>();
+    const all = keys(10_000);
+    for (const key of all) cache.keep({ ...found(key), entry: { base: null, history: Array(10).fill(null) } });
+    expect(held(cache, all).length).toBeLessThan(2_000);
+    expect(cache.get('key-9999')).toBeDefined();
+  });
+
   test('is bounded in keys, and evicts those not read recently', () => {
     const cache = new EntryCache<null>();
     const all = keys(100_000);

@@ -12,6 +12,12 @@ const LOCK_FILE = 'lock.mdb';
 const FIRST_BYTES = 16 * 1024;
 
 /**
+ * The address space that is reserved for a file, which on Linux takes neither memory nor disk. A file that outgrows its
+ * mapping gets another one, and the pages of both count as resident.
+ */
+const MAP_BYTES_MIN = 256 * 1024 * 1024;
+
+/**
  * The longest key that is stored verbatim. LMDB allows 1,978 bytes, and ours have up to 4 KiB. A longer key is stored
  * as a prefix and a digest.
  */
@@ -127,6 +133,7 @@ function openRoot(path: string, options: RootDatabaseOptions): OpenedRoot {
     path,
     noSubdir: false,
     maxDbs: 4,
+    ...(process.platform === 'linux' ? { mapSize: MAP_BYTES_MIN } : {}),
     overlappingSync: false,
     // If enabled, each batch has a second promise, whose rejection on a failed commit cannot be handled.
     eventTurnBatching: false,

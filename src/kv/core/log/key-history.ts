@@ -10,6 +10,7 @@ import { VersionVector } from '../version-vector.js';
 import {
   type AcceptStamp,
   type Causality,
+  type Draft,
   hasSameStamp,
   nameOperation,
   type StampOrder,
@@ -520,7 +521,8 @@ export function causalityOf<Op, Value>(
     over = summaryOf(base, rules).anchor ?? undefined;
     for (const stamp of stampsOf(base)) if (over === undefined || order(stamp, over) > 0) last.raiseTo([stamp]);
   }
-  const overToo = Array.from(last.entries(), ([origin, acceptTime]) => ({ origin, acceptTime }));
+  const overToo: AcceptStamp[] = [];
+  if (last.size > 0) for (const [origin, acceptTime] of last.entries()) overToo.push({ origin, acceptTime });
   for (const stamp of inherited) {
     const there = history[positionOf(history, stamp, order)];
     const isHere = (there !== undefined && hasSameStamp(there, stamp)) || stamp.acceptTime <= (base?.acceptTime ?? 0);
@@ -529,11 +531,11 @@ export function causalityOf<Op, Value>(
   }
   // A patch always has `after`, which distinguishes it from one of an earlier edition.
   const known = isPatch ? Math.max(after, 1) : history.length === 0 ? 0 : after;
-  return {
-    ...(known > 0 ? { after: known } : {}),
-    ...(over === undefined ? {} : { over }),
-    ...(overToo.length === 0 ? {} : { overToo }),
-  };
+  const causality: Pick<Draft<Op>, keyof Causality> = {};
+  if (known > 0) causality.after = known;
+  if (over !== undefined) causality.over = over;
+  if (overToo.length > 0) causality.overToo = overToo;
+  return causality;
 }
 
 /** The writes that the client's last blind write before `end` was written over. That write is about to be pruned. */
@@ -619,6 +621,9 @@ export function overwrittenSince<Op, Value>(
 ): readonly number[] {
   const { machine, limits = CORE_LIMITS } = rules;
   const { keptBytesMax } = limits;
+  // Most histories are short, and have only small values.
+  if (history.length <= LIGHT_MAX && !history.some(({ operation }) => machine.sizeOf(operation) > keptBytesMax))
+    return NOTHING;
   const positions: number[] = [];
   const seenWrites = new SeenWrites();
   let behind = 0;

@@ -553,8 +553,10 @@ export class WriteLog<Op, Value> {
   /** Drops the values that writes at or after `from` have permanently overwritten. */
   #dropValues(key: string, from: number): void {
     const history = this.storage.history(key);
-    if (history.length < 2 || this.rules.readings !== undefined || !this.options.areMembersCurrent()) return;
-    for (const position of overwrittenSince(history, from, this.seen, this.rules)) {
+    if (history.length < 2 || this.rules.readings !== undefined) return;
+    const positions = overwrittenSince(history, from, this.seen, this.rules);
+    if (positions.length === 0 || !this.options.areMembersCurrent()) return;
+    for (const position of positions) {
       const write = history[position] as Write<Op>;
       this.exchange({ ...write, operation: this.rules.machine.emptied(write.operation), replaced: true }, position);
     }

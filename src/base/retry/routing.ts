@@ -62,9 +62,16 @@ export class Routing<Endpoint extends RoutedEndpoint, Reply> {
         ? -1
         : roundTripMs;
     };
-    const available = this.#eligible()
-      .filter(({ id, backoff }) => id !== null && backoff.untilMs <= nowMs)
-      .sort((a, b) => distance(a) - distance(b));
+    // An insertion sort: for a few endpoints, `sort` would allocate more than the rest of the call.
+    const available = this.#eligible().filter(({ id, backoff }) => id !== null && backoff.untilMs <= nowMs);
+    for (let next = 1; next < available.length; next++) {
+      const endpoint = available[next] as Endpoint;
+      let at = next;
+      for (; at > 0 && distance(available[at - 1] as Endpoint) > distance(endpoint); at--) {
+        available[at] = available[at - 1] as Endpoint;
+      }
+      available[at] = endpoint;
+    }
     return this.#step(this.#failover.round(available, time), time);
   }
 

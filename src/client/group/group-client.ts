@@ -103,7 +103,8 @@ export class GroupClient {
     const times = this.#times;
     const clientTime = times.begin();
     try {
-      const command = { client: this.#id, clientTime, answered: times.answered, action };
+      // Each attempt sets the budget in a copy, which is much faster if the field exists.
+      const command = { client: this.#id, clientTime, answered: times.answered, action, budgetMs: 0 };
       return await askMembers(this.route, 'agree', command, { what, deadline });
     } finally {
       times.end(clientTime);
@@ -184,13 +185,12 @@ class GroupSpace<V> {
     }
     const action = { kind: 'change', space: this.#space, changes } as const;
     const { index, result } = await this.client.propose(what, action, new Deadline(timeoutMs, signal));
-    if (result.kind === 'changed') return result.nodes.map((node) => ({ ...node, index }));
+    if (result.kind === 'changed') return result.nodes.map(({ path, version }) => ({ path, version, index }));
     throw new NodeError(changes[result.at]?.path ?? '', result.fault, result.version, index);
   }
 
-  protected async changeOne(what: string, change: NodeChange, options: GroupCallOptions): Promise<GroupChange> {
-    const [changed] = await this.change(what, [change], options);
-    return changed as GroupChange;
+  protected changeOne(what: string, change: NodeChange, options: GroupCallOptions): Promise<GroupChange> {
+    return this.change(what, [change], options).then(first);
   }
 
   protected write(kind: 'set' | 'put', path: string, value: V, version?: number, ttlMs?: number): NodeChange {
@@ -339,6 +339,10 @@ export class GroupKeys<V> extends GroupSpace<V> implements Keys<V> {
 /** Returns a client's tree and keys, with string values. */
 export function spacesFor(client: GroupClient): { readonly tree: Tree; readonly keys: Keys } {
   return { tree: new GroupTree(client, utf8), keys: new GroupKeys(client, utf8) };
+}
+
+function first(changes: readonly GroupChange[]): GroupChange {
+  return changes[0] as GroupChange;
 }
 
 function checkParts(parts: readonly { readonly kind: string }[], kinds: readonly string[]): void {

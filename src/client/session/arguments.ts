@@ -236,7 +236,7 @@ export class Deadline {
    * Runs `start` and resolves with its result. Rejects with ERR_TIMEOUT after `timeoutMs` or at the deadline, and with
    * ERR_ABORTED when the signal fires.
    */
-  run<T>(what: string, start: (done: Done<T>) => void, timeoutMs = this.leftMs): Promise<T> {
+  run<T>(what: string, start: (done: Done<T>) => void, timeoutMs = Number.POSITIVE_INFINITY): Promise<T> {
     const { signal } = this;
     const { leftMs } = this;
     const limitMs = Math.min(timeoutMs, leftMs);
@@ -293,7 +293,8 @@ export function checkedMs(name: string, ms: number): number {
  * the monotonic clock stops while the machine sleeps and the wall clock may be set back. So it never underestimates.
  */
 export function startStopwatch(): () => number {
-  const [startedAt, wall] = [performance.now(), Date.now()];
+  const startedAt = performance.now();
+  const wall = Date.now();
   return () => Math.max(performance.now() - startedAt, Date.now() - wall);
 }
 

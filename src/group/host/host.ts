@@ -564,18 +564,14 @@ export class GroupHost {
     // A witness receives commands without their bytes, up to the entry that removes it.
     if (command?.length === 0) this.#lacksData = true;
     if (command !== null && command.length > 0) {
-      const { events: changed, ...answer } = isSqlCommit(command)
-        ? this.#applySql(index, epoch, command)
-        : this.#state.apply(index, command);
-      events = changed;
+      const applied = isSqlCommit(command) ? this.#applySql(index, epoch, command) : this.#state.apply(index, command);
+      const answer = { index: applied.index, result: applied.result };
+      events = applied.events;
       if (this.#state.version > 1 && versionOfCommand(command) > 1) this.#appliedTimestamp(epoch);
       const proposed = this.#proposed.take(index);
       proposed?.done(proposed.epoch === epoch ? succeed(answer) : fail(NO_LEADER));
     }
-    this.#watches.applied(
-      index,
-      events.filter(({ space, path }) => !isReserved(space, path)),
-    );
+    this.#watches.applied(index, events.every(isVisible) ? events : events.filter(isVisible));
   }
 
   #appliedTimestamp(epoch: number): void {
@@ -729,6 +725,10 @@ export class GroupHost {
     this.#snapshot = { snapshot: compacted.snapshot, data: value };
     this.#store((storage) => storage.begin({ ...compacted, data: value }, (outcome) => void this.#isStored(outcome)));
   }
+}
+
+function isVisible({ space, path }: IndexedEvent): boolean {
+  return !isReserved(space, path);
 }
 
 function noLeader(cause?: BaristaError): BaristaError {

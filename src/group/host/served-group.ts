@@ -524,12 +524,12 @@ export class ServedGroup implements GroupService {
     });
   }
 
-  agree({ budgetMs, ...command }: ProposeRequest, done: Done<Answer>, principal?: Principal): void {
+  agree(command: ProposeRequest, done: Done<Answer>, principal?: Principal): void {
     const admitted = admit(command);
     if (!admitted.ok) return done(admitted);
     this.#withHost(done, (host) => {
       const error = reservedError(command, principal, () => host.nodes('keys').get(RECORD_KEY)?.value);
-      if (error === null) host.propose(admitted.value, budgetMs, done);
+      if (error === null) host.propose(admitted.value, command.budgetMs, done);
       else done(fail(error));
     });
   }

@@ -67,8 +67,7 @@ export function encodeCommand({ client, clientTime, answered, action }: ClientCo
 
 export function decodeCommand(bytes: Uint8Array): ClientCommand {
   const reader = new ByteReader(bytes);
-  const [client, clientTime, answered] = [reader.text(), reader.number(), reader.number()];
-  return { client, clientTime, answered, action: readAction(reader) };
+  return { client: reader.text(), clientTime: reader.number(), answered: reader.number(), action: readAction(reader) };
 }
 
 /** The version that a member must read to apply a client's or leader's command. A malformed one is skipped by any. */
@@ -93,7 +92,10 @@ function readAction(reader: ByteReader): Action {
   if (kind === 'expire') return { kind, now: reader.number() };
   const now = kind === 'timed change' ? reader.number() : null;
   const space = oneOf(SPACES, reader.number());
-  const changes = readList(reader, () => readChange(reader, now !== null));
+  const count = reader.number();
+  // Most commands have one change, and an array that starts empty over-allocates.
+  const changes = count === 0 ? [] : [readChange(reader, now !== null)];
+  while (changes.length < count) changes.push(readChange(reader, now !== null));
   return now === null ? { kind: 'change', space, changes } : { kind: 'change', space, changes, now };
 }
 

@@ -181,6 +181,8 @@ export class Nodes {
     index: number,
     now = 0,
   ): { readonly result: Changed; readonly events: readonly NodeEvent[] } {
+    const replaced = changes.length === 1 ? this.#replace(changes[0] as NodeChange, index) : null;
+    if (replaced !== null) return { result: { kind: 'changed', nodes: replaced }, events: replaced };
     this.#before = new Map();
     const nodes: { path: string; version: number }[] = [];
     for (const [at, change] of changes.entries()) {
@@ -193,6 +195,19 @@ export class Nodes {
       }
     }
     return { result: { kind: 'changed', nodes }, events: this.#events() };
+  }
+
+  /** The fast path for a new value of a permanent node, which needs no undo log. Returns null for any other change. */
+  #replace(change: NodeChange, index: number): readonly NodeEvent[] | null {
+    if (change.kind !== 'set' && (change.kind !== 'put' || change.ttlMs !== undefined)) return null;
+    const { path, value, version } = change;
+    const node = this.#nodes.get(path);
+    if (node === undefined || node.expires !== undefined || (version !== null && version !== node.version)) return null;
+    const bytes = this.#bytes + value.length - node.value.length;
+    if (bytes > this.#bytesMax) return null;
+    this.#bytes = bytes;
+    this.#nodes.set(path, updated(node, value, index));
+    return [{ path, version: node.version + 1 }];
   }
 
   /** Removes a session's ephemeral nodes, children first. */

@@ -31,7 +31,9 @@ export function writeEntry(writer: ByteWriter, { index, epoch, command, members 
 }
 
 export function readEntry(reader: ByteReader): Entry {
-  const [index, epoch, flags] = [reader.number(), reader.number(), reader.number()];
+  const index = reader.number();
+  const epoch = reader.number();
+  const flags = reader.number();
   const command = flags % 2 === 1 ? reader.bytes() : null;
   return { index, epoch, command, members: flags >= 2 ? readMembers(reader) : null };
 }

@@ -188,3 +188,32 @@ test.each(['', 'a', '/', '/a/', '/a//b', '/a/..'])('%j is not a valid path', (pa
   expect(wrongPath(path)).not.toBeNull(),
 );
 test.each(['/a', '/a b/é', '/.x'])('%j is a path', (path) => expect(wrongPath(path)).toBeNull());
+
+test('a write alone has the same effect as in a batch', () => {
+  const write = fc.record(
+    {
+      kind: fc.constantFrom('put', 'put', 'set'),
+      path: fc.constantFrom('a', 'b'),
+      value: fc.uint8Array({ maxLength: 12 }),
+      version: fc.option(fc.nat(3), { freq: 2 }),
+      ttlMs: fc.constant(50),
+    },
+    { requiredKeys: ['kind', 'path', 'value', 'version'] },
+  );
+  fc.assert(
+    fc.property(fc.array(write), (writes) => {
+      const [alone, batched] = [new Nodes(false, [], 16), new Nodes(false, [], 16)];
+      for (const [at, change] of writes.entries()) {
+        const one = alone.change([change], null, at + 1);
+        const { result, events } = batched.change([change, { kind: 'check', path: 'z', version: 0 }], null, at + 1);
+        const first = result.kind === 'changed' ? { ...result, nodes: result.nodes.slice(0, 1) } : result;
+        expect(one).toEqual({ result: first, events });
+        expect([alone.all(), alone.bytes, alone.nextExpiry]).toEqual([
+          batched.all(),
+          batched.bytes,
+          batched.nextExpiry,
+        ]);
+      }
+    }),
+  );
+});

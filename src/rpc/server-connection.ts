@@ -48,6 +48,12 @@ const READ_BYTES = 64 * 1024;
 /** The number of calls that a connection serves before checking whether others are waiting. */
 const TURN_CALLS = 16;
 
+/**
+ * The number of calls after which the first replies are sent without waiting for the rest. A client with a fixed number
+ * of calls in flight then works while the server does; otherwise the two would take turns.
+ */
+const EARLY_REPLY_CALLS = 32;
+
 interface ConnectionSettings {
   /** The table that holds the connection. */
   readonly table: Pick<ConnectionTable<TableEntry>, 'used' | 'holds' | 'isHalfFull'>;
@@ -243,6 +249,7 @@ export class ServerConnection implements Replier, TableEntry {
       while (!this.#isBlocked() && this.#nextFrame()) {
         served++;
         this.#serve();
+        if (served === EARLY_REPLY_CALLS) this.#outbound.flush();
         if (served % TURN_CALLS === 0 || this.#repliedBytes >= BATCH_BYTES_MAX) this.#askForTurn();
       }
     } catch (thrown) {

@@ -20,7 +20,7 @@ const MORE_WRITES = 50_000;
 
 async function ours(): Promise<number[]> {
   const dataDir = freshPath('a');
-  let server = await startServer({ id: 'a', dataDir });
+  let server = await startServer({ id: 'a', dataDir, isInstalled: true });
   await fill(server.connection, 'c', 0, KEYS);
   const times: number[] = [];
   for (let run = 0; run < RUNS; run++) {
@@ -29,7 +29,7 @@ async function ours(): Promise<number[]> {
     const opened: Server[] = [];
     times.push(
       await seconds(async () => {
-        opened.push(await startServer({ id: 'a', dataDir }));
+        opened.push(await startServer({ id: 'a', dataDir, isInstalled: true }));
         await checkHolds(opened[0] as Server, keyOf(run * MORE_WRITES));
       }),
     );

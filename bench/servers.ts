@@ -14,6 +14,7 @@ import { freshPath, killed, minded } from './scratch.js';
 /* Replicas in their own processes, started by the command that operators use. */
 
 const CLI = fileURLToPath(new URL('../src/cli/main.js', import.meta.url));
+const INSTALLED = fileURLToPath(new URL('../src/bin/main.cjs', import.meta.url));
 
 /** Long enough for any benchmark, such as a pull of millions of writes. */
 const PATIENCE_MS = 3_600_000;
@@ -37,6 +38,8 @@ export interface ServerSpec {
   readonly options?: readonly string[];
   /** Flags of Node, such as the size of the heap. */
   readonly nodeFlags?: readonly string[];
+  /** True to run the installed command as it is, with its code cache. `memory` is then unavailable. */
+  readonly isInstalled?: boolean;
   /** The command line to run; by default that of this checkout. */
   readonly program?: string;
 }
@@ -57,7 +60,10 @@ export interface Server {
 
 export async function startServer(spec: ServerSpec): Promise<Server> {
   const { id, dataDir, isCopy = false, antiEntropy = 'off', retryWindow = '10m', certificates, nodeFlags = [] } = spec;
-  const flags = ['--expose-gc', '--import', MEMORY_PROBE, ...nodeFlags];
+  const program =
+    spec.isInstalled === true
+      ? [INSTALLED]
+      : ['--expose-gc', '--import', MEMORY_PROBE, ...nodeFlags, spec.program ?? CLI];
   const options = ['--id', id, '--cluster', 'bench', '--anti-entropy', antiEntropy];
   options.push(...(isCopy ? ['--new-incarnation'] : ['--incarnation', '1']));
   options.push('--retry-window', retryWindow, ...(spec.options ?? []));
@@ -65,7 +71,7 @@ export async function startServer(spec: ServerSpec): Promise<Server> {
   const tls = certificates === undefined ? null : optionsOfReplica({ cert: certificates }, id);
   if (tls?.cert !== undefined) options.push('--tls-cert', tls.cert);
   const child = minded(
-    spawn(process.execPath, [...flags, spec.program ?? CLI, 'server', ...options, '--lifeline'], {
+    spawn(process.execPath, [...program, 'server', ...options, '--lifeline'], {
       stdio: ['pipe', 'pipe', 'pipe', 'ipc'],
     }),
   );

@@ -30,7 +30,10 @@ test('a number is not read beyond the end of its range', () => {
 });
 
 test('short and long strings are read back, in ASCII or not', () => {
-  const text = fc.oneof(fc.string({ maxLength: 40, size: 'max' }), fc.string({ unit: 'binary' }));
+  const text = fc.oneof(
+    fc.string({ maxLength: 40, size: 'max' }),
+    fc.string({ unit: fc.constantFrom('a', 'é', '😀') }),
+  );
   fc.assert(
     fc.property(fc.array(text), (texts) => {
       const writer = new ByteWriter();

@@ -274,7 +274,7 @@ function shortAsciiAt(bytes: Uint8Array, start: number, length: number): string 
 const newTexts = (): string[] => new Array<string>(TEXT_CACHE_SLOTS).fill('');
 
 /** The cache and slab shared by single-use readers, for which allocating their own would cost more than the read. */
-const SHARED = { texts: newTexts(), slab: new Slab() };
+const SHARED = { texts: /* @__PURE__ */ newTexts(), slab: /* @__PURE__ */ new Slab() };
 
 /** Reads data that a ByteWriter wrote. Throws a RangeError beyond the end. */
 export class ByteReader {

@@ -4,7 +4,7 @@ export type ErrorCode = keyof typeof CATALOGUE;
 
 export type ErrorReason = keyof typeof REASONS;
 
-export const ERROR_CODES = Object.keys(CATALOGUE) as readonly ErrorCode[];
+export const ERROR_CODES = /* @__PURE__ */ Object.keys(CATALOGUE) as readonly ErrorCode[];
 
 /** The codes whose remedy depends on the cause. */
 type SeveralCauses = {
@@ -62,9 +62,9 @@ export class BaristaError extends Error {
   }
 }
 
-/** Returns the default advice for a code. */
+/** Returns the default advice for a code. A device may not know its server's code, and a web page knows only a few. */
 export function adviceOf(code: ErrorCode): string {
-  return CATALOGUE[code].advice;
+  return CATALOGUE[code]?.advice ?? 'See docs/reference/errors.md in the package barista.';
 }
 
 export function isErrorCode(text: string): text is ErrorCode {

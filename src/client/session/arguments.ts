@@ -11,16 +11,11 @@ import { integerOf, membersOf } from '../../kv/machine/kv-folding.js';
 import type {
   BatchPart,
   CallOptions,
-  ConflictsOptions,
-  HistoryOptions,
   MergeOptions,
   Operation,
   PutOptions,
-  ReadManyOptions,
-  ScanOptions,
   SessionOptions,
   SetOperation,
-  WatchOptions,
 } from './calls.js';
 import { TIMEOUT_MS_MAX } from './limits.js';
 import type { ValueCodec } from './value-codec.js';
@@ -136,7 +131,6 @@ export const SESSION_OPTIONS: OptionNames<SessionOptions> = {
 
 export const CALL_OPTIONS: OptionNames<CallOptions> = { timeoutMs: true, signal: true, onMissing: true, waitMs: true };
 export const PUT_OPTIONS: OptionNames<PutOptions> = { ttlMs: true, ...CALL_OPTIONS };
-export const READ_MANY_OPTIONS: OptionNames<ReadManyOptions> = { onInvalid: true, ...CALL_OPTIONS };
 export const MERGE_OPTIONS: OptionNames<MergeOptions<unknown>> = {
   create: true,
   expects: true,
@@ -144,19 +138,6 @@ export const MERGE_OPTIONS: OptionNames<MergeOptions<unknown>> = {
   reads: true,
   ...CALL_OPTIONS,
 };
-export const SCAN_OPTIONS: OptionNames<ScanOptions> = {
-  prefix: true,
-  from: true,
-  before: true,
-  reverse: true,
-  limit: true,
-  cursor: true,
-  snapshot: true,
-  ...READ_MANY_OPTIONS,
-};
-export const WATCH_OPTIONS: OptionNames<WatchOptions> = { from: true, ...READ_MANY_OPTIONS };
-export const HISTORY_OPTIONS: OptionNames<HistoryOptions> = { after: true, limit: true, ...READ_MANY_OPTIONS };
-export const CONFLICTS_OPTIONS: OptionNames<ConflictsOptions> = { since: true, prefix: true, ...READ_MANY_OPTIONS };
 
 /** Throws ERR_INVALID_KEY if `text` is not a valid key. `what` names it in the message. */
 export function checkText(text: unknown, what = 'the key'): void {

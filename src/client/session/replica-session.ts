@@ -22,7 +22,6 @@ import { nameStamp } from '../../kv/core/write.js';
 import { type KvOperation, kvMachine } from '../../kv/machine/kv.js';
 import {
   CALL_OPTIONS,
-  CONFLICTS_OPTIONS,
   checkCollectionPrefix,
   checkedCodec,
   checkedMs,
@@ -35,7 +34,6 @@ import {
   decodeValue,
   encodeOperation,
   encodeParts,
-  HISTORY_OPTIONS,
   isJson,
   isOfCollection,
   MERGE_OPTIONS,
@@ -43,13 +41,10 @@ import {
   type OptionNames,
   operationOf,
   PUT_OPTIONS,
-  READ_MANY_OPTIONS,
-  SCAN_OPTIONS,
   SESSION_OPTIONS,
   set,
   ttlOption,
   utf8,
-  WATCH_OPTIONS,
 } from './arguments.js';
 import type { Attachments } from './attachments.js';
 import type {
@@ -99,6 +94,7 @@ import {
   WATCH_CHANGES,
   WATCH_TIMEOUT_MS,
 } from './limits.js';
+import { CONFLICTS_OPTIONS, HISTORY_OPTIONS, READ_MANY_OPTIONS, SCAN_OPTIONS, WATCH_OPTIONS } from './read-options.js';
 import type { Ask, AskOptions, Pin, Route } from './route.js';
 import { isInRange, positionOf } from './scan-range.js';
 import type { Session } from './session.js';

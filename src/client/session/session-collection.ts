@@ -3,15 +3,7 @@ import { replicaIdOf } from '../../base/ids.js';
 import { nameStamp } from '../../kv/core/write.js';
 import type { Queries } from '../query/queries.js';
 import { QueryableCollection } from '../query/queryable.js';
-import {
-  CONFLICTS_OPTIONS,
-  checkOptions,
-  checkPrefix,
-  checkText,
-  fullKey,
-  SCAN_OPTIONS,
-  WATCH_OPTIONS,
-} from './arguments.js';
+import { checkOptions, checkPrefix, checkText, fullKey } from './arguments.js';
 import { allOf } from './async-loop.js';
 import type {
   AcceptedWrite,
@@ -34,6 +26,7 @@ import type {
 } from './calls.js';
 import type { Collection, CollectionParts, CounterParts, Counters, FieldsOf, SetParts, Sets } from './collection.js';
 import { areOptions } from './collection-parts.js';
+import { CONFLICTS_OPTIONS, SCAN_OPTIONS, WATCH_OPTIONS } from './read-options.js';
 import { cursorWithin, encodeCursor, positionOf } from './scan-range.js';
 import type { Session } from './session.js';
 import type { ValueCodec } from './value-codec.js';

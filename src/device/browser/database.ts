@@ -162,7 +162,7 @@ function isFull(thrown: unknown): boolean {
 function final(cause: unknown): BaristaError | null {
   if ((cause as Error | null)?.name === 'VersionError') return outdated();
   if (!isFull(cause)) return null;
-  const advice = 'Free space on the device, or unfollow a prefix. Nothing was changed.';
+  const advice = 'Free space on the device. Nothing was changed.';
   return new BaristaError('ERR_STORAGE', "the browser's storage for this site is full", { cause, advice });
 }
 

@@ -1,6 +1,6 @@
 import { bytesOf, textOf, utf8Length } from '../../base/byte-codec.js';
 import { hasControlCharacter } from '../../base/checks.js';
-import { BaristaError, isErrorCode } from '../../base/errors.js';
+import { BaristaError, type ErrorCode } from '../../base/errors.js';
 import { hashText } from '../../base/hash.js';
 import { compareKeys } from '../../base/ids.js';
 import type { KvOperation } from '../../kv/machine/kv-operation.js';
@@ -103,7 +103,7 @@ export function toWireError({ code, message }: WireError): WireError {
 }
 
 export function fromWireError({ code, message }: WireError): BaristaError {
-  return BaristaError.of(isErrorCode(code) ? code : 'ERR_INTERNAL', message);
+  return BaristaError.of(/^ERR_[A-Z_]+$/.test(code) ? (code as ErrorCode) : 'ERR_INTERNAL', message);
 }
 
 /** True for a name that a device can have as its user. */

@@ -1,5 +1,5 @@
 import { bytesOf, textOf } from '../../base/byte-codec.js';
-import { jsonMergePatchExisting } from './exact-procedures.js';
+import { EXACT_PROCEDURES, jsonMergePatchExisting } from './exact-procedures.js';
 import type { Merge, MergeCall } from './merge.js';
 
 /*
@@ -101,17 +101,22 @@ function putWhere(holds: (reads: readonly (Uint8Array | undefined)[]) => boolean
 }
 
 export const BUILT_IN_PROCEDURES: readonly (readonly [name: string, merge: Merge])[] = [
+  ...EXACT_PROCEDURES,
   ['first-wins@1', firstWins],
   ['keep-both@1', keepBoth],
-  ['highest@1', extremum((a, b) => a > b)],
-  ['lowest@1', extremum((a, b) => a < b)],
-  ['json-merge-patch@1', jsonMergePatch],
   ['json-merge-patch-existing@1', jsonMergePatchExisting],
-  ['add-to-list@1', addToList],
-  ['first-free-slot@1', firstFreeSlot],
   ['if-there@1', putWhere((reads) => reads.every((read) => read !== undefined))],
   ['unless-there@1', putWhere((reads) => reads.every((read) => read === undefined))],
 ];
+
+/** The JSON procedures as in release 0.1.0. Only replicas need them, and the annotations keep them out of web pages. */
+export const INEXACT_PROCEDURES: ReadonlyMap<string, Merge> = /* @__PURE__ */ new Map([
+  ['highest@1', /* @__PURE__ */ extremum((a, b) => a > b)],
+  ['lowest@1', /* @__PURE__ */ extremum((a, b) => a < b)],
+  ['json-merge-patch@1', jsonMergePatch],
+  ['add-to-list@1', addToList],
+  ['first-free-slot@1', firstFreeSlot],
+]);
 
 function isObject(value: Json | undefined): value is { readonly [name: string]: Json } {
   return typeof value === 'object' && value !== null && !Array.isArray(value);

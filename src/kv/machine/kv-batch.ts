@@ -2,7 +2,7 @@ import { utf8Length } from '../../base/byte-codec.js';
 import { formatInteger } from '../../base/checks.js';
 import { BaristaError } from '../../base/errors.js';
 import { BATCH_BYTES_MAX, BATCH_PARTS_MAX } from '../../base/limits.js';
-import { kvOperationCodec } from './kv.js';
+import { bodyOf } from './kv-codec.js';
 import type { KvOperation } from './kv-operation.js';
 
 /** Checks that individually valid operations can form a batch. Returns the error, or null. */
@@ -27,7 +27,7 @@ export function checkParts(
       );
     }
     keys.add(key);
-    bytes += utf8Length(key) + kvOperationCodec.bodyOf(operation).length;
+    bytes += utf8Length(key) + bodyOf(operation).length;
   }
   if (bytes <= BATCH_BYTES_MAX) return null;
   return wrong(

@@ -28,7 +28,7 @@ const KINDS = {
 
 const NOTHING = new Uint8Array();
 
-function kindOf(operation: KvOperation): number {
+export function kindOf(operation: KvOperation): number {
   switch (operation.kind) {
     case 'put':
       return operation.expires === undefined ? KINDS.put : KINDS.expiringPut;
@@ -44,7 +44,7 @@ function kindOf(operation: KvOperation): number {
 }
 
 /** The data of the operation: bytes as they are, a set member in UTF-8, a number in decimal digits. */
-function bodyOf(operation: KvOperation): Uint8Array {
+export function bodyOf(operation: KvOperation): Uint8Array {
   switch (operation.kind) {
     case 'delete':
       return NOTHING;

@@ -3,7 +3,12 @@ import { compareKeys } from '../../base/ids.js';
 import { DEFAULT_LIMITS } from '../../base/limits.js';
 import type { Folding, Reading } from '../../base/state-machine.js';
 import type { KvOperation } from './kv-operation.js';
-import type { Procedures } from './procedures.js';
+import type { Merge } from './merge.js';
+
+export interface ProcedureFinder {
+  /** `isExact` is false for a merge whose result must be that of release 0.1.0. */
+  find(name: string, isExact: boolean): Merge | undefined;
+}
 
 const { valueBytesMax } = DEFAULT_LIMITS;
 const BUFFER_MIN = 64;
@@ -26,9 +31,9 @@ const ABSENT: Form = { kind: 'absent' };
 export class KvFolding implements Folding<KvOperation, Uint8Array> {
   #form: Form;
   #expires: number | null;
-  readonly #procedures: Procedures;
+  readonly #procedures: ProcedureFinder;
 
-  constructor(before: Uint8Array | undefined, expires: number | null, procedures: Procedures) {
+  constructor(before: Uint8Array | undefined, expires: number | null, procedures: ProcedureFinder) {
     this.#procedures = procedures;
     this.#form = before === undefined ? ABSENT : { kind: 'bytes', value: before };
     this.#expires = expires;

@@ -4,10 +4,11 @@ import { BaristaError } from '../../base/errors.js';
 import { Digest } from '../../base/hash.js';
 import { DEFAULT_LIMITS, TTL_MS_MAX } from '../../base/limits.js';
 import type { StateMachine } from '../../base/state-machine.js';
+import { INEXACT_PROCEDURES } from './built-in-procedures.js';
 import { EXACT_PROCEDURES } from './exact-procedures.js';
-import { kvOperationCodec } from './kv-codec.js';
+import { bodyOf, kindOf, kvOperationCodec } from './kv-codec.js';
 import { collide, dismissed, isPatch } from './kv-conflicts.js';
-import { KvFolding, membersOf } from './kv-folding.js';
+import { KvFolding, membersOf, type ProcedureFinder } from './kv-folding.js';
 import type { KvOperation, Lasting } from './kv-operation.js';
 import { isProcedureName, Procedures } from './procedures.js';
 
@@ -20,8 +21,6 @@ const NO_BYTES = new Uint8Array();
 /** The encoded size of a time to live and its expiry. */
 const TTL_BYTES = 16;
 
-const { kindOf, bodyOf } = kvOperationCodec;
-
 export { type KvOperation, kvOperationCodec };
 
 /**
@@ -30,9 +29,12 @@ export { type KvOperation, kvOperationCodec };
  * limit (docs/reference/guarantees.md, "Operations").
  */
 export function kvMachineWith(procedures: Procedures): StateMachine<KvOperation, Uint8Array> {
+  const finder: ProcedureFinder = {
+    find: (name, isExact) => (isExact ? undefined : INEXACT_PROCEDURES.get(name)) ?? procedures.find(name),
+  };
   return {
     isBlind: ({ kind }) => kind === 'put' || kind === 'delete' || kind === 'total',
-    begin: (before, expires) => new KvFolding(before, expires ?? null, procedures),
+    begin: (before, expires) => new KvFolding(before, expires ?? null, finder),
     accepted,
     reads: (operation) => (operation.kind === 'merge' ? operation.reads : undefined) ?? NO_KEYS,
     lacks: (operation) => {
@@ -52,11 +54,11 @@ export function kvMachineWith(procedures: Procedures): StateMachine<KvOperation,
       return operation.kind === 'setAdd' ? 'union' : operation.kind === 'putIfAbsent' ? 'seed' : 'other';
     },
     add: (value, by) => {
-      const folding = new KvFolding(value, null, procedures);
+      const folding = new KvFolding(value, null, finder);
       return Number.isSafeInteger(by) && folding.apply({ kind: 'increment', by }, 0) ? folding.value() : undefined;
     },
     union: (a, b) => {
-      const folding = new KvFolding(a, null, procedures);
+      const folding = new KvFolding(a, null, finder);
       for (const member of (b === undefined ? [] : membersOf(b)) ?? [null]) {
         const adding = member === null ? null : ({ kind: 'setAdd', member } as const);
         if (adding === null || !(folding.apply(adding, 0) || folding.isMet(adding))) return undefined;
@@ -112,8 +114,8 @@ function mayExpire(operation: KvOperation): operation is Extract<KvOperation, { 
   return operation.kind === 'put' || operation.kind === 'putIfAbsent';
 }
 
-/** The key-value state machine with only the built-in procedures. */
-export const kvMachine = kvMachineWith(new Procedures());
+/** The key-value state machine with only the built-in procedures. The annotations keep it out of web pages. */
+export const kvMachine = /* @__PURE__ */ kvMachineWith(/* @__PURE__ */ new Procedures());
 
 function sizeOf(operation: KvOperation): number {
   switch (operation.kind) {

@@ -1,5 +1,5 @@
 import { BUILT_IN_PROCEDURES } from './built-in-procedures.js';
-import { EXACT_PROCEDURES, exactUnder } from './exact-procedures.js';
+import { exactUnder } from './exact-procedures.js';
 import type { Merge } from './merge.js';
 
 /** `name@version`: a name of 1 to 64 lower-case letters, digits and hyphens, and a version from 1 to 999,999,999. */
@@ -13,9 +13,8 @@ export function isProcedureName(text: string): boolean {
 export class Procedures {
   readonly #known = new Map<string, Merge>(BUILT_IN_PROCEDURES);
 
-  /** Finds a procedure. If `isExact` is false, the built-in JSON procedures behave as in release 0.1.0. */
-  find(name: string, isExact = true): Merge | undefined {
-    return (isExact ? EXACT_PROCEDURES.get(name) : undefined) ?? this.#known.get(name);
+  find(name: string): Merge | undefined {
+    return this.#known.get(name);
   }
 
   /** Registers a procedure. Returns false if the name is taken, because the behaviour of a name never changes. */

@@ -29,8 +29,8 @@ export class DeterminismChecker extends Procedures {
     this.#copies.set(name, merge);
   }
 
-  override find(name: string, isExact = true): Merge | undefined {
-    const merge = super.find(name, isExact);
+  override find(name: string): Merge | undefined {
+    const merge = super.find(name);
     if (merge === undefined) return undefined;
     return (call) => {
       const first = merge(call);

@@ -148,6 +148,10 @@ test('every option of a replica and of a cluster can be a setting', async () => 
       'postgres-tls-key',
       'resqlite',
       'sql',
+      'web',
+      ...'host allow-origin allow-host read write open validate validate-timeout refuse-resend devices-max tls-cert tls-key jwt-secret-file jwt-key jwt-jwks jwt-issuer jwt-audience jwt-clock-tolerance'
+        .split(' ')
+        .map((name) => `web-${name}`),
     ].sort(),
   );
 
@@ -163,6 +167,7 @@ test('every option of a replica and of a cluster can be a setting', async () => 
     postgresDirect: false,
     resqlite: false,
     baristaSql: false,
+    web: [],
     json: true,
   };
   expect(await run(withFile('cluster'), { config: 'base-port: 7001\ndata-dir: d\njson: true\n' })).toEqual(cluster);

@@ -39,7 +39,8 @@ export interface DecodedValue {
 /** One operation of a write. */
 export interface ProposedChange {
   readonly key: string;
-  readonly kind: Exclude<KvOperation['kind'], 'total'>;
+  /** `dismiss` removes a conflict of the key from the list, and leaves its value unchanged. */
+  readonly kind: Exclude<KvOperation['kind'], 'total'> | 'dismiss';
   /** The value of a put, putIfAbsent or merge, or the bytes of an append. */
   readonly value: DecodedValue | undefined;
   /** The amount of an increment. */

@@ -8,6 +8,7 @@ import { isReservedKey } from '../../base/reserved-keys.js';
 import type { BatchPart } from '../../kv/core/messages/messages.js';
 import type { Feeds } from '../../kv/feed/feeds.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
+import { dismissed } from '../../kv/machine/kv-conflicts.js';
 import type { DecodedValue, ProposedChange, ValidateWrite } from './api.js';
 import { isPromise, withinTime } from './hooks.js';
 import type { WebGrant } from './http.js';
@@ -65,14 +66,15 @@ function changeOf(
   { key, operation }: BatchPart<KvOperation>,
   get: (key: string) => DecodedValue | undefined,
 ): ProposedChange {
+  const isDismissal = dismissed(operation) !== null;
   const bytes = 'value' in operation ? operation.value : 'bytes' in operation ? operation.bytes : undefined;
   return {
     key,
-    kind: operation.kind === 'total' ? 'put' : operation.kind,
-    value: bytes && decoded(bytes),
+    kind: isDismissal ? 'dismiss' : operation.kind === 'total' ? 'put' : operation.kind,
+    value: bytes === undefined || isDismissal ? undefined : decoded(bytes),
     by: 'by' in operation ? operation.by : undefined,
     member: 'member' in operation ? operation.member : undefined,
-    procedure: 'procedure' in operation ? operation.procedure : undefined,
+    procedure: 'procedure' in operation && !isDismissal ? operation.procedure : undefined,
     ttlMs: 'ttlMs' in operation ? operation.ttlMs : undefined,
     get current() {
       return get(key);

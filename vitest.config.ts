@@ -12,6 +12,7 @@ const FILES = readdirSync('tests', { recursive: true, encoding: 'utf8' })
 const SLOW = [
   'tests/cli/escapes.test.ts',
   'tests/client/query/property.test.ts',
+  'tests/device/fuzz.test.ts',
   'tests/gateways/barista-sql/failures.test.ts',
   'tests/gateways/metadr/members.test.ts',
   'tests/group/host/large.test.ts',
@@ -34,6 +35,7 @@ const SLOW = [
   'tests/rpc/hostile-input.test.ts',
   'tests/rpc/slow-links.test.ts',
   'tests/search/property/',
+  'tests/server/access/web.test.ts',
   'tests/server/attachments/',
   'tests/server/web/limits.test.ts',
   'tests/server/web/processes.test.ts',

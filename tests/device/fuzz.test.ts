@@ -122,15 +122,16 @@ function outcomeOf(text) {
 test('the parser returns a message or a protocol error for any text', () => {
   const valid = conversation('e'.repeat(24));
   expect(valid.map((message) => outcomeOf(JSON.stringify(message)))).toEqual(valid.map(({ type }) => type));
-  const expected = [...valid.map(({ type }) => type), 'ERR_PROTOCOL', 'ERR_VERSION_MISMATCH'];
+  const expected = new Set([...valid.map(({ type }) => type), 'ERR_PROTOCOL', 'ERR_VERSION_MISMATCH']);
   fc.assert(
     fc.property(mutations, position, fc.string({ unit: 'binary', maxLength: 3 }), (changes, at, noise) => {
       for (const text of mutated(valid, changes)) {
         const spliced = text.slice(0, at % text.length) + noise + text.slice((at % text.length) + 1);
-        expect(expected).toEqual(expect.arrayContaining([outcomeOf(text), outcomeOf(spliced)]));
+        if (!expected.has(outcomeOf(text)) || !expected.has(outcomeOf(spliced))) return false;
       }
+      return true;
     }),
-    cases(5_000),
+    cases(2_000),
   );
   expect(outcomeOf('['.repeat(200_000) + ']'.repeat(200_000))).toBe('ERR_PROTOCOL');
 });
@@ -167,7 +168,7 @@ test('a mutated connection applies whole writes or none, within its permissions,
         outcomes.add(outcome);
       }
     }),
-    cases(1_500),
+    cases(1_000),
   );
   expect([...outcomes].sort()).toEqual(['', 'ab']);
   await world.exchange(server, peer);

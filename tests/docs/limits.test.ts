@@ -5,6 +5,7 @@ import * as session from '../../src/client/session/limits.js';
 import { CORE_LIMITS } from '../../src/kv/core/limits.js';
 import { DEFAULT_SETTINGS, RENEWALS_MAX } from '../../src/kv/driver/settings.js';
 import * as rpc from '../../src/net/limits.js';
+import * as web from '../../src/server/web/limits.js';
 
 const MIB = 1024 * 1024;
 const HOUR_MS = 3_600_000;
@@ -35,6 +36,12 @@ test.each([
   ['Tombstones', CORE_LIMITS.tombstonesMax],
   ['Conflicts after', CORE_LIMITS.conflictsMax, CORE_LIMITS.conflictBytesMax / MIB],
   ['Age of a conflict', CORE_LIMITS.conflictMsMax / 24 / HOUR_MS],
+  ['Connected devices', web.DEVICES_MAX_DEFAULT],
+  ['Memory for their partial', web.DEVICES_BYTES_MAX / MIB, web.UNSENT_BYTES_MAX / MIB],
+  ['Unauthenticated connections', web.PENDING_MAX, web.PENDING_BYTES_MAX / MIB, web.PENDING_AGE_MS / 1_000],
+  ['Poll |', web.POLL_HOLD_MS / 1_000, web.POLL_BYTES / 1024],
+  ['Requests to `/keys`', web.API_REQUESTS_MAX, web.API_BYTES_MAX / MIB],
+  ['HTTP connections without', web.IDLE_SOCKETS_MAX, web.KEEP_ALIVE_MS / 1_000],
   ['Keys compared', CORE_LIMITS.compareKeys],
 ])('docs/reference/limits.md has the limits of the code: %s', (name, ...limits) => {
   const page = readFileSync(new URL('../../docs/reference/limits.md', import.meta.url), 'utf8');

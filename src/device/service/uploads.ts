@@ -79,6 +79,8 @@ export class Uploads<G extends Grant> {
         if (refused.length >= REFUSALS_MAX) throw behind('the device has not stored its last refusals yet');
         const entry: Refusal = [write.number, refusal.code, refusal.message.slice(0, REFUSAL_LENGTH_MAX)];
         const error = this.#accept(write, [], stored, [...refused, entry]);
+        // Only a replica that may write all keys may write a mark.
+        if (error?.code === 'ERR_DENIED') throw error.told('a restricted replica cannot accept writes of devices');
         if (error !== null) throw error;
         counts.refused += 1;
       }

@@ -132,7 +132,9 @@ function remoteKeys(address: string, log: Log): JWTVerifyGetKey {
   return async (header, token) => {
     if (performance.now() >= pausedUntil || remote.jwks() === undefined) {
       try {
-        return await remote(header, token);
+        const key = await remote(header, token);
+        pausedUntil = 0;
+        return key;
       } catch (thrown) {
         if (thrown instanceof errors.JWKSNoMatchingKey || thrown instanceof errors.JWKSMultipleMatchingKeys)
           throw thrown;

@@ -116,11 +116,16 @@ test('a replica with certificates serves no devices without an access rule', asy
   await expect((await shop.open('a')).serveDevices(await httpServer())).rejects.toThrow('no authentication');
 });
 
-test('devices cannot exceed the permissions of a limited replica', async () => {
+test('a restricted replica accepts requests within its prefixes, and leaves the writes of devices pending', async () => {
   const shop = new Shop();
   const replica = await shop.open('a', [], { web: { listen: 0, open: true } });
-  await shop.grant(replica, 'replica', 'a', { grants: { write: ['till/'], replicate: [''] } });
-  for (const use of Object.values(WRITES)) {
-    expect([await use(replica.web, ['ana'], 'till/'), await use(replica.web, ['ana'], 'menu/')]).toEqual([true, false]);
-  }
+  await shop.grant(replica, 'replica', 'a', { grants: { replicate: ['till/'] } });
+  expect([await WRITES.put(replica.web, [], 'till/'), await WRITES.put(replica.web, [], 'menu/')]).toEqual([
+    true,
+    false,
+  ]);
+  const device = await deviceAt(replica.web);
+  await device.collection('till/').put('1', 'v');
+  await eventually(() => expect(device.status.error?.message).toContain('restricted replica'));
+  expect([await device.collection('till/').get('k'), device.status.pending, device.problems]).toEqual(['v', 1, []]);
 });

@@ -61,7 +61,9 @@ export async function httpServer(listener) {
 /** Unlike `fetch`, sends the path and all headers as they are. */
 export async function call(url, path, { method = 'GET', token, headers = {}, body, send = request, ...more } = {}) {
   const all = { ...(token && { authorization: `Bearer ${token}` }), ...headers };
-  const [response] = await once(send(url, { path, method, headers: all, agent: false, ...more }).end(body), 'response');
+  const sent = send(url, { path, method, headers: all, agent: false, ...more });
+  // The upload of a refused body may outlast the test.
+  const [response] = await once(sent.on('error', () => {}).end(body), 'response');
   const bytes = Buffer.concat(await response.toArray());
   const json =
     response.headers['content-type'] === 'application/json' && bytes.length > 0 ? JSON.parse(bytes) : undefined;

@@ -13,6 +13,7 @@ const SLOW = [
   'tests/cli/escapes.test.ts',
   'tests/client/query/property.test.ts',
   'tests/device/fuzz.test.ts',
+  'tests/docs/examples/order-pad.test.ts',
   'tests/gateways/barista-sql/failures.test.ts',
   'tests/gateways/metadr/members.test.ts',
   'tests/group/host/large.test.ts',

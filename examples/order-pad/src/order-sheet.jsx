@@ -1,0 +1,80 @@
+import { useKey, useQuery } from 'barista/react';
+import { useEffect, useRef, useState } from 'react';
+import { money, totalOf } from './cafe.js';
+
+/** Edits one order. Each change is saved at once, and the changes of other waiters appear as they arrive. */
+export function OrderSheet({ cafe, id, onClose, onGone, children }) {
+  const { data: order, loading } = useKey(cafe.orders, id);
+  const { data: menu = [] } = useQuery(cafe.menu, { index: 'position' });
+  const [draft, setDraft] = useState(null);
+  const dialog = useRef(null);
+  const isOpen = order?.state === 'open';
+
+  useEffect(() => {
+    if (isOpen) dialog.current.showModal();
+  }, [isOpen]);
+  // This waiter or another has paid or cancelled the order.
+  useEffect(() => {
+    if (isOpen || loading) return;
+    dialog.current.close();
+    onGone();
+    onClose();
+  });
+
+  const saveNote = async () => {
+    if (draft === null) return;
+    await cafe.note(id, draft.trim());
+    setDraft((current) => (current === draft ? null : current));
+  };
+  const total = isOpen ? totalOf(order) : 0;
+
+  return (
+    <dialog ref={dialog} aria-labelledby="table" onCancel={saveNote} onClose={onClose}>
+      {isOpen && (
+        <>
+          <form method="dialog" className="title">
+            <h2 id="table">Table {order.table}</h2>
+            <button type="submit">Done</button>
+          </form>
+          {children}
+          <ul className="menu">
+            {menu.map(({ key: name, value: { cents } }) => {
+              const count = order.lines[name]?.count ?? 0;
+              return (
+                <li key={name} data-ordered={count > 0}>
+                  <span>
+                    {name} <small>{money(cents)}</small>
+                  </span>
+                  <button
+                    type="button"
+                    aria-label={`Remove ${name}`}
+                    onClick={() => count > 0 && cafe.add(id, name, cents, -1)}
+                  >
+                    −
+                  </button>
+                  <output aria-label={name}>{count}</output>
+                  <button type="button" aria-label={`Add ${name}`} onClick={() => cafe.add(id, name, cents, 1)}>
+                    +
+                  </button>
+                </li>
+              );
+            })}
+          </ul>
+          <label>
+            Note
+            <input
+              value={draft ?? order.note}
+              maxLength={200}
+              onChange={(event) => setDraft(event.target.value)}
+              onBlur={saveNote}
+              onKeyDown={(event) => event.key === 'Enter' && saveNote()}
+            />
+          </label>
+          <button type="button" className="primary" onClick={() => (total > 0 ? cafe.pay(id) : cafe.cancel(id))}>
+            {total > 0 ? `Take payment · ${money(total)}` : 'Cancel order'}
+          </button>
+        </>
+      )}
+    </dialog>
+  );
+}

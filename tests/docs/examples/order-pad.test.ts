@@ -1,0 +1,117 @@
+import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import type { Browser } from 'playwright-core';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { hasChromium, launchChromium } from '../../support/browser.js';
+import { isLong } from '../../support/length.js';
+import { pictureOf, signIn, startPad, temporaryFolder } from './order-pad.js';
+
+const PICTURE = 'examples/order-pad/screenshot.png';
+const sizeOf = (png) => `${png.readUInt32BE(16)}x${png.readUInt32BE(20)}`;
+
+describe.skipIf(!hasChromium)('the order pad', () => {
+  let browser: Browser;
+  beforeAll(async () => {
+    browser = await launchChromium();
+  });
+  afterAll(() => browser?.close());
+
+  test('two waiters work offline, by touch and by keyboard, and settle conflicts', async () => {
+    const port = await startPad(['examples/order-pad/server.mjs', temporaryFolder()]);
+    const [ana, bo] = [await signIn(browser, port, 'Ana'), await signIn(browser, port, 'Bo', 'dark')];
+    await ana.tap('4', 'Add Espresso', 'Add Espresso', 'Done', '2', 'Add Flat white', 'Done');
+    await ana.tap('5', 'Add Green tea', 'Done', '6', 'Add Lemonade', 'Done');
+    await bo.shows('.ticket .total', ['€5.00', '€3.80', '€3.00', '€3.50']);
+
+    // The page loads without a network, and keeps its unsent changes.
+    await ana.page.waitForFunction(() => navigator.serviceWorker.controller !== null);
+    for (const waiter of [ana, bo]) await waiter.setOnline(false);
+    await ana.tap('Table 4', 'Add Croissant', 'Add Croissant', 'Done', 'Table 5', 'Take payment · €3.00');
+    await ana.tap('1', 'Add Lemonade', 'Add Carrot cake', 'Done');
+    await ana.shows('.sync', ['Offline · 6 to send']);
+    await ana.page.reload();
+    await ana.shows('.sync', ['Offline · 6 to send']);
+    await ana.shows('.ticket h3', [
+      'Table 4 Not sent €10.60',
+      'Table 2 €3.80',
+      'Table 6 €3.50',
+      'Table 1 Not sent €7.70',
+    ]);
+    const offline = await ana.page.screenshot();
+
+    for (const name of ['Table 6', 'Take payment · €3.50', 'Table 4', 'Add Flat white']) await bo.press(name);
+    await bo.page.getByLabel('Note').fill('Oat milk');
+    await bo.page.keyboard.press('Escape');
+    await bo.shows('.ticket:first-child .lines', ['2 × Espresso 1 × Flat white Oat milk']);
+    await bo.shows(':focus', ['Table 4']);
+    await bo.tap('Table 4');
+    await bo.button('Take payment · €8.80').waitFor();
+    const editing = await bo.page.screenshot();
+    await bo.tap('Done');
+
+    // Ana reconnects last, but Bo's change was made later. Both payments count.
+    for (const waiter of [bo, ana]) await waiter.setOnline(true);
+    await ana.shows('.problem h2', ['Bo also changed table 4']);
+    await ana.shows('.version .lines', ['2 × Espresso 2 × Croissant', '2 × Espresso 1 × Flat white Oat milk']);
+    await ana.shows('.shift', ['Ana · €6.50 taken today']);
+    await bo.shows('.shift', ['Bo · €6.50 taken today']);
+    await bo.shows('.problem', []);
+    const conflict = await ana.page.screenshot();
+    await ana.press('Use mine');
+    await ana.shows('.problem', []);
+    await bo.shows('.ticket:first-child .lines', ['2 × Espresso 2 × Croissant']);
+
+    // This time Bo loses, after his change has reached the server. He keeps Ana's.
+    await ana.setOnline(false);
+    await bo.tap('Table 2', 'Add Espresso', 'Done');
+    await bo.shows('.ticket:nth-child(2) h3', ['Table 2 €6.30']);
+    await ana.tap('Table 2', 'Add Green tea', 'Done');
+    await ana.setOnline(true);
+    await bo.shows('.problem h2', ['Ana also changed table 2']);
+    await bo.page.setViewportSize({ width: 320, height: 568 });
+    expect(await bo.page.evaluate(() => document.documentElement.scrollWidth)).toBe(320);
+    await bo.tap('Keep this');
+    await bo.shows('.problem', []);
+    for (const waiter of [ana, bo]) await waiter.shows('.ticket .total', ['€10.60', '€6.80', '€7.70']);
+
+    const picture = await pictureOf(browser, [
+      ['Ana takes orders offline.', offline],
+      ['Bo changes the same order.', editing],
+      ['Back online, Ana settles the conflict.', conflict],
+    ]);
+    // Pixels depend on the machine's fonts, so only `npm run golden` replaces the picture.
+    if (expect.getState().snapshotState._updateSnapshot === 'all') writeFileSync(PICTURE, picture);
+    expect(sizeOf(readFileSync(PICTURE))).toBe(sizeOf(picture));
+  });
+
+  /** Copies the example into a project that has the packages installed. */
+  function project() {
+    const folder = temporaryFolder();
+    cpSync('examples/order-pad', join(folder, 'order-pad'), { recursive: true });
+    mkdirSync(join(folder, 'node_modules'));
+    symlinkSync(resolve('.'), join(folder, 'node_modules/barista'));
+    for (const name of ['react', 'react-dom', 'vite']) {
+      symlinkSync(resolve('node_modules', name), join(folder, 'node_modules', name));
+    }
+    return folder;
+  }
+
+  test('a copy runs beside the installed package, and has what a browser needs to install it', async () => {
+    const { page } = await signIn(browser, await startPad(['order-pad/server.mjs'], project()), '<b>Cy</b>');
+    expect(await page.locator('.shift a').textContent()).toBe('<b>Cy</b>');
+    const session = await page.context().newCDPSession(page);
+    const { errors, data } = await session.send('Page.getAppManifest');
+    const { display, icons } = JSON.parse(data);
+    expect([errors, display]).toEqual([[], 'standalone']);
+    const sizes = icons.map(({ src }) => sizeOf(readFileSync(`examples/order-pad/public${src}`)));
+    expect(sizes).toEqual(['192x192', '512x512']);
+    const { installabilityErrors } = await session.send('Page.getInstallabilityErrors');
+    expect(installabilityErrors.filter(({ errorId }) => errorId !== 'in-incognito')).toEqual([]);
+  });
+
+  test.runIf(isLong)('--dev serves the sources, which work under StrictMode', async () => {
+    const cy = await signIn(browser, await startPad(['order-pad/server.mjs', '--dev'], project()), 'Cy');
+    await cy.tap('3', 'Add Espresso', 'Take payment · €2.50');
+    await cy.shows('.shift', ['Cy · €2.50 taken today']);
+  });
+});

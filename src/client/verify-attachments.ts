@@ -17,14 +17,14 @@ export interface AttachmentCheck {
 }
 
 /**
- * Has a replica hash the content of its attachments. Missing content gets `budgetMs` to arrive from a peer. A replica of
- * an earlier release has none to check.
+ * Has a replica hash the content of its attachments. Missing content gets `budgetMs` to arrive from a peer. Resolves to
+ * null for a replica of an earlier release, which stores no content.
  */
 export async function checkAttachments(
   replica: ReplicaConnection,
   budgetMs: number,
   timeoutMs: number,
-): Promise<AttachmentCheck> {
+): Promise<AttachmentCheck | null> {
   let intact = 0;
   const absent: AttachmentName[] = [];
   try {
@@ -42,6 +42,7 @@ export async function checkAttachments(
     if (after !== null) return { intact, missing: absent.map(({ key }) => key) };
   } catch (thrown) {
     if (toBaristaError(thrown).code !== 'ERR_UNKNOWN_METHOD') throw thrown;
+    return null;
   }
   const until = performance.now() + budgetMs;
   const missing: string[] = [];

@@ -73,7 +73,15 @@ export async function verifyReplicas(options: VerifyOptions): Promise<Report> {
     const checks = await Promise.all(
       replicas.map(({ connection }) => checkAttachments(connection, replicationTimeoutMs, timeoutMs)),
     );
-    const attachments = (checks[0]?.intact ?? 0) + (checks[0]?.missing.length ?? 0);
+    const first = checks.find((check) => check !== null);
+    const attachments = (first?.intact ?? 0) + (first?.missing.length ?? 0);
+    for (const [i, { status }] of replicas.entries()) {
+      if (checks[i] !== null || attachments === 0) continue;
+      skip(
+        `the attachments of replica ${printable(status.origin)}`,
+        new BaristaError('ERR_UNKNOWN_METHOD', 'it stores no content'),
+      );
+    }
     const noContent = replicas.flatMap(({ status }, i) =>
       (checks[i]?.missing ?? []).map((key) => ({ replica: status.origin, key })),
     );

@@ -130,6 +130,8 @@ test('a released replica passes the reference on, and fetches the content once i
   const both = await client(old, a);
   await until(() => both.endpoints.every(({ id }) => id !== null));
   expectBytes(await (await photos(both).get('1')).bytes(), noise(100));
+  const verified = await barista(['verify', '--at', at(a)]);
+  expect(verified).toMatchObject({ exitCode: 2, stderr: expect.stringContaining('the attachments of replica old') });
   await old.kill();
   await server(CLI, [...words, '--attachment-grace', '1s']);
   await until(() => contentsIn(dataDir).length === 1);

@@ -163,6 +163,8 @@ test('a device sends its content again to a server that was restored without it'
   const restart = async (options) => {
     state.a = await replica('a', options);
     state.web = await webOf(state.a);
+    // Meanwhile the device may have connected to the old HTTP server, which no longer answers.
+    state.link.cut();
   };
   await (await pad.collection('order/').put('1', 'tea')).accepted();
   await state.a.close();

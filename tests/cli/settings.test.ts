@@ -95,6 +95,7 @@ test('every option of a replica and of a cluster can be a setting', async () => 
     clock: 'logical',
     'anti-entropy': 'off',
     heartbeat: '30s',
+    'attachment-grace': '48h',
     'max-drift': '1s',
     'retry-window': '1s',
     history: 'whole',

@@ -111,7 +111,7 @@ async function untilStreaming(port: number): Promise<void> {
 }
 
 /** Starts a PostgreSQL without Barista, on a local port. */
-async function startPlain(
+export async function startPlain(
   { program, runsAs }: Installation,
   name: string,
   settings: Readonly<Record<string, string>> = {},

@@ -33,6 +33,7 @@ const BENCHES = [
   'metrics',
   'pgbench',
   'tpcc',
+  'hub',
   'release',
 ];
 

@@ -335,6 +335,15 @@ export const CATALOGUE = {
     when: 'The bundle is incremental, and depends on writes that this replica does not have.',
     advice: 'Nothing was imported. Import the earlier bundles first, or export a full bundle without --since.',
   },
+  ERR_ENGINE: {
+    when: 'The database behind a hub is unreachable, or rejected a statement.',
+    advice: 'Check the database and the URL in --engine. Sites keep their changes, and send them when it is back.',
+  },
+  ERR_HUB: {
+    when: 'A hub is not initialized, has no such site or feed, or holds writes that a replica is missing.',
+    advice: '`barista hub status` lists the sites, their feeds and their problems.',
+    several: true,
+  },
   ERR_INTERNAL: {
     when: 'An internal invariant was violated.',
     advice: 'This is a bug in Barista; please report it with this message.',

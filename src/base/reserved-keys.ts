@@ -1,8 +1,11 @@
 import { MARK_KEYS } from './device-id.js';
 import { PERMISSION_KEYS } from './principal.js';
 
+/** The prefix of a site's records about its hub. */
+export const HUB_KEYS = '\u0000hub/';
+
 /** The prefixes of Barista's own records. They are reserved in the store and in the keys of a group alike. */
-const PREFIXES: readonly string[] = [PERMISSION_KEYS, '\u0000postgres/', MARK_KEYS];
+const PREFIXES: readonly string[] = [PERMISSION_KEYS, '\u0000postgres/', HUB_KEYS, MARK_KEYS];
 
 /** Returns the reserved prefix that a key starts with; undefined for an ordinary key. */
 export function reservedPrefixOf(key: string): string | undefined {

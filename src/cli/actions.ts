@@ -30,6 +30,10 @@ export const actions: Actions = {
     const { makeCertificates } = await import('./admin/certs-run.js');
     process.stdout.write(makeCertificates(request));
   },
+  async hub(request) {
+    const { runHub } = await import('./hub/hub-run.js');
+    return runHub(request);
+  },
   async repair(request) {
     const { runRepair } = await import('./server/repair-run.js');
     return runRepair(request);

@@ -37,6 +37,7 @@ const SECTIONS: Readonly<Record<string, readonly string[]>> = {
   'Use a Raft group (strongly consistent):': ['group', 'group-keys', 'tree', 'sql', 'postgres'],
   'Back up and transfer data:': ['backup', 'restore', 'dump', 'load', 'export', 'import'],
   'Maintain a cluster:': ['link', 'unlink', 'retire', 'verify', 'compact', 'log', 'repair'],
+  'Connect many clusters:': ['hub'],
   'Control access:': ['certs', 'user', 'limit'],
   'Test and simulate:': ['master', 'sim', 'check'],
   'Compatibility with other systems:': ['metadr', 'metadr-server', 'resqlite'],

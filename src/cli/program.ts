@@ -8,6 +8,7 @@ import { describeFailure } from './failure.js';
 import { addMetadrCommand, addMetadrServerCommand, type MetadrServerRequest } from './gateways/metadr-command.js';
 import { addResqliteCommand } from './gateways/resqlite-command.js';
 import { arrangeHelp, HELP_LAYOUT } from './help.js';
+import { addHubCommand, type HubRequest } from './hub/hub-command.js';
 import { addClientCommands } from './kv/client-commands.js';
 import type { ClientRequest } from './kv/client-request.js';
 import { advisedAt } from './kv/command-advice.js';
@@ -31,6 +32,8 @@ export interface Actions {
   server(options: ServerOptions): Promise<void>;
   cluster(request: ClusterRequest): Promise<void>;
   certs(request: CertsRequest): Promise<void>;
+  /** Runs a command of a hub. Returns the exit status, 0 once a worker is listening. */
+  hub(request: HubRequest): Promise<number>;
   /** Repairs a data directory. Returns the exit status. */
   repair(request: RepairRequest): Promise<number>;
   /** Runs simulations. Returns the exit status. */
@@ -81,6 +84,9 @@ export async function runProgram(typed: readonly string[], actions: Actions, scr
   let status = 0;
   addRepairCommand(program, async (request) => {
     status = await actions.repair(request);
+  });
+  addHubCommand(program, async (request) => {
+    status = await actions.hub(request);
   });
   addSimCommand(program, async (request) => {
     status = await actions.sim(request);

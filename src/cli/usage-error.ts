@@ -140,7 +140,7 @@ function tooManyArguments(command: Command): Explanation {
 }
 
 /** Quotes a word for a shell if necessary. */
-function inShell(word: string): string {
+export function inShell(word: string): string {
   return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
 }
 

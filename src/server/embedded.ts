@@ -114,6 +114,15 @@ export interface OpenOptions {
   readonly sql?: boolean;
   /** Serves devices and the HTTP API: a port on localhost, `host:port`, or options. Default: no web port. */
   readonly web?: number | string | WebOptions;
+  /**
+   * The workers of a hub, each as `host:port` or as a `wss://` URL. The replica sends the cluster's changes there, and
+   * applies the hub's feeds. `cluster` is the site's name. Default: none.
+   */
+  readonly hub?: readonly string[];
+  /** The site's token, from `barista hub add`. Default: the certificate in `tls` identifies the site. */
+  readonly hubToken?: string;
+  /** The CA of the workers' certificates, as a file path or a PEM string. Default: the system's CAs. */
+  readonly hubCa?: string;
   /** Merge procedures to register at startup. */
   readonly procedures?: readonly AnyProcedure[];
   /**
@@ -145,6 +154,9 @@ const OPEN_OPTIONS: OptionNames<OpenOptions> = {
   order: true,
   sql: true,
   web: true,
+  hub: true,
+  hubToken: true,
+  hubCa: true,
   procedures: true,
   log: true,
 };
@@ -225,6 +237,7 @@ export async function openReplica(options: OpenOptions): Promise<EmbeddedReplica
     order: options.order === undefined ? undefined : oneOf('order', options.order, ORDER_NAMES),
     sql: options.sql === true,
     web: webOf(options.web),
+    hub: options.hub === undefined ? undefined : { workers: options.hub, token: options.hubToken, ca: options.hubCa },
     procedures,
     log,
     // `close` never rejects.
@@ -292,6 +305,9 @@ function checkTypes(options: OpenOptions): void {
     throw new BaristaError('ERR_OPTION', `dataDir must be a string, not ${kindName(dataDir)}`);
   }
   if (typeof sql !== 'boolean') throw new BaristaError('ERR_OPTION', `sql must be a boolean, not ${kindName(sql)}`);
+  if (options.hub === undefined && (options.hubToken ?? options.hubCa) !== undefined) {
+    throw new BaristaError('ERR_OPTION', 'hubToken and hubCa require hub');
+  }
   if (!Array.isArray(peers)) throw new BaristaError('ERR_OPTION', `peers must be an array, not ${kindName(peers)}`);
   if (!Array.isArray(procedures)) {
     throw new BaristaError('ERR_OPTION', `procedures must be an array, not ${kindName(procedures)}`);

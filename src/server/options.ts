@@ -1,6 +1,7 @@
 import type { Address } from '../base/address.js';
 import type { BaristaSqlPorts } from '../gateways/barista-sql/start.js';
 import type { OrderName } from '../group/raft/election-policy.js';
+import type { HubOptions } from '../hub/site/options.js';
 import type { TlsOptions } from '../net/tls/options.js';
 import type { DataOptions } from './data.js';
 import type { LogLevel } from './log.js';
@@ -44,6 +45,8 @@ export interface ServerOptions extends DataOptions {
   readonly baristaSql?: BaristaSqlPorts | undefined;
   /** The port for devices and the HTTP API; absent: none. */
   readonly web?: WebPortOptions | undefined;
+  /** The hub that receives the cluster's changes; absent: none. */
+  readonly hub?: HubOptions | undefined;
   /** Modules that export merge procedures. */
   readonly procedureFiles: readonly string[];
   /** The server's certificates; null: no encryption and no authentication. */

@@ -15,6 +15,8 @@ import type { GroupDatabases, Locate } from '../group/host/ports.js';
 import { ServedGroup } from '../group/host/served-group.js';
 import type { RunningPostgres } from '../group/postgres/postgres.js';
 import type { OrderName } from '../group/raft/election-policy.js';
+import type { HubOptions } from '../hub/site/options.js';
+import type { Uplink } from '../hub/site/uplink.js';
 import { type Answering, withAnswers } from '../kv/core/calls.js';
 import type { Status } from '../kv/core/messages/admin.js';
 import { PROTOCOL_VERSION } from '../kv/core/messages/messages.js';
@@ -97,6 +99,8 @@ export interface ReplicaOptions extends DataOptions {
   readonly baristaSql?: BaristaSqlPorts | undefined;
   /** The port for devices and the HTTP API; absent: none. */
   readonly web?: WebPortOptions | undefined;
+  /** The hub that receives the cluster's changes; absent: none. */
+  readonly hub?: HubOptions | undefined;
   readonly log: Log;
   readonly metrics?: Metrics;
   /** Called on a shutdown request over the network. */
@@ -139,6 +143,8 @@ export interface RunningReplica {
   readonly web: Web | null;
   /** Loads the web modules on first use. */
   openWeb(): Promise<Web>;
+  /** The connection to the hub; null if there is none. */
+  readonly uplink: Uplink | null;
   origin(): Origin;
   status(done: Done<Status>): void;
   access(): Access;
@@ -228,6 +234,7 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
   let resqlite: CallListener | null = null;
   let baristaSql: RunningBaristaSql | null = null;
   let web: Web | null = null;
+  let uplink: Uplink | null = null;
   let stalls: StallWatch | null = null;
   let keeper: LinkKeeper | null = null;
   // A script may initialize a group from the replicas that its master runs.
@@ -279,7 +286,12 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
     driver.status((outcome) => {
       if (!outcome.ok) return done(outcome);
       const { notices = [], ...rest } = outcome.value;
-      const all = [...(disk?.notice == null ? [] : [disk.notice]), ...(control?.notices() ?? []), ...notices];
+      const all = [
+        ...(disk?.notice == null ? [] : [disk.notice]),
+        ...(control?.notices() ?? []),
+        ...(uplink?.notices ?? []),
+        ...notices,
+      ];
       const devices = web && { devices: web.counts().connected, ...(web.url !== null && { web: web.url }) };
       done(succeed({ ...rest, notices: all, ...access(), ...devices }));
     });
@@ -299,6 +311,7 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
     metadr?.close();
     resqlite?.close();
     baristaSql?.close();
+    uplink?.close();
     stalls?.close();
     keeper?.close();
     driver.close();
@@ -386,6 +399,10 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
       }
     }
     if (options.web !== undefined) await (await openWeb()).listen(options.web);
+    if (options.hub !== undefined) {
+      const { Uplink } = await import('../hub/site/uplink.js');
+      uplink = new Uplink(options.hub, { driver, certificates, log });
+    }
   } catch (thrown) {
     await new Promise<void>((resolve) => close(resolve));
     throw thrown;
@@ -404,6 +421,7 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
       return web;
     },
     openWeb,
+    uplink,
     origin,
     status,
     access,

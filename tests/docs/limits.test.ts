@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import * as base from '../../src/base/limits.js';
 import * as session from '../../src/client/session/limits.js';
+import * as hub from '../../src/hub/limits.js';
 import { CORE_LIMITS } from '../../src/kv/core/limits.js';
 import { DEFAULT_SETTINGS, RENEWALS_MAX } from '../../src/kv/driver/settings.js';
 import * as rpc from '../../src/net/limits.js';
@@ -42,6 +43,10 @@ test.each([
   ['Poll |', web.POLL_HOLD_MS / 1_000, web.POLL_BYTES / 1024],
   ['Requests to `/keys`', web.API_REQUESTS_MAX, web.API_BYTES_MAX / MIB],
   ['HTTP connections without', web.IDLE_SOCKETS_MAX, web.KEEP_ALIVE_MS / 1_000],
+  ['Hub page', hub.PAGE_BYTES_MAX / 1024, hub.PAGE_BYTES_MIN / 1024, hub.SLOW_PAGE_MS / 1_000],
+  ['Hub message', hub.MESSAGE_BYTES_MAX / MIB, hub.MESSAGE_ROWS_MAX],
+  ['Feeds per site', hub.FEEDS_PER_SITE_MAX],
+  ['Connections per worker', hub.WORKER_CONNECTIONS_MAX, hub.ENGINE_CONNECTIONS_MAX],
   ['Keys compared', CORE_LIMITS.compareKeys],
 ])('docs/reference/limits.md has the limits of the code: %s', (name, ...limits) => {
   const page = readFileSync(new URL('../../docs/reference/limits.md', import.meta.url), 'utf8');

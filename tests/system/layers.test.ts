@@ -36,6 +36,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   client: ['attachments', 'net', 'net/tls', 'rpc', ...KV, ...GROUP],
   formats: ['disk', 'net/tls', 'client', ...KV],
   gateways: ['net', 'client', ...GROUP],
+  hub: ['net', 'net/tls', ...KV, 'kv/driver', 'kv/feed'],
   // The checker shares no code with the system that it checks.
   'lab/check': [],
   lab: [
@@ -57,6 +58,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     'device/service',
     'kv/feed',
     'attachments',
+    'hub',
     'disk',
     'net',
     'net/tls',
@@ -74,6 +76,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   master: ['net', 'net/tls', 'rpc', 'client', 'formats', 'lab', ...KV, 'kv/driver', 'kv/storage', ...GROUP],
   cli: [
     'attachments',
+    'hub',
     'net',
     'net/tls',
     'rpc',

@@ -49,6 +49,8 @@ ADVICE: Mapping[str, str] = {
     "ERR_PRUNED": "Merge without reading other keys, or create a cluster whose replicas are started with --history whole.",
     "ERR_PROCEDURE": "Check its name and version, or register it with barista server --procedures or replica.procedures.register. Blocked operations then resume automatically.",
     "ERR_GONE": "To restore it, put the value again. A conflict that is no longer listed does not need to be dismissed.",
+    "ERR_NOT_LOADED": "Follow a prefix of the keys, and connect to a server once.",
+    "ERR_CONFLICT": "Compare it with the current value, and then retry or dismiss it.",
     "ERR_TOKEN": "Copy the complete token or cursor, or start without it.",
     "ERR_UNKNOWN_COMMAND": "`barista master --help` lists the commands.",
     "ERR_SYNTAX": "`barista master --help` lists the arguments of each command.",
@@ -68,5 +70,7 @@ ADVICE: Mapping[str, str] = {
     "ERR_LOCKED": "Connect to the other process as a client (connect), stop it, or choose another directory.",
     "ERR_BUNDLE": "Nothing was imported. Copy the bundle again, or export another.",
     "ERR_BUNDLE_GAP": "Nothing was imported. Import the earlier bundles first, or export a full bundle without --since.",
+    "ERR_ENGINE": "Check the database and the URL in --engine. Sites keep their changes, and send them when it is back.",
+    "ERR_HUB": "`barista hub status` lists the sites, their feeds and their problems.",
     "ERR_INTERNAL": "This is a bug in Barista; please report it with this message.",
 }

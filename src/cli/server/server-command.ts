@@ -5,6 +5,7 @@ import { LOG_LEVELS } from '../../server/log.js';
 import type { ServerOptions } from '../../server/options.js';
 import { checkMetadr } from '../gateways/metadr-command.js';
 import { checkResqlite } from '../gateways/resqlite-command.js';
+import { hubCaOption, hubOf, hubOption, hubTokenOption, type SiteFlags } from '../hub/site-options.js';
 import {
   duration,
   durationOrOff,
@@ -28,7 +29,7 @@ import { checkBaristaSql, checkPostgres, postgresCertificateOf } from '../postgr
 import { type TlsFlags, tlsCaOption, tlsCertOption, tlsKeyOption, tlsOf } from '../tls-options.js';
 import { addWebOptions, webOf } from './web-options.js';
 
-interface Options extends TlsFlags {
+interface Options extends TlsFlags, SiteFlags {
   readonly id: string;
   readonly sql?: boolean;
   readonly host: string;
@@ -188,6 +189,9 @@ export function addServerCommand(program: Command, run: (options: ServerOptions)
         portOrAny,
       )
       .option('--barista-sql-json <port>', 'serve Barista SQL clients that use JSON on this port', portOrAny)
+      .addOption(hubOption())
+      .addOption(hubTokenOption())
+      .addOption(hubCaOption())
       .addOption(proceduresOption())
       .addOption(tlsCertOption('replica'))
       .addOption(tlsKeyOption())
@@ -253,6 +257,7 @@ export function addServerCommand(program: Command, run: (options: ServerOptions)
           heartbeatMs: options.heartbeat,
           attachmentGraceMs: options.attachmentGrace,
           dataDir: options.dataDir ?? null,
+          hub: await hubOf(options),
           procedureFiles: options.procedures,
           tls: tlsOf(options),
           metricsAt:

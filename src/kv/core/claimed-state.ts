@@ -59,6 +59,11 @@ export class ClaimedState<Op, Value> {
     return this.#parts.log.archive.forgotten;
   }
 
+  /** The approximate number of claimed writes in the log that a cursor does not cover. */
+  writesBeyond(cursor: VersionVector): number {
+    return this.#parts.log.countMissing(cursor);
+  }
+
   coverageOf(cursor: VersionVector): Coverage {
     const { log, members, clock } = this.#parts;
     const missing = log.missing(cursor);

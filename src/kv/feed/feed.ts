@@ -123,6 +123,11 @@ export class Feed {
     return this.#unclaimed.size > 0 || !this.#state.isReadable;
   }
 
+  /** The number of changed keys that wait to be reported. */
+  get waiting(): number {
+    return this.#changed.size;
+  }
+
   /** Notes a followed key that is about to change. */
   changing(key: string): void {
     if (isReservedKey(key) && key !== this.request.wakeKey) return;
@@ -190,7 +195,8 @@ export class Feed {
         const known = isWalked(key) ? since : had;
         if (known === undefined || state.isNewerThan(known, key, entry)) {
           const found = this.#read(key, entry);
-          if (found !== null || known !== undefined) this.#report(key, found);
+          // An interrupted walk may have delivered keys beyond `upTo`, which were deleted since.
+          if (found !== null || known !== undefined || walked !== undefined) this.#report(key, found);
         } else if (digestOf !== undefined) unchanged = this.#withDigest(unchanged, key, entry);
       };
       for (const upTo of this.#eachKey(prefix, visit)) yield isWalked(upTo) ? {} : { walked: { upTo, since } };

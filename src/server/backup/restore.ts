@@ -84,7 +84,7 @@ async function restoreBundle(bundle: CheckedBundle, options: RestoreOptions): Pr
   const id = options.id ?? baseIdOf(replicaIdOf(head.from));
   const known = [...end.seen.entries()].map(([origin]) => origin).filter((origin) => replicaIdOf(origin) === id);
   const incarnation = Math.max(systemClock.now(), ...known.map((origin) => incarnationOf(origin) + 1));
-  begin(dataDir);
+  beginRestore(dataDir);
   options.onBegin();
   try {
     const replica = await startReplica({
@@ -146,7 +146,8 @@ export function removeUnfinishedRestore(dataDir: string): void {
   }
 }
 
-function begin(dataDir: string): void {
+/** Claims an empty or new directory, and marks it as being restored to. */
+export function beginRestore(dataDir: string): void {
   try {
     makeDirectory(dataDir, 0o700);
     if (existsSync(join(dataDir, RESTORING_FILE))) {

@@ -1,5 +1,6 @@
 import type { ErrorCode } from '../../base/errors.js';
 import type { GroupStatus, MemberProgress, PostgresState } from '../../group/host/calls.js';
+import type { UplinkState } from '../../hub/site/uplink.js';
 import type { Status } from '../../kv/core/messages/admin.js';
 import type { Observation, PeerObservation } from '../../kv/driver/observation.js';
 import type { Load } from '../../net/connection-table.js';
@@ -11,6 +12,8 @@ import { BOUNDS_SECONDS, type Meter, type OperationStats } from './meter.js';
 /** The state from which the metrics of one scrape are computed. */
 export interface Readings {
   readonly replica: Observation;
+  /** Null if the replica has no hub. */
+  readonly hub: UplinkState | null;
   readonly meter: Meter;
   readonly load: Load;
   readonly attachments: AttachmentCounts;
@@ -216,6 +219,13 @@ export const METRICS: readonly MetricKind[] = [
   postgresGauge('barista_postgres_problem', '1 if the local PostgreSQL needs operator attention', ({ problem }) => [
     [Number(problem !== undefined)],
   ]),
+
+  hubGauge('barista_uplink_ok', '1 if changes and feeds pass between this replica and its hub', (hub) =>
+    Number(hub.contactAt !== null && hub.error === null),
+  ),
+  hubGauge('barista_uplink_sending', '1 if this replica sends for its site', (hub) => Number(hub.isSending)),
+  hubGauge('barista_uplink_contact_seconds', "Unix time of the hub's last answer", (hub) => inSeconds(hub.contactAt)),
+  hubGauge('barista_uplink_backlog', 'Approximate number of changes that the hub lacks', (hub) => hub.backlog),
 ];
 
 function gauge(name: string, help: string, read: MetricKind['read']): MetricKind {
@@ -242,6 +252,14 @@ function peerGauge(name: string, help: string, read: (peer: PeerObservation) => 
       return [[number, { peer: peer.peer, ...labels }]];
     }),
   );
+}
+
+/** Returns a metric for replicas with a hub. */
+function hubGauge(name: string, help: string, read: (hub: UplinkState) => number | null): MetricKind {
+  return gauge(name, help, ({ hub }) => {
+    const value = hub === null ? null : read(hub);
+    return value === null ? [] : [[value]];
+  });
 }
 
 /** Returns a metric for members of a group. */

@@ -134,6 +134,7 @@ export class MonitoringServer {
     const replica = driver.observe();
     return {
       replica,
+      hub: this.#replica.uplink?.state ?? null,
       meter: this.meter,
       load: listener?.load ?? { connections: 0, heldBytes: 0 },
       attachments: this.#replica.attachments.counts(),

@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { parse } from 'yaml';
+import { WORKER_METRICS } from '../../../src/hub/worker/metrics.js';
 import { PROCESS_METRICS } from '../../../src/server/metrics/exporter.js';
 import { METRICS } from '../../../src/server/metrics/metric-list.js';
 
@@ -9,7 +10,7 @@ import { METRICS } from '../../../src/server/metrics/metric-list.js';
 const textOf = (path: string): string => readFileSync(new URL(`../../../${path}`, import.meta.url), 'utf8');
 
 const histograms = METRICS.filter(({ type }) => type === 'histogram').map(({ name }) => name);
-const exported = [...METRICS.map(({ name }) => name), ...PROCESS_METRICS];
+const exported = [...METRICS.map(({ name }) => name), ...WORKER_METRICS.map(([name]) => name), ...PROCESS_METRICS];
 const queried = new Set([
   ...exported.filter((name) => !histograms.includes(name)),
   ...histograms.flatMap((name) => [`${name}_bucket`, `${name}_sum`, `${name}_count`]),

@@ -1,0 +1,150 @@
+import { type Command, InvalidArgumentError, Option } from 'commander';
+import { BaristaError } from '../../base/errors.js';
+import { LOG_LEVELS, type LogLevel } from '../../server/log.js';
+import { host, id, oneOf, portOrAny, ttl } from '../option-values.js';
+import { rejectInapplicableOptions } from '../subcommand-options.js';
+
+/** The actions, with their arguments. */
+const ARGUMENTS = {
+  init: [],
+  serve: [],
+  add: ['SITE'],
+  revoke: ['SITE'],
+  put: ['KEY', 'VALUE'],
+  delete: ['KEY'],
+  load: ['FILE'],
+  get: ['SITE', 'KEY'],
+  status: [],
+  restore: ['SITE'],
+  reset: ['SITE'],
+} as const;
+
+type Action = keyof typeof ARGUMENTS;
+
+export interface HubFlags {
+  readonly engine: string;
+  readonly host: string;
+  readonly port: number;
+  readonly tlsCert?: string;
+  readonly tlsKey?: string;
+  readonly metricsPort?: number;
+  readonly metricsHost: string;
+  readonly logLevel: LogLevel;
+  readonly feeds?: readonly string[];
+  readonly siteCa?: string;
+  readonly newToken?: true;
+  readonly feed: string;
+  readonly behind?: number;
+  readonly json?: true;
+  readonly id?: string;
+  readonly dataDir?: string;
+  readonly yes?: true;
+}
+
+export interface HubRequest extends HubFlags {
+  readonly action: Action;
+  /** The arguments of the action. */
+  readonly words: readonly string[];
+}
+
+const HELP = `
+Each site is a cluster of its own. Its replicas, started with --hub, send their
+changes to stateless workers, which store them in PostgreSQL or MongoDB. Feeds
+carry writes from the hub to the sites. See docs/operate/hub.md.
+
+Actions:
+  init           create the hub's tables
+  serve          run a worker
+  add SITE       register a site and print its token, or change its settings
+  revoke SITE    reject the site's token and certificates; its rows stay
+  put KEY VALUE  send a value to the sites of a feed; "-" reads standard input
+  delete KEY     delete a key at the sites of a feed
+  load FILE      send the entries of a CSV or JSON Lines file to a feed
+  get SITE KEY   print a site's value
+  status         print each site's last contact, backlog and feeds
+  restore SITE   create a data directory from the site's rows
+  reset SITE     have the site send everything again, and then remove the rows
+                 that it no longer has; requires --yes
+
+Exit status:
+  0  success
+  1  failure, an absent key, or a site listed by status --behind
+  2  invalid option
+
+Examples:
+  export BARISTA_ENGINE=postgres://hub@db.example/chain
+  barista hub init
+  barista hub serve --port 7080
+  barista hub add shop-17 --feeds all,north > shop-17.token
+  barista hub put --feed all price/espresso 2.40
+  barista hub status --behind 1h`;
+
+export function addHubCommand(program: Command, run: (request: HubRequest) => Promise<void>): void {
+  const actions = Object.keys(ARGUMENTS) as Action[];
+  const command = program
+    .command('hub')
+    .usage('[options] ACTION [ARGUMENT...]')
+    .summary("gather many clusters' data in PostgreSQL or MongoDB")
+    .description('Runs and manages a hub, which gathers the keys of many clusters in one database.')
+    .argument(`<${actions.join('|')}>`, 'the action', oneOf(actions))
+    .argument('[ARGUMENT...]', 'the arguments of the action')
+    .addOption(
+      new Option('--engine <url>', 'the database, as a postgres:// or mongodb:// URL')
+        .env('BARISTA_ENGINE')
+        .makeOptionMandatory(),
+    )
+    .option('--host <host>', 'for serve: the address to listen on', host, '127.0.0.1')
+    .option('--port <port>', 'for serve: the port; 0 picks a free one', portOrAny, 7080)
+    .option('--tls-cert <file>', "for serve: the worker's certificate chain; it then accepts only TLS")
+    .option('--tls-key <file>', 'its private key (default: in the same file, or beside it as NAME.key)')
+    .option('--metrics-port <port>', 'for serve: serve /metrics for Prometheus on this port', portOrAny)
+    .option('--metrics-host <host>', 'the address for --metrics-port to listen on', host, '127.0.0.1')
+    .addOption(
+      new Option('--log-level <level>', 'for serve: debug, info, warn or off')
+        .argParser(oneOf(LOG_LEVELS))
+        .default('info'),
+    )
+    .option('--feeds <names>', 'for add: the feeds that the site receives (default: "all")', names)
+    .option('--site-ca <file>', "for add: accept replica certificates from the site's CA, and create no token")
+    .option('--new-token', "for add: replace the site's token")
+    .option('--feed <name>', 'for put, delete and load: the feed', id, 'all')
+    .option('--behind <duration>', 'for status: list only sites with a problem, or not caught up for this long', ttl)
+    .option('--json', 'for status and serve: print JSON')
+    .option('--id <id>', 'for restore: the ID of the new replica', id)
+    .option('--data-dir <dir>', 'for restore: an empty or new directory')
+    .option('--yes', 'for reset: confirm it')
+    .addHelpText('after', HELP);
+  command.action(async (action: Action, words: readonly string[], flags: HubFlags) => {
+    const needed = ARGUMENTS[action];
+    if (words.length !== needed.length) {
+      throw new BaristaError('ERR_OPTION', `hub ${action} takes ${needed.join(' and ') || 'no arguments'}`);
+    }
+    const serving = ['host', 'port', 'tlsCert', 'tlsKey', 'metricsPort', 'metricsHost', 'logLevel'];
+    rejectInapplicableOptions<Action>(command, action, {
+      ...Object.fromEntries(serving.map((name) => [name, ['serve'] as const])),
+      feeds: ['add'],
+      siteCa: ['add'],
+      newToken: ['add'],
+      feed: ['put', 'delete', 'load'],
+      behind: ['status'],
+      json: ['status', 'serve'],
+      id: ['restore'],
+      dataDir: ['restore'],
+      yes: ['reset'],
+    });
+    if (action === 'restore' && (flags.id === undefined || !flags.dataDir)) {
+      throw new BaristaError('ERR_OPTION', 'hub restore requires --id and --data-dir');
+    }
+    if (flags.tlsKey !== undefined && flags.tlsCert === undefined) {
+      throw new BaristaError('ERR_OPTION', '--tls-key requires --tls-cert');
+    }
+    await run({ ...flags, action, words });
+  });
+}
+
+/** Parses a comma-separated list of names. An empty string is an empty list. */
+function names(text: string): readonly string[] {
+  const all = text === '' ? [] : text.split(',').map((word) => id(word.trim()));
+  if (new Set(all).size < all.length) throw new InvalidArgumentError('A feed is specified twice.');
+  return all;
+}

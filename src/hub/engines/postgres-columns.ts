@@ -1,0 +1,108 @@
+import { createHash } from 'node:crypto';
+import { textOf } from '../../base/byte-codec.js';
+import type { SitePage } from './commit-queue.js';
+import { isStorableJson } from './json.js';
+
+/** An entry of a B-tree holds about 2,700 bytes, of which the site's name takes up to 256. */
+const KEY_BYTES_MAX = 2_000;
+/** How many characters of an abbreviated key are kept, so that queries by prefix still find it. */
+const KEPT_CHARACTERS = 400;
+/** Precedes the hash in an abbreviated key. Keys that contain it are abbreviated too, so no two keys collide. */
+const ABBREVIATED = '\uffff';
+
+export const TEXT = 25;
+export const BYTEA = 17;
+
+/** The column `key`: the key itself, or an abbreviation if PostgreSQL cannot index it or hold it as text. */
+export function keyColumnOf(key: string): string {
+  const isShort = key.length * 3 <= KEY_BYTES_MAX || Buffer.byteLength(key) <= KEY_BYTES_MAX;
+  if (isShort && !key.includes('\0') && !key.includes(ABBREVIATED)) return key;
+  const kept = [...key].slice(0, KEPT_CHARACTERS).join('').replaceAll('\0', '\ufffd');
+  return kept + ABBREVIATED + createHash('sha256').update(key).digest('hex');
+}
+
+type Element = string | Uint8Array | null;
+
+/** The columns `key` and `key_bytes`, as arrays. */
+export function keyArraysOf(keys: readonly string[]): readonly Buffer[] {
+  const columns = keys.map(keyColumnOf);
+  const exact = keys.map((key, i) => (key === columns[i] ? null : key));
+  return [arrayOf(TEXT, columns), arrayOf(BYTEA, exact)];
+}
+
+/** The parameters of the statement `commit`: 8 arrays for the sites, 2 for the deletes, and 8 for the other rows. */
+export function pageArraysOf(pages: readonly SitePage[]): readonly Buffer[] {
+  const [sites, deletes, puts] = [new Table(8), new Table(2), new Table(8)];
+  for (const { site, page } of pages) {
+    const { follows, position, report, rows } = page;
+    const contact = report === null ? [null, null] : [JSON.stringify(report), `${report.backlog}`];
+    sites.add([site, follows, position.page, position.cursor, `${position.copy}`, `${position.isWhole}`, ...contact]);
+    for (const { key, value, stamp, expires } of rows) {
+      const column = keyColumnOf(key);
+      if (value === null) {
+        deletes.add([site, column]);
+        continue;
+      }
+      const text = textOf(value);
+      const isText = text !== null && !text.includes('\0');
+      const isJson = isText && isStorableJson(text);
+      puts.add([
+        site,
+        column,
+        column === key ? null : key,
+        isText ? value : null,
+        isText ? null : value,
+        isJson ? '' : null,
+        stamp,
+        expires === null ? null : `${expires}`,
+      ]);
+    }
+  }
+  return [...sites.arrays(), ...deletes.arrays(), ...puts.arrays([2, 4])];
+}
+
+/** Turns rows into columns. */
+class Table {
+  readonly #columns: Element[][];
+
+  constructor(width: number) {
+    this.#columns = Array.from({ length: width }, () => []);
+  }
+
+  add(row: readonly Element[]): void {
+    for (let i = 0; i < row.length; i++) this.#columns[i]?.push(row[i] ?? null);
+  }
+
+  /** `binary` lists the columns of type bytea. The others are text. */
+  arrays(binary: readonly number[] = []): readonly Buffer[] {
+    return this.#columns.map((column, i) => arrayOf(binary.includes(i) ? BYTEA : TEXT, column));
+  }
+}
+
+/** Encodes a one-dimensional array parameter in PostgreSQL's binary format, which needs no escaping. */
+export function arrayOf(type: typeof TEXT | typeof BYTEA, elements: readonly Element[]): Buffer {
+  let size = 20;
+  for (const element of elements) size += 4 + (element?.length ?? 0) * (typeof element === 'string' ? 3 : 1);
+  const array = Buffer.allocUnsafe(size);
+  let at = 0;
+  // The number of dimensions, "may have nulls", the element type, the length and the lower bound.
+  for (const word of [1, 1, type, elements.length, 1]) at = array.writeInt32BE(word, at);
+  for (const element of elements) {
+    let length = element?.length ?? -1;
+    if (typeof element === 'string') length = writeText(array, element, at + 4);
+    else if (element !== null) array.set(element, at + 4);
+    at = array.writeInt32BE(length, at) + Math.max(length, 0);
+  }
+  return array.subarray(0, at);
+}
+
+/** Like `Buffer.write`, whose native call costs more than copying a short ASCII string. */
+function writeText(to: Buffer, text: string, at: number): number {
+  if (text.length > 64) return to.write(text, at);
+  for (let i = 0; i < text.length; i++) {
+    const unit = text.charCodeAt(i);
+    if (unit > 0x7f) return to.write(text, at);
+    to[at + i] = unit;
+  }
+  return text.length;
+}

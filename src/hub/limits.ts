@@ -1,0 +1,65 @@
+const KIB = 1024;
+const MIB = 1024 * KIB;
+
+/** A page ends with the row that reaches this size. */
+export const PAGE_BYTES_MAX = 256 * KIB;
+/** A site halves its pages down to this size while they fail, or take longer than SLOW_PAGE_MS. */
+export const PAGE_BYTES_MIN = 2 * KIB;
+export const SLOW_PAGE_MS = 5_000;
+/** The number of rows in a page that is read from the engine, and in one that a site sends. */
+export const PAGE_ROWS_MAX = 1_000;
+export const MESSAGE_ROWS_MAX = 8_192;
+
+/** The size of a message between a site and a worker, before and after compression. */
+export const MESSAGE_BYTES_MAX = 8 * MIB;
+
+export const FEEDS_PER_SITE_MAX = 32;
+
+/** The length of the problem that a site reports. */
+export const PROBLEM_LENGTH_MAX = 1_000;
+
+/** The number of rows that one call examines when it removes the rows of earlier copies. */
+export const SWEEP_ROWS_MAX = 2_000;
+
+/** The nesting of a value that the engines also store as JSON. MongoDB allows 100 levels in all. */
+export const JSON_DEPTH_MAX = 90;
+
+/** The time limit of a statement in the engine. A worker waits half as long again for an engine that hangs. */
+export const STATEMENT_MS_MAX = 20_000;
+export const ENGINE_CALL_MS_MAX = 30_000;
+export const ENGINE_CONNECT_MS_MAX = 10_000;
+export const ENGINE_CONNECTIONS_MAX = 16;
+
+export const WORKER_CONNECTIONS_MAX = 10_000;
+/** The size of the requests that wait for the engine in one worker. Further requests get ERR_OVERLOADED. */
+export const WORKER_HELD_BYTES_MAX = 256 * MIB;
+/** How often a worker looks for new entries in the feeds. */
+export const FEED_POLL_MS = 1_000;
+/** How long a worker relies on the last check of a site's credentials and feeds. */
+export const RECHECK_MS = 30_000;
+
+/** Each side of a connection pings at this interval, and closes the connection after the timeout without a byte. */
+export const PING_MS = 10_000;
+export const SILENCE_MS_MAX = 30_000;
+
+/** The pace of a site's replica. Tests shorten it. */
+export interface Pace {
+  /** The interval of an idle replica's calls to the hub. */
+  readonly reportMs: number;
+  /** How long a replica leaves pending work to the replica that sent the last page. */
+  readonly takeoverMs: number;
+  /** How long new writes are gathered into one page. */
+  readonly lingerMs: number;
+  /** The pause between the pages of a site that writes steadily. The engine pays for each page as for many rows. */
+  readonly intervalMs: number;
+  /** The longest pause before a retry. */
+  readonly retryMsMax: number;
+}
+
+export const DEFAULT_PACE: Pace = {
+  reportMs: 10_000,
+  takeoverMs: 15_000,
+  lingerMs: 500,
+  intervalMs: 5_000,
+  retryMsMax: 15_000,
+};

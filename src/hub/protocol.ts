@@ -1,0 +1,176 @@
+import { deflateRawSync, inflateRawSync } from 'node:zlib';
+import { ByteReader, ByteWriter } from '../base/byte-codec.js';
+import { checkId, checkKey, checkValue, hasControlCharacter } from '../base/checks.js';
+import { BaristaError, type ErrorCode, isErrorCode, messageOf } from '../base/errors.js';
+import type { Position, Report, Row } from './engine.js';
+import { FEEDS_PER_SITE_MAX, MESSAGE_BYTES_MAX, MESSAGE_ROWS_MAX, PROBLEM_LENGTH_MAX } from './limits.js';
+
+/*
+ * A site makes one call at a time over a WebSocket. No call names a site: the connection's credentials do.
+ * docs/internals/protocol/hub.md describes the messages.
+ */
+
+export const SUBPROTOCOL = 'barista-hub.1';
+/** The request header with the site's name, percent-encoded. */
+export const SITE_HEADER = 'barista-site';
+
+export type Request =
+  /** Asks for the site's position and feeds. A report also counts as a contact. */
+  | { readonly call: 'state'; readonly report: Report | null }
+  /** The message's rows are those of the page. */
+  | { readonly call: 'commit'; readonly follows: string; readonly position: Position; readonly report: Report }
+  | { readonly call: 'sweep'; readonly after: string }
+  | { readonly call: 'feed'; readonly feed: string; readonly after: number };
+
+export interface Replies {
+  readonly state: { readonly position: Position; readonly heads: readonly (readonly [feed: string, head: number])[] };
+  readonly commit: { readonly isCommitted: boolean };
+  readonly sweep: { readonly next: string | null };
+  /** The numbers of the entries, which are the message's rows. */
+  readonly feed: { readonly seqs: readonly number[] };
+}
+
+export interface Failure {
+  readonly code: ErrorCode;
+  readonly message: string;
+  readonly advice: string;
+}
+
+/** What a worker sends: the outcome of the call, or at any time a notice that one of the site's feeds has grown. */
+export type Response =
+  | { readonly reply: Replies[keyof Replies] }
+  | { readonly error: Failure }
+  | { readonly wake: true };
+
+export interface Message<Head> {
+  readonly head: Head;
+  readonly rows: readonly Row[];
+}
+
+const PLAIN = 0;
+const DEFLATED = 1;
+const DEFLATE_BYTES_MIN = 512;
+const HAS_VALUE = 1;
+const EXPIRES = 2;
+
+/** Compresses each message separately. WebSocket's own compression would keep 300 kB for each connection. */
+export function encodeMessage(head: Request | Response, rows: readonly Row[] = []): Uint8Array {
+  const writer = new ByteWriter();
+  writer.text(JSON.stringify(head));
+  for (const { key, value, stamp, expires } of rows) {
+    writer.number((value === null ? 0 : HAS_VALUE) | (expires === null ? 0 : EXPIRES));
+    writer.text(key);
+    writer.text(stamp);
+    if (value !== null) writer.bytes(value);
+    if (expires !== null) writer.number(expires);
+  }
+  const body = writer.take();
+  const isShort = body.length < DEFLATE_BYTES_MIN;
+  return Buffer.concat([Buffer.of(isShort ? PLAIN : DEFLATED), isShort ? body : deflateRawSync(body, { level: 1 })]);
+}
+
+/** Returns a message and its uncompressed size. Throws ERR_PROTOCOL if it is malformed. The head is not validated. */
+export function decodeMessage(bytes: Uint8Array): Message<unknown> & { readonly size: number } {
+  try {
+    if (bytes[0] !== PLAIN && bytes[0] !== DEFLATED) throw new RangeError('unknown encoding');
+    const rest = bytes.subarray(1);
+    const limits = {
+      maxOutputLength: MESSAGE_BYTES_MAX,
+      chunkSize: Math.min(4 * bytes.length + 64, MESSAGE_BYTES_MAX),
+    };
+    const body = bytes[0] === PLAIN ? rest : inflateRawSync(rest, limits);
+    // Buffer decodes short strings faster than the reader, and plain arrays are faster to slice.
+    const reader = new ByteReader(new Uint8Array(body.buffer, body.byteOffset, body.length));
+    const buffer = Buffer.from(body.buffer, body.byteOffset, body.length);
+    const text = (): string => {
+      const start = body.length - reader.remaining;
+      const end = reader.skipText();
+      return buffer.toString('utf8', afterVarint(body, start), end);
+    };
+    const head: unknown = JSON.parse(text());
+    const rows: Row[] = [];
+    while (reader.remaining > 0) {
+      if (rows.length === MESSAGE_ROWS_MAX) throw new RangeError(`more than ${MESSAGE_ROWS_MAX} rows`);
+      const [flags, key, stamp] = [reader.number(), text(), text()];
+      const value = flags & HAS_VALUE ? reader.view() : null;
+      rows.push({ key, value, stamp, expires: flags & EXPIRES ? reader.number() : null });
+    }
+    return { head, rows, size: body.length };
+  } catch (cause) {
+    throw malformed(messageOf(cause), cause);
+  }
+}
+
+/** Validates a message from a site, and drops unknown fields. Throws ERR_PROTOCOL. */
+export function requestOf({ head, rows }: Message<unknown>): Request {
+  const { call, report, follows, position, after, feed } = fieldsOf(head);
+  if (call === 'state') return { call, report: report === null ? null : reportOf(report) };
+  if (call === 'sweep' && typeof after === 'string' && (after === '' || checkKey(after) === null))
+    return { call, after };
+  if (call === 'feed' && isId(feed) && isCount(after)) return { call, feed, after };
+  if (call !== 'commit' || !isId(follows)) throw malformed('unknown call, or invalid arguments');
+  for (const { key, value, stamp, expires } of rows) {
+    const wrong = checkKey(key) ?? (value === null ? null : checkValue(value));
+    if (wrong !== null) throw malformed(wrong.message);
+    if (stamp.length > STAMP_LENGTH_MAX || hasControlCharacter(stamp)) throw malformed('invalid stamp');
+    if ((expires ?? 0) > DATE_MS_MAX) throw malformed('invalid expiry');
+  }
+  if (new Set(rows.map(({ key }) => key)).size < rows.length) throw malformed('a page has a key twice');
+  return { call, follows, position: positionOf(position), report: reportOf(report) };
+}
+
+export function failureOf({ code, message, advice }: BaristaError): Failure {
+  return { code, message, advice };
+}
+
+/** The inverse of `failureOf`, for input from the network. */
+export function errorOf(failure: unknown): BaristaError {
+  const { code, message, advice } = fieldsOf(failure);
+  const known = typeof code === 'string' && isErrorCode(code) ? code : 'ERR_PROTOCOL';
+  return BaristaError.of(known, String(message), { advice: String(advice) });
+}
+
+const STAMP_LENGTH_MAX = 300;
+const DATE_MS_MAX = 8.64e15;
+
+function afterVarint(bytes: Uint8Array, start: number): number {
+  let at = start;
+  while ((bytes[at] ?? 0) >= 0x80) at += 1;
+  return at + 1;
+}
+
+function positionOf(position: unknown): Position {
+  const { page, cursor, copy, isWhole } = fieldsOf(position);
+  const isCursor = typeof cursor === 'string' && !cursor.includes('\0');
+  if (isId(page) && isCursor && isCount(copy) && copy < 2 ** 31 && typeof isWhole === 'boolean') {
+    return { page, cursor, copy, isWhole };
+  }
+  throw malformed('invalid position');
+}
+
+function reportOf(report: unknown): Report {
+  const { replica, backlog, applied, problem } = fieldsOf(report);
+  const isApplied = (pair: unknown): boolean =>
+    Array.isArray(pair) && pair.length === 2 && isId(pair[0]) && isCount(pair[1]);
+  const areApplied = Array.isArray(applied) && applied.length <= FEEDS_PER_SITE_MAX && applied.every(isApplied);
+  const isProblem = problem === null || (typeof problem === 'string' && problem.length <= PROBLEM_LENGTH_MAX);
+  if (isId(replica) && isCount(backlog) && areApplied && isProblem) return { replica, backlog, applied, problem };
+  throw malformed('invalid report');
+}
+
+function fieldsOf(object: unknown): Readonly<Record<string, unknown>> {
+  return (object ?? {}) as Readonly<Record<string, unknown>>;
+}
+
+function isId(text: unknown): text is string {
+  return checkId(text as string) === null;
+}
+
+function isCount(number: unknown): number is number {
+  return Number.isSafeInteger(number) && (number as number) >= 0;
+}
+
+export function malformed(reason: string, cause?: unknown): BaristaError {
+  const advice = 'Check that the address is that of `barista hub serve`, and that both sides run the same version.';
+  return new BaristaError('ERR_PROTOCOL', `malformed hub message: ${reason}`, { cause, advice });
+}

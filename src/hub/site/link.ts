@@ -1,0 +1,170 @@
+import { randomInt } from 'node:crypto';
+import type { IncomingMessage } from 'node:http';
+import { checkServerIdentity, type PeerCertificate } from 'node:tls';
+import { WebSocket } from 'ws';
+import { BaristaError, messageOf, toBaristaError } from '../../base/errors.js';
+import { CredentialFiles } from '../../net/tls/credential-files.js';
+import type { Row } from '../engine.js';
+import { keepAlive } from '../heartbeat.js';
+import { MESSAGE_BYTES_MAX, SILENCE_MS_MAX } from '../limits.js';
+import {
+  decodeMessage,
+  encodeMessage,
+  errorOf,
+  type Message,
+  malformed,
+  type Replies,
+  type Request,
+  type Response,
+  SITE_HEADER,
+  SUBPROTOCOL,
+} from '../protocol.js';
+import { type HubOptions, workerUrlsOf } from './options.js';
+
+const REFUSAL_BYTES_MAX = 4_096;
+const CONNECTION_ADVICE =
+  'Check the address, and that `barista hub serve` runs there. The replica retries automatically.';
+const TLS_ADVICE =
+  "Pass the CA of the worker's certificate with --hub-ca (library: hubCa). For a worker without TLS, use ws://HOST:PORT.";
+
+interface Pending {
+  resolve(message: Message<unknown>): void;
+  reject(error: BaristaError): void;
+}
+
+/** A site's connection to one worker at a time. After any failure, the next call goes to the next worker. */
+export class HubLink {
+  /** Called when a feed has grown, or an idle connection was lost. */
+  onWake: () => void = () => undefined;
+  readonly #site: string;
+  readonly #token: string | undefined;
+  readonly #urls: readonly URL[];
+  readonly #own: CredentialFiles | null;
+  readonly #trusted: CredentialFiles | null;
+  #turn: number;
+  #socket: WebSocket | null = null;
+  #pending: Pending | null = null;
+  #isClosed = false;
+
+  /** `own` has the replica's certificate, if any. Throws ERR_OPTION if the options are invalid. */
+  constructor(site: string, options: HubOptions, own: CredentialFiles | null) {
+    this.#site = site;
+    this.#token = options.token;
+    this.#urls = workerUrlsOf(options, own !== null);
+    this.#own = own;
+    this.#trusted = options.ca === undefined ? null : new CredentialFiles({ ca: options.ca });
+    this.#turn = randomInt(this.#urls.length);
+  }
+
+  /** Makes a call, and connects first if necessary. It has no deadline, since a page may need minutes on a slow link. */
+  call<Name extends Request['call']>(
+    request: Request & { readonly call: Name },
+    rows: readonly Row[] = [],
+  ): Promise<Message<Replies[Name]>> {
+    return new Promise((resolve, reject) => {
+      if (this.#isClosed) throw closed();
+      const bytes = encodeMessage(request, rows);
+      if (this.#socket === null) this.#connect(bytes);
+      else this.#socket.send(bytes);
+      this.#pending = { resolve: resolve as Pending['resolve'], reject };
+    });
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    if (this.#socket !== null) this.#drop(this.#socket, closed());
+  }
+
+  #connect(first: Uint8Array): void {
+    const url = this.#urls[this.#turn++ % this.#urls.length] as URL;
+    const { cert, key } = this.#own?.current().pem ?? {};
+    const socket = new WebSocket(url, SUBPROTOCOL, {
+      headers: {
+        [SITE_HEADER]: encodeURIComponent(this.#site),
+        ...(this.#token === undefined ? {} : { authorization: `Bearer ${this.#token}` }),
+      },
+      handshakeTimeout: SILENCE_MS_MAX,
+      maxPayload: MESSAGE_BYTES_MAX,
+      perMessageDeflate: false,
+      autoPong: false,
+      cert,
+      key,
+      ...(this.#trusted === null
+        ? {}
+        : { ca: this.#trusted.current().pem.ca, checkServerIdentity: checkWorker as never }),
+    });
+    this.#socket = socket;
+    socket
+      .once('upgrade', (response) => keepAlive(socket, response.socket))
+      .once('open', () => socket.send(first))
+      .once('unexpected-response', (_request, response) => {
+        void refusalIn(response, url).then((error) => this.#drop(socket, error));
+      })
+      .on('message', (bytes: Buffer) => this.#receive(socket, bytes))
+      .on('error', (cause) => this.#drop(socket, connectionError(url, cause)))
+      .once('close', () => this.#drop(socket, connectionError(url, 'the connection was closed or timed out')));
+  }
+
+  #receive(socket: WebSocket, bytes: Buffer): void {
+    if (socket !== this.#socket) return;
+    try {
+      const { head, rows } = decodeMessage(bytes) as Message<unknown> as Message<Response>;
+      if ('wake' in head) return this.onWake();
+      if ('error' in head) throw errorOf(head.error);
+      if (this.#pending === null) throw malformed('a reply without a call');
+      this.#pending.resolve({ head: head.reply, rows });
+      this.#pending = null;
+    } catch (thrown) {
+      this.#drop(socket, toBaristaError(thrown, 'ERR_PROTOCOL'));
+    }
+  }
+
+  #drop(socket: WebSocket, error: BaristaError): void {
+    if (socket !== this.#socket) return;
+    const pending = this.#pending;
+    [this.#socket, this.#pending] = [null, null];
+    socket.terminate();
+    if (pending === null) this.onWake();
+    else pending.reject(error);
+  }
+}
+
+/**
+ * Checks a worker's name, after its chain was verified. A certificate from `barista certs` names no host. It must be a
+ * replica's in the CA's own cluster, which excludes the sites that a shared CA has certified.
+ */
+function checkWorker(host: string, certificate: PeerCertificate): Error | undefined {
+  const { subject, issuer, subjectaltname } = certificate;
+  const isOwn = subjectaltname === undefined && subject.OU === 'replica' && subject.O === issuer.O;
+  return isOwn ? undefined : checkServerIdentity(host, certificate);
+}
+
+/** Reads why a worker, or a proxy before it, refused the connection. */
+async function refusalIn(response: IncomingMessage, url: URL): Promise<BaristaError> {
+  try {
+    let body = '';
+    for await (const chunk of response.setEncoding('utf8')) {
+      body += chunk;
+      if (body.length > REFUSAL_BYTES_MAX) break;
+    }
+    const failure = JSON.parse(body);
+    if (typeof failure.code === 'string') return errorOf(failure);
+  } catch {
+    // The response is not a worker's.
+  }
+  return connectionError(url, `HTTP status ${response.statusCode}`);
+}
+
+function connectionError(url: URL, cause: unknown): BaristaError {
+  const reason = messageOf(cause instanceof AggregateError ? cause.errors[0] : cause).trim();
+  const isTls = /certificate|SSL routines/i.test(reason);
+  const advice = isTls ? TLS_ADVICE : CONNECTION_ADVICE;
+  return new BaristaError(isTls ? 'ERR_TLS' : 'ERR_CONN', `cannot reach the hub at ${url.origin}: ${reason}`, {
+    cause,
+    advice,
+  });
+}
+
+function closed(): BaristaError {
+  return new BaristaError('ERR_CLOSED', 'the replica was closed');
+}

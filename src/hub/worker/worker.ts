@@ -1,0 +1,160 @@
+import { createServer, type IncomingMessage, type Server, type ServerResponse, STATUS_CODES } from 'node:http';
+import { createServer as createSecureServer } from 'node:https';
+import type { Socket } from 'node:net';
+import { WebSocketServer } from 'ws';
+import type { Address } from '../../base/address.js';
+import { BaristaError, toBaristaError } from '../../base/errors.js';
+import type { Log } from '../../base/log.js';
+import { listenAt } from '../../net/listen.js';
+import type { Engine } from '../engine.js';
+import { keepAlive } from '../heartbeat.js';
+import { FEED_POLL_MS, MESSAGE_BYTES_MAX, SILENCE_MS_MAX, WORKER_CONNECTIONS_MAX } from '../limits.js';
+import { failureOf, SUBPROTOCOL } from '../protocol.js';
+import { claimOf, provenSite } from './credentials.js';
+import { countCall, type Shared, SiteConnection, type Tally } from './site-connection.js';
+
+/** A certificate chain and its key, in PEM. */
+export interface ServerCertificate {
+  readonly cert: string;
+  readonly key: string;
+}
+
+export interface WorkerOptions extends Address {
+  readonly engine: Engine;
+  /** Null: no TLS. */
+  readonly certificate: ServerCertificate | null;
+  readonly log: Log;
+  readonly feedPollMs?: number;
+}
+
+/** Stands between sites and the engine. It stores nothing and owns no site, so any worker serves any site. */
+export class Worker {
+  readonly tally: Tally = { rows: 0, feedEntries: 0, heldBytes: 0, calls: new Map() };
+  /** The bound address. */
+  address: Address;
+  /** The error of the last poll of the engine; null if it succeeded. */
+  engineError: BaristaError | null = null;
+  readonly #shared: Shared;
+  readonly #server: Server;
+  readonly #sockets = new Set<Socket>();
+  readonly #connections = new Set<SiteConnection>();
+  readonly #upgrades = new WebSocketServer({
+    noServer: true,
+    clientTracking: false,
+    maxPayload: MESSAGE_BYTES_MAX,
+    autoPong: false,
+  });
+  #poll: NodeJS.Timeout | undefined;
+  #isClosed = false;
+
+  private constructor({ engine, certificate, log, host, port }: WorkerOptions) {
+    this.address = { host, port };
+    this.#shared = { engine, log, tally: this.tally, heads: new Map() };
+    const timeouts = { headersTimeout: SILENCE_MS_MAX, requestTimeout: SILENCE_MS_MAX };
+    // A client's certificate is verified later, against the CA of the site that it names.
+    const tls = {
+      minVersion: 'TLSv1.3',
+      requestCert: true,
+      rejectUnauthorized: false,
+      handshakeTimeout: SILENCE_MS_MAX,
+    } as const;
+    this.#server =
+      certificate === null ? createServer(timeouts) : createSecureServer({ ...timeouts, ...tls, ...certificate });
+    this.#server.maxConnections = WORKER_CONNECTIONS_MAX;
+    this.#server
+      .on('connection', (socket) => {
+        this.#sockets.add(socket);
+        socket.once('close', () => this.#sockets.delete(socket));
+      })
+      .on('request', (request, response) => this.#answer(request, response))
+      .on('upgrade', (request, socket, head) => void this.#upgrade(request, socket as Socket, head));
+  }
+
+  /** Resolves when the worker listens, even if the engine is down. */
+  static async start(options: WorkerOptions): Promise<Worker> {
+    const worker = new Worker(options);
+    await worker.#pollFeeds(options.feedPollMs ?? FEED_POLL_MS);
+    worker.address = await listenAt(worker.#server, options).catch((thrown) => {
+      worker.close();
+      throw thrown;
+    });
+    return worker;
+  }
+
+  get connections(): number {
+    return this.#connections.size;
+  }
+
+  /** Presents another certificate to new connections. */
+  present(certificate: ServerCertificate): void {
+    (this.#server as ReturnType<typeof createSecureServer>).setSecureContext({ ...certificate, minVersion: 'TLSv1.3' });
+  }
+
+  /** Drops all connections. Nothing is lost: each site asks another worker for its position. */
+  close(): void {
+    this.#isClosed = true;
+    clearTimeout(this.#poll);
+    this.#server.close();
+    for (const socket of this.#sockets) socket.destroy();
+  }
+
+  /** One query serves all sites. It is also the health check of the engine. */
+  async #pollFeeds(intervalMs: number): Promise<void> {
+    const shared = this.#shared;
+    try {
+      const [before, heads] = [shared.heads, await shared.engine.heads()];
+      shared.heads = heads;
+      const grown = new Set([...heads.keys()].filter((feed) => heads.get(feed) !== before.get(feed)));
+      if (grown.size > 0) for (const connection of this.#connections) connection.wake(grown);
+      if (this.engineError !== null) shared.log.info({}, "the hub's database is available again");
+      this.engineError = null;
+    } catch (thrown) {
+      const error = toBaristaError(thrown);
+      if (this.engineError === null && !this.#isClosed) shared.log.warn({ code: error.code }, error.message);
+      this.engineError = error;
+    }
+    if (!this.#isClosed) this.#poll = setTimeout(() => void this.#pollFeeds(intervalMs), intervalMs);
+  }
+
+  /** Answers the health checks of a load balancer. */
+  #answer({ url }: IncomingMessage, response: ServerResponse): void {
+    const readiness = this.engineError === null ? [200, 'ready'] : [503, 'not ready: the database is unavailable'];
+    const other =
+      url === '/health' ? [200, 'alive'] : [426, 'this is a Barista hub; connect with barista server --hub'];
+    const [status, text] = url === '/ready' ? readiness : other;
+    response.writeHead(status as number, { 'content-type': 'text/plain', connection: 'close' }).end(`${text}\n`);
+  }
+
+  async #upgrade(request: IncomingMessage, socket: Socket, head: Buffer): Promise<void> {
+    const { engine, log } = this.#shared;
+    socket.on('error', () => undefined);
+    try {
+      if (request.headers['sec-websocket-protocol']?.split(/\s*,\s*/)[0] !== SUBPROTOCOL) {
+        const advice = 'Upgrade the workers before the sites.';
+        throw new BaristaError('ERR_VERSION_MISMATCH', `this worker supports only ${SUBPROTOCOL}`, { advice });
+      }
+      const claim = claimOf(request);
+      const site = provenSite(claim, await engine.site(claim.site), Date.now());
+      countCall(this.tally, 'connect', 'ok');
+      this.#upgrades.handleUpgrade(request, socket, head, (webSocket) => {
+        const connection = new SiteConnection(webSocket, claim, site, this.#shared);
+        this.#connections.add(connection);
+        webSocket.on('error', () => undefined).once('close', () => this.#connections.delete(connection));
+        keepAlive(webSocket, socket);
+      });
+    } catch (thrown) {
+      const error = toBaristaError(thrown);
+      countCall(this.tally, 'connect', error.code);
+      log.debug?.({ code: error.code, from: socket.remoteAddress ?? null }, error.message);
+      // The caller is not authenticated, so it learns nothing about the engine.
+      refuse(socket, error.code === 'ERR_ENGINE' ? error.told("the hub's database is unavailable") : error);
+    }
+  }
+}
+
+function refuse(socket: Socket, error: BaristaError): void {
+  const status = error.code === 'ERR_DENIED' ? 401 : error.code === 'ERR_VERSION_MISMATCH' ? 400 : 503;
+  const body = JSON.stringify(failureOf(error));
+  const headers = `connection: close\r\ncontent-type: application/json\r\ncontent-length: ${Buffer.byteLength(body)}`;
+  socket.end(`HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n${headers}\r\n\r\n${body}`, () => socket.destroy());
+}

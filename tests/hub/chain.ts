@@ -1,0 +1,176 @@
+import { once } from 'node:events';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { connect, createServer } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
+import { expect, onTestFinished } from 'vitest';
+import { SILENT_LOG } from '../../src/base/log.js';
+import { promised } from '../../src/base/outcome.js';
+import { LocalRoute } from '../../src/client/session/local-route.js';
+import { openSession } from '../../src/client/session/replica-session.js';
+import { addSite, sendToFeed } from '../../src/hub/admin.js';
+import { openEngine } from '../../src/hub/open-engine.js';
+import { Worker } from '../../src/hub/worker/worker.js';
+import { Procedures } from '../../src/kv/machine/procedures.js';
+import { startReplica } from '../../src/server/replica.js';
+import { allRows } from './engine-conformance.js';
+import { until } from './until.js';
+
+const PACE = { reportMs: 100, takeoverMs: 400, lingerMs: 5, intervalMs: 20, retryMsMax: 100 };
+
+/** A hub, its worker and its sites in this process. They end with the test. */
+export class Chain {
+  #ends = [];
+  tokens = new Map();
+  folder = mkdtempSync(join(tmpdir(), 'barista-chain-'));
+
+  static async start(url, workerOptions = {}) {
+    const chain = new Chain();
+    onTestFinished(async () => {
+      for (const end of chain.#ends.reverse()) await end();
+      rmSync(chain.folder, { recursive: true, force: true });
+    });
+    chain.url = url;
+    chain.engine = await openEngine(url);
+    chain.#ends.push(() => chain.engine.close());
+    await chain.engine.init();
+    chain.worker = await chain.startWorker(workerOptions);
+    return chain;
+  }
+
+  async startWorker(options = {}) {
+    const defaults = {
+      engine: this.engine,
+      host: '127.0.0.1',
+      port: 0,
+      certificate: null,
+      log: SILENT_LOG,
+      feedPollMs: 50,
+    };
+    const worker = await Worker.start({ ...defaults, ...options });
+    this.#ends.push(() => worker.close());
+    return Object.assign(worker, { at: `127.0.0.1:${worker.address.port}` });
+  }
+
+  async add(site, changes) {
+    this.tokens.set(site, await addSite(this.engine, site, changes));
+  }
+
+  /** Starts a replica of a site, and registers the site if it is new. `hub: null` starts it without a hub. */
+  async replica(site, id, { hub = {}, peers = [], ...options } = {}) {
+    if (!this.tokens.has(site)) await this.add(site);
+    const warnings = [];
+    const running = await startReplica({
+      id,
+      cluster: site,
+      tieBreak: 'higher',
+      clock: 'hybrid',
+      retryWindowMs: 600_000,
+      incarnation: null,
+      newIncarnation: false,
+      dataDir: null,
+      maxDriftMs: 60_000,
+      antiEntropyMs: 1_000,
+      listen: { host: '127.0.0.1', port: 0 },
+      peers: peers.map(({ listener }) => ({ id: null, address: listener.address })),
+      advertised: null,
+      hasMaster: false,
+      procedures: new Procedures(),
+      log: { info: () => undefined, warn: (_fields, message) => warnings.push(message) },
+      onShutdown: () => undefined,
+      hub:
+        hub === null
+          ? undefined
+          : { workers: [this.worker.at], token: this.tokens.get(site) ?? undefined, pace: PACE, ...hub },
+      ...options,
+    });
+    const route = new LocalRoute(site, running.service);
+    let stopped = null;
+    const stop = () => {
+      stopped ??= new Promise((resolve) => running.close(resolve));
+      return stopped;
+    };
+    this.#ends.push(stop);
+    const session = openSession(route, {});
+    return {
+      ...running,
+      site,
+      warnings,
+      stop,
+      session,
+      sessionWith: (codec) => openSession(route, { codec }),
+      content: async () =>
+        Object.fromEntries((await session.collection('').scan().toArray()).map(({ key, value }) => [key, value])),
+      compact: () =>
+        promised((done) => running.driver.stabilize({ peers: null, budgetMs: 60_000, compact: true }, done)),
+    };
+  }
+
+  /** The values at the hub that have not expired. */
+  async content(site) {
+    const rows = (await allRows(this.engine, site)).filter(({ expires }) => expires === null || expires > Date.now());
+    return Object.fromEntries(rows.map(({ key, value }) => [key, `${value}`]));
+  }
+
+  /** Waits until the hub has exactly what the replica has, and returns that. */
+  async untilSent(replica) {
+    const both = () => Promise.all([this.content(replica.site), replica.content()]);
+    const isSent = async () => replica.uplink.state.backlog === 0 && isDeepStrictEqual(...(await both()));
+    await until('the hub equals the site', isSent, {
+      timeoutMs: 60_000,
+    }).catch(() => undefined);
+    const [atHub, atSite] = await both();
+    expect(atHub, replica.warnings.join('\n')).toEqual(atSite);
+    return atHub;
+  }
+
+  /** Sends keys with their values, or null for a delete. */
+  send(feed, values) {
+    const entries = Object.entries(values).map(([key, value]) => ({
+      key,
+      value: value === null ? null : Buffer.from(value),
+    }));
+    return sendToFeed(this.engine, feed, entries);
+  }
+
+  /** A link to the worker that can be down, or drop each connection after it has carried `bytesMax` towards the hub. */
+  async link() {
+    const sockets = new Set();
+    const link = { isDown: false, bytesMax: Number.POSITIVE_INFINITY, bytes: 0, connections: 0 };
+    const server = createServer((site) => {
+      if (link.isDown) return site.destroy();
+      link.connections += 1;
+      const hub = connect(this.worker.address.port, '127.0.0.1');
+      const drop = () => [site, hub].map((socket) => socket.destroy());
+      let carried = 0;
+      site.on('data', (chunk) => {
+        const room = link.bytesMax - carried;
+        hub.write(chunk.subarray(0, room));
+        carried += chunk.length;
+        link.bytes += Math.min(chunk.length, room);
+        if (chunk.length > room) drop();
+      });
+      hub.pipe(site);
+      for (const socket of [site, hub]) sockets.add(socket.on('error', drop).on('close', drop));
+    });
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    link.hub = { workers: [`127.0.0.1:${server.address().port}`] };
+    link.cut = () => {
+      link.isDown = true;
+      for (const socket of sockets) socket.destroy();
+    };
+    this.#ends.push(() => {
+      link.cut();
+      server.close();
+    });
+    return link;
+  }
+}
+
+/** Writes `count` keys, in batches. `operationOf` gets each key's number. */
+export async function writeMany(session, count, operationOf) {
+  for (let first = 0; first < count; first += 128) {
+    await session.batch(Array.from({ length: Math.min(128, count - first) }, (_, i) => operationOf(first + i)));
+  }
+}

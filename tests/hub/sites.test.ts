@@ -1,0 +1,348 @@
+import { randomBytes } from 'node:crypto';
+import { existsSync, readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { resetSite } from '../../src/hub/admin.js';
+import { decodeCursor } from '../../src/hub/site/cursor.js';
+import { appliedOf, applyEntries, LocalStore } from '../../src/hub/site/feeds.js';
+import { CORE_LIMITS } from '../../src/kv/core/limits.js';
+import { restoreSite } from '../../src/server/backup/restore-site.js';
+import { MISSING } from '../group/postgres/installed.js';
+import { Chain, writeMany } from './chain.js';
+import { allRows, digest, ODD_KEYS, ODD_VALUES } from './engine-conformance.js';
+import { PostgresServer, sql } from './postgres-server.js';
+import { until } from './until.js';
+
+const BYTES = { encode: (value) => value, decode: (bytes) => bytes };
+const noise = (bytes) => randomBytes(bytes / 2).toString('hex');
+const sale = (i) => ({ kind: 'put', key: `sale/${100_000 + i}`, value: noise(200) });
+
+/** Changes limits of the core until the test ends. */
+function lowerLimits(limits) {
+  const before = { ...CORE_LIMITS };
+  Object.assign(CORE_LIMITS, limits);
+  onTestFinished(() => void Object.assign(CORE_LIMITS, before));
+}
+
+describe.skipIf(MISSING !== null)('sites and their hub', () => {
+  let server = null;
+  beforeAll(async () => {
+    server = await PostgresServer.start();
+  });
+  afterAll(() => server?.end());
+
+  const newChain = async () => Chain.start(await server.newDatabase());
+  const untilReported = (chain, site, expected) =>
+    until('the site has reported', async () => expect((await chain.engine.site(site)).report).toMatchObject(expected));
+  const untilHas = (replica, expected) =>
+    until('the replica has the values', async () => expect(await replica.content()).toEqual(expected));
+
+  /** Compacts all writes of a replica whose retry window is 0. */
+  const compactAll = (replica) =>
+    until('the log is empty', async () => {
+      await replica.compact();
+      return replica.driver.feeds.core.logSize === 0;
+    });
+
+  test('the hub gets the current value of every kind of write, and each site has its own rows', async () => {
+    const chain = await newChain();
+    const [one, other] = [await chain.replica('shop 1 ☕', 'till 1'), await chain.replica('shop-2', 'till')];
+    await one.session.batch([
+      { kind: 'put', key: 'menu', value: '{"tea":2}' },
+      { kind: 'increment', key: 'sold', by: 2 },
+      { kind: 'put', key: 'gone', value: 'x' },
+    ]);
+    await other.session.put('menu', 'theirs');
+    await chain.untilSent(one);
+    await one.session.increment('sold', 3);
+    await one.session.merge('menu', '{"cake":4}', 'json-merge-patch@1');
+    await one.session.addToSet('staff', 'ana');
+    await one.session.delete('gone');
+    const { stamp } = await one.session.put('hold', 'x', { ttlMs: 3_600_000 });
+    expect(await chain.untilSent(one)).toEqual({ menu: '{"tea":2,"cake":4}', sold: '5', staff: '["ana"]', hold: 'x' });
+    const { expires, ...row } = await chain.engine.get(one.site, 'hold');
+    expect([row.stamp, Math.round((expires - Date.now()) / 3_600_000)]).toEqual([
+      `${stamp.acceptTime}@${stamp.origin}`,
+      1,
+    ]);
+    expect(await chain.untilSent(other)).toEqual({ menu: 'theirs' });
+    await untilReported(chain, one.site, { replica: 'till 1', backlog: 0, problem: null });
+  });
+
+  test('every key and value passes down a feed, up to the hub, and through a restore', async () => {
+    const chain = await newChain();
+    const till = await chain.replica('shop', 'till');
+    const values = Object.fromEntries([
+      ...ODD_KEYS.map((key) => [key, Buffer.from(key)]),
+      ...ODD_VALUES.map((value, i) => [`v${i}`, value]),
+    ]);
+    const digestsOf = (entries) => Object.fromEntries(entries.map(({ key, value }) => [key, digest(value)]));
+    const expected = digestsOf(Object.entries(values).map(([key, value]) => ({ key, value })));
+    await chain.send('all', values);
+    await until(
+      'the hub has them',
+      async () => expect(digestsOf(await allRows(chain.engine, 'shop'))).toEqual(expected),
+      { everyMs: 500 },
+    );
+    await untilReported(chain, 'shop', { backlog: 0 });
+    await till.stop();
+    const dataDir = join(chain.folder, 'restored');
+    await restoreSite(chain.engine, await chain.engine.site('shop'), 'till', dataDir);
+    const restored = await chain.replica('shop', 'till', { dataDir, hub: null });
+    expect(digestsOf(await restored.sessionWith(BYTES).collection('').scan().toArray())).toEqual(expected);
+  });
+
+  test('a site receives its own feeds, also one that it is given later', async () => {
+    const chain = await newChain();
+    await chain.add('oslo', { feeds: ['all', 'north'] });
+    await chain.add('rome', { feeds: ['all'] });
+    const many = Object.fromEntries(Array.from({ length: 1_200 }, (_, i) => [`item/${i}`, `${i}`]));
+    await chain.send('all', { ...many, 'price/tea': '2', 'price/milk': '1' });
+    await chain.send('north', { 'price/soup': '5' });
+    const [oslo, rome] = [await chain.replica('oslo', 'till'), await chain.replica('rome', 'till')];
+    await untilHas(oslo, { ...many, 'price/tea': '2', 'price/milk': '1', 'price/soup': '5' });
+    await chain.send('all', { 'price/tea': '3', 'price/milk': null });
+    await untilHas(oslo, { ...many, 'price/tea': '3', 'price/soup': '5' });
+    await untilHas(rome, { ...many, 'price/tea': '3' });
+    await chain.add('rome', { feeds: ['all', 'north'] });
+    await untilHas(rome, { ...many, 'price/tea': '3', 'price/soup': '5' });
+    await untilReported(chain, 'rome', { applied: [...(await chain.engine.heads())].sort() });
+  });
+
+  test('a late duplicate of an old price is corrected', async () => {
+    const chain = await newChain();
+    const till = await chain.replica('shop', 'till');
+    await chain.send('all', { 'price/tea': '2' });
+    const old = await chain.engine.feed('all', 0);
+    await chain.send('all', { 'price/tea': '3' });
+    await untilHas(till, { 'price/tea': '3' });
+    const store = new LocalStore(till.driver);
+    const applying = applyEntries(store, 'all', 0, old);
+    expect(await appliedOf(store, 'all')).toBe(old[0].seq);
+    await applying;
+    await untilHas(till, { 'price/tea': '3' });
+  });
+
+  test('one replica sends for its site, and another takes over when it stops', async () => {
+    const chain = await newChain();
+    const a = await chain.replica('shop', 'a');
+    await a.session.put('first', '1');
+    await chain.untilSent(a);
+    const b = await chain.replica('shop', 'b', { peers: [a] });
+    await b.session.increment('sold');
+    await until('the hub has the write of b', async () => (await chain.content('shop')).sold === '1');
+    await until('one stands by', () => a.uplink.state.isSending !== b.uplink.state.isSending);
+    await a.stop();
+    await b.session.increment('sold');
+    await chain.send('all', { price: '2' });
+    await untilHas(b, { first: '1', sold: '2', price: '2' });
+    await chain.untilSent(b);
+    expect((await chain.engine.site('shop')).position.copy).toBe(1);
+  });
+
+  test('after an outage, a restart and a compaction, a site sends only what changed', async () => {
+    lowerLimits({ aloneWritesMax: 0 });
+    const chain = await newChain();
+    const options = { dataDir: join(chain.folder, 'till'), retryWindowMs: 0 };
+    const before = await chain.replica('shop', 'till', options);
+    await writeMany(before.session, 2_000, sale);
+    await before.session.put('lasting', 'until further notice');
+    await chain.untilSent(before);
+    await before.stop();
+    const offline = await chain.replica('shop', 'till', { ...options, hub: null });
+    for (let i = 0; i < 50; i++) await offline.session.increment('sold');
+    await offline.session.delete(sale(7).key);
+    await offline.session.put(sale(8).key, 'corrected');
+    await offline.session.put('lasting', 'for a moment', { ttlMs: 1 });
+    await pause(5);
+    await compactAll(offline);
+    await offline.stop();
+    const rows = chain.worker.tally.rows;
+    const after = await chain.replica('shop', 'till', options);
+    expect(await chain.untilSent(after)).toMatchObject({ sold: '50' });
+    expect(chain.worker.tally.rows - rows).toBe(4);
+  });
+
+  test('a catch-up completes over a link that drops before a full page has passed', async () => {
+    const chain = await newChain();
+    const link = await chain.link();
+    link.cut();
+    const till = await chain.replica('shop', 'till', { hub: link.hub });
+    await writeMany(till.session, 3_000, sale);
+    Object.assign(link, { isDown: false, bytesMax: 40_000 });
+    await chain.untilSent(till);
+    expect(link.connections).toBeGreaterThan(8);
+    expect(chain.worker.tally.rows).toBeLessThanOrEqual(3_000);
+  });
+
+  test('a copy resumes after a restart, with the deletes that happened meanwhile', async () => {
+    const chain = await newChain();
+    const options = { dataDir: join(chain.folder, 'till') };
+    const offline = await chain.replica('shop', 'till', { ...options, hub: null });
+    await writeMany(offline.session, 4_000, sale);
+    await offline.stop();
+    // The second page fails, and its first half is the last to commit.
+    let commits = 0;
+    const commit = (...words) =>
+      [1, 3].includes(++commits) ? chain.engine.commit(...words) : Promise.reject(new Error('full'));
+    const failing = await chain.startWorker({ engine: { ...chain.engine, commit } });
+    const first = await chain.replica('shop', 'till', { ...options, hub: { workers: [failing.at] } });
+    await until('pages fail', () => commits > 3);
+    const sent = Object.keys(await chain.content('shop'));
+    const { walked } = decodeCursor((await chain.engine.site('shop')).position.cursor);
+    expect(sent.at(-1) > walked.upTo).toBe(true);
+    for (const key of [sent[0], sent.at(-1)]) await first.session.delete(key);
+    await first.stop();
+    await chain.untilSent(await chain.replica('shop', 'till', options));
+    expect(chain.worker.tally.rows).toBeLessThan(3_100);
+  });
+
+  test('a page whose answer was lost is not sent again', async () => {
+    const chain = await newChain();
+    let rows = 0;
+    const commit = async (site, page) => {
+      rows += page.rows.length;
+      await chain.engine.commit(site, page);
+      throw new Error('connection reset');
+    };
+    const worker = await chain.startWorker({ engine: { ...chain.engine, commit } });
+    const till = await chain.replica('shop', 'till', { hub: { workers: [worker.at] } });
+    for (const key of ['a', 'b', 'c']) {
+      await till.session.put(key, '1');
+      await chain.untilSent(till);
+    }
+    expect(rows).toBe(3);
+  });
+
+  test('while the engine rejects writes, a site works, gets its feeds and reports why it cannot send', async () => {
+    const chain = await newChain();
+    const till = await chain.replica('shop', 'till');
+    await sql(
+      chain.url,
+      `create function no_room() returns trigger language plpgsql as $$ begin raise disk_full using message = 'No space left on device'; end $$;
+       create trigger no_room before insert on hub.values for each row execute function no_room()`,
+    );
+    await writeMany(till.session, 300, sale);
+    await untilReported(chain, 'shop', { backlog: 300, problem: expect.stringContaining('No space left on device') });
+    await chain.send('all', { price: '2' });
+    await until('the price has arrived', async () => (await till.content()).price === '2');
+    expect(till.warnings.filter((warning) => warning.includes('No space'))).toHaveLength(1);
+    await sql(chain.url, 'drop trigger no_room on hub.values');
+    await chain.untilSent(till);
+    await untilReported(chain, 'shop', { backlog: 0, problem: null });
+  });
+
+  test('a site catches up after a crash of the engine', async () => {
+    const chain = await newChain();
+    const till = await chain.replica('shop', 'till');
+    await till.session.put('before', '1');
+    await chain.untilSent(till);
+    await server.crash();
+    await till.session.put('during', '2');
+    await until('the replica shows the outage', () => till.uplink.state.error?.code === 'ERR_ENGINE');
+    await until('the worker is not ready', async () => (await fetch(`http://${chain.worker.at}/ready`)).status === 503);
+    expect(till.uplink.state.backlog).toBe(1);
+    await server.run();
+    await until('the hub answers', () => chain.content('shop'));
+    await chain.untilSent(till);
+    expect(chain.worker.tally.rows).toBe(2);
+  });
+
+  test('after the engine is restored from a backup, sites resend the difference and get new prices', async () => {
+    const chain = await newChain();
+    const till = await chain.replica('shop', 'till');
+    await till.session.put('old', '1');
+    await till.session.put('gone', '1');
+    await chain.untilSent(till);
+    const tables = ['sites', 'values', 'feeds', 'feed_entries'];
+    const snapshot = tables.map((table) => `create table saved_${table} as table hub.${table}`);
+    await sql(chain.url, `begin isolation level repeatable read; ${snapshot.join(';')}; commit`);
+    await till.session.delete('gone');
+    for (const price of ['2', '3', '4']) await chain.send('all', { price });
+    await untilHas(till, { old: '1', price: '4' });
+    await chain.untilSent(till);
+    const restore = tables.map((table) => `delete from hub.${table}; insert into hub.${table} table saved_${table}`);
+    await sql(chain.url, restore.join(';'));
+    await chain.send('all', { price: '5' });
+    await untilHas(till, { old: '1', price: '5' });
+    await chain.untilSent(till);
+  });
+
+  test('an emptied site never empties the hub, until the operator resets it', async () => {
+    const chain = await newChain();
+    const lost = await chain.replica('shop', 'till');
+    await writeMany(lost.session, 3, sale);
+    const rows = await chain.untilSent(lost);
+    await lost.stop();
+    const empty = await chain.replica('shop', 'till');
+    await empty.session.put('new', '1');
+    await chain.send('all', { price: '2' });
+    await untilReported(chain, 'shop', {
+      problem: expect.stringMatching(/lacks writes that the hub has.*hub restore shop/),
+    });
+    await untilHas(empty, { new: '1', price: '2' });
+    expect(await chain.content('shop')).toEqual(rows);
+    await resetSite(chain.engine, 'shop');
+    expect(await chain.untilSent(empty)).toEqual({ new: '1', price: '2' });
+    await untilReported(chain, 'shop', { problem: null });
+  });
+
+  test('a restored site continues where the lost one ended, without a new copy', async () => {
+    const chain = await newChain();
+    const terms = { history: 'whole', retryWindowMs: 5_000 };
+    const lost = await chain.replica('shop', 'till', terms);
+    await writeMany(lost.session, 1_500, sale);
+    await lost.session.increment('sold', 4);
+    await lost.session.put('hold', 'x', { ttlMs: 3_600_000 });
+    const rows = await chain.untilSent(lost);
+    await untilReported(chain, 'shop', { backlog: 0 });
+    await lost.stop();
+    const dataDir = join(chain.folder, 'restored');
+    const restored = await restoreSite(chain.engine, await chain.engine.site('shop'), 'new-till', dataDir);
+    expect(restored).toMatchObject({ keys: 1_502, terms });
+    const sent = chain.worker.tally.rows;
+    const till = await chain.replica('shop', 'new-till', { ...terms, dataDir });
+    expect(await till.content()).toEqual(rows);
+    expect((await till.session.get('hold')).expires).toBeDefined();
+    await till.session.increment('sold');
+    await till.session.delete(sale(0).key);
+    expect(await chain.untilSent(till)).toMatchObject({ sold: '5' });
+    expect(chain.worker.tally.rows - sent).toBe(2);
+  });
+
+  test('a restore of a site that is still sending fails, and disturbs nothing', async () => {
+    const chain = await newChain();
+    const till = await chain.replica('shop', 'till');
+    await till.session.put('a', '1');
+    await chain.untilSent(till);
+    const site = await chain.engine.site('shop');
+    await till.session.put('b', '2');
+    await chain.untilSent(till);
+    const dataDir = join(chain.folder, 'restored');
+    await expect(restoreSite(chain.engine, site, 'other', dataDir)).rejects.toThrow('site shop is still sending');
+    expect(existsSync(dataDir) ? readdirSync(dataDir) : []).toEqual([]);
+    await till.session.put('c', '3');
+    await chain.untilSent(till);
+  });
+
+  test('once tombstones were dropped, a site sends a new copy and the deleted rows go', async () => {
+    const chain = await newChain();
+    const options = { dataDir: join(chain.folder, 'till'), retryWindowMs: 0 };
+    lowerLimits({ aloneWritesMax: 0, tombstonesMax: 10 });
+    const before = await chain.replica('shop', 'till', options);
+    await writeMany(before.session, 100, sale);
+    await chain.untilSent(before);
+    await before.stop();
+    const offline = await chain.replica('shop', 'till', { ...options, hub: null });
+    for (let i = 0; i < 60; i++) await offline.session.delete(sale(i).key);
+    await compactAll(offline);
+    await until('tombstones are dropped', async () => {
+      await offline.compact();
+      return offline.driver.feeds.core.counts.tombstones <= 10;
+    });
+    await offline.stop();
+    expect(Object.keys(await chain.untilSent(await chain.replica('shop', 'till', options)))).toHaveLength(40);
+    expect((await chain.engine.site('shop')).position.copy).toBe(2);
+  });
+});

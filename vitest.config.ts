@@ -14,6 +14,7 @@ const SLOW = [
   'tests/client/query/property.test.ts',
   'tests/device/fuzz.test.ts',
   'tests/docs/examples/order-pad.test.ts',
+  'tests/device/browser/chromium.test.ts',
   'tests/gateways/barista-sql/failures.test.ts',
   'tests/gateways/metadr/members.test.ts',
   'tests/group/host/large.test.ts',

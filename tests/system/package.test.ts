@@ -1,9 +1,20 @@
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { execa } from 'execa';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { hasChromium, launchChromium } from '../support/browser.js';
 
 /* The contents of the packed file. package.long.test.ts installs it with npm and type-checks programs against it. */
 
@@ -90,4 +101,61 @@ test('programs load the client and find files by their paths from the library, a
   expect((await execa(process.execPath, ['--input-type=module', '-e', program], { cwd: project })).stdout).toBe('v');
   for (const file of ['package.json', 'barista.thrift', 'cleanup-ports.sh'])
     expect(existsSync(join(installed, file)), file).toBe(true);
+});
+
+describe('a web application', () => {
+  const APP = `
+    import { binary, type Device, json, openDevice } from 'barista/device';
+    async function main(): Promise<void> {
+      const device: Device = await openDevice({ name: 'pad', servers: [] });
+      const orders = device.collection('order/', json<{ item: string }>());
+      const codes = device.collection('code/', binary);
+      await device.batch([orders.part.put('1', { item: 'tea' }), codes.part.put('1', Uint8Array.of(7))]);
+      document.title = [(await orders.get('1'))?.item, await codes.get('1'), device.status.pending].join();
+    }
+    void main();`;
+  const pageOf = (script) =>
+    `<!doctype html><link rel="icon" href="data:,"><script type="module" src="${script}"></script>`;
+
+  beforeAll(() => {
+    writeFileSync(join(project, 'app.ts'), APP);
+    writeFileSync(join(project, 'index.html'), pageOf('/app.ts'));
+  });
+
+  test('type-checks without the types of Node.js', async () => {
+    const compilerOptions = { strict: true, noEmit: true, types: [], lib: ['es2022', 'dom'], module: 'preserve' };
+    writeFileSync(join(project, 'tsconfig.json'), JSON.stringify({ compilerOptions, files: ['app.ts'] }));
+    const { all } = await execa(join(ROOT, 'node_modules/.bin/tsc'), ['-p', project], { all: true, reject: false });
+    expect(all).toBe('');
+  });
+
+  test.skipIf(!hasChromium)('runs from Vite and esbuild without configuration', async () => {
+    const [vite, esbuild] = await Promise.all([import('vite'), import('esbuild')]);
+    const warnings = [];
+    const warn = (text) => warnings.push(text);
+    const customLogger = { ...vite.createLogger('silent'), warn, warnOnce: warn, error: warn };
+    const config = { root: project, configFile: false, customLogger };
+    await vite.build(config);
+    const built = await esbuild.build({
+      entryPoints: [join(project, 'app.ts')],
+      bundle: true,
+      outdir: join(project, 'dist'),
+    });
+    writeFileSync(join(project, 'dist/esbuild.html'), pageOf('/app.js'));
+    const address = { host: '127.0.0.1', port: 0 };
+    const preview = await vite.preview({ ...config, preview: address });
+    onTestFinished(() => preview.close());
+    const development = await (await vite.createServer({ ...config, server: address })).listen();
+    onTestFinished(() => development.close());
+    const browser = await launchChromium();
+    onTestFinished(() => browser.close());
+    const [production, served] = [preview, development].map(({ resolvedUrls }) => resolvedUrls.local[0]);
+    for (const url of [production, `${production}esbuild.html`, served]) {
+      const page = await browser.newPage();
+      page.on('pageerror', warn);
+      await page.goto(url, { timeout: 120_000 });
+      await expect.poll(async () => warnings[0] ?? page.title(), { timeout: 120_000, message: url }).toBe('tea,7,1');
+    }
+    expect([...warnings, ...built.warnings]).toEqual([]);
+  });
 });

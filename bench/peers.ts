@@ -12,6 +12,7 @@ const require = createRequire(fileURLToPath(new URL('../../bench/peers/package.j
 
 const INSTALL_PACKAGES = 'npm ci --prefix bench/peers';
 const INSTALL_SERVERS: Readonly<Record<string, string>> = {
+  chromium: 'apt-get install chromium',
   etcd: 'apt-get install etcd-server, or conda install -c conda-forge etcd',
   'redis-server': 'apt-get install redis-server, or conda install -c conda-forge redis-server',
 };
@@ -26,6 +27,7 @@ const NEEDS: Needs = {
   growth: ['yjs', 'loro-crdt', '@automerge/automerge'],
   opening: ['better-sqlite3'],
   group: ['etcd'],
+  devices: ['chromium', 'dexie', 'pouchdb-browser', 'y-indexeddb'],
 };
 const QUICK_NEEDS: Needs = { network: ['redis-server'] };
 

@@ -28,6 +28,7 @@ const BENCHES = [
   'opening',
   'check',
   'crowd',
+  'devices',
   'group',
   'sql',
   'metrics',

@@ -20,10 +20,6 @@ const HEADLINES: readonly (readonly [label: string, name: string, measure: strin
   ['durable puts, one at a time', 'durable', 'durable puts, 1 in flight', ['sqlite', 'lmdb']],
   ['embedded gets, 1 million keys', 'durable', 'get in the library', ['lmdb']],
   ['scan of 1 million keys', 'scan', 'scan of 1000000 keys, one state', ['lmdb']],
-  ['durable puts over the network, 64 in flight', 'network', 'durable put, 64 in flight', ['redis', 'etcd']],
-  ['gets over the network, 64 in flight', 'network', 'get, 64 in flight', ['redis', 'etcd']],
-  ['gets over the network, one at a time', 'network', 'get, 1 in flight', ['redis', 'etcd']],
-  ['puts in a group of three, 64 in flight', 'group', 'agreed put, 64 in flight', ['etcd']],
   ['puts in a group of three, one at a time', 'group', 'agreed put, 1 in flight', ['etcd']],
   ['durable put, until readable at a neighbour', 'latency', 'a durable put here, visible', ['raw']],
   ['durable put, until delivered to 1,000 watchers', 'watch', 'a durable put, told to all', ['as many']],
@@ -31,7 +27,6 @@ const HEADLINES: readonly (readonly [label: string, name: string, measure: strin
   ['catch-up of 500 writes at 2 kB/s', 'slow', 'catch-up over 2 kB/s', ['key']],
   ['sync of 100 new writes, with 1 million shared', 'resync', '100 new writes to a neighbour with 1,000,000', ['with']],
   ['sync after a partition, 100,000 writes per side', 'merge', 'a healed cut, 100,000 writes', []],
-  ['restart after kill -9 until the first get, 1 million keys', 'opening', 'open after kill -9', ['sqlite', 'lmdb']],
   ['disk usage after overwriting every key ten times', 'growth', 'bytes on disk, barista, one client', ['live']],
 ];
 

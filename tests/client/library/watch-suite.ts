@@ -264,6 +264,21 @@ export function runWatchSuite(make: () => LibraryWorld): void {
     expect(await take(again, 1)).toMatchObject([{ key: 'k/1', value: 'w' }]);
   });
 
+  test('with whole history and two writers, a watch fails with ERR_FOLDED when its changes were compacted', async () => {
+    const terms = { retryWindowMs: 0, cluster: 'whole', history: 'whole' } as const;
+    const [c, d] = await Promise.all([world.start('c', terms), world.start('d', terms)]);
+    await world.link(c, d);
+    await c.sessions.session().put('k/1', 'v');
+    const watch = c.sessions.watch('k');
+    await watch.begun();
+    for (const { sessions } of [d, c]) await sessions.session().put('k/2', 'v');
+    for (let i = 0; i < 4; i++) {
+      await world.sync(c, d, true);
+      await world.sync(d, c, true);
+    }
+    expect(await errorOf(take(through(watch), 1))).toMatchObject({ code: 'ERR_FOLDED' });
+  });
+
   test('a watch rejects invalid arguments', async () => {
     const { sessions } = a;
     const refused = (code: string) => expect.objectContaining({ code });

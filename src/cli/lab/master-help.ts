@@ -65,7 +65,7 @@ Examples:
 `;
 }
 
-const SETTING_MEANINGS: Readonly<Record<Exclude<keyof Plan, 'replicas' | 'clients' | 'actions'>, string>> &
+const SETTING_MEANINGS: Readonly<Record<Exclude<keyof Plan, 'replicas' | 'clients' | 'devices' | 'actions'>, string>> &
   Readonly<Record<string, string>> = {
   seed: 'seeds all random choices',
   tieBreak: 'the replica ID that wins when timestamps are equal',
@@ -81,6 +81,7 @@ const SETTING_MEANINGS: Readonly<Record<Exclude<keyof Plan, 'replicas' | 'client
   durationMs: 'the time at which all faults end; the replicas must then converge',
   replica: 'a replica that exists from the start',
   client: 'a client and its session guarantees, comma-separated, or none',
+  device: 'a device with one tab, which syncs and follows nothing yet; its keys begin with d/',
   tries: 'the maximum number of replicas that the client tries',
   links: 'only the links that follow; without it all replicas are linked',
   link: 'links two replicas, including one that joins later',
@@ -119,6 +120,19 @@ const ACTION_MEANINGS: Readonly<Record<Action['kind'], string>> = {
   sqlMove: 'moves an item between lists in a transaction, with pauses between statements',
   sqlSee: 'reads the lists a, b, c, d and e',
   sqlTidy: 'changes how the database is stored, or compares it across members',
+  deviceWrite:
+    'a tab writes a batch of put:KEY, delete:KEY, append:KEY and increment:KEY:N; its values are NAME, and a put is padded to BYTES',
+  directWrite: 'the same, by an ordinary client of the replica',
+  follow: '',
+  unfollow: '',
+  tab: 'opens the tab, makes it start or stop syncing, or suspends it',
+  killTab: 'kills the tab after this many further steps',
+  deviceLink: "switches the device's network on or off",
+  deviceRoam: "breaks the device's connections, and leads its next one to the replica",
+  deviceDisk: "acts on the device's storage; power undoes its latest commits",
+  deviceCopy: 'replaces the storage of the device by a copy of that of FROM',
+  deviceClock: "sets the error of the device's clock",
+  grant: 'sets the prefixes that new connections of the device may read and write, and the lifetime of its tokens (0: unlimited)',
   member: 'an operator gives the replica this role in the group',
   lead: 'an operator transfers leadership to the replica',
   cut: 'drops messages in one direction',

@@ -11,6 +11,7 @@ interface Options extends ExploreOptions {
   readonly seed: number;
   readonly replicas: number;
   readonly clients: number;
+  readonly devices?: number;
   readonly hours: number;
   readonly think: number;
   readonly readShare?: number;
@@ -46,6 +47,11 @@ export function addSimCommand(program: Command, run: (request: SimRequest) => Pr
     .addOption(new Option('--seed <n>', 'run this seed').argParser(seed).default(1).conflicts(SEARCHES))
     .addOption(new Option('--replicas <n>', 'the number of replicas').argParser(count(100)).default(5))
     .addOption(new Option('--clients <n>', 'the number of clients').argParser(count(10_000)).default(20))
+    .addOption(
+      new Option('--devices <n>', 'also run this many devices, with their own faults')
+        .argParser(count(100))
+        .conflicts(['exhaustive', 'report', 'postgres']),
+    )
     .addOption(new Option('--hours <h>', 'the virtual duration, such as 1 or 0.25').argParser(span).default(1))
     .addOption(
       new Option('--think <ms>', 'the mean pause between two operations of a client')
@@ -146,6 +152,7 @@ function requestOf(options: Options): SimRequest {
   const {
     replicas,
     clients,
+    devices = 0,
     hours,
     think: thinkMs,
     readShare: reads = null,
@@ -159,7 +166,7 @@ function requestOf(options: Options): SimRequest {
   const group = groupOf(options);
   const sql = options.sql === true ? 'on' : 'off';
   const common = {
-    world: { replicas, clients, hours, thinkMs, reads, faults, limits, group, sql, procedureFiles },
+    world: { replicas, clients, devices, hours, thinkMs, reads, faults, limits, group, sql, procedureFiles },
     onFailure: { out, shrinking: { runsMax: shrinkRuns, minutesMax: shrinkMinutes } },
   } as const;
   const { seed, record, seeds, minutes, firstSeed, jobs } = options;
@@ -199,6 +206,9 @@ With --group, the operations line also counts committed and rejected group
 writes, reads and watch events. --exhaustive with --group or --order explores
 every execution of small groups, up to --steps-max events.
 
+With --devices, the operations line also counts the writes and views of
+devices. Unless --faults is none, the seed also chooses faults of the devices.
+
 In some runs, clients write with the built-in merge procedures. With
 --procedures they use those of a module instead, with values from each
 procedure's "samples". A nondeterministic procedure fails a check. Replay such
@@ -222,6 +232,7 @@ Examples:
   barista sim --seeds 100 --procedures ./procedures.js
   barista sim --group --seeds 100 --clients 5
   barista sim --sql --seeds 20 --clients 5 --replicas 3 --hours 0.1
+  barista sim --devices 3 --seeds 100 --replicas 3 --clients 2 --hours 0.1
   barista sim --postgres --seeds 1000
   barista sim --exhaustive --order paxos --steps-max 12
   barista sim --report report.html --largest 1000

@@ -57,13 +57,13 @@ function shortened(comment: string): string {
 /** Returns the command line that runs this seed. */
 function commandLine(
   seed: number,
-  { replicas, clients, hours, thinkMs, reads, faults, limits, procedureFiles }: SimWorld,
+  { replicas, clients, devices = 0, hours, thinkMs, reads, faults, limits, procedureFiles }: SimWorld,
 ): string {
   const named = typeof faults === 'string' ? faults : faults.join(',');
   const merging = procedureFiles.map((path) => ` --procedures ${path}`).join('');
   const thinking = thinkMs === undefined || thinkMs === THINK_MS ? '' : ` --think ${thinkMs}`;
   const reading = typeof reads === 'number' ? ` --read-share ${reads}` : '';
-  const sizes = `--replicas ${replicas} --clients ${clients} --hours ${hours}${thinking}${reading}`;
+  const sizes = `--replicas ${replicas} --clients ${clients}${devices === 0 ? '' : ` --devices ${devices}`} --hours ${hours}${thinking}${reading}`;
   const limited = limits === 'small' ? ' --small-limits' : '';
   return `barista sim --seed ${seed} ${sizes} --faults ${named}${limited}${merging}`;
 }

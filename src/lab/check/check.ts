@@ -3,6 +3,7 @@ import { checkAtomicity } from './atomicity.js';
 import { checkCausal } from './causal.js';
 import { checkChanges } from './changes.js';
 import { checkConvergence } from './convergence.js';
+import { checkDevices } from './device/check.js';
 import { checkDurability } from './durability.js';
 import { checkExpiry } from './expiry.js';
 import { checkGroup } from './group/check.js';
@@ -76,6 +77,7 @@ export class HistoryChecker {
     checkAtomicity(recording, stamps, findings);
     checkGroup(recording.ofGroup, findings);
     checkTransactions(recording.transactions, findings);
+    checkDevices(recording.ofDevices, recording.lifecycle, recording.header, findings);
     const { reads, writes, states } = recording;
     const checks = findings.summaries;
     const ok = checks.every(({ violations }) => violations === 0);

@@ -1,3 +1,4 @@
+import type { DeviceEvent } from './device/events.js';
 import type { GroupHistoryEvent } from './group/events.js';
 import type { TransactionEvent } from './transactions/events.js';
 
@@ -182,7 +183,8 @@ export type HistoryEvent =
   | StateEvent
   | LifeEvent
   | GroupHistoryEvent
-  | TransactionEvent;
+  | TransactionEvent
+  | DeviceEvent;
 
 export interface History {
   readonly header: Header;

@@ -1,4 +1,5 @@
 import { TIME_MAX } from '../../base/limits.js';
+import type { DeviceEvent } from './device/events.js';
 import { carriedByMerge } from './merge.js';
 
 /** A condition that a field must meet. `what` describes it in error messages. */
@@ -26,7 +27,8 @@ export type LineType =
   | 'life'
   | 'groupChange'
   | 'groupRead'
-  | 'transaction';
+  | 'transaction'
+  | DeviceEvent['type'];
 
 const GUARANTEES = ['read-your-writes', 'monotonic-reads', 'writes-follow-reads', 'monotonic-writes'];
 
@@ -49,6 +51,8 @@ const ofGroup = {
 };
 const operation = { client: name, key: name, begin: moment, end: orNull(moment), replica: orNull(name) };
 const code = optional(name);
+const texts = listOf(text.is, 'texts');
+const entries = tuples('entries: [key, value]', name, text);
 const CHANGES = ['increment', 'append', 'setAdd', 'setRemove', 'putIfAbsent', 'merge'];
 
 /** All fields of each type of line. */
@@ -162,6 +166,41 @@ export const LINES: Readonly<Record<LineType, Fields>> = {
       outcome: oneOf('done', 'failed', 'unknown'),
     },
     rule: wrongOperation,
+  },
+  deviceWrite: {
+    fields: {
+      at: moment,
+      write: name,
+      by: name,
+      tab: optional(name),
+      parts: tuples('parts: [key, kind, value]', name, oneOf('put', 'delete', 'increment', 'append'), text),
+    },
+  },
+  deviceResult: { fields: { at: moment, write: name, outcome: oneOf('resolved', 'rejected') } },
+  deviceMessage: {
+    fields: { at: moment, device: name, replica: name, allowed: texts, writes: optional(texts), keys: optional(texts) },
+  },
+  deviceView: {
+    fields: {
+      at: moment,
+      device: name,
+      tab: name,
+      loaded: texts,
+      changes: tuples('changes: [key, value, pending]', name, orNull(text), flag),
+      problems: optional(tuples('problems: [write, kind]', orNull(name), oneOf('refused', 'lost', 'unsure'))),
+      final: optional(texts),
+    },
+  },
+  deviceLife: {
+    fields: {
+      at: moment,
+      device: name,
+      event: oneOf('power', 'erase', 'backup', 'restore', 'copy', 'clock'),
+      from: optional(name),
+    },
+  },
+  deviceStore: {
+    fields: { at: moment, replica: name, entries, conflicts: orNull(entries), clockErrorMs: orNull(moment) },
   },
 };
 
@@ -297,6 +336,13 @@ function isFault(value: unknown): boolean {
 
 function listOf(is: (value: unknown) => boolean, what: string): Field {
   return { is: (value) => Array.isArray(value) && value.every(is), what: `a list of ${what}` };
+}
+
+/** A list of arrays, each with these fields. */
+function tuples(what: string, ...fields: readonly Field[]): Field {
+  const isTuple = (value: unknown): boolean =>
+    Array.isArray(value) && value.length === fields.length && fields.every(({ is }, i) => is(value[i]));
+  return listOf(isTuple, what);
 }
 
 function oneOf(...words: readonly string[]): Field {

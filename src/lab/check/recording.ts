@@ -1,4 +1,5 @@
 import { describeChange, describeOperation, quoted } from './describe.js';
+import type { DeviceEvent } from './device/events.js';
 import { restoreGivenStamps } from './given-stamps.js';
 import type { GroupHistoryEvent } from './group/events.js';
 import type {
@@ -58,6 +59,7 @@ export class Recording {
   readonly transactions: TransactionEvent[] = [];
   /** The operations on the tree and the keys of a group. */
   readonly ofGroup: GroupHistoryEvent[] = [];
+  readonly ofDevices: DeviceEvent[] = [];
   reads = 0;
   writes = 0;
   readonly #findings: Findings;
@@ -116,6 +118,10 @@ export class Recording {
         else this.reads += 1;
         this.transactions.push(event);
         break;
+      default:
+        if (event.type === 'deviceWrite') this.writes += 1;
+        if (event.type === 'deviceView') this.reads += 1;
+        this.ofDevices.push(event);
     }
   }
 

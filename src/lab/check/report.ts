@@ -27,7 +27,18 @@ export const CHECKS = [
   'serializable',
 ] as const;
 
-export type CheckName = (typeof CHECKS)[number];
+/** The checks of devices. A report lists them only if the history has devices. */
+export const DEVICE_CHECKS = [
+  'device-once',
+  'device-batches',
+  'device-monotonic',
+  'device-permissions',
+  'device-later-wins',
+  'device-conflicts',
+  'device-convergence',
+] as const;
+
+export type CheckName = (typeof CHECKS | typeof DEVICE_CHECKS)[number];
 
 export interface Violation {
   readonly check: CheckName;
@@ -79,7 +90,8 @@ export class Findings {
   }
 
   get summaries(): readonly CheckSummary[] {
-    return CHECKS.map((check) => ({
+    const hasDevices = DEVICE_CHECKS.some((check) => this.#checked.has(check) || this.#found.has(check));
+    return [...CHECKS, ...(hasDevices ? DEVICE_CHECKS : [])].map((check) => ({
       check,
       looked: this.#checked.get(check) ?? 0,
       violations: this.#found.get(check) ?? 0,

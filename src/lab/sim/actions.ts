@@ -4,6 +4,7 @@ import { BATCH_PARTS_MAX, TTL_MS_MAX } from '../../base/limits.js';
 import { wrongPath } from '../../group/machine/tree-path.js';
 import { checkOperation } from '../../kv/machine/kv.js';
 import { isProcedureName } from '../../kv/machine/procedures.js';
+import { DEVICE_ACTIONS } from './device/actions.js';
 import { chance, choice, flag, orNull, pair, record, text, type UnionOf, union, whole, word } from './script-forms.js';
 
 /* The actions on a simulated world, with their script syntax. The help of `barista master` describes each. */
@@ -123,6 +124,7 @@ const ACTIONS = {
   roam: { client: CLIENT, replica: REPLICA },
   ...GROUP_ACTIONS,
   ...SQL_ACTIONS,
+  ...DEVICE_ACTIONS,
   member: { replica: REPLICA, part: choice('voter', 'witness', 'none') },
   lead: { replica: REPLICA },
   cut: ONE_WAY,

@@ -1,5 +1,6 @@
 import { pickOf, type Random, seededRandom } from '../../base/random.js';
 import { GUARANTEES, type Guarantee } from '../../kv/core/session.js';
+import { drawDeviceWorkload } from './device/workload.js';
 import { drawFaults } from './draw-faults.js';
 import { DRAWN_SEPARATELY, FAULT_NAMES, FAULTS, type FaultName, STORE_FAULTS, THINK_MS } from './faults.js';
 import { drawGroupWorkload } from './group/workload.js';
@@ -11,6 +12,8 @@ import { drawWorkload } from './workload.js';
 export interface GenerateOptions {
   readonly replicas: number;
   readonly clients: number;
+  /** Default: 0. */
+  readonly devices?: number;
   /** Virtual hours during which clients act and faults occur. */
   readonly hours: number;
   /** Milliseconds that a client waits between two operations, on average. Default: `THINK_MS`. */
@@ -49,6 +52,7 @@ const ACROSS = 0xac055;
 const APART = 0xa9a27;
 const OPERATING = 0x09e2a7;
 const GROUPING = 0x6409;
+const DEVICES = 0xde71c;
 const TRANSACTING = 0x50c1;
 /** In runs with a group, clients use the store this many times less often. Other runs cover the store. */
 const STORE_PAUSES = 10;
@@ -100,11 +104,12 @@ export function generatePlan(seed: number, options: GenerateOptions, samples: re
     return { id: `c${i + 1}`, guarantees: pick(GUARANTEE_SETS), ...(random.below(2) === 0 ? { tries } : {}) };
   });
   const names = clients.map(({ id }) => id);
+  const devices = Array.from({ length: options.devices ?? 0 }, (_, i) => `d${i + 1}`);
   const draw = (random: Random, those: readonly FaultName[], workload: readonly PlannedAction[]): PlannedAction[] => {
     return drawFaults({
       random,
       ids,
-      clients: names,
+      clients: [...names, ...devices],
       workload,
       kinds: chosen(options.faults, those, random),
       ...world,
@@ -154,13 +159,19 @@ export function generatePlan(seed: number, options: GenerateOptions, samples: re
     workload,
   );
   const ofStore = isGroup ? [] : draw(seededRandom(seed ^ OPERATING), [...STORE_FAULTS], workload);
+  const hasFaults = options.faults === 'all' || (options.faults !== 'none' && options.faults.length > 0);
+  const ofDevices =
+    devices.length === 0
+      ? []
+      : drawDeviceWorkload({ random: seededRandom(seed ^ DEVICES), ids, devices, durationMs, thinkMs, hasFaults });
   return {
     seed,
     replicas: founders,
     clients,
+    ...(devices.length === 0 ? {} : { devices }),
     ...(links === null ? {} : { links }),
     ...world,
-    actions: inOrder([...ofGroup, ...transactions, ...workload, ...faults, ...apart, ...ofStore], durationMs),
+    actions: inOrder([...ofGroup, ...transactions, ...workload, ...faults, ...apart, ...ofStore, ...ofDevices], durationMs),
   };
 }
 

@@ -20,6 +20,10 @@ const ANSWER_MS_MAX = 60_000;
 /** The most keys on which each session is checked. */
 const KEYS_MAX = 50;
 
+/** The time, in milliseconds, within which devices must be in sync once the replicas are, and for which they must stay so. */
+const DEVICES_MS_MAX = 30 * 60_000;
+const DEVICES_QUIET_MS = 20_000;
+
 /** The approximate size of a write on the wire, without its key and value. */
 const WRITE_BYTES = 60;
 
@@ -36,6 +40,7 @@ export function converge(world: World, plan: Plan): number | null {
   for (const machine of world.machines.values()) healMachine(world, machine);
   for (const machine of world.machines.values()) world.startOnOwn(machine);
   for (const { host } of world.clients.values()) host.process.wake();
+  for (const device of world.fleet?.devices.values() ?? []) device.heal();
   setClocksRight(world, plan);
   const roundMs = Math.max(plan.antiEntropyMs, plan.compactMs);
   let begun = scheduler.now;
@@ -49,11 +54,13 @@ export function converge(world: World, plan: Plan): number | null {
     round = Math.round((scheduler.now - begun) / plan.antiEntropyMs);
     const wrong = divergence(world);
     if (wrong === null) {
+      settleDevices(world);
       for (const client of world.clients.values()) client.probe();
       // This makes all writes old enough to be compacted.
       for (const machine of world.machines.values()) machine.host.skewMs += 2 * plan.retryWindowMs;
       scheduler.runUntil(scheduler.now + Math.max(ANSWER_MS_MAX, COMPACTION_ROUNDS * roundMs), 3_000_000);
       checkServed(world);
+      settleDevices(world);
       return round;
     }
     const max = roundsMax(world, plan);
@@ -61,6 +68,21 @@ export function converge(world: World, plan: Plan): number | null {
       recorder.failed(`no agreement after ${round} rounds: ${wrong}`);
       return null;
     }
+  }
+}
+
+/** Runs until the devices have sent their writes, and have the state on which the replicas agree. */
+function settleDevices(world: World): void {
+  const { fleet, scheduler, recorder } = world;
+  if (fleet === null) return;
+  const deadline = scheduler.now + DEVICES_MS_MAX + 2 * (1 + fleet.devices.size) * transferMs(world);
+  // A state may be on its way to a device, so all must be quiet for a while.
+  for (let quietSince = scheduler.now; scheduler.now < quietSince + DEVICES_QUIET_MS; ) {
+    scheduler.runUntil(scheduler.now + DEVICES_QUIET_MS / 4, 3_000_000);
+    const wrong = fleet.unsettled ?? divergence(world);
+    if (wrong === null) continue;
+    if (scheduler.now > deadline) return recorder.failed(`devices do not settle: ${wrong}`);
+    quietSince = scheduler.now;
   }
 }
 

@@ -1,3 +1,5 @@
+import { MARK_KEYS } from '../../base/device-id.js';
+import { DEVICE_KEYS } from './device/actions.js';
 import { assert } from '../../base/outcome.js';
 import type { StateEvent } from '../check/history.js';
 import { loggedOf, shownOf, stampOf, vectorOf } from './observe.js';
@@ -7,11 +9,14 @@ import type { SimMachine } from './sim-machine.js';
  * Returns everything that the machine's replica shows. Null if the replica does not run, if it shows compacted writes
  * that it does not claim yet, or if a crash could undo some of its state.
  */
-export function stateOf(machine: SimMachine, at: number, final: boolean): StateEvent | null {
+export function stateOf(machine: SimMachine, at: number, final: boolean, hasDevices: boolean): StateEvent | null {
   const { replica, wallMs } = machine;
   if (replica === null || replica.isBehind || replica.isJoining || !machine.isSettled) return null;
   const asOf = replica.reading(wallMs);
-  const store = Array.from(replica.reader.entries(null, wallMs), ({ key, value }) => {
+  // The checks of devices judge their keys.
+  const isShown = ({ key }: { readonly key: string }): boolean =>
+    !hasDevices || !(key.startsWith(DEVICE_KEYS) || key.startsWith(MARK_KEYS));
+  const store = [...replica.reader.entries(null, wallMs)].filter(isShown).map(({ key, value }) => {
     const reply = replica.read({ key, needs: null }, wallMs);
     assert(reply.kind === 'found', 'a listed key can be read');
     const entry = [key, shownOf(value), stampOf(reply.stamp)] as const;
@@ -26,7 +31,7 @@ export function stateOf(machine: SimMachine, at: number, final: boolean): StateE
     received: replica.received.map(vectorOf),
     base: replica.base,
     stable: replica.stable,
-    log: Array.from(replica.log(null), (write) => loggedOf(write, replica.terms.clock)),
+    log: [...replica.log(null)].filter(isShown).map((write) => loggedOf(write, replica.terms.clock)),
     store,
     asOf: [asOf, asOf],
     final,

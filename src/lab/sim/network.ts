@@ -174,7 +174,7 @@ export class Network<Service, Connection> {
   }
 
   /** Sends a message of the channel over a wire. Returns false if it is lost. */
-  send(wire: Wire, channel: Channel<Service>, bytes: number, onPacket: OnPacket, arrive: () => void): boolean {
+  send(wire: Wire, channel: object, bytes: number, onPacket: OnPacket, arrive: () => void): boolean {
     const { recorder } = this;
     recorder.messages += 1;
     if (wire.isCut) return this.#lose('cut');

@@ -3,15 +3,19 @@ import type { Plan } from './plan.js';
 
 /** Returns the ids of the replicas and clients that an action names. */
 function namesIn(action: Action): readonly string[] {
-  const fields: { readonly [name in 'kind' | 'client' | 'replica' | 'from' | 'to' | 'at' | 'who']?: string } = action;
-  const { client, replica, from, to, at, who } = fields;
-  return [client, replica, from, to, at, who].filter((name) => name !== undefined);
+  const fields: { readonly [name in 'kind' | 'client' | 'device' | 'replica' | 'from' | 'to' | 'at' | 'who']?: string } = action;
+  const { client, device, replica, from, to, at, who } = fields;
+  return [client, device, replica, from, to, at, who].filter((name) => name !== undefined);
 }
 
-/** Returns the ids of all replicas and clients of a plan, including replicas that join later. */
-export function namesOf({ replicas, clients, actions }: Plan): ReadonlySet<string> {
-  const joining = actions.flatMap(({ action }) => (action.kind === 'join' ? [action.replica] : []));
-  return new Set([...replicas, ...clients.map(({ id }) => id), ...joining]);
+/** Returns the ids of all replicas of a plan, including those that join later. */
+export function replicasOf({ replicas, actions }: Plan): readonly string[] {
+  return [...replicas, ...actions.flatMap(({ action }) => (action.kind === 'join' ? [action.replica] : []))];
+}
+
+/** Returns the ids of all replicas, clients and devices of a plan. */
+export function namesOf(plan: Plan): ReadonlySet<string> {
+  return new Set([...replicasOf(plan), ...plan.clients.map(({ id }) => id), ...(plan.devices ?? [])]);
 }
 
 /** Returns an unknown id that the action names; undefined if all are known. */

@@ -30,6 +30,8 @@ export interface Plan {
   /** The replicas that are there from the beginning; others join. */
   readonly replicas: readonly string[];
   readonly clients: readonly PlannedClient[];
+  /** The IDs of the devices; absent: none. */
+  readonly devices?: readonly string[];
   /** The links between replicas, including replicas that join later; absent: a full mesh. */
   readonly links?: readonly (readonly [string, string])[];
   readonly tieBreak: TieBreak;

@@ -3,6 +3,7 @@ import { BaristaError } from '../../base/errors.js';
 import { COMPACT_PERIOD_MS, RETRY_WINDOW_MS_DEFAULT } from '../../base/limits.js';
 import { GUARANTEES } from '../../kv/core/session.js';
 import { ACTION, CLIENT, DISK_FAULT, MS, REPLICA } from './actions.js';
+import { DEVICE } from './device/actions.js';
 import { GROUP_ORDERS, type Plan, type PlannedAction } from './plan.js';
 import { namesOf, unknownIdIn } from './plan-names.js';
 import {
@@ -29,7 +30,7 @@ import {
  */
 
 /** The scalar settings of a plan. */
-export type Settings = Omit<Plan, 'replicas' | 'clients' | 'links' | 'actions'>;
+export type Settings = Omit<Plan, 'replicas' | 'clients' | 'devices' | 'links' | 'actions'>;
 
 const SETTINGS: { readonly [S in keyof Settings]: Form<Settings[S]> } = {
   seed: whole('N', 0),
@@ -93,6 +94,13 @@ const SETTINGS_BY_NAME: ReadonlyMap<string, Setting> = new Map<string, Setting>(
         const client = { id: newId(plan, CLIENT.read(words)), guarantees: GUARANTEE_LIST.read(words) };
         return { ...plan, clients: [...plan.clients, client] };
       },
+    },
+  ],
+  [
+    'device',
+    {
+      usage: DEVICE.usage,
+      read: (plan, words) => ({ ...plan, devices: [...(plan.devices ?? []), newId(plan, DEVICE.read(words))] }),
     },
   ],
   [
@@ -182,8 +190,8 @@ function withSetting(plan: Plan, words: WordReader): Plan {
   throw syntaxError(`unknown setting ${JSON.stringify(name)}; choose from ${known}`);
 }
 
-function idsOf({ replicas, clients }: Plan): readonly string[] {
-  return [...replicas, ...clients.map(({ id }) => id)];
+function idsOf({ replicas, clients, devices = [] }: Plan): readonly string[] {
+  return [...replicas, ...clients.map(({ id }) => id), ...devices];
 }
 
 function newId(plan: Plan, id: string): string {
@@ -197,7 +205,7 @@ function unknownIdError(id: string, where = ''): BaristaError {
 }
 
 /** Returns the lines that `PlanScript` reads as this plan. */
-export function writePlan({ replicas, clients, links, actions, ...settings }: Plan): readonly string[] {
+export function writePlan({ replicas, clients, devices = [], links, actions, ...settings }: Plan): readonly string[] {
   const lines = [
     ['simulate', ...writeSettings(settings)],
     ['simulate', ...replicas.flatMap((id) => ['replica', id])],
@@ -205,6 +213,7 @@ export function writePlan({ replicas, clients, links, actions, ...settings }: Pl
       ...['simulate', 'client', id, ...GUARANTEE_LIST.write(guarantees)],
       ...(tries === undefined ? [] : ['tries', id, String(tries)]),
     ]),
+    ...devices.map((id) => ['simulate', 'device', id]),
     ...(links === undefined ? [] : [['simulate', 'links', 'none', ...links.flatMap((link) => ['link', ...link])]]),
     ...actions.map(({ at, action }) => ['at', String(at), ...ACTION.write(action)]),
     ['check'],

@@ -47,6 +47,7 @@ function shorter(action: Action): Action {
 
 const SIMPLER_ACTIONS: readonly ((action: Action) => Action)[] = [
   (action) => (action.kind === 'crash' ? { ...action, how: 'kill' } : action),
+  (action) => ('name' in action && action.bytes > 0 ? { ...action, bytes: 0 } : action),
   (action) => calmer(action, { loss: 0 }),
   (action) => calmer(action, { duplication: 0 }),
   (action) => calmer(action, { reordering: 0 }),

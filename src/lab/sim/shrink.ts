@@ -28,6 +28,7 @@ export function shrink(plan: Plan, fails: (plan: Plan) => boolean, mayContinue: 
     before = search.best;
     search.dropKinds();
     search.thin('clients');
+    search.thin('devices');
     search.thin('replicas');
     search.thin('actions');
     search.simplify();
@@ -75,14 +76,15 @@ class Search {
    * Removes elements of a list, and everything that refers to them: all, halves, and so on down to single ones, the
    * last first.
    */
-  thin(list: 'clients' | 'replicas' | 'actions'): void {
-    const before = this.best[list].length;
+  thin(list: 'clients' | 'devices' | 'replicas' | 'actions'): void {
+    const membersOf = (): readonly unknown[] => this.best[list] ?? [];
+    const before = membersOf().length;
     for (let size = before; size >= 1 && !this.isSpent; size = Math.floor(size / 2)) {
-      for (let end = this.best[list].length; end > 0 && !this.isSpent; ) {
-        const members: readonly unknown[] = this.best[list];
+      for (let end = membersOf().length; end > 0 && !this.isSpent; ) {
+        const members = membersOf();
         const fewer = { ...this.best, [list]: [...members.slice(0, Math.max(0, end - size)), ...members.slice(end)] };
         if (!this.#take(fewer) && size * LARGE >= before) this.#takeReseeded(fewer);
-        end = Math.min(end - size, this.best[list].length);
+        end = Math.min(end - size, membersOf().length);
       }
     }
   }

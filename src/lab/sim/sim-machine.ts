@@ -196,6 +196,11 @@ export class SimMachine {
     return this.#running === null ? null : this.#replica;
   }
 
+  /** Null unless its process runs. */
+  get driver(): Driver | null {
+    return this.#running?.driver ?? null;
+  }
+
   /** True if a crash could not undo anything that the replica shows. */
   get isSettled(): boolean {
     return this.#running !== null && !this.#running.storage.dirty && !this.#disk.isSyncing;

@@ -7,6 +7,8 @@ import { kvMachineWith } from '../../kv/machine/kv.js';
 import type { Procedures } from '../../kv/machine/procedures.js';
 import type { HistoryEvent, LifeEvent } from '../check/history.js';
 import type { Action } from './actions.js';
+import { isDeviceAction } from './device/actions.js';
+import { Fleet } from './device/fleet.js';
 import { expectedCodes } from './expected-codes.js';
 import { ExpiryCheck } from './expiry-check.js';
 import { GroupObserver } from './group/observer.js';
@@ -69,6 +71,8 @@ export class World {
   readonly #unmade: Set<string>;
   /** The operator of the group; null if the run has no group. */
   readonly group: GroupOperator | null;
+  /** Null if the run has no devices. */
+  readonly fleet: Fleet | null;
   readonly #groupObserver: GroupObserver;
   readonly #groupSpec: SimMachineParts['group'];
 
@@ -108,10 +112,12 @@ export class World {
       this.clients.set(planned.id, new SimClient(parts));
     }
     for (const client of this.clients.values()) client.relink();
+    this.fleet = (plan.devices ?? []).length === 0 ? null : new Fleet(plan, network, this.machines);
   }
 
   /** Executes an action of the plan, or skips it if it is currently impossible. */
   do(action: Action): void {
+    if (isDeviceAction(action)) return this.fleet?.do(action);
     if ('client' in action) {
       this.clients.get(action.client)?.do(action);
       return;
@@ -183,7 +189,7 @@ export class World {
   observe(logSizeMax: number): void {
     for (const machine of this.machines.values()) {
       if (machine.replica === null || machine.replica.logSize > logSizeMax) continue;
-      const state = stateOf(machine, this.scheduler.now, false);
+      const state = stateOf(machine, this.scheduler.now, false, this.fleet !== null);
       if (state !== null) this.recorder.history(state);
     }
   }
@@ -193,9 +199,10 @@ export class World {
     this.#groupObserver.end();
     for (const machine of this.machines.values()) {
       for (let left = 1_000; left > 0 && !machine.isSettled; left--) this.scheduler.runUntil(this.scheduler.now + 1);
-      const state = stateOf(machine, this.scheduler.now, true);
+      const state = stateOf(machine, this.scheduler.now, true, this.fleet !== null);
       if (state !== null) this.recorder.history(state);
     }
+    this.fleet?.observeEnd();
   }
 
   /** The newest protocol version of any machine, also of one that takes it from its next start on. */

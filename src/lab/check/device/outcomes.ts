@@ -1,0 +1,136 @@
+import type { Findings } from '../report.js';
+import type { DeviceStoreEvent } from './events.js';
+import { type DeviceRecord, describeWrite, isUnder, type RecordedWrite } from './record.js';
+
+/** The error of a device's estimate of the server's clock: half of the longest round trip, with a margin. */
+const ESTIMATE_ERROR_MS = 30_000;
+
+/** Checks the final values against the fate that each write was promised. */
+export function checkOutcomes(record: DeviceRecord, findings: Findings): void {
+  // The check of convergence compares the replicas.
+  const [store] = record.stores;
+  if (store === undefined) return;
+  const check = new OutcomeCheck(record, findings, store);
+  const values = new Map(store.entries);
+  for (const key of record.keys.keys()) {
+    if (record.kindOf(key) === 'register') check.register(key, values.get(key));
+    else if (record.kindOf(key) !== null) check.counted(key, values.get(key));
+  }
+}
+
+class OutcomeCheck {
+  readonly #record: DeviceRecord;
+  readonly #findings: Findings;
+  readonly #store: DeviceStoreEvent;
+
+  constructor(record: DeviceRecord, findings: Findings, store: DeviceStoreEvent) {
+    this.#record = record;
+    this.#findings = findings;
+    this.#store = store;
+  }
+
+  counted(key: string, value: string | undefined): void {
+    const [record, findings] = [this.#record, this.#findings];
+    const counts = record.countsIn(key, value);
+    if (counts === null) return findings.violated('device-once', () => `no writes explain ${key} = ${value}`);
+    const isExact = record.kindOf(key) === 'counter' || !record.mayBeLate;
+    for (const [write] of record.keys.get(key) ?? []) {
+      const count = counts.get(write) ?? 0;
+      findings.looked('device-once');
+      if (count > 0) this.#checkAllowed(write);
+      if (count === 1 || (count === 0 ? !isExact || !this.#isOwed(write) : record.mayCountTwice(write, key))) continue;
+      const reported = count === 0 ? ', and no device reports it' : '';
+      findings.violated('device-once', () => `${describeWrite(write)} counts ${count} times in ${key}${reported}`);
+    }
+  }
+
+  register(key: string, value: string | undefined): void {
+    const [record, findings] = [this.#record, this.#findings];
+    const parts = record.keys.get(key) ?? [];
+    const winner = record.putOf(key, value);
+    if (winner !== undefined) this.#checkAllowed(winner);
+    else if (value !== undefined) return findings.violated('device-once', () => `no write explains ${key} = ${value}`);
+    const deletes = parts.filter(([, [, kind]]) => kind === 'delete').map(([write]) => write);
+    const winners = winner === undefined ? deletes : [winner];
+    for (const [write, [, kind, put]] of parts) {
+      if (write === winner || !this.#isOwed(write) || (kind === 'delete' && winner === undefined)) continue;
+      findings.looked('device-later-wins');
+      if (winners.every((other) => this.#isBefore(other, write)) && (winner !== undefined || !record.mayForget)) {
+        const what = winner === undefined ? 'is absent' : `has the earlier ${describeWrite(winner)}`;
+        findings.violated('device-later-wins', () => `${key} ${what}, in spite of ${describeWrite(write)}`);
+      }
+      if (kind === 'put' && !parts.some(([other]) => other !== write && mayKnow(other, write))) this.#checkListed(write, key, put);
+    }
+  }
+
+  /** Checks a put that lost to writes whose authors cannot have seen it. */
+  #checkListed(write: RecordedWrite, key: string, put: string): void {
+    const [record, findings] = [this.#record, this.#findings];
+    const { conflicts, replica } = this.#store;
+    if (conflicts === null) return;
+    findings.looked('device-conflicts');
+    if (!conflicts.some(([of, value]) => of === key && value === put)) {
+      findings.violated('device-conflicts', () => `${replica} does not list that ${describeWrite(write)} lost ${key}`);
+    } else if (this.#holdersOf(write).length > 0 && !record.reportsOf(write).includes('lost') && !record.wasCopied(write.by)) {
+      findings.violated('device-conflicts', () => `${write.by} does not report that ${describeWrite(write)} lost ${key}`);
+    }
+  }
+
+  /** Checks a write that has taken effect. */
+  #checkAllowed(write: RecordedWrite): void {
+    const [record, findings] = [this.#record, this.#findings];
+    const violated = (check: 'device-once' | 'device-permissions', why: string): void =>
+      findings.violated(check, () => `${describeWrite(write)} took effect, although ${why}`);
+    if (write.outcome === 'rejected') violated('device-once', 'its call failed');
+    if (write.tab === undefined) return;
+    findings.looked('device-permissions');
+    const allowed = write.sends.filter((send) => write.parts.every(([key]) => isUnder(send.allowed, key)));
+    if (allowed.length === 0) violated('device-permissions', 'no connection allowed it');
+    // Two replicas may judge one write by different permissions.
+    else if (allowed.length === write.sends.length && record.reportsOf(write).includes('refused')) {
+      violated('device-once', 'it is reported as refused');
+    }
+  }
+
+  /** True if the write must have reached the replicas, and have stayed there. */
+  #isOwed(write: RecordedWrite): boolean {
+    const record = this.#record;
+    if (write.outcome !== 'resolved') return false;
+    const mayBeLost = record.happened(['lost'], write.at);
+    if (write.tab === undefined) return !mayBeLost;
+    if (record.reportsOf(write).some((kind) => kind !== 'lost')) return false;
+    const hasReportedLoss = (device: string): boolean => record.problems.get(device)?.some(([of]) => of === null) === true;
+    const holders = this.#holdersOf(write);
+    return holders.length > 0 && !(mayBeLost && holders.some(hasReportedLoss));
+  }
+
+  #holdersOf(write: RecordedWrite): readonly string[] {
+    return [...this.#record.problems.keys()].filter((device) => this.#record.held.get(device)?.has(write));
+  }
+
+  /** True if `a` was certainly made before `b`, also by the clocks that decide. */
+  #isBefore(a: RecordedWrite, b: RecordedWrite): boolean {
+    if (a.tab !== undefined && a.tab === b.tab && !this.#record.wasCopied(a.by)) return a.end < b.at;
+    return a.end + this.#errorOf(a) + this.#errorOf(b) + 2 < b.at;
+  }
+
+  /** How far the time that decides may be from the true time of a write. */
+  #errorOf({ by, tab }: RecordedWrite): number {
+    const ofReplicas = this.#store.clockErrorMs ?? Number.POSITIVE_INFINITY;
+    if (tab === undefined) return ofReplicas;
+    const steps = this.#record.lives.filter(({ device, event }) => device === by && event === 'clock');
+    // A device measures a constant error of its clock, but cannot know when a step occurred.
+    const hasStepped = this.#record.lives.some(
+      ({ device, event, at }) => event === 'clock' && (device === by ? at > 0 : this.#record.wasCopied(by)),
+    );
+    if (hasStepped || (steps.length > 0 && this.#record.wasCopied(by))) return Number.POSITIVE_INFINITY;
+    return ofReplicas + (steps.length > 0 || ofReplicas > 0 ? ESTIMATE_ERROR_MS : 0);
+  }
+}
+
+/** True if the author of `other` may have seen `write`, or a later value of the key. */
+function mayKnow(other: RecordedWrite, write: RecordedWrite): boolean {
+  const arrivedAt = write.tab === undefined ? write.at : (write.sends[0]?.at ?? write.at);
+  if (other.tab === undefined) return other.end >= arrivedAt;
+  return other.informedAt >= arrivedAt || (other.by === write.by && other.end >= write.at);
+}

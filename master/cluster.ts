@@ -8,15 +8,32 @@ import type { KvOperation } from '../src/kv/machine/kv.js';
 import type { Plan } from '../src/lab/sim/plan.js';
 import type { PlanChecker } from '../src/lab/sim/verdict.js';
 import type { TlsOptions } from '../src/net/tls/options.js';
+import type { ScriptedDevices } from './scripted-devices.js';
 import type { ScriptedGroup } from './scripted-group.js';
 import type { Simulation } from './simulation.js';
 
-/** The result of a client's read. `ERR_CONN`: no linked replica responded. */
+/** The result of a client's read. `ERR_CONN`: no linked replica responded. Only a device has `ERR_NOT_LOADED`. */
 export type GetResult =
   | { readonly kind: 'found'; readonly value: Uint8Array }
   | { readonly kind: 'ERR_KEY' }
   | { readonly kind: 'ERR_DEP' }
-  | { readonly kind: 'ERR_CONN' };
+  | { readonly kind: 'ERR_CONN' }
+  | { readonly kind: 'ERR_NOT_LOADED' };
+
+/** A write of a device that did not take effect, or may not have. */
+export interface DeviceProblem {
+  readonly kind: 'refused' | 'lost' | 'unsure';
+  readonly code: string;
+  readonly parts: readonly BatchPart<KvOperation>[];
+}
+
+/** The IDs of a script, by kind. */
+export interface Ids {
+  readonly servers: readonly string[];
+  readonly clients: readonly string[];
+  /** Absent if there are none. */
+  readonly devices?: readonly string[];
+}
 
 export type GroupOfScript = Pick<ScriptedGroup, keyof ScriptedGroup>;
 
@@ -40,6 +57,9 @@ export interface Cluster {
   restartServer(id: string): Promise<void>;
   /** Starts a client linked to one replica. */
   joinClient(id: string, server: string): Promise<void>;
+  /** Starts a device linked to one replica. The calls for clients also take its ID. Resolves with remarks on its sync. */
+  joinDevice(id: string, server: string, prefixes: readonly string[]): Promise<readonly string[] | undefined>;
+  readonly devices: Pick<ScriptedDevices, 'get' | 'sync'>;
   /** Disconnects two replicas, or a client and a replica. Symmetric and idempotent. */
   breakConnection(a: string, b: string): Promise<void>;
   createConnection(a: string, b: string): Promise<void>;
@@ -90,7 +110,7 @@ export interface Cluster {
    */
   simulation(): Simulation;
   /** Returns the ids that have joined and were not killed, for completion and hints. */
-  ids(): { readonly servers: readonly string[]; readonly clients: readonly string[] };
+  ids(): Ids;
   /** Stops every replica, and leaves no process behind. Idempotent. */
   close(): Promise<void>;
 }
@@ -120,6 +140,8 @@ export interface ClusterOptions {
   readonly procedureFiles?: readonly string[];
   /** The directory with the replicas' certificates; absent or null for no TLS. */
   readonly tls?: TlsOptions | null;
+  /** True if replica processes open a web port, which devices need. */
+  readonly web?: boolean;
   /** Returns the checker of a simulation. Without it, simulations have no SQL databases. */
   readonly checkerFor?: (plan: Plan) => Promise<PlanChecker>;
 }

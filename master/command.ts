@@ -11,8 +11,8 @@ export interface Output {
 
 export interface Parameter {
   readonly name: string;
-  /** The kind of ids that this parameter takes, for completion. */
-  readonly ids: 'servers' | 'clients' | 'all' | 'none';
+  /** The kind of ids that this parameter takes, for completion. `stores` are servers and devices. */
+  readonly ids: 'servers' | 'clients' | 'devices' | 'stores' | 'all' | 'none';
 }
 
 /**

@@ -15,6 +15,7 @@ import {
   type Parameter,
   SERVER,
 } from './command.js';
+import { DEVICE_COMMANDS } from './device-commands.js';
 import { formatClock, formatEntry, formatGet, formatMember, formatWrite } from './format.js';
 import { GROUP_COMMANDS } from './group-commands.js';
 import { byNames } from './operation-syntax.js';
@@ -89,7 +90,7 @@ export const COMMANDS: readonly Command[] = [
   define({
     name: 'breakConnection',
     parameters: [ID, ID],
-    help: 'disconnects two replicas, or a client and a replica, in both directions',
+    help: 'disconnects two replicas, or a replica and a client or device, in both directions',
     async run(cluster, [a, b]) {
       await cluster.breakConnection(a, b);
       return 'ran';
@@ -107,7 +108,7 @@ export const COMMANDS: readonly Command[] = [
   define({
     name: 'stabilize',
     parameters: [],
-    help: 'waits until all replicas in each network partition have the same writes',
+    help: 'waits until all replicas in each network partition have the same writes, and their devices are in sync',
     pace: 'long',
     async run(cluster) {
       await cluster.stabilize();
@@ -142,7 +143,7 @@ export const COMMANDS: readonly Command[] = [
     help: 'reads a key',
     prints:
       'KEY:VALUE; KEY:ERR_KEY if the key is absent; KEY:ERR_DEP if no replica meets the session guarantees; ' +
-      'KEY:ERR_CONN if none responds',
+      'KEY:ERR_CONN if none responds; KEY:ERR_NOT_LOADED if a device has not loaded the prefix',
     async run(cluster, [client, key], output) {
       return printGet(key, await cluster.get(client, key), output);
     },
@@ -151,8 +152,8 @@ export const COMMANDS: readonly Command[] = [
   }),
   define({
     name: 'printStore',
-    parameters: [SERVER],
-    help: 'prints the store of a replica',
+    parameters: [{ ...SERVER, ids: 'stores' }],
+    help: 'prints the store of a replica, or the keys that a device shows',
     prints: 'KEY:VALUE per line, sorted by key',
     async run(cluster, [server], output) {
       await printEach(cluster.store(server), ({ key, value }) => formatEntry(key, value), output);
@@ -212,6 +213,7 @@ export const COMMANDS: readonly Command[] = [
       return 'ran';
     },
   }),
+  ...DEVICE_COMMANDS,
   ...GROUP_COMMANDS,
   define({
     name: 'simulate',

@@ -18,6 +18,7 @@ function candidates(words: readonly string[], ids: ReturnType<Cluster['ids']>): 
   const names = COMMANDS.map((command) => command.name);
   if (words.length === 1) return [...names, ...PROMPT_WORDS];
   if (name === 'help') return words.length === 2 ? names : [];
+  const { devices = [] } = ids;
   const command = findCommand(name);
   const { length = 0 } = command?.parameters ?? [];
   const at = command?.repeats === true ? Math.min(words.length - 2, length - 1) : words.length - 2;
@@ -25,9 +26,13 @@ function candidates(words: readonly string[], ids: ReturnType<Cluster['ids']>): 
     case 'servers':
       return ids.servers.map(asWord);
     case 'clients':
-      return ids.clients.map(asWord);
+      return [...ids.clients, ...devices].map(asWord);
+    case 'devices':
+      return devices.map(asWord);
+    case 'stores':
+      return [...ids.servers, ...devices].map(asWord);
     case 'all':
-      return [...ids.servers, ...ids.clients].map(asWord);
+      return [...ids.servers, ...ids.clients, ...devices].map(asWord);
     default:
       return [];
   }

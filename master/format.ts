@@ -1,4 +1,5 @@
 import { isUtf8 } from 'node:buffer';
+import { MARK_KEYS, TAGS, userOfDevice } from '../src/base/device-id.js';
 import type { Origin } from '../src/base/ids.js';
 import { printable, quoted } from '../src/base/printable.js';
 import type { WatchedEvent } from '../src/group/host/events.js';
@@ -6,7 +7,7 @@ import type { VersionVector } from '../src/kv/core/version-vector.js';
 import type { Write } from '../src/kv/core/write.js';
 import type { KvOperation } from '../src/kv/machine/kv.js';
 import { dismissed } from '../src/kv/machine/kv-conflicts.js';
-import type { GetResult } from './cluster.js';
+import type { DeviceProblem, GetResult } from './cluster.js';
 import type { NodeResult } from './scripted-group.js';
 
 /**
@@ -45,9 +46,21 @@ export function formatEntry(key: string, value: Uint8Array): string {
  */
 export function formatWrite(write: Write<KvOperation>): string {
   const { origin, acceptTime, client, clientTime, key, operation, replaced } = write;
-  const who = `${printable(client)}:${clientTime}`;
+  const device = userOfDevice(client);
+  const who =
+    device === null ? `${printable(client)}:${clientTime}` : `${printable(device)}:${Math.floor(clientTime / TAGS)}`;
   const what = replaced === true ? `put ${printable(key)} (its value is gone)` : formatOperation(key, operation);
   return `${acceptTime}@${printable(origin)} ${who} ${what}`;
+}
+
+/** `kind code put key:value`, with further operations after commas. */
+export function formatProblem({ kind, code, parts }: DeviceProblem): string {
+  return `${kind} ${code} ${parts.map(({ key, operation }) => formatOperation(key, operation)).join(', ')}`.trimEnd();
+}
+
+/** False for the marks of devices, which are bookkeeping, and hold the time of day. */
+export function isPrinted({ key }: { readonly key: string }): boolean {
+  return !key.startsWith(MARK_KEYS);
 }
 
 /** `put key:value`, `delete key`, `increment key:number`, and so on. */

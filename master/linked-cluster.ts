@@ -11,9 +11,10 @@ import type { VersionVector } from '../src/kv/core/version-vector.js';
 import type { Write } from '../src/kv/core/write.js';
 import type { KvOperation } from '../src/kv/machine/kv.js';
 import { mayMismatch } from '../src/kv/machine/type-mismatch.js';
-import type { Cluster, ClusterOptions, GetResult } from './cluster.js';
-import { describeNoEffect } from './format.js';
+import type { Cluster, ClusterOptions, GetResult, Ids } from './cluster.js';
+import { describeNoEffect, isPrinted } from './format.js';
 import { logPages, storePages } from './pages.js';
+import { ScriptedDevices } from './scripted-devices.js';
 import { type RunningServer, ScriptedGroup, unlinked } from './scripted-group.js';
 import type { Simulation } from './simulation.js';
 import { stabilizePart } from './stabilize.js';
@@ -76,6 +77,7 @@ export class LinkedCluster implements Cluster {
   readonly #retired = new Set<string>();
   readonly #topology = new Topology();
   readonly group: ScriptedGroup;
+  readonly devices: ScriptedDevices;
 
   constructor(world: World, { guarantees, timeoutMs, clock, antiEntropyMs }: ClusterOptions) {
     this.#world = world;
@@ -84,6 +86,9 @@ export class LinkedCluster implements Cluster {
     this.#isPassive = clock === 'logical' && antiEntropyMs === null;
     const runningServer = ({ id, address, handle }: Server): readonly RunningServer[] =>
       address === null ? [] : [{ id, address, admin: handle.admin }];
+    this.devices = new ScriptedDevices(world, (device) =>
+      this.#liveServers().filter(({ id, paused }) => !paused && this.#topology.linked(id, device)),
+    );
     this.group = new ScriptedGroup(
       world,
       {
@@ -124,6 +129,7 @@ export class LinkedCluster implements Cluster {
 
   async killServer(id: string): Promise<void> {
     const server = this.#server(id);
+    await this.devices.syncAll(id);
     await this.group.catchUp();
     const incarnation = await this.#incarnationOf(server);
     this.#incarnations.set(id, Math.max(incarnation, this.#incarnations.get(id) ?? 0));
@@ -141,10 +147,21 @@ export class LinkedCluster implements Cluster {
     });
   }
 
+  async joinDevice(id: string, serverId: string, prefixes: readonly string[]): Promise<readonly string[] | undefined> {
+    await this.#joining(id, async () => {
+      const server = this.#server(serverId);
+      await this.devices.add(id, prefixes);
+      this.#topology.link(id, server.id);
+    });
+    return this.devices.sync(id);
+  }
+
   async breakConnection(a: string, b: string): Promise<void> {
     const [server, other] = this.#ends(a, b);
+    if (typeof other === 'string' && this.devices.has(other)) await this.devices.sync(other);
     await this.group.catchUp();
     this.#topology.unlink(a, b);
+    if (typeof other === 'string' && this.devices.has(other)) return;
     if (typeof other === 'string') {
       this.#detach(other, server);
       return this.#enablePipelining([this.#client(other)]);
@@ -156,17 +173,25 @@ export class LinkedCluster implements Cluster {
     const [server, other] = this.#ends(a, b);
     const wasLinked = this.#topology.linked(a, b);
     this.#topology.link(a, b);
+    if (typeof other === 'string' && this.devices.has(other)) return void (await this.devices.sync(other));
     if (typeof other === 'string') return wasLinked ? undefined : this.#attach(other, server);
     await Promise.all([this.#syncLink(server, other), this.#syncLink(other, server)]);
   }
 
   async stabilize(): Promise<void> {
-    const failure = await this.#sweep(false);
+    let failure: Error | null = null;
+    // The first sweep may bring a replica what it needs to accept the writes of a device.
+    for (let sweeps = this.devices.ids.length === 0 ? 1 : 2; sweeps > 0; sweeps--) {
+      await this.devices.syncAll();
+      failure = (await this.#sweep(false)) ?? failure;
+    }
+    await this.devices.syncAll();
     await this.#enablePipelining(this.#clients.values());
     if (failure !== null) throw failure;
   }
 
   async compact(): Promise<void> {
+    await this.devices.syncAll();
     let failure: Error | null = null;
     for (let sweep = 0; sweep < COMPACT_SWEEPS; sweep++) failure = (await this.#sweep(true)) ?? failure;
     if (failure !== null) throw failure;
@@ -201,6 +226,11 @@ export class LinkedCluster implements Cluster {
     parts: readonly BatchPart<KvOperation>[],
     ask: (client: Client, done: Done<WriteReply>) => void,
   ): Promise<readonly string[] | undefined> {
+    if (this.devices.has(clientId)) {
+      await this.devices.sync(clientId);
+      await this.devices.get(clientId).write(parts);
+      return this.devices.sync(clientId);
+    }
     const { client, connections } = this.#client(clientId);
     const isLinked = connections.size > 0;
     // Every operation consumes a client time, even one that reaches no replica.
@@ -222,6 +252,10 @@ export class LinkedCluster implements Cluster {
   }
 
   async get(clientId: string, key: string): Promise<GetResult> {
+    if (this.devices.has(clientId)) {
+      await this.devices.sync(clientId);
+      return this.devices.get(clientId).get(key);
+    }
     const { client } = this.#client(clientId);
     return this.#world.answer<GetResult>((done) => client.read(key, (outcome) => done(resultOf(outcome))));
   }
@@ -287,11 +321,15 @@ export class LinkedCluster implements Cluster {
   }
 
   async *store(id: string): AsyncGenerator<{ readonly key: string; readonly value: Uint8Array }> {
+    if (this.devices.has(id)) {
+      await this.devices.sync(id);
+      return yield* await this.devices.get(id).store();
+    }
     const { admin } = this.#runningServer(id).handle;
     const pages = storePages((request) =>
       this.#world.answer<StoreReply<Uint8Array>>((done) => admin.store(request, ADMIN_TIMEOUT_MS, done)),
     );
-    for await (const page of pages) yield* page;
+    for await (const page of pages) yield* page.filter(isPrinted);
   }
 
   async *log(id: string): AsyncGenerator<Write<KvOperation>> {
@@ -299,7 +337,7 @@ export class LinkedCluster implements Cluster {
     const pages = logPages((request) =>
       this.#world.answer<LogReply<KvOperation>>((done) => admin.log(request, ADMIN_TIMEOUT_MS, done)),
     );
-    for await (const page of pages) yield* page;
+    for await (const page of pages) yield* page.filter(isPrinted);
   }
 
   async clock(id: string): Promise<VersionVector> {
@@ -313,6 +351,7 @@ export class LinkedCluster implements Cluster {
 
   async pause(id: string): Promise<void> {
     const server = this.#server(id);
+    await this.devices.syncAll(id);
     await this.group.catchUp();
     server.paused = true;
     await server.handle.pause();
@@ -348,14 +387,17 @@ export class LinkedCluster implements Cluster {
     throw new BaristaError('ERR_OPTION', 'simulate, at and check require virtual time', { advice });
   }
 
-  ids(): { readonly servers: readonly string[]; readonly clients: readonly string[] } {
+  ids(): Ids {
+    const devices = this.devices.ids;
     return {
+      ...(devices.length === 0 ? {} : { devices }),
       servers: this.#liveServers().map((server) => server.id),
       clients: [...this.#clients.keys()].sort(compareIds),
     };
   }
 
   async close(): Promise<void> {
+    this.devices.close();
     for (const { client } of this.#clients.values()) client.close();
     for (const { handle, ordered } of this.#servers.values()) {
       handle.admin.close();
@@ -373,6 +415,7 @@ export class LinkedCluster implements Cluster {
     if (wrong !== null) throw wrong;
     const server = this.#servers.get(id);
     if (this.#clients.has(id)) throw new BaristaError('ERR_DUPLICATE_ID', `client ${id} already exists`);
+    if (this.devices.has(id)) throw new BaristaError('ERR_DUPLICATE_ID', `device ${id} already exists`);
     if (server !== undefined && server.exitError === null) {
       throw new BaristaError('ERR_DUPLICATE_ID', `server ${id} already exists`);
     }
@@ -509,6 +552,10 @@ export class LinkedCluster implements Cluster {
 
   /** Builds the error, with advice, for an id that is unknown or of the wrong kind. */
   #unknownIdError(kind: 'server' | 'client', id: string, absence = 'there is no'): BaristaError {
+    if (this.devices.has(id))
+      return new BaristaError('ERR_UNKNOWN_ID', `${absence} ${kind} ${id}`, {
+        advice: `${id} is a device. Name a ${kind}.`,
+      });
     const isOther = kind === 'server' ? this.#clients.has(id) : this.#servers.has(id);
     const wasKilled = kind === 'server' && this.#joinedAs.has(id);
     const join = kind === 'server' ? `joinServer ${id}` : `joinClient ${id} SERVER`;
@@ -532,10 +579,13 @@ export class LinkedCluster implements Cluster {
     return client;
   }
 
-  /** Returns the two ends of a link, given in either order: a server, and another server or the id of a client. */
+  /** Returns the two ends of a link, given in either order: a server, and another server or the id of a client or device. */
   #ends(a: string, b: string): readonly [Server, Server | string] {
-    const clients = [a, b].filter((id) => this.#clients.has(id));
+    const clients = [a, b].filter((id) => this.#clients.has(id) || this.devices.has(id));
     if (a === b) throw new BaristaError('ERR_INVALID_LINK', `${a} cannot be linked with itself`);
+    if (clients.length === 2 && clients.some((id) => this.devices.has(id))) {
+      throw new BaristaError('ERR_INVALID_LINK', `neither ${a} nor ${b} is a server`);
+    }
     if (clients.length === 2) throw new BaristaError('ERR_INVALID_LINK', `${a} and ${b} are both clients`);
     const [client] = clients;
     if (client === undefined) return [this.#server(a), this.#server(b)];

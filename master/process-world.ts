@@ -1,16 +1,19 @@
 import { join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Address } from '../src/base/address.js';
-import type { BaristaError } from '../src/base/errors.js';
+import { BaristaError } from '../src/base/errors.js';
 import type { ReplicaId } from '../src/base/ids.js';
 import { type Done, promised } from '../src/base/outcome.js';
+import type { Channel, ChannelEvents, Dial } from '../src/device/protocol/messages.js';
 import { type SecureDialer, secureDialer } from '../src/net/secure-dialer.js';
+import { systemClock, systemTimers } from '../src/net/system.js';
 import { optionsOfReplica } from '../src/net/tls/folder.js';
 import { ReplicaConnection } from '../src/rpc/client.js';
+import { checkedProcedures } from './checked-procedures.js';
 import type { ClusterOptions } from './cluster.js';
 import { ReplicaProcess } from './replica-process.js';
 import { Run } from './run.js';
-import type { Admin, ReplicaHandle, ScriptConnection, World } from './world.js';
+import type { Admin, DevicePlatform, ReplicaHandle, ScriptConnection, World } from './world.js';
 
 /** Runs replicas as local processes that communicate by Thrift over loopback. */
 export class ProcessWorld implements World {
@@ -19,6 +22,8 @@ export class ProcessWorld implements World {
   readonly #dataDir: string | null;
   readonly #report: (error: BaristaError) => void;
   readonly #processes = new Set<ReplicaProcess>();
+
+  #dial: Dial | null = null;
 
   readonly keepsData: boolean;
   readonly simulation = null;
@@ -42,6 +47,7 @@ export class ProcessWorld implements World {
       antiEntropyMs,
       procedureFiles = [],
       tls = null,
+      web = false,
     } = this.#options;
     // An id may have characters that a file name may not.
     const folder = `${Buffer.from(id).toString('hex')}.${incarnation}`;
@@ -63,12 +69,35 @@ export class ProcessWorld implements World {
       antiEntropyMs,
       procedureFiles,
       tls,
+      web,
       onUnexpectedExit,
     });
     this.#processes.add(replica);
     void replica.exited.then(() => this.#processes.delete(replica));
     // The master authenticates to a replica with that replica's own certificate.
-    return new ProcessHandle(id, replica, secureDialer(tls && optionsOfReplica(tls, id)));
+    return new ProcessHandle(id, replica, secureDialer(tls && optionsOfReplica(tls, id)), () => this.#dial as Dial);
+  }
+
+  async devicePlatform(): Promise<DevicePlatform> {
+    const { web = false, tls = null, procedureFiles = [] } = this.#options;
+    if (tls !== null) {
+      const advice = 'Run the script without --tls-cert.';
+      throw new BaristaError(
+        'ERR_OPTION',
+        'the devices of a script have no tokens, which replicas with certificates require',
+        { advice },
+      );
+    }
+    if (!web) {
+      const advice = 'Run the script with --web, or with --world simulated.';
+      throw new BaristaError('ERR_OPTION', 'the replicas have no web port for devices', { advice });
+    }
+    const [{ dial }, { procedures }] = await Promise.all([
+      import('../src/device/node/dial.js'),
+      checkedProcedures(procedureFiles),
+    ]);
+    this.#dial = dial;
+    return { clock: systemClock, timers: systemTimers, procedures };
   }
 
   answer<T>(call: (done: Done<T>) => void): Promise<T> {
@@ -90,10 +119,12 @@ class ProcessHandle implements ReplicaHandle {
   readonly #id: string;
   readonly #process: ReplicaProcess;
   readonly #secure: SecureDialer | undefined;
+  readonly #dial: () => Dial;
   #address: Address | null = null;
   #admin: ReplicaConnection | null = null;
 
-  constructor(id: string, replica: ReplicaProcess, secure: SecureDialer | undefined) {
+  constructor(id: string, replica: ReplicaProcess, secure: SecureDialer | undefined, dial: () => Dial) {
+    this.#dial = dial;
     this.#id = id;
     this.#process = replica;
     this.#secure = secure;
@@ -111,6 +142,10 @@ class ProcessHandle implements ReplicaHandle {
 
   connectClient(): ScriptConnection {
     return this.#connect();
+  }
+
+  dialDevice(_device: string, events: ChannelEvents): Channel {
+    return this.#dial()(this.#process.webUrl ?? '', events);
   }
 
   pause(): Promise<void> {

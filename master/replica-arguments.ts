@@ -24,6 +24,7 @@ export interface ReplicaArguments {
   readonly procedureFiles: readonly string[];
   /** The directory with the replicas' certificates; null for no TLS. */
   readonly tls: TlsOptions | null;
+  readonly web?: boolean;
   readonly runId: string;
 }
 
@@ -42,6 +43,7 @@ export function argumentsOf(options: ReplicaArguments): readonly string[] {
     '--max-drift': durationOf(options.maxDriftMs),
     '--anti-entropy': durationOf(options.antiEntropyMs),
     ...(dataDir === null ? {} : { '--data-dir': dataDir }),
+    ...(options.web === true ? { '--web': '0' } : {}),
   };
   const procedures = options.procedureFiles.flatMap((path) => ['--procedures', path]);
   // cleanup-ports.sh and the watchdog recognize a replica by `server` and `--lifeline --run-id RUN` in exactly this

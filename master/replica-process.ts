@@ -31,9 +31,9 @@ declare const IS_BUNDLED: true | undefined;
  * Returns the path of the replica program: beside this code if it is bundled, otherwise in the same build, or under
  * dist/ when tests run the source.
  */
-function programOf({ dataDir, procedureFiles = [] }: ReplicaSpec): string {
+function programOf({ dataDir, procedureFiles = [], web = false }: ReplicaSpec): string {
   const built = import.meta.url.endsWith('.ts') ? '../dist/src/cli/replica.js' : '../src/cli/replica.js';
-  const bundled = dataDir === null && procedureFiles.length === 0 ? './replica.cjs' : './main.cjs';
+  const bundled = dataDir === null && procedureFiles.length === 0 && !web ? './replica.cjs' : './main.cjs';
   return fileURLToPath(new URL(typeof IS_BUNDLED === 'boolean' ? bundled : built, import.meta.url));
 }
 
@@ -55,6 +55,8 @@ export interface ReplicaSpec {
   readonly procedureFiles?: readonly string[];
   /** The directory with the replicas' certificates; absent or null for no TLS. */
   readonly tls?: TlsOptions | null;
+  /** True to open a web port for devices, on loopback. */
+  readonly web?: boolean;
   /** Called once with ERR_DIED if the replica exits after it started listening, unless `kill` caused that. */
   readonly onUnexpectedExit?: (error: BaristaError) => void;
   /** Receives the replica's log; standard error by default. */
@@ -88,6 +90,8 @@ export class ReplicaProcess {
   readonly ready: Promise<Address>;
   /** Resolves when the process has exited and its log is fully read. Never rejects. */
   readonly exited: Promise<ReplicaExit>;
+  /** The address for devices; null if the replica has none, or is not ready. */
+  webUrl: string | null = null;
   readonly #spec: ReplicaSpec;
   readonly #port: number;
   readonly #process: ChildProcessWithoutNullStreams;
@@ -165,6 +169,7 @@ export class ReplicaProcess {
     timeout.abort();
     if (announcement?.event === 'listening' && this.pid !== undefined) {
       this.#listening = true;
+      this.webUrl = announcement.web;
       this.#spec.run.listening(this.pid, announcement.port, this.id);
       return { host: announcement.host, port: announcement.port };
     }

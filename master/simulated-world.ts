@@ -1,10 +1,14 @@
 import { crc32 } from 'node:zlib';
 import type { Address } from '../src/base/address.js';
 import { type Origin, originOf, type ReplicaId } from '../src/base/ids.js';
-import { assert, type Done, type Outcome } from '../src/base/outcome.js';
+import { SILENT_LOG } from '../src/base/log.js';
+import { assert, type Done, type Outcome, succeed } from '../src/base/outcome.js';
 import { type Random, seededRandom } from '../src/base/random.js';
+import type { Channel } from '../src/device/protocol/messages.js';
+import { DeviceService } from '../src/device/service/service.js';
 import { type KvOperation, kvOperationCodec } from '../src/kv/machine/kv.js';
 import { MemoryStorage } from '../src/kv/storage/memory.js';
+import { type Accepted, SimStream } from '../src/lab/sim/device/stream.js';
 import { FaultyDirectory } from '../src/lab/sim/disk/faulty-directory.js';
 import { SimGroupDisk } from '../src/lab/sim/group/sim-group-disk.js';
 import { DeterminismChecker } from '../src/lab/sim/merging.js';
@@ -16,7 +20,7 @@ import { Scheduler } from '../src/lab/sim/scheduler.js';
 import { checkPlan } from '../src/lab/sim/verdict.js';
 import type { ClusterOptions } from './cluster.js';
 import { Simulation } from './simulation.js';
-import type { ReplicaHandle, World } from './world.js';
+import type { DevicePlatform, ReplicaHandle, World } from './world.js';
 
 const checksum = (bytes: Uint8Array): number => crc32(bytes);
 
@@ -77,7 +81,19 @@ export class SimulatedWorld implements World {
     const group = { name: this.#spec.terms.cluster, disk, random: this.#random, linkedAt, needsLinks: true };
     const driver = startReplica(host, { ...this.#spec, storage, origin: kept.origin, onReincarnate, group });
     const connect = () => this.#network.host('master').connect(host.address);
+    const { process } = host;
+    let service: DeviceService | undefined;
+    const accept = (channel: Channel): Accepted => {
+      service ??= new DeviceService({ host: driver, clock: process, timers: process, log: SILENT_LOG });
+      return service.connect(channel, (user, _, done) =>
+        done(succeed({ user, read: [''], write: [''], expiresAt: null })),
+      );
+    };
     return {
+      dialDevice: (_, events) => {
+        const from = this.#network.host('master');
+        return new SimStream({ network: this.#network, from, process: from.process, to: host, events, accept });
+      },
       ready: Promise.resolve(host.address),
       admin: connect(),
       connectClient: connect,
@@ -94,6 +110,11 @@ export class SimulatedWorld implements World {
         kept.disk.directory.kill();
       },
     };
+  }
+
+  async devicePlatform(): Promise<DevicePlatform> {
+    const { process } = this.#network.host('master');
+    return { clock: process, timers: process, procedures: this.#spec.procedures ?? new DeterminismChecker() };
   }
 
   async answer<T>(call: (done: Done<T>) => void): Promise<T> {

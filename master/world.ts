@@ -2,6 +2,8 @@ import type { Address } from '../src/base/address.js';
 import type { BaristaError } from '../src/base/errors.js';
 import type { ReplicaId } from '../src/base/ids.js';
 import type { Done } from '../src/base/outcome.js';
+import type { CoreOptions } from '../src/device/core/device-core.js';
+import type { Channel, ChannelEvents } from '../src/device/protocol/messages.js';
 import type { GroupCallName } from '../src/group/host/calls.js';
 import type { AdminConnection, ClientConnection } from '../src/kv/core/ports.js';
 import type { KvOperation } from '../src/kv/machine/kv.js';
@@ -17,6 +19,8 @@ export type Admin = AdminConnection<KvOperation, Uint8Array> & GroupCaller;
 /** A client's own connection to one replica. `status` replies after everything sent earlier on this connection. */
 export type ScriptConnection = ClientConnection<KvOperation, Uint8Array> & Pick<Admin, 'status' | 'call'>;
 
+export type DevicePlatform = Pick<CoreOptions, 'clock' | 'timers' | 'procedures'>;
+
 /** A replica that runs in a world. */
 export interface ReplicaHandle {
   /** Resolves with the address once the replica listens. Rejects if it cannot start. */
@@ -25,6 +29,8 @@ export interface ReplicaHandle {
   readonly admin: Admin;
   /** Opens a connection for a client. Available only after `ready`. */
   connectClient(): ScriptConnection;
+  /** Opens a connection for a device. Available only after `World.devicePlatform`. */
+  dialDevice(device: string, events: ChannelEvents): Channel;
   /**
    * Answers a read-only call immediately, without advancing virtual time; null if the replica cannot. Absent if time is
    * not virtual.
@@ -47,6 +53,8 @@ export interface World {
    * killed.
    */
   startReplica(id: ReplicaId, incarnation: number, onDeath: (error: BaristaError) => void): ReplicaHandle;
+  /** Loads what devices need. Rejects if the replicas cannot serve any. */
+  devicePlatform(): Promise<DevicePlatform>;
   /** Waits for a call to complete; rejects with its error. */
   answer<T>(call: (done: Done<T>) => void): Promise<T>;
   sleep(ms: number): Promise<void>;

@@ -1,7 +1,7 @@
 import { formatCount } from '../../src/base/printable.js';
 import type { VersionVector } from '../../src/kv/core/version-vector.js';
 import { nameStamp } from '../../src/kv/core/write.js';
-import type { Election, Exchange, Loss, NamedWrite, Request, RunEvent, Scene, Step } from './recording.js';
+import type { DeviceSync, Election, Exchange, Loss, NamedWrite, Request, RunEvent, Scene, Step } from './recording.js';
 
 /** A vector with more entries than this is shown only where it changed. */
 const WHOLE_VECTOR_MAX = 5;
@@ -23,6 +23,8 @@ export function captionsOf(event: RunEvent): readonly Caption[] {
       return describeRequest(event);
     case 'exchange':
       return describeExchange(event);
+    case 'device':
+      return [describeSync(event)];
     case 'conflict':
       return describeLoss(event);
     case 'elected':
@@ -37,6 +39,11 @@ export function captionsOf(event: RunEvent): readonly Caption[] {
 /** True if the exchange neither brought a write nor failed. */
 export function isIdle({ before, after, peers }: Exchange): boolean {
   return before.dominates(after) && peers.every(({ error }) => error === null);
+}
+
+/** True for a connection of a device in which nothing was exchanged. */
+export function isIdleSync(event: RunEvent): boolean {
+  return event.kind === 'device' && event.writes + event.keys + event.losses === 0 && !event.isBehind;
 }
 
 /** Describes the results of a step that no event shows. `idle` is the number of its idle pulls. */
@@ -109,6 +116,19 @@ function describeExchange({ replica, peers, before, after }: Exchange): readonly
     `[${changed.map((origin) => `${origin}:${vector.get(origin)}`).join(' ')} …]`;
   const format = origins.length <= WHOLE_VECTOR_MAX || changed.length === origins.length ? formatVector : part;
   return [{ tone: 'sync', text: title }, { tone: 'note', text: `${format(before)} → ${format(after)}` }, ...captions];
+}
+
+function describeSync({ device, replica, writes, keys, losses, isBehind }: DeviceSync): Caption {
+  const facts = [
+    ...(writes > 0 ? [`sends ${counted(writes, 'write')}`] : []),
+    ...(keys > 0 ? [`receives ${counted(keys, 'key')}`] : []),
+    ...(losses > 0 ? [`learns of ${counted(losses, 'lost write')}`] : []),
+    ...(isBehind ? ['the replica is behind it'] : []),
+  ];
+  return {
+    tone: isBehind ? 'bad' : writes > 0 ? 'write' : 'sync',
+    text: `${device} syncs with ${replica}: ${facts.join(', ')}`,
+  };
 }
 
 function describeLoss({ replica, key, rule, lost, winner }: Loss): readonly Caption[] {

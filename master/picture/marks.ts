@@ -1,6 +1,6 @@
 import { type AcceptStamp, nameStamp } from '../../src/kv/core/write.js';
 import type { Lanes } from './lanes.js';
-import type { Exchange, Loss, Request, RunEvent, Step } from './recording.js';
+import type { DeviceSync, Exchange, Loss, Request, RunEvent, Step } from './recording.js';
 import type { Row } from './rows.js';
 import type { Point } from './shapes.js';
 import * as shape from './shapes.js';
@@ -90,6 +90,8 @@ export class Marks {
         return this.#request(event, at, event.isResent ? undefined : this.#at(step.actors[0], y));
       case 'exchange':
         return this.#exchange(event, at);
+      case 'device':
+        return this.#sync(event, at);
       case 'conflict':
         return this.#conflict(event, at);
       case 'elected':
@@ -139,6 +141,16 @@ export class Marks {
     }
     if (before.dominates(after)) this.#add('failed request', shape.cross(at));
     else this.#add('anti-entropy', shape.diamond(at));
+  }
+
+  #sync({ device, writes, keys, losses, isBehind }: DeviceSync, at: Point): void {
+    const [before, after] = [this.#at(device, at.y - SLANT), this.#at(device, at.y + SLANT)];
+    if (before !== undefined && writes > 0)
+      this.under.push(shape.arrow(before, at, 'write') + shape.dot(before, 'write'));
+    if (after !== undefined && keys + losses > 0) this.under.push(shape.arrow(at, after, 'sync bold', 3));
+    if (isBehind) this.#add('failed request', shape.cross(at));
+    else if (writes > 0) this.#add('write', shape.badge(at, 'write', true, ''));
+    else this.#add('read', shape.badge(at, 'ink', false, ''));
   }
 
   #conflict({ lost, rule }: Loss, at: Point): void {

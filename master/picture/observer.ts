@@ -1,4 +1,5 @@
 import type { Outcome } from '../../src/base/outcome.js';
+import type { DeviceMessage, ServerMessage } from '../../src/device/protocol/messages.js';
 import type { GroupStatus } from '../../src/group/host/calls.js';
 import type { StabilizeReply, StabilizeRequest } from '../../src/kv/core/messages/admin.js';
 import type { Conflict } from '../../src/kv/core/messages/conflict.js';
@@ -8,7 +9,7 @@ import { nameWrite } from '../../src/kv/core/write.js';
 import type { KvOperation } from '../../src/kv/machine/kv.js';
 import { DETAILS_MAX, ENTRIES_MAX, EVENTS_MAX } from './limits.js';
 import { leaderOf, Probe } from './probe.js';
-import type { ReplicaTotals, Reply, RunEvent, Step, Totals } from './recording.js';
+import type { DeviceSync, ReplicaTotals, Reply, RunEvent, Step, Totals } from './recording.js';
 import type { Stage } from './stage.js';
 import type { Inspect, Listener, Sender } from './tap.js';
 import { clipped } from './text.js';
@@ -91,6 +92,28 @@ export class Observer implements Listener {
       default:
         return null;
     }
+  }
+
+  dialled(replica: string, device: string): (text: string) => void {
+    const event: DeviceSync = { kind: 'device', device, replica, writes: 0, keys: 0, losses: 0, isBehind: false };
+    const written = new Set<string>();
+    const received = new Set<string>();
+    this.#reserve(this.running.step)(event);
+    return (text) => {
+      const message = JSON.parse(text) as DeviceMessage | ServerMessage;
+      if (message.type === 'welcome') event.isBehind = message.coverage === 'behind';
+      if (message.type === 'push') {
+        event.writes += message.writes.length;
+        this.#totalsOf(replica).writes += message.writes.length;
+        for (const { parts } of message.writes) for (const [key] of parts) written.add(key);
+      }
+      if (message.type === 'state') {
+        for (const [key] of message.changes) received.add(key);
+        event.losses += message.lost?.length ?? 0;
+      }
+      // The replica sends back the keys that the device has written.
+      event.keys = [...received].filter((key) => !written.has(key)).length;
+    };
   }
 
   /** Counts an incident, and remembers its line if it is among the first. */

@@ -4,7 +4,7 @@ import type { LogReply, Status, StoreReply } from '../../src/kv/core/messages/ad
 import type { Conflict, ConflictsFrom, ConflictsReply } from '../../src/kv/core/messages/conflict.js';
 import type { AcceptStamp } from '../../src/kv/core/write.js';
 import type { KvOperation } from '../../src/kv/machine/kv.js';
-import { formatClock, formatEntry, formatWrite } from '../format.js';
+import { formatClock, formatEntry, formatWrite, isPrinted } from '../format.js';
 import { CONFLICT_PAGES_MAX, ENTRIES_MAX } from './limits.js';
 import type { Contents, Listing } from './recording.js';
 import type { Inspect } from './tap.js';
@@ -64,10 +64,11 @@ export class Probe {
       group === null ? null : this.#groupData(group),
     ]);
     if (log === null || store === null) return null;
-    const writes = log.entries.slice(-ENTRIES_MAX).map((write) => clipped(formatWrite(write)));
-    const entries = store.entries.map(({ key, value }) => clipped(formatEntry(key, value)));
+    const logged = log.entries.filter(isPrinted);
+    const writes = logged.slice(-ENTRIES_MAX).map((write) => clipped(formatWrite(write)));
+    const entries = store.entries.filter(isPrinted).map(({ key, value }) => clipped(formatEntry(key, value)));
     const logNotes = [
-      ...(after !== null || log.more || writes.length < log.entries.length
+      ...(after !== null || log.more || writes.length < logged.length
         ? [`${writes.length} of ${formatCount(status.writes)} writes`]
         : []),
       ...(status.base > 0 ? [`compacted up to ${status.base}`] : []),

@@ -177,7 +177,8 @@ export class Recorder {
   #affectedBy({ command, events }: Step): readonly string[] {
     const { clock, antiEntropyMs } = this.#options.cluster;
     const isPassive = clock === 'logical' && antiEntropyMs === null && !this.observer.totals.commands.has('initGroup');
-    if (!isPassive || !LOCAL_COMMANDS.has(command)) return this.observer.replicas;
+    const hasDevice = events.some((event) => event?.kind === 'device');
+    if (!isPassive || hasDevice || !LOCAL_COMMANDS.has(command)) return this.observer.replicas;
     return [...new Set(events.flatMap((event) => (event?.kind === 'request' && event.isWrite ? [event.replica] : [])))];
   }
 

@@ -71,7 +71,21 @@ export interface Election {
   readonly isTransfer: boolean;
 }
 
+/** One connection of a device. */
+export interface DeviceSync {
+  readonly kind: 'device';
+  readonly device: string;
+  readonly replica: string;
+  /** The writes that it sent, and the keys and lost conflicts that it received. */
+  writes: number;
+  keys: number;
+  losses: number;
+  /** True if the replica lacked writes that the device had seen, and did not catch up. */
+  isBehind: boolean;
+}
+
 export type RunEvent =
+  | DeviceSync
   | Request
   | Exchange
   | Loss

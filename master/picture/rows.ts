@@ -1,4 +1,4 @@
-import { type Caption, captionsOf, counted, isIdle, partitionsOf, resultsOf } from './captions.js';
+import { type Caption, captionsOf, counted, isIdle, isIdleSync, partitionsOf, resultsOf } from './captions.js';
 import type { Recording, RunEvent, Scene, Step } from './recording.js';
 
 /** A longer run of one command is folded, except for its ends. */
@@ -61,7 +61,7 @@ function isRoutine({ output, remarks, error, events, earlier }: Step): boolean {
 }
 
 function rowsOfStep(step: Step, before: Scene, isFirst: boolean): readonly Row[] {
-  const all = step.events.filter((event) => event !== null);
+  const all = step.events.filter((event) => event !== null).filter((event) => !isIdleSync(event));
   const events = inCausalOrder(all.filter((event) => event.kind !== 'exchange' || !isIdle(event)));
   const idle = all.flatMap((event) => (event.kind === 'exchange' && isIdle(event) ? event.peers : [])).length;
   const rows: Row[] = [];

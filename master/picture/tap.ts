@@ -1,6 +1,7 @@
 import type { BaristaError } from '../../src/base/errors.js';
 import type { ReplicaId } from '../../src/base/ids.js';
 import type { Done, Outcome } from '../../src/base/outcome.js';
+import type { Channel, ChannelEvents } from '../../src/device/protocol/messages.js';
 import type { GroupCallName } from '../../src/group/host/calls.js';
 import type { CallName } from '../../src/kv/core/calls.js';
 import type { Admin, ReplicaHandle, World } from '../world.js';
@@ -17,6 +18,8 @@ export interface Listener {
   started(replica: string, inspect: Inspect): void;
   /** The replica's process exited without being killed. */
   exited(replica: string): void;
+  /** Returns the function that receives the messages of a device's connection, in both directions. */
+  dialled(replica: string, device: string): (text: string) => void;
   /** Returns the function that receives the outcome of the call; null to ignore it. */
   called(replica: string, by: Sender, name: Name, request: unknown): ((outcome: Outcome<unknown>) => void) | null;
 }
@@ -36,6 +39,19 @@ export function tapWorld(world: World, listener: Listener): World {
       get admin(): Admin {
         admin ??= tapConnection(handle.admin, id, 'master', listener);
         return admin;
+      },
+      dialDevice: (device: string, events: ChannelEvents): Channel => {
+        const observe = listener.dialled(id, device);
+        const message = (text: string): void => {
+          observe(text);
+          events.message(text);
+        };
+        const channel = handle.dialDevice(device, { ...events, message });
+        const send = (text: string): void => {
+          observe(text);
+          channel.send(text);
+        };
+        return { send, close: () => channel.close() };
       },
       connectClient: () => tapConnection(handle.connectClient(), id, 'client', listener),
     });

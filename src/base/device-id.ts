@@ -9,6 +9,9 @@ export const MARK_TTL_MS = 400 * 86_400_000;
 /** The maximum size of a mark with its key. A device's batch may exceed the limits of a batch by its mark. */
 export const MARK_BYTES_MAX = 32 * 1024;
 
+/** A device's client time is the write's number, followed by this many values of its tag. */
+export const TAGS = 2 ** 16;
+
 export const DEVICE_ID = /^[0-9a-f]{24}$/;
 
 const PREFIX = 'device~';

@@ -1,3 +1,4 @@
+import { readFileSync, statSync } from 'node:fs';
 import { type Command, Option } from 'commander';
 import type { WorldName } from '../../../master/open-cluster.js';
 import { BaristaError } from '../../base/errors.js';
@@ -16,6 +17,9 @@ import { type TlsFlags, tlsCaOption, tlsCertOption, tlsOfReplicas } from '../tls
 import type { MasterRequest, ScriptOrigin } from './master-request.js';
 import { pictureOption } from './picture-option.js';
 
+/** A larger script needs --web to have devices. */
+const SEARCHED_BYTES_MAX = 1024 * 1024;
+
 interface Options extends TlsFlags {
   readonly world: WorldName;
   readonly tieBreak: 'higher' | 'lower';
@@ -29,6 +33,7 @@ interface Options extends TlsFlags {
   readonly dataDir?: string;
   readonly procedures: readonly string[];
   readonly timeout: number;
+  readonly web?: true;
   readonly record?: string;
   readonly picture?: string;
   readonly pictureLines?: string;
@@ -94,6 +99,7 @@ export function addMasterCommand(program: Command, run: (request: MasterRequest)
         .argParser(duration)
         .default(2000, '2s'),
     )
+    .option('--web', 'let replica processes serve devices (default: if the file SCRIPT has joinDevice)')
     .option('--record <file>', 'write the history of the last simulation to this file, for `barista check`')
     .option('--picture <file>', 'draw the run as a space-time diagram, in a .svg or .html file')
     .option('--picture-lines <range>', 'draw only these lines of the script, such as 200-260')
@@ -125,9 +131,27 @@ export function addMasterCommand(program: Command, run: (request: MasterRequest)
           dataDir: options.dataDir ?? null,
           procedureFiles: options.procedures,
           tls,
+          web: tls === null && options.world === 'processes' && (options.web ?? hasDevices(script)),
         },
       });
     });
+}
+
+/** The web port slows the start of a replica, so only scripts with devices get it. A pipe cannot be read ahead. */
+function hasDevices(script: string | undefined): boolean {
+  try {
+    if (script === undefined || script === '-') return false;
+    const stats = statSync(script);
+    // In UTF-16, zero bytes stand between the letters.
+    return (
+      stats.isFile() &&
+      stats.size <= SEARCHED_BYTES_MAX &&
+      /j\0?o\0?i\0?n\0?D\0?e\0?v/.test(readFileSync(script, 'latin1'))
+    );
+  } catch {
+    // Running the script reports the error.
+    return false;
+  }
 }
 
 function scriptOrigin(script: string | undefined): ScriptOrigin {

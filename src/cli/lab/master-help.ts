@@ -132,7 +132,8 @@ const ACTION_MEANINGS: Readonly<Record<Action['kind'], string>> = {
   deviceDisk: "acts on the device's storage; power undoes its latest commits",
   deviceCopy: 'replaces the storage of the device by a copy of that of FROM',
   deviceClock: "sets the error of the device's clock",
-  grant: 'sets the prefixes that new connections of the device may read and write, and the lifetime of its tokens (0: unlimited)',
+  grant:
+    'sets the prefixes that new connections of the device may read and write, and the lifetime of its tokens (0: unlimited)',
   member: 'an operator gives the replica this role in the group',
   lead: 'an operator transfers leadership to the replica',
   cut: 'drops messages in one direction',

@@ -33,6 +33,7 @@ export function optionsOf(words: readonly string[]): ServerOptions {
     dataDir: named.get('--data-dir') ?? null,
     procedureFiles,
     tls: named.has('--tls-cert') ? { cert: word('--tls-cert'), ...(ca === undefined ? {} : { ca }) } : null,
+    ...(named.has('--web') ? { web: { listen: { host: '127.0.0.1', port: Number(word('--web')) } } } : {}),
     metricsAt: null,
     logLevel: 'info',
     lifeline: true,

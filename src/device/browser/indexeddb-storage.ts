@@ -75,11 +75,13 @@ export class IndexedDbStorage implements DeviceStorage {
     >;
   }
 
-  async commit({ sequence, entry, pages, dropPages, journalBefore, outboxUpTo }: StorageCommit): Promise<boolean> {
+  async commit(commit: StorageCommit): Promise<boolean> {
+    const { sequence, entry, pages, dropPages, journalBefore, outboxUpTo } = commit;
+    const durability = commit.isDurable === true ? 'strict' : 'relaxed';
     try {
       const connection = await this.#database.connect();
       if (sequence > this.#sequenceMax) return false;
-      const results = await this.#database.transact(connection, ['outbox', 'journal', 'pages'], 'relaxed', (store) => {
+      const results = await this.#database.transact(connection, ['outbox', 'journal', 'pages'], durability, (store) => {
         const added = store('journal').add(entry, sequence);
         for (const [id, text] of pages) store('pages').put(text, id);
         for (const id of dropPages) store('pages').delete(id);

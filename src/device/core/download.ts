@@ -1,6 +1,6 @@
 import { BaristaError } from '../../base/errors.js';
 import type { Task } from '../../base/task.js';
-import { RANGES_MAX } from '../protocol/limits.js';
+import { RANGES_MAX, WROTE_MAX } from '../protocol/limits.js';
 import type { Change, Entry, StateEnd, StatePage, SyncRequest, Welcome, WireConflict } from '../protocol/messages.js';
 import { digestOf, isUnder, withDigest } from '../protocol/values.js';
 import type { Meta, StoredProblem } from './meta.js';
@@ -46,7 +46,14 @@ export class Download {
     return this.#store.read(() => {
       const { follow, loaded, cursor } = this.#store.meta;
       this.#ranges = this.#mustCompare || this.#bytes > 0 ? rangesOf(this.#entries()) : undefined;
-      return { follow, loaded, cursor, ...(this.#ranges && { ranges: this.#ranges }) };
+      const wrote = this.#wroteOutside(loaded);
+      return {
+        follow,
+        loaded,
+        cursor,
+        ...(wrote.length > 0 && { wrote }),
+        ...(this.#ranges && { ranges: this.#ranges }),
+      };
     });
   }
 
@@ -141,6 +148,19 @@ export class Download {
       problems.push({ id: `gone ${time}`, kind: 'lost', parts: [], code: 'ERR_GONE', message, at: time });
     }
     return problems;
+  }
+
+  /** The keys of the latest writes that are not under the prefixes. */
+  #wroteOutside(prefixes: readonly string[]): readonly string[] {
+    const { meta, outbox } = this.#store;
+    const keys = new Set<string>();
+    for (const { parts } of outbox
+      .after(meta.first - 1)
+      .slice()
+      .reverse()) {
+      for (const [key] of parts) if (!isUnder(prefixes, key) && keys.add(key).size === WROTE_MAX) return [...keys];
+    }
+    return [...keys];
   }
 
   #reset(mustCompare: boolean): void {

@@ -21,6 +21,8 @@ export interface StorageCommit {
   readonly journalBefore: number;
   /** Deletes the outbox records up to this number. */
   readonly outboxUpTo: number;
+  /** Set if this commit and all earlier ones must survive a power failure, as an `append` does. */
+  readonly isDurable?: boolean;
 }
 
 /**
@@ -40,7 +42,8 @@ export interface DeviceStorage {
   load(outboxAfter: number, journalAfter: number): Promise<StoredRecords>;
   /** Reads pages; undefined for one that does not exist. */
   pages(ids: readonly string[]): Promise<readonly (string | undefined)[]>;
-  /** Resolves to false if the sequence number is taken. A power failure may undo the latest commits, each as a whole. */
+  /** Resolves to false if the sequence number is taken. A power failure may undo the latest commits, each as a whole,
+   * but none that `isDurable`. */
   commit(commit: StorageCommit): Promise<boolean>;
   /** Deletes all data, and closes the storage. */
   destroy(): Promise<void>;

@@ -84,7 +84,15 @@ export class Store {
         pages: [],
       });
       const next = (all.journal.at(-1)?.[0] ?? 0) + 1;
-      const commit = { sequence: next, entry, pages: [], dropPages: [], journalBefore: 0, outboxUpTo: 0 };
+      const commit = {
+        sequence: next,
+        entry,
+        pages: [],
+        dropPages: [],
+        journalBefore: 0,
+        outboxUpTo: 0,
+        isDurable: true,
+      };
       yield* until((done) => this.#storage.commit(commit, done));
     }
     throw busy();
@@ -120,10 +128,12 @@ export class Store {
       const { update, entry, added, sequence, store } = planned;
       const text = JSON.stringify(entry);
       const pages = Array.from(added, ([id, entries]) => [id, JSON.stringify(entries)] as const);
+      // Under another ID the pending writes would count again. A server forgets a refusal once the device has heard it.
+      const isDurable = update.meta.id !== undefined || (update.meta.problems?.length ?? 0) > this.meta.problems.length;
       const cleanup = { dropPages: this.#garbage, journalBefore: this.#checkpoint, outboxUpTo: this.meta.trimmed };
       if (
         !(yield* until((done: Done<boolean>) =>
-          this.#storage.commit({ sequence, entry: text, pages, ...cleanup }, done),
+          this.#storage.commit({ sequence, entry: text, pages, isDurable, ...cleanup }, done),
         ))
       )
         continue;

@@ -106,8 +106,9 @@ export class DirectoryStorage implements DeviceStorage {
     return this.#guarded(() => ids.map((id) => textOf(id) as string | undefined));
   }
 
-  async commit({ sequence, entry, pages, dropPages, journalBefore, outboxUpTo }: StorageCommit): Promise<boolean> {
-    return this.#transaction('NORMAL', () => {
+  async commit(commit: StorageCommit): Promise<boolean> {
+    const { sequence, entry, pages, dropPages, journalBefore, outboxUpTo, isDurable } = commit;
+    return this.#transaction(isDurable === true ? 'FULL' : 'NORMAL', () => {
       if (this.#prepared('INSERT OR IGNORE INTO journal VALUES (?, ?)').run(sequence, entry).changes === 0)
         return false;
       for (const [id, text] of pages) this.#prepared('INSERT INTO pages VALUES (?, ?)').run(id, text);

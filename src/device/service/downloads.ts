@@ -5,7 +5,7 @@ import type { Cancel } from '../../base/time.js';
 import { VersionVector } from '../../kv/core/version-vector.js';
 import type { AcceptStamp } from '../../kv/core/write.js';
 import type { Feed, FeedPage, FoundValue } from '../../kv/feed/feed.js';
-import { nextPageBytes, PAGE_BYTES_MAX, PAGE_BYTES_MIN } from '../protocol/limits.js';
+import { nextPageBytes, PAGE_BYTES_MAX, PAGE_BYTES_MIN, WROTE_MAX } from '../protocol/limits.js';
 import type { Entry, StatePage, SyncRequest, Welcome, WireConflict } from '../protocol/messages.js';
 import { digestOf, isUnder, toData } from '../protocol/values.js';
 import { readMark } from './marks.js';
@@ -36,6 +36,8 @@ export class Downloads {
   #seen: VersionVector;
   /** The keys on which the device may have lost a conflict since its last state. */
   readonly #suspects = new Set<string>();
+  /** The latest keys that the device has written, and does not follow. They are always suspects. */
+  readonly #unfollowed: Set<string>;
   /** The unacknowledged messages. Only a full one shows what the link can carry. */
   readonly #sent: { readonly at: number; readonly isFull: boolean }[] = [];
   #pageBytes = PAGE_BYTES_MIN;
@@ -46,12 +48,13 @@ export class Downloads {
   constructor(
     context: Pick<ServiceContext<Grant>, 'host' | 'clock' | 'timers' | 'counts'>,
     peer: Peer,
-    { cursor, ranges }: SyncRequest,
+    { cursor, ranges, wrote = [] }: SyncRequest,
     { prefixes, kept }: Pick<Welcome, 'prefixes' | 'kept'>,
   ) {
     this.#context = context;
     this.#peer = peer;
     this.#seen = vectorOf(cursor);
+    this.#unfollowed = new Set(wrote.toReversed());
     this.#feed = context.host.feeds.follow({
       prefixes,
       cursor: cursor && { seen: this.#seen, recent: cursor.recent },
@@ -66,6 +69,10 @@ export class Downloads {
   /** Notes a key that the device has written. It need not follow it. */
   suspect(key: string): void {
     if (this.#suspects.size < SUSPECTS_MAX) this.#suspects.add(key);
+    if (isUnder(this.#feed.request.prefixes, key)) return;
+    const unfollowed = this.#unfollowed;
+    unfollowed.delete(key);
+    if (unfollowed.add(key).size > WROTE_MAX) unfollowed.delete(unfollowed.values().next().value as string);
   }
 
   /** False if no message awaited an acknowledgement. */
@@ -127,6 +134,7 @@ export class Downloads {
     };
     if (cursor === null) return changes.length > 0 || differing || unchanged !== undefined ? [page] : [];
     const isNew = (stamp: AcceptStamp | undefined): boolean => stamp !== undefined && !this.#seen.includes(stamp);
+    for (const key of this.#unfollowed) this.#suspects.add(key);
     const lost = state
       .lostBy(client, this.#suspects)
       .filter((conflict) => isNew(conflict.lost.stamp) || isNew(conflict.winner?.stamp));

@@ -12,6 +12,7 @@ import {
   PUSH_WRITES_MAX,
   RANGES_MAX,
   TOKEN_LENGTH_MAX,
+  WROTE_MAX,
 } from '../protocol/limits.js';
 import type { DeviceMessage, PushedWrite, SyncRequest } from '../protocol/messages.js';
 import { isUserName } from '../protocol/values.js';
@@ -127,6 +128,7 @@ const MESSAGES: Readonly<Record<DeviceMessage['type'], Fields>> = {
             recent: or(null, tuple(integer(), integer())),
           }),
         ),
+        wrote: optional(list(text(DEFAULT_LIMITS.keyBytesMax), WROTE_MAX)),
         ranges: optional(areRanges),
       }),
     ),

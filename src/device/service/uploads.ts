@@ -1,4 +1,5 @@
 import { checkKey } from '../../base/checks.js';
+import { TAGS } from '../../base/device-id.js';
 import { BaristaError, type ErrorCode, toBaristaError } from '../../base/errors.js';
 import type { ClientId } from '../../base/ids.js';
 import { isReservedKey } from '../../base/reserved-keys.js';
@@ -16,8 +17,6 @@ import type { Grant, ServiceContext } from './ports.js';
 /** The most refusals in a mark. Further writes wait until the device has heard of these. */
 const REFUSALS_MAX = 16;
 const REFUSAL_LENGTH_MAX = 300;
-/** The client time is the write's number, followed by this many values of its tag. */
-const TAGS = 2 ** 16;
 
 /** The errors of a replica that would recur, so that the write is refused instead of delayed. */
 const PERMANENT: ReadonlySet<ErrorCode> = new Set(['ERR_PROCEDURE', 'ERR_PRUNED', 'ERR_DENIED']);

@@ -171,7 +171,10 @@ export function generatePlan(seed: number, options: GenerateOptions, samples: re
     ...(devices.length === 0 ? {} : { devices }),
     ...(links === null ? {} : { links }),
     ...world,
-    actions: inOrder([...ofGroup, ...transactions, ...workload, ...faults, ...apart, ...ofStore, ...ofDevices], durationMs),
+    actions: inOrder(
+      [...ofGroup, ...transactions, ...workload, ...faults, ...apart, ...ofStore, ...ofDevices],
+      durationMs,
+    ),
   };
 }
 

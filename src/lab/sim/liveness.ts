@@ -60,6 +60,8 @@ export function converge(world: World, plan: Plan): number | null {
       for (const machine of world.machines.values()) machine.host.skewMs += 2 * plan.retryWindowMs;
       scheduler.runUntil(scheduler.now + Math.max(ANSWER_MS_MAX, COMPACTION_ROUNDS * roundMs), 3_000_000);
       checkServed(world);
+      // A device learns of a conflict on a key that it does not follow with its next state.
+      for (const device of world.fleet?.devices.values() ?? []) device.heal();
       settleDevices(world);
       return round;
     }

@@ -1,7 +1,7 @@
 import { MARK_KEYS } from '../../base/device-id.js';
-import { DEVICE_KEYS } from './device/actions.js';
 import { assert } from '../../base/outcome.js';
 import type { StateEvent } from '../check/history.js';
+import { DEVICE_KEYS } from './device/actions.js';
 import { loggedOf, shownOf, stampOf, vectorOf } from './observe.js';
 import type { SimMachine } from './sim-machine.js';
 

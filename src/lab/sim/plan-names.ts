@@ -3,7 +3,9 @@ import type { Plan } from './plan.js';
 
 /** Returns the ids of the replicas and clients that an action names. */
 function namesIn(action: Action): readonly string[] {
-  const fields: { readonly [name in 'kind' | 'client' | 'device' | 'replica' | 'from' | 'to' | 'at' | 'who']?: string } = action;
+  const fields: {
+    readonly [name in 'kind' | 'client' | 'device' | 'replica' | 'from' | 'to' | 'at' | 'who']?: string;
+  } = action;
   const { client, device, replica, from, to, at, who } = fields;
   return [client, device, replica, from, to, at, who].filter((name) => name !== undefined);
 }

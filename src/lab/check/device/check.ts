@@ -18,7 +18,10 @@ export function checkDevices(
     findings.looked('device-permissions', keys.length);
     const key = keys.find((it) => !isUnder(allowed, it));
     if (key === undefined) continue;
-    findings.violated('device-permissions', () => `${replica} sent ${key} to ${device} at ${at} ms, which may not read it`);
+    findings.violated(
+      'device-permissions',
+      () => `${replica} sent ${key} to ${device} at ${at} ms, which may not read it`,
+    );
   }
   const record = new DeviceRecord(events, lifecycle, tombstonesMax);
   checkViews(record, findings);

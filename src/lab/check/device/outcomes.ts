@@ -54,12 +54,14 @@ class OutcomeCheck {
     const winners = winner === undefined ? deletes : [winner];
     for (const [write, [, kind, put]] of parts) {
       if (write === winner || !this.#isOwed(write) || (kind === 'delete' && winner === undefined)) continue;
+      if (record.hasRival(write, key)) continue;
       findings.looked('device-later-wins');
       if (winners.every((other) => this.#isBefore(other, write)) && (winner !== undefined || !record.mayForget)) {
         const what = winner === undefined ? 'is absent' : `has the earlier ${describeWrite(winner)}`;
         findings.violated('device-later-wins', () => `${key} ${what}, in spite of ${describeWrite(write)}`);
       }
-      if (kind === 'put' && !parts.some(([other]) => other !== write && mayKnow(other, write))) this.#checkListed(write, key, put);
+      if (kind === 'put' && !parts.some(([other]) => other !== write && mayKnow(other, write)))
+        this.#checkListed(write, key, put);
     }
   }
 
@@ -71,8 +73,15 @@ class OutcomeCheck {
     findings.looked('device-conflicts');
     if (!conflicts.some(([of, value]) => of === key && value === put)) {
       findings.violated('device-conflicts', () => `${replica} does not list that ${describeWrite(write)} lost ${key}`);
-    } else if (this.#holdersOf(write).length > 0 && !record.reportsOf(write).includes('lost') && !record.wasCopied(write.by)) {
-      findings.violated('device-conflicts', () => `${write.by} does not report that ${describeWrite(write)} lost ${key}`);
+    } else if (
+      this.#holdersOf(write).length > 0 &&
+      !record.reportsOf(write).includes('lost') &&
+      !record.wasCopied(write.by)
+    ) {
+      findings.violated(
+        'device-conflicts',
+        () => `${write.by} does not report that ${describeWrite(write)} lost ${key}`,
+      );
     }
   }
 
@@ -84,10 +93,10 @@ class OutcomeCheck {
     if (write.outcome === 'rejected') violated('device-once', 'its call failed');
     if (write.tab === undefined) return;
     findings.looked('device-permissions');
-    const allowed = write.sends.filter((send) => write.parts.every(([key]) => isUnder(send.allowed, key)));
-    if (allowed.length === 0) violated('device-permissions', 'no connection allowed it');
+    const allowed = allowedSends(write);
+    if (allowed === 0) violated('device-permissions', 'no connection allowed it');
     // Two replicas may judge one write by different permissions.
-    else if (allowed.length === write.sends.length && record.reportsOf(write).includes('refused')) {
+    else if (allowed === write.sends.length && record.reportsOf(write).includes('refused')) {
       violated('device-once', 'it is reported as refused');
     }
   }
@@ -99,7 +108,10 @@ class OutcomeCheck {
     const mayBeLost = record.happened(['lost'], write.at);
     if (write.tab === undefined) return !mayBeLost;
     if (record.reportsOf(write).some((kind) => kind !== 'lost')) return false;
-    const hasReportedLoss = (device: string): boolean => record.problems.get(device)?.some(([of]) => of === null) === true;
+    // A backup of the device lacks the refusals that it has heard since.
+    if (record.wasCopied(write.by) && allowedSends(write) < write.sends.length) return false;
+    const hasReportedLoss = (device: string): boolean =>
+      record.problems.get(device)?.some(([of]) => of === null) === true;
     const holders = this.#holdersOf(write);
     return holders.length > 0 && !(mayBeLost && holders.some(hasReportedLoss));
   }
@@ -126,6 +138,11 @@ class OutcomeCheck {
     if (hasStepped || (steps.length > 0 && this.#record.wasCopied(by))) return Number.POSITIVE_INFINITY;
     return ofReplicas + (steps.length > 0 || ofReplicas > 0 ? ESTIMATE_ERROR_MS : 0);
   }
+}
+
+/** The number of times that a connection with permission for the write carried it. */
+function allowedSends({ sends, parts }: RecordedWrite): number {
+  return sends.filter(({ allowed }) => parts.every(([key]) => isUnder(allowed, key))).length;
 }
 
 /** True if the author of `other` may have seen `write`, or a later value of the key. */

@@ -49,7 +49,11 @@ export class DeviceRecord {
   readonly #lifecycle: readonly LifeEvent[];
   readonly #kinds = new Map<string, 'register' | 'counter' | 'list' | null>();
 
-  constructor(events: readonly DeviceEvent[], lifecycle: readonly LifeEvent[], tombstonesMax = Number.POSITIVE_INFINITY) {
+  constructor(
+    events: readonly DeviceEvent[],
+    lifecycle: readonly LifeEvent[],
+    tombstonesMax = Number.POSITIVE_INFINITY,
+  ) {
     this.events = events;
     this.#lifecycle = lifecycle;
     const informed = new Map<string, number>();
@@ -126,7 +130,20 @@ export class DeviceRecord {
 
   /** True if the device's storage was copied or restored, so that it may have changed its ID. */
   wasCopied(name: string): boolean {
-    return this.lives.some(({ device, from, event }) => (event === 'copy' || event === 'restore') && (device === name || from === name));
+    return this.lives.some(
+      ({ device, from, event }) => (event === 'copy' || event === 'restore') && (device === name || from === name),
+    );
+  }
+
+  /**
+   * True if a copy of the write's device also writes the key. Until the copies notice each other, the higher number wins
+   * between them, and no conflict is listed.
+   */
+  hasRival(write: RecordedWrite, key: string): boolean {
+    const isOfCopy = ({ by, tab }: RecordedWrite): boolean => tab !== undefined && this.wasCopied(by);
+    return (
+      isOfCopy(write) && this.keys.get(key)?.some(([other]) => other.tab !== write.tab && isOfCopy(other)) === true
+    );
   }
 
   /** True if a known limit lets the write count twice: in the end, or in this view. */

@@ -24,7 +24,14 @@ export function checkViews(record: DeviceRecord, findings: Findings): void {
     }
     if (event.type !== 'deviceView') continue;
     const { device } = event;
-    const tab = tabs.get(event.tab) ?? { device, values: new Map(), counts: new Map(), puts: new Map(), problems: [], at: 0 };
+    const tab = tabs.get(event.tab) ?? {
+      device,
+      values: new Map(),
+      counts: new Map(),
+      puts: new Map(),
+      problems: [],
+      at: 0,
+    };
     tabs.set(event.tab, tab);
     new ViewCheck(record, findings, tab, event).run();
   }
@@ -73,7 +80,7 @@ class ViewCheck {
     const last = earlier.at(-1);
     if (isPending || last === write) return;
     this.#findings.looked('device-monotonic');
-    if (last !== undefined && earlier.includes(write) && !this.#mayVanish(last)) {
+    if (last !== undefined && earlier.includes(write) && !this.#mayVanish(last) && !this.#record.hasRival(last, key)) {
       const message = `${this.#name} shows ${describeWrite(write)} again, after ${describeWrite(last)}`;
       this.#findings.violated('device-monotonic', () => message);
     }
@@ -121,7 +128,8 @@ class ViewCheck {
     // Another write may replace a put, but one that always writes both keys replaces both.
     const isPaired = (key: string): boolean =>
       record.kindOf(shown) === 'register' &&
-      record.keys.get(key)?.every(([other, [, kind]]) => kind === 'put' && other.parts.some(([it]) => it === shown)) === true;
+      record.keys.get(key)?.every(([other, [, kind]]) => kind === 'put' && other.parts.some(([it]) => it === shown)) ===
+        true;
     const isNeeded = (key: string): boolean => {
       const kind = record.kindOf(key);
       return kind === 'register' ? isPaired(key) : kind === 'counter' || (kind === 'list' && !record.mayBeLate);
@@ -134,7 +142,8 @@ class ViewCheck {
 
   #checkFinal(prefixes: readonly string[]): void {
     const { loaded } = this.#view;
-    const violated = (what: string): void => this.#findings.violated('device-convergence', () => `${this.#name} ${what}`);
+    const violated = (what: string): void =>
+      this.#findings.violated('device-convergence', () => `${this.#name} ${what}`);
     const missing = prefixes.find((prefix) => !isUnder(loaded, prefix));
     const extra = loaded.find((prefix) => !isUnder(prefixes, prefix));
     if (missing !== undefined) return violated(`has not loaded ${missing}`);

@@ -7,8 +7,8 @@ import { fromWire } from '../../../device/protocol/values.js';
 import type { Grant } from '../../../device/service/ports.js';
 import { DeviceService } from '../../../device/service/service.js';
 import type { ConflictsFrom, ConflictsReply } from '../../../kv/core/messages/conflict.js';
-import type { KvOperation } from '../../../kv/machine/kv.js';
 import type { Driver } from '../../../kv/driver/driver.js';
+import type { KvOperation } from '../../../kv/machine/kv.js';
 import type { Plan } from '../plan.js';
 import { replicasOf } from '../plan-names.js';
 import type { ReplicaNetwork } from '../replica-calls.js';
@@ -62,11 +62,16 @@ export class Fleet {
   observeEnd(): void {
     const { recorder, scheduler } = this.#network;
     const { clock, limits, actions } = this.#plan;
-    const errorMs = Math.max(0, ...actions.map(({ action }) => (action.kind === 'clock' ? Math.abs(action.skewMs) : 0)));
+    const errorMs = Math.max(
+      0,
+      ...actions.map(({ action }) => (action.kind === 'clock' ? Math.abs(action.skewMs) : 0)),
+    );
     for (const machine of this.#machines.values()) {
       const { id: replica, wallMs } = machine;
       const all = [...(machine.replica?.reader.entries(null, wallMs) ?? [])];
-      const entries = all.filter(({ key }) => key.startsWith(DEVICE_KEYS)).map((it) => [it.key, nameIn(it.value)] as const);
+      const entries = all
+        .filter(({ key }) => key.startsWith(DEVICE_KEYS))
+        .map((it) => [it.key, nameIn(it.value)] as const);
       const conflicts = limits === 'small' || errorMs > CONFLICTS_KEPT_MS ? null : losersAt(machine);
       const clockErrorMs = clock === 'logical' ? null : errorMs;
       recorder.history({ type: 'deviceStore', at: scheduler.now, replica, entries, conflicts, clockErrorMs });
@@ -110,12 +115,15 @@ export class Fleet {
       channel.send(text);
     };
     const authorize = (user: string): Grant => ({ user, read, write, expiresAt });
-    const connection = this.#serviceOf(machine).connect({ ...channel, send }, (user, _, done) => done(succeed(authorize(user))));
+    const connection = this.#serviceOf(machine).connect({ ...channel, send }, (user, _, done) =>
+      done(succeed(authorize(user))),
+    );
     return {
       close: () => connection.close(),
       receive: (text) => {
         const message = JSON.parse(text) as DeviceMessage;
-        if (message.type === 'push') record(write, { writes: message.writes.map(({ tag }) => this.#names.get(tag) ?? '') });
+        if (message.type === 'push')
+          record(write, { writes: message.writes.map(({ tag }) => this.#names.get(tag) ?? '') });
         connection.receive(text);
       },
     };
@@ -135,9 +143,15 @@ export class Fleet {
 function losersAt({ replica }: SimMachine): readonly (readonly [string, string])[] {
   const losers: [string, string][] = [];
   for (let from: ConflictsFrom = { kind: 'start' }; ; ) {
-    const reply: ConflictsReply<KvOperation> | Refused | undefined = replica?.reader.conflicts({ prefix: DEVICE_KEYS, from, needs: null, conflictsMax: 100 });
+    const reply: ConflictsReply<KvOperation> | Refused | undefined = replica?.reader.conflicts({
+      prefix: DEVICE_KEYS,
+      from,
+      needs: null,
+      conflictsMax: 100,
+    });
     if (reply?.kind !== 'conflicts') return losers;
-    for (const { key, operation } of reply.conflicts) if (operation.kind === 'put') losers.push([key, nameIn(operation.value)]);
+    for (const { key, operation } of reply.conflicts)
+      if (operation.kind === 'put') losers.push([key, nameIn(operation.value)]);
     if (!reply.more) return losers;
     from = { kind: 'cursor', cursor: reply.cursor };
   }

@@ -111,7 +111,8 @@ export class SimDevice {
     this.rights = { ...this.rights, tokenMs: 0 };
     this.#stepsLeft.clear();
     for (const { process } of this.#tabs.values()) process.resume();
-    for (const [number, { core, isReady }] of this.#tabs) if (number > 1 && isReady) this.#in(number, () => core.lead(false));
+    for (const [number, { core, isReady }] of this.#tabs)
+      if (number > 1 && isReady) this.#in(number, () => core.lead(false));
     this.#actOnTab({ tab: 1, how: 'lead' });
     // Earlier connections may have other permissions.
     this.#breakStreams();

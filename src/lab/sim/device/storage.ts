@@ -63,7 +63,9 @@ export class SimDeviceStorage {
     return {
       append: (record, done) => run(done, () => this.#append(record)),
       load: (outbox, journal, done) =>
-        run(done, () => succeed({ outbox: after(this.#data.outbox, outbox), journal: after(this.#data.journal, journal) })),
+        run(done, () =>
+          succeed({ outbox: after(this.#data.outbox, outbox), journal: after(this.#data.journal, journal) }),
+        ),
       pages: (ids, done) => run(done, () => succeed(ids.map((id) => this.#data.pages.get(id)))),
       commit: (commit, done) => run(done, () => this.#commit(commit)),
     };
@@ -98,7 +100,8 @@ export class SimDeviceStorage {
     return succeed(this.#data.highest);
   }
 
-  #commit({ sequence, entry, pages, dropPages, journalBefore, outboxUpTo }: StorageCommit): Outcome<boolean> {
+  #commit(commit: StorageCommit): Outcome<boolean> {
+    const { sequence, entry, pages, dropPages, journalBefore, outboxUpTo, isDurable } = commit;
     const data = this.#data;
     if (this.isFull) return fail(FULL);
     if (data.journal.has(sequence)) return succeed(false);
@@ -114,7 +117,7 @@ export class SimDeviceStorage {
     for (const id of dropPages) set(data.pages, id, undefined);
     for (const number of data.journal.keys()) if (number < journalBefore) set(data.journal, number, undefined);
     for (const number of data.outbox.keys()) if (number <= outboxUpTo) set(data.outbox, number, undefined);
-    this.#undo = [...this.#undo.slice(1 - UNFLUSHED_MAX), undo];
+    this.#undo = isDurable === true ? [] : [...this.#undo.slice(1 - UNFLUSHED_MAX), undo];
     return succeed(true);
   }
 }

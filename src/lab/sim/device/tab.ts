@@ -49,7 +49,13 @@ export class SimTab {
       names.set((JSON.parse(record) as OutboxRecord).tag, this.#unstored.shift() ?? '');
       storage.append(record, done);
     };
-    this.core = new DeviceCore({ ...parts, storage: { ...storage, append }, procedures: new Procedures(), clock: process, timers: process });
+    this.core = new DeviceCore({
+      ...parts,
+      storage: { ...storage, append },
+      procedures: new Procedures(),
+      clock: process,
+      timers: process,
+    });
     this.core.subscribe(({ kind }) => {
       if (kind === 'stored') parts.onStored();
       if (kind === 'data') this.observe();
@@ -62,7 +68,9 @@ export class SimTab {
   /** Takes the outcome of a call. A full storage is the only reason for it to fail. */
   readonly checked: Done<unknown> = (outcome) => {
     if (outcome.ok || OF_CALLS.has(outcome.error.code)) return;
-    this.#parts.recorder.failed(`a call of ${this.#parts.name} failed with ${outcome.error.code}: ${outcome.error.message}`);
+    this.#parts.recorder.failed(
+      `a call of ${this.#parts.name} failed with ${outcome.error.code}: ${outcome.error.message}`,
+    );
   };
 
   write(planned: PlannedWrite): void {
@@ -75,7 +83,12 @@ export class SimTab {
     this.core.write(operations, (outcome) => {
       this.#unstored = this.#unstored.filter((other) => other !== write);
       recorder.operations[outcome.ok ? 'accepted' : 'failed'] += 1;
-      recorder.history({ type: 'deviceResult', at: recorder.now, write, outcome: outcome.ok ? 'resolved' : 'rejected' });
+      recorder.history({
+        type: 'deviceResult',
+        at: recorder.now,
+        write,
+        outcome: outcome.ok ? 'resolved' : 'rejected',
+      });
       this.checked(outcome);
     });
   }

@@ -103,7 +103,12 @@ class DeviceDraw {
       this.#add(at, begin);
       this.#add(at + 1 + this.#random.below(mostMs), end);
     };
-    const onTab = (how: 'open' | 'lead' | 'yield' | 'freeze' | 'thaw'): DeviceAction => ({ kind: 'tab', device, tab, how });
+    const onTab = (how: 'open' | 'lead' | 'yield' | 'freeze' | 'thaw'): DeviceAction => ({
+      kind: 'tab',
+      device,
+      tab,
+      how,
+    });
     const all = { kind: 'grant', device, read: ['d/'], write: ['d/'], tokenMs: 20_000 } as const;
     const some = (): readonly string[] => PREFIXES.filter(() => this.#random.below(3) > 0);
     const skewMs = this.#pick([-1, 1]) * this.#random.below(this.#pick([10_000, 3 * HOUR_MS, 3 * YEAR_MS]));
@@ -152,7 +157,8 @@ class DeviceDraw {
 
   /** Opens the other tabs again, and follows a prefix, as an application does when it starts. */
   #reopen(at: number, device: string): void {
-    for (let tab = 2; tab <= (this.#tabs.get(device) ?? 1); tab++) this.#add(at + 50, { kind: 'tab', device, tab, how: 'open' });
+    for (let tab = 2; tab <= (this.#tabs.get(device) ?? 1); tab++)
+      this.#add(at + 50, { kind: 'tab', device, tab, how: 'open' });
     this.#add(at + 1_000, { kind: 'follow', device, tab: 1, prefix: this.#pick(PREFIXES) });
   }
 

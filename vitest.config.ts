@@ -25,6 +25,7 @@ const SLOW = [
   'tests/group/sqlite/same-rows.test.ts',
   'tests/group/sqlite/several-clients.test.ts',
   'tests/group/sqlite/slow-answers.test.ts',
+  'tests/lab/sim/device/seeds.test.ts',
   'tests/group/sqlite/torn-file.test.ts',
   'tests/hub/access.test.ts',
   'tests/hub/commands.test.ts',

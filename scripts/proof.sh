@@ -49,6 +49,13 @@ simulated_hours() {
   barista sim --first-seed "$first" --seeds "$seeds" ${minutes:+--minutes $((minutes > 1 ? minutes : 1))} --clients 8 --shrink-runs 50 --out "$made"
 }
 
+devices() {
+  local limits
+  for limits in '' --small-limits; do
+    barista sim --devices 3 $limits --first-seed "$first" --seeds "$seeds" ${minutes:+--minutes 1} --replicas 3 --clients 1 --hours 0.025 --shrink-runs 50 --out "$made"
+  done
+}
+
 # What happens from the thousandth write on, from the third: hardly any hour comes so far.
 small_limits() {
   npm run -s small -- --seeds 16 --hours 0.2 --minutes 0.5 --first-seed $((first + 999)) --clients 8 --shrink-runs 50 --out "$made"
@@ -60,5 +67,6 @@ trap 'rm -rf "$made"' EXIT
 step 'exhaustive small worlds' small_worlds
 step "$seeds seeds of one simulated hour, all faults" simulated_hours
 step 'the same with small limits' small_limits
+step 'devices under all faults' devices
 step 'PostgreSQL failovers' barista sim --postgres --first-seed "$first" --seeds $((100 * seeds))
 step 'planted bugs, each to be caught on a short budget' env -u BARISTA_FIRST_SEED npm run -s mutants

@@ -29,7 +29,8 @@ export function copiedBy({ meta, outbox }: Store, mark: Mark, sentUpTo: number):
 
 /** Not null if the server has no mark because it may have expired. `isRewound`: the server has lost writes. */
 export function expiredAt({ meta, outbox }: Store, mark: Mark, now: number, isRewound: boolean): Doubt | null {
-  const isUnsure = ({ made }: QueuedWrite): boolean => meta.contact > 0 && made > 0 && made < now - EXPIRED_MS;
+  // A write without a time may have been sent at the last contact.
+  const isUnsure = ({ made }: QueuedWrite): boolean => meta.contact > 0 && (made || meta.contact) < now - EXPIRED_MS;
   const [oldest] = outbox.after(settledOf(meta), 1);
   if (mark.number > 0 || !((meta.mark > 0 && !isRewound) || (oldest !== undefined && isUnsure(oldest)))) return null;
   return { message: 'the write is so old that no server remembers whether it was accepted', isUnsure };

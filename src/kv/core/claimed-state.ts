@@ -68,7 +68,8 @@ export class ClaimedState<Op, Value> {
     const { log, members, clock } = this.#parts;
     const missing = log.missing(cursor);
     if (missing === null) return 'covered';
-    const stable = members.stable(clock.latest);
+    // A replica that was restored to before its first write has no time yet.
+    const stable = members.stable(Math.max(clock.latest, 1));
     const isLost = ([origin, time]: [Origin, number]): boolean => {
       if (members.isMember(origin) || stable === 0) return false;
       const isKnown = log.seen.has(origin) || members.hasEnded(origin);

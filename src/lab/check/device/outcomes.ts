@@ -38,7 +38,7 @@ class OutcomeCheck {
       const count = counts.get(write) ?? 0;
       findings.looked('device-once');
       if (count > 0) this.#checkAllowed(write);
-      if (count === 1 || (count === 0 ? !isExact || !this.#isOwed(write) : record.mayCountTwice(write, key))) continue;
+      if (count === 1 || (count === 0 && (!isExact || !this.#isOwed(write)))) continue;
       const reported = count === 0 ? ', and no device reports it' : '';
       findings.violated('device-once', () => `${describeWrite(write)} counts ${count} times in ${key}${reported}`);
     }
@@ -108,8 +108,8 @@ class OutcomeCheck {
     const mayBeLost = record.happened(['lost'], write.at);
     if (write.tab === undefined) return !mayBeLost;
     if (record.reportsOf(write).some((kind) => kind !== 'lost')) return false;
-    // A backup of the device lacks the refusals that it has heard since.
-    if (record.wasCopied(write.by) && allowedSends(write) < write.sends.length) return false;
+    // A backup of a device lacks later refusals, and a device does not send the writes of its former ID again.
+    if (record.wasCopied(write.by) && (mayBeLost || allowedSends(write) < write.sends.length)) return false;
     const hasReportedLoss = (device: string): boolean =>
       record.problems.get(device)?.some(([of]) => of === null) === true;
     const holders = this.#holdersOf(write);

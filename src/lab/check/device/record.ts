@@ -146,11 +146,6 @@ export class DeviceRecord {
     );
   }
 
-  /** True if a known limit lets the write count twice: in the end, or in this view. */
-  mayCountTwice(_write: RecordedWrite, _key: string, _view?: DeviceViewEvent): boolean {
-    return false;
-  }
-
   #begin(event: DeviceWriteEvent, informedAt = Number.NEGATIVE_INFINITY): void {
     const write: RecordedWrite = { ...event, outcome: 'unknown', end: Number.POSITIVE_INFINITY, sends: [], informedAt };
     this.writes.set(event.write, write);

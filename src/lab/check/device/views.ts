@@ -98,7 +98,7 @@ class ViewCheck {
       if (before?.get(write) === count) continue;
       touched.add(write);
       findings.looked('device-once');
-      if (count === 1 || record.mayCountTwice(write, key, this.#view)) continue;
+      if (count === 1) continue;
       findings.violated('device-once', () => `${this.#name} shows ${describeWrite(write)} ${count} times in ${key}`);
     }
     for (const write of before?.keys() ?? []) {

@@ -22,18 +22,20 @@ export interface Transport extends Channel {
 export class Connections {
   readonly service: DeviceService<WebGrant>;
   readonly authenticate: Authenticate;
-  readonly devicesMax: number;
   readonly pending = new ConnectionTable<Connection>({
     connectionsMax: PENDING_MAX,
     heldBytesMax: PENDING_BYTES_MAX,
     idleMsMin: PENDING_AGE_MS,
   });
   readonly admitted: ConnectionTable<Connection>;
+  readonly #devicesMax: number;
+  /** The admitted connections of each user, oldest first. */
+  readonly #byUser = new Map<string, Set<Connection>>();
 
   constructor(service: DeviceService<WebGrant>, authenticate: Authenticate, devicesMax: number) {
     this.service = service;
     this.authenticate = authenticate;
-    this.devicesMax = devicesMax;
+    this.#devicesMax = devicesMax;
     this.admitted = new ConnectionTable({ connectionsMax: devicesMax, heldBytesMax: DEVICES_BYTES_MAX, idleMsMin: 0 });
   }
 
@@ -41,6 +43,29 @@ export class Connections {
   makeRoom(): void {
     const refusal = this.pending.makeRoom();
     if (refusal !== null) throw new BaristaError('ERR_OVERLOADED', `the server is busy: ${refusal}`);
+  }
+
+  /** Admits an authenticated connection, or returns why not. At the limit, the user with most connections makes room. */
+  admit(connection: Connection, user: string): BaristaError | null {
+    const own = this.#byUser.get(user) ?? new Set();
+    if (this.admitted.load.connections >= this.#devicesMax) {
+      let most = own;
+      for (const connections of this.#byUser.values()) if (connections.size > most.size) most = connections;
+      if (most.size <= own.size + 1) {
+        return new BaristaError('ERR_OVERLOADED', `the server has its limit of ${this.#devicesMax} devices`);
+      }
+      const [oldest] = most;
+      oldest?.evict();
+    }
+    this.pending.remove(connection);
+    this.admitted.add(connection);
+    this.#byUser.set(user, own.add(connection));
+    return null;
+  }
+
+  release(connection: Connection, user: string): void {
+    const own = this.#byUser.get(user);
+    if (own?.delete(connection) === true && own.size === 0) this.#byUser.delete(user);
   }
 }
 
@@ -51,6 +76,8 @@ export class Connection implements TableEntry {
   readonly #device: DeviceConnection<WebGrant>;
   /** Null after the end. */
   #table: ConnectionTable<Connection> | null;
+  /** Null until it is admitted. */
+  #user: string | null = null;
   /** Kept only until the hello. */
   #headers: RequestHeaders;
   /** The hello stays in memory while it is authenticated. */
@@ -94,24 +121,20 @@ export class Connection implements TableEntry {
   ended(): void {
     this.#table?.remove(this);
     this.#table = null;
+    if (this.#user !== null) this.#all.release(this, this.#user);
     this.#device.close();
   }
 
   #authorize(user: string, token: string | undefined, done: Done<WebGrant>): void {
-    const { authenticate, admitted, pending, devicesMax } = this.#all;
     const headers = this.#headers;
     this.#headers = {};
-    authenticate({ user, token, headers }).then(
+    this.#all.authenticate({ user, token, headers }).then(
       (grant) => {
-        if (admitted.load.connections >= devicesMax) {
-          return done(fail(new BaristaError('ERR_OVERLOADED', `the server has its limit of ${devicesMax} devices`)));
-        }
-        if (this.#table !== null && grant.user === user) {
-          pending.remove(this);
-          admitted.add(this);
-          this.#table = admitted;
-          this.#helloLength = 0;
-        }
+        // The service refuses the grant of another user.
+        if (this.#table === null || grant.user !== user) return done(succeed(grant));
+        const refusal = this.#all.admit(this, user);
+        if (refusal !== null) return done(fail(refusal));
+        [this.#table, this.#user, this.#helloLength] = [this.#all.admitted, user, 0];
         done(succeed(grant));
       },
       (thrown: unknown) => done(fail(toBaristaError(thrown))),

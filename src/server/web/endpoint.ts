@@ -16,7 +16,7 @@ import { type Authenticate, authenticatorOf } from './authentication.js';
 import { Connections } from './connections.js';
 import { HttpError, sendError, statusOf, type WebGrant, type WebRoute } from './http.js';
 import { keysRoute } from './keys.js';
-import { DEVICES_MAX_DEFAULT, HOOK_MS_DEFAULT, PENDING_MAX } from './limits.js';
+import { DEVICES_MAX_DEFAULT, HOOK_MS_DEFAULT, PENDING_MAX, REFUSAL_LOG_MS } from './limits.js';
 import { hasAccessRule } from './options.js';
 import { OriginPolicy } from './origins.js';
 import { pollRoute } from './polls.js';
@@ -54,6 +54,7 @@ export class WebEndpoint {
   readonly #log: Log;
   /** The requests that are being authenticated. */
   #authenticating = 0;
+  #quietUntil = 0;
 
   private constructor(host: WebHost, options: ServeDevicesOptions, authenticate: Authenticate) {
     const { log } = host;
@@ -157,7 +158,10 @@ export class WebEndpoint {
     const refusal = this.#policy.refusalOf(request);
     if (refusal === null) return;
     this.counts.rejected += 1;
-    this.#log.info({}, `refused a web request: ${refusal}`);
+    if (performance.now() >= this.#quietUntil) {
+      this.#quietUntil = performance.now() + REFUSAL_LOG_MS;
+      this.#log.info({}, `refused a web request: ${refusal}`);
+    }
     throw new BaristaError('ERR_DENIED', refusal);
   }
 

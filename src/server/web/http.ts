@@ -35,6 +35,7 @@ const STATUSES: Partial<Readonly<Record<ErrorCode, number>>> = {
   ERR_TIMEOUT: 503,
   ERR_BEHIND: 503,
   ERR_DEP: 503,
+  ERR_PROCEDURE: 503,
   ERR_RETIRED: 503,
   ERR_NO_ROOM: 507,
 };

@@ -11,6 +11,8 @@ export const PENDING_AGE_MS = 2_000;
 export const UNSENT_BYTES_MAX = 32 * 1024 * 1024;
 /** How long a closed connection may take to receive its last messages. */
 export const LINGER_MS = 5_000;
+/** The least time between log messages about refused origins, which a client can vary at will. */
+export const REFUSAL_LOG_MS = 10_000;
 /** The time limit of the hooks `authorize` and `validate`, by default. */
 export const HOOK_MS_DEFAULT = 5_000;
 

@@ -53,6 +53,17 @@ test('a device beyond the limit is told so, and gets in when there is room', asy
   await check();
 });
 
+test('one user cannot take all places', async () => {
+  const { url, check } = await withBystander({ devicesMax: 4 });
+  const sockets = await Promise.all([1, 2, 3, 4].map(() => socketTo(url)));
+  const replies = [];
+  for (const socket of sockets) replies.push((await socket.ask(hello())).type);
+  expect(replies).toEqual(['welcome', 'welcome', 'welcome', 'error']);
+  expect((await (await socketTo(url)).ask(hello({ user: 'cleo' }))).type).toBe('welcome');
+  await sockets[0].closed;
+  await check();
+});
+
 test('unfinished messages of unauthenticated connections have a memory limit', async () => {
   const { url, check } = await withBystander();
   const part = 'x'.repeat(MESSAGE_BYTES_MAX - 1024);

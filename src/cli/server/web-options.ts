@@ -18,12 +18,12 @@ interface WebFlags {
   readonly webJwtJwks?: string;
   readonly webJwtIssuer?: string;
   readonly webJwtAudience?: string;
-  readonly webJwtClockTolerance?: number;
+  readonly webJwtLeeway?: number;
   readonly webRead: readonly string[];
   readonly webWrite: readonly string[];
   readonly webOpen?: true;
   readonly webValidate?: string;
-  readonly webValidateTimeout?: number;
+  readonly webHookTimeout?: number;
   readonly webRefuseResend?: true;
   readonly webDevicesMax?: number;
   readonly webTlsCert?: string;
@@ -58,8 +58,8 @@ export function addWebOptions(command: Command): Command {
     .option('--web <port>', 'serve devices and the HTTP API on this port; 0 picks a free one', portOrAny)
     .option('--web-host <host>', 'the address for --web to listen on (default: that of --host)', host);
   return addWebAccessOptions(command)
-    .option('--web-validate-timeout <duration>', 'the time limit of that check (default: 5s)', duration)
-    .option('--web-jwt-clock-tolerance <duration>', "how far the issuer's clock may differ (default: 30s)", duration)
+    .option('--web-hook-timeout <duration>', 'the time limit of that check (default: 5s)', duration)
+    .option('--web-jwt-leeway <duration>', "how far the issuer's clock may differ (default: 30s)", duration)
     .option('--web-refuse-resend', 'refuse the writes that devices send again after a restore')
     .option('--web-devices-max <count>', 'the most connected devices (default: 20000)', count(1_000_000))
     .option('--web-tls-cert <file>', 'serve HTTPS with this certificate chain, which names the host')
@@ -93,7 +93,7 @@ export function webOf(command: Command): WebPortOptions | undefined {
     jwt: jwtOf(flags),
     open: flags.webOpen,
     validateFile: flags.webValidate,
-    hookTimeoutMs: flags.webValidateTimeout,
+    hookTimeoutMs: flags.webHookTimeout,
     resend: flags.webRefuseResend !== true,
     devicesMax: flags.webDevicesMax,
   };
@@ -104,7 +104,7 @@ function jwtOf(flags: WebFlags): JwtOptions | undefined {
   const claims = {
     issuer: flags.webJwtIssuer,
     audience: flags.webJwtAudience,
-    clockToleranceMs: flags.webJwtClockTolerance,
+    clockToleranceMs: flags.webJwtLeeway,
   };
   const sources = [file, publicKey, jwksUrl].filter((source) => source !== undefined).length;
   if (sources === 0 && [...read, ...write, ...Object.values(claims)].every((value) => value === undefined))

@@ -31,6 +31,8 @@ export const ENGINE_CONNECT_MS_MAX = 10_000;
 export const ENGINE_CONNECTIONS_MAX = 16;
 
 export const WORKER_CONNECTIONS_MAX = 10_000;
+/** A further connection of the same site replaces its oldest, which a lost link may have left behind. */
+export const SITE_CONNECTIONS_MAX = 32;
 /** The size of the requests that wait for the engine in one worker. Further requests get ERR_OVERLOADED. */
 export const WORKER_HELD_BYTES_MAX = 256 * MIB;
 /** How often a worker looks for new entries in the feeds. */

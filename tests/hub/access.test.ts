@@ -5,7 +5,7 @@ import { deflateRawSync } from 'node:zlib';
 import fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { WebSocket } from 'ws';
-import { MESSAGE_BYTES_MAX } from '../../src/hub/limits.js';
+import { MESSAGE_BYTES_MAX, SITE_CONNECTIONS_MAX } from '../../src/hub/limits.js';
 import { decodeMessage, encodeMessage, requestOf, SITE_HEADER, SUBPROTOCOL } from '../../src/hub/protocol.js';
 import { HubLink } from '../../src/hub/site/link.js';
 import { workerUrlsOf } from '../../src/hub/site/options.js';
@@ -133,6 +133,14 @@ describe.skipIf(MISSING !== null)('access to a hub', () => {
     const till = await chain.replica('oslo', 'one', { tls: oslo.replica, hub: { workers: [worker.at], ca: hub.ca } });
     await until('the price has returned', async () => (await chain.content('oslo')).price === '2');
     expect(till.warnings).toEqual([]);
+  });
+
+  test("a site's newest connections replace its oldest", async () => {
+    const chain = await newChain();
+    await chain.add('oslo');
+    for (let i = 0; i < SITE_CONNECTIONS_MAX + 3; i++)
+      await linkTo(chain.worker, 'oslo', { token: chain.tokens.get('oslo') }).call(STATE);
+    await until('the oldest are closed', () => chain.worker.connections === SITE_CONNECTIONS_MAX);
   });
 
   test('an invalid page is rejected as a whole, and other sites continue', async () => {

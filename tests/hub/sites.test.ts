@@ -3,12 +3,14 @@ import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { openDevice } from '../../src/device/node/library.js';
 import { resetSite } from '../../src/hub/admin.js';
 import { decodeCursor } from '../../src/hub/site/cursor.js';
 import { appliedOf, applyEntries, LocalStore } from '../../src/hub/site/feeds.js';
 import { CORE_LIMITS } from '../../src/kv/core/limits.js';
 import { restoreSite } from '../../src/server/backup/restore-site.js';
 import { MISSING } from '../group/postgres/installed.js';
+import { freePort } from '../support/ports.js';
 import { Chain, writeMany } from './chain.js';
 import { allRows, digest, ODD_KEYS, ODD_VALUES } from './engine-conformance.js';
 import { PostgresServer, sql } from './postgres-server.js';
@@ -309,6 +311,38 @@ describe.skipIf(MISSING !== null)('sites and their hub', () => {
     await till.session.delete(sale(0).key);
     expect(await chain.untilSent(till)).toMatchObject({ sold: '5' });
     expect(chain.worker.tally.rows - sent).toBe(2);
+    const namesake = await chain.replica('shop', 'till', { ...terms, peers: [till] });
+    await until('a new replica with the lost ID has joined', async () => (await namesake.content()).sold === '5');
+  });
+
+  test.each(['till', 'new-till'])("after a restore as %s, a device's writes still count once", async (id) => {
+    const chain = await newChain();
+    const web = { listen: { host: '127.0.0.1', port: await freePort() } };
+    const lost = await chain.replica('shop', 'till', { web });
+    const servers = [`http://127.0.0.1:${web.listen.port}`];
+    const device = await openDevice({
+      name: 'pad',
+      user: 'ana',
+      servers,
+      follow: [''],
+      dataDir: join(chain.folder, 'pad'),
+    });
+    try {
+      await (await device.counters('sold/').increment('tea')).accepted();
+      await until('the hub has the sale', async () => (await chain.content('shop'))['sold/tea'] === '1');
+      await untilReported(chain, 'shop', { backlog: 0 });
+      await lost.stop();
+      const dataDir = join(chain.folder, 'restored');
+      await restoreSite(chain.engine, await chain.engine.site('shop'), id, dataDir);
+      const till = await chain.replica('shop', id, { dataDir, web });
+      await (await device.counters('sold/').increment('tea', 10)).accepted();
+      await chain.send('all', { price: '2' });
+      await until('the device has the price', async () => (await device.collection('').get('price')) === '2');
+      expect(await till.content()).toEqual({ 'sold/tea': '11', price: '2' });
+      await until('the hub has both sales', async () => (await chain.content('shop'))['sold/tea'] === '11');
+    } finally {
+      await device.close();
+    }
   });
 
   test('a restore of a site that is still sending fails, and disturbs nothing', async () => {

@@ -81,17 +81,25 @@ class Table {
 
 /** Encodes a one-dimensional array parameter in PostgreSQL's binary format, which needs no escaping. */
 export function arrayOf(type: typeof TEXT | typeof BYTEA, elements: readonly Element[]): Buffer {
-  let size = 20;
-  for (const element of elements) size += 4 + (element?.length ?? 0) * (typeof element === 'string' ? 3 : 1);
-  const array = Buffer.allocUnsafe(size);
-  let at = 0;
-  // The number of dimensions, "may have nulls", the element type, the length and the lower bound.
-  for (const word of [1, 1, type, elements.length, 1]) at = array.writeInt32BE(word, at);
+  let size = 20 + 4 * elements.length;
   for (const element of elements) {
-    let length = element?.length ?? -1;
+    if (typeof element === 'string') size += 3 * element.length;
+    else if (element !== null) size += element.length;
+  }
+  const array = Buffer.allocUnsafe(size);
+  const words = new DataView(array.buffer, array.byteOffset, size);
+  // The number of dimensions, "may have nulls", the element type, the length and the lower bound.
+  for (const [i, word] of [1, 1, type, elements.length, 1].entries()) words.setInt32(4 * i, word);
+  let at = 20;
+  for (const element of elements) {
+    let length = 0;
     if (typeof element === 'string') length = writeText(array, element, at + 4);
-    else if (element !== null) array.set(element, at + 4);
-    at = array.writeInt32BE(length, at) + Math.max(length, 0);
+    else if (element !== null) {
+      array.set(element, at + 4);
+      length = element.length;
+    }
+    words.setInt32(at, element === null ? -1 : length);
+    at += 4 + length;
   }
   return array.subarray(0, at);
 }

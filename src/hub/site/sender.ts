@@ -1,4 +1,5 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { MARK_KEYS } from '../../base/device-id.js';
 import { BaristaError } from '../../base/errors.js';
 import { promised } from '../../base/outcome.js';
 import type { VersionVector } from '../../kv/core/version-vector.js';
@@ -75,6 +76,8 @@ export class Sender {
     this.#unwalked = Math.max(1, seen === null ? core.counts.keys : claimed.writesBeyond(seen));
     this.#feed = parts.feeds.follow({
       prefixes: [''],
+      // A site that was restored without the marks would apply its devices' recent writes again.
+      revealed: MARK_KEYS,
       cursor: seen === null ? null : { seen, recent: null },
       walked: walked ?? undefined,
       onChange: parts.onChange,

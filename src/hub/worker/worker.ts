@@ -1,14 +1,20 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse, STATUS_CODES } from 'node:http';
 import { createServer as createSecureServer } from 'node:https';
 import type { Socket } from 'node:net';
-import { WebSocketServer } from 'ws';
+import { type WebSocket, WebSocketServer } from 'ws';
 import type { Address } from '../../base/address.js';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
 import type { Log } from '../../base/log.js';
 import { listenAt } from '../../net/listen.js';
 import type { Engine } from '../engine.js';
 import { keepAlive } from '../heartbeat.js';
-import { FEED_POLL_MS, MESSAGE_BYTES_MAX, SILENCE_MS_MAX, WORKER_CONNECTIONS_MAX } from '../limits.js';
+import {
+  FEED_POLL_MS,
+  MESSAGE_BYTES_MAX,
+  SILENCE_MS_MAX,
+  SITE_CONNECTIONS_MAX,
+  WORKER_CONNECTIONS_MAX,
+} from '../limits.js';
 import { failureOf, SUBPROTOCOL } from '../protocol.js';
 import { claimOf, provenSite } from './credentials.js';
 import { countCall, type Shared, SiteConnection, type Tally } from './site-connection.js';
@@ -38,6 +44,8 @@ export class Worker {
   readonly #server: Server;
   readonly #sockets = new Set<Socket>();
   readonly #connections = new Set<SiteConnection>();
+  /** The open sockets of each site, oldest first. */
+  readonly #bySite = new Map<string, Set<WebSocket>>();
   readonly #upgrades = new WebSocketServer({
     noServer: true,
     clientTracking: false,
@@ -125,6 +133,17 @@ export class Worker {
     response.writeHead(status as number, { 'content-type': 'text/plain', connection: 'close' }).end(`${text}\n`);
   }
 
+  /** Keeps one site from taking the connections and memory of the others. */
+  #limit(site: string, added: WebSocket): void {
+    const sockets = this.#bySite.get(site) ?? new Set<WebSocket>();
+    this.#bySite.set(site, sockets.add(added));
+    added.once('close', () => sockets.delete(added));
+    const [oldest] = sockets;
+    if (sockets.size <= SITE_CONNECTIONS_MAX || oldest === undefined) return;
+    sockets.delete(oldest);
+    oldest.terminate();
+  }
+
   async #upgrade(request: IncomingMessage, socket: Socket, head: Buffer): Promise<void> {
     const { engine, log } = this.#shared;
     socket.on('error', () => undefined);
@@ -140,6 +159,7 @@ export class Worker {
         const connection = new SiteConnection(webSocket, claim, site, this.#shared);
         this.#connections.add(connection);
         webSocket.on('error', () => undefined).once('close', () => this.#connections.delete(connection));
+        this.#limit(claim.site, webSocket);
         keepAlive(webSocket, socket);
       });
     } catch (thrown) {

@@ -1,7 +1,7 @@
 import { BaristaError } from '../../base/errors.js';
 import { compareKeys } from '../../base/ids.js';
 import { isRefused } from '../../base/outcome.js';
-import { isReservedKey } from '../../base/reserved-keys.js';
+import { isReservedKey, reservedPrefixOf } from '../../base/reserved-keys.js';
 import type { ClaimedState, ClaimedValue } from '../core/claimed-state.js';
 import type { KeyEntry } from '../core/ports.js';
 import type { VersionVector } from '../core/version-vector.js';
@@ -34,7 +34,7 @@ export interface Walked {
 }
 
 export interface FeedRequest {
-  /** Ascending, and none is a prefix of another. Reserved keys are never reported. */
+  /** Ascending, and none is a prefix of another. Reserved keys are not reported. */
   readonly prefixes: readonly string[];
   /** The state that the follower has; null if it has none. */
   readonly cursor: FeedCursor | null;
@@ -52,6 +52,8 @@ export interface FeedRequest {
   readonly wakeKey?: string;
   /** True to report only the keys that change from now on, each as absent. The follower reads the values itself. */
   readonly keysOnly?: boolean;
+  /** A reserved prefix whose keys are reported like ordinary ones. */
+  readonly revealed?: string;
   /** Called when `next` may have a page again. */
   readonly onChange: () => void;
 }
@@ -130,7 +132,7 @@ export class Feed {
 
   /** Notes a followed key that is about to change. */
   changing(key: string): void {
-    if (isReservedKey(key) && key !== this.request.wakeKey) return;
+    if (this.#isHidden(key) && key !== this.request.wakeKey) return;
     if (this.#changed.size < CHANGED_KEYS_MAX) this.#changed.add(key);
     else this.#failure ??= new BaristaError('ERR_OVERLOADED', `over ${CHANGED_KEYS_MAX} changed keys wait to be sent`);
   }
@@ -212,7 +214,7 @@ export class Feed {
       const stopped: string[] = [];
       this.#state.walkDeleted(prefix, after, (key, stamp) => {
         this.#page.examined += 1;
-        if (!known.includes(stamp) && !isReservedKey(key)) {
+        if (!known.includes(stamp) && !this.#isHidden(key)) {
           if (this.#read(key, this.#state.entryOf(key)) === null) this.#report(key, null);
         }
         return !this.#isFull || stopped.push(key) === 0;
@@ -251,7 +253,7 @@ export class Feed {
     for (let after: string | null = null; ; yield after) {
       const stopped: string[] = [];
       this.#state.walk(prefix, after, (key, entry) => {
-        if (isReservedKey(key)) this.#page.examined += 1;
+        if (this.#isHidden(key)) this.#page.examined += 1;
         else {
           this.#examine(key, entry);
           visit(key, entry);
@@ -268,6 +270,10 @@ export class Feed {
     const found = this.#read(key, entry);
     if (found === null || (found.expiresAt !== null && !isOfRange)) return sum;
     return (sum + (this.request.digestOf?.(key, found) ?? 0)) % DIGEST_MODULUS;
+  }
+
+  #isHidden(key: string): boolean {
+    return isReservedKey(key) && reservedPrefixOf(key) !== this.request.revealed;
   }
 
   get #isFull(): boolean {

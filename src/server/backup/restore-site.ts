@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { bytesOf } from '../../base/byte-codec.js';
 import { BaristaError } from '../../base/errors.js';
 import { fileError } from '../../base/file-error.js';
+import { replicaIdOf } from '../../base/ids.js';
 import { RETRY_WINDOW_MS_DEFAULT, TTL_MS_MAX } from '../../base/limits.js';
 import { SILENT_LOG } from '../../base/log.js';
 import { syncDirectory } from '../../disk/node/directory.js';
@@ -10,6 +11,8 @@ import type { Engine, Row, Site } from '../../hub/engine.js';
 import { decodeCursor, encodeCursor, RESTORED_KEY } from '../../hub/site/cursor.js';
 import { LocalStore } from '../../hub/site/feeds.js';
 import type { ClusterTerms } from '../../kv/core/messages/messages.js';
+import type { VersionVector } from '../../kv/core/version-vector.js';
+import type { Core } from '../../kv/driver/watch-handler.js';
 import { Procedures } from '../../kv/machine/procedures.js';
 import { RESTORING_FILE } from '../data.js';
 import { startReplica } from '../replica.js';
@@ -92,10 +95,21 @@ async function writeRows(
       await Promise.all(live.map((row) => put(row, now)));
       keys += live.length;
     }
+    if (position.cursor !== null) retireAll(replica.driver.feeds.core, decodeCursor(position.cursor).reached);
     const record = encodeCursor({ page: position.page, seen: replica.driver.feeds.core.seen() });
     await store.write([{ key: RESTORED_KEY, operation: { kind: 'put', value: bytesOf(record) } }]);
     return keys;
   } finally {
     await new Promise<void>((resolve) => replica.close(resolve));
+  }
+}
+
+/** Retires the lost replicas. Otherwise the site's devices would wait for their writes, and receive nothing meanwhile. */
+function retireAll(core: Core, lost: VersionVector): void {
+  for (const [origin] of lost.sorted()) {
+    // A new incarnation already ends the earlier ones of its own ID.
+    if (replicaIdOf(origin) === core.id) continue;
+    core.meet(origin);
+    core.retire(replicaIdOf(origin));
   }
 }

@@ -19,7 +19,7 @@ export const FEEDS_PER_SITE_MAX = 32;
 export const PROBLEM_LENGTH_MAX = 1_000;
 
 /** The number of rows that one call examines when it removes the rows of earlier copies. */
-export const SWEEP_ROWS_MAX = 2_000;
+export const SWEEP_ROWS_MAX = 1_000;
 
 /** The nesting of a value that the engines also store as JSON. MongoDB allows 100 levels in all. */
 export const JSON_DEPTH_MAX = 90;

@@ -3,6 +3,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { newPageId } from '../../src/hub/engine.js';
 import { JSON_DEPTH_MAX, PAGE_ROWS_MAX, SWEEP_ROWS_MAX } from '../../src/hub/limits.js';
 import { openEngine } from '../../src/hub/open-engine.js';
+import { until } from './until.js';
 
 const MIB = 1024 * 1024;
 const nested = (depth) => '['.repeat(depth) + ']'.repeat(depth);
@@ -129,7 +130,8 @@ export function runEngineConformance(database) {
     url = await database.create();
     engine = await openEngine(url);
     expect(await engine.version()).toBeNull();
-    await engine.init();
+    // On a busy machine, sharding a collection can outlast one call.
+    await until('the hub is initialized', () => engine.init());
   });
 
   afterAll(() => engine?.close());

@@ -32,7 +32,7 @@ export async function runKills({ urls, sites: siteCount, audit, faults }) {
     await engine.close();
     rmSync(folder, { recursive: true, force: true });
   });
-  await engine.init();
+  await until('the hub is initialized', () => engine.init(), WAIT);
   const versions = await audit();
   const workers = [];
   for (const url of urls) workers.push(new Daemon(['hub', 'serve', '--engine', url, '--port', `${await freePort()}`]));

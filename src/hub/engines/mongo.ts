@@ -144,11 +144,13 @@ export class MongoEngine implements Engine {
   async sweep(site: string, after: string): Promise<string | null> {
     const position = (await this.site(site))?.position;
     if (position?.isWhole !== true) return null;
-    const next = this.#rows.find<StoredRow>({ site, key: { $gt: after } }, { projection: { _id: 0, key: 1 } });
-    const last = (await next.sort({ key: 1 }).limit(SWEEP_ROWS_MAX).toArray()).at(-1)?.key;
-    if (last === undefined) return null;
-    await this.#rows.deleteMany({ site, key: { $gt: after, $lte: last }, copy: { $lt: position.copy } });
-    return last;
+    const next = this.#rows.find<StoredRow>({ site, key: { $gt: after } }, { projection: { _id: 0, key: 1, copy: 1 } });
+    const rows = await next.sort({ key: 1 }).limit(SWEEP_ROWS_MAX).toArray();
+    const keys = rows.filter(({ copy }) => copy < position.copy).map(({ key }) => key);
+    // Outside a transaction, a shard deletes rows one by one, and far more slowly.
+    const obsolete = { site, key: { $in: keys }, copy: { $lt: position.copy } };
+    if (keys.length > 0) await this.#atomically((inSession) => this.#rows.deleteMany(obsolete, inSession));
+    return rows.at(-1)?.key ?? null;
   }
 
   async get(site: string, key: string): Promise<Row | null> {

@@ -55,7 +55,8 @@ function cases(): Readonly<Record<string, Case>> {
       const first = storage.commit(commitOf(1, { pages: [['p', 'first']] }));
       const drops = { dropPages: ['p'], journalBefore: 2, outboxUpTo: 1 };
       const second = storage.commit(commitOf(1, { entry: 'second', pages: [['q', 'second']], ...drops }));
-      expect(await Promise.all([first, second]), [true, false]);
+      const third = storage.commit(commitOf(1, { entry: 'third', ...drops }));
+      expect(await Promise.all([first, second, third]), [true, false, false]);
       expect(await storage.load(0, 0), { outbox: [[1, 'a']], journal: [[1, 'entry 1']] });
       expect(await storage.pages(['p', 'q']), ['first', undefined]);
     },

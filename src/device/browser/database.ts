@@ -6,6 +6,9 @@ const ANSWER_MS = 20_000;
 /** How long a deletion waits for other tabs to close the database. */
 const DELETE_MS = 2_000;
 
+/** After `commit()`, Firefox aborts a transaction only if its last request fails, and otherwise keeps the other changes. */
+const IGNORES_EARLY_ERRORS = /Firefox\//.test(globalThis.navigator?.userAgent);
+
 export const STORES = ['outbox', 'journal', 'pages', 'blobs'] as const;
 
 export type StoreName = (typeof STORES)[number];
@@ -46,8 +49,8 @@ export class Database {
 
   /**
    * Makes the requests of one transaction, and commits it at once. It therefore never waits for this tab's script, so a
-   * frozen tab cannot block the others. `durability` is null for a read. Resolves to the results of the requests that
-   * `request` returns, or to null if the first of them found its key taken.
+   * frozen tab cannot block the others. `durability` is null for a read. `request` returns all requests that can fail,
+   * and makes one of them last. Resolves to their results, or to null if one found its key taken.
    */
   async transact(
     connection: IDBDatabase,
@@ -72,14 +75,14 @@ export class Database {
           };
           transaction.oncomplete = finish;
           transaction.onabort = () => {
-            if (errorOf(requests[0])?.name === 'ConstraintError') resolve(null);
+            if (requests.some((it) => errorOf(it)?.name === 'ConstraintError')) resolve(null);
             else reject([transaction.error, ...requests.map(errorOf)].find(isFull) ?? transaction.error);
           };
+          if (!IGNORES_EARLY_ERRORS || durability === null || requests.length === 1) transaction.commit();
         } catch (thrown) {
           transaction.abort();
           throw thrown;
         }
-        transaction.commit();
       });
     } catch (thrown) {
       if (isFull(thrown)) throw final(thrown);

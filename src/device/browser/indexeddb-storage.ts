@@ -82,12 +82,10 @@ export class IndexedDbStorage implements DeviceStorage {
       const connection = await this.#database.connect();
       if (sequence > this.#sequenceMax) return false;
       const results = await this.#database.transact(connection, ['outbox', 'journal', 'pages'], durability, (store) => {
-        const added = store('journal').add(entry, sequence);
-        for (const [id, text] of pages) store('pages').put(text, id);
         for (const id of dropPages) store('pages').delete(id);
-        store('journal').delete(IDBKeyRange.upperBound(journalBefore, true));
+        store('journal').delete(IDBKeyRange.upperBound(Math.min(journalBefore, sequence), true));
         store('outbox').delete(IDBKeyRange.upperBound(outboxUpTo));
-        return [added];
+        return [...pages.map(([id, text]) => store('pages').put(text, id)), store('journal').add(entry, sequence)];
       });
       this.#failedCommits = 0;
       if (results !== null) this.#sequenceMax = Math.max(this.#sequenceMax, sequence + 1);

@@ -115,26 +115,6 @@ export function browserHazards(browser) {
     await eventually(() => server.count('sold')).toBe(1);
   });
 
-  test('a page in the back/forward cache gives up the lock, and syncs when it returns', async () => {
-    const { site, server, tab, options } = await setUp(browser);
-    await tab.run((app) => {
-      globalThis.addEventListener('pageshow', async () => {
-        await app.counts.increment('sold', 10);
-        await app.device.synced();
-        await fetch('/report', { method: 'POST', body: await app.counts.get('sold') });
-      });
-      setTimeout(() => location.assign('/away'), 50);
-    });
-    await eventually(() => site.held).toHaveLength(1);
-    const other = await browser.tab(site, options);
-    await other.increment();
-    await other.synced();
-    await other.close();
-    site.release();
-    await eventually(() => site.reported).toEqual(['11']);
-    expect(await server.count('sold')).toBe(11);
-  });
-
   test('a logout closes the other tabs, and a frozen tab cannot keep the data', async () => {
     const { site, server, tab, options } = await setUp(browser);
     const [other, frozen] = [await browser.tab(site, options), await browser.tab(site, options)];
@@ -189,6 +169,9 @@ export function browserHazards(browser) {
     expect(filled).toBe('QuotaExceededError');
     const putLarge = (app) => app.shop.put('order', app.noise(1e6)).catch(({ code, message }) => `${code}: ${message}`);
     expect(await tab.run(putLarge)).toBe("ERR_STORAGE: the browser's storage for this site is full");
+    // These share a transaction.
+    const putBoth = (app) => Promise.all([app.shop.put('a', app.noise(1e6)), app.shop.put('b', '')].map(app.codeOf));
+    expect(await tab.run(putBoth)).toEqual(['ERR_STORAGE', 'ERR_STORAGE']);
     await tab.run((app) => app.device.close());
     await tab.open({ servers: [server.url] });
     expect([await tab.values(), (await tab.state()).pending]).toEqual([{ order: 'tea' }, 0]);
@@ -260,5 +243,29 @@ export function browserHazards(browser) {
     server.set('up');
     await again.synced();
     expect(await Promise.all(['a', 'b', 'c'].map(server.count))).toEqual([shown, shown, shown]);
+  });
+}
+
+/** Under these tests, Firefox loads the page again instead of caching it. */
+export function cacheHazard(browser) {
+  test('a page in the back/forward cache gives up the lock, and syncs when it returns', async () => {
+    const { site, server, tab, options } = await setUp(browser);
+    await tab.run((app) => {
+      globalThis.addEventListener('pageshow', async () => {
+        await app.counts.increment('sold', 10);
+        await app.device.synced();
+        await fetch('/report', { method: 'POST', body: await app.counts.get('sold') });
+      });
+      setTimeout(() => location.assign('/away'), 50);
+    });
+    await eventually(() => site.held).toHaveLength(1);
+    const other = await browser.tab(site, options);
+    await other.increment();
+    await other.synced();
+    await other.close();
+    site.release();
+    await eventually(() => site.reported).toHaveLength(1);
+    expect(site.reported).toEqual(['11']);
+    expect(await server.count('sold')).toBe(11);
   });
 }

@@ -11,6 +11,9 @@ import { PLAIN_HOST } from './site.js';
 
 /* Each launcher returns `newPage`, `close`, `kill`, and `limit`, which gives an origin a quota of some megabytes. */
 
+/** Firefox logs a failed connection as an error of the page. */
+const NETWORK_NOTICE = /^(?:Firefox can.t establish|The connection to ws|Cross-Origin Request|Content-Security-Policy)/;
+
 function killAll(ids) {
   for (const id of ids) {
     try {
@@ -126,7 +129,7 @@ export function useBrowser(start) {
     tab: async ({ origin }, options) => {
       const [page, owner] = [await browser.newPage(), browser];
       const errors = [];
-      page.on('pageerror', (error) => errors.push(error.message));
+      page.on('pageerror', ({ message }) => NETWORK_NOTICE.test(message) || errors.push(message));
       const close = async () => void (owner !== browser || page.isClosed() || (await page.close()));
       onTestFinished(async () => {
         await close();

@@ -1,6 +1,6 @@
 import { describe } from 'vitest';
 import { hasChromium } from '../../support/browser.js';
-import { browserHazards } from './browser-hazards.js';
+import { browserHazards, cacheHazard } from './browser-hazards.js';
 import { startChromium, useBrowser } from './browsers.js';
 import { serverHazards } from './server-hazards.js';
 
@@ -8,4 +8,5 @@ describe.skipIf(!hasChromium)('a device in Chromium', () => {
   const browser = useBrowser(startChromium);
   serverHazards(browser);
   browserHazards(browser);
+  cacheHazard(browser);
 });

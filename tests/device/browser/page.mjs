@@ -8,6 +8,10 @@ const result = (request) =>
   });
 const realNow = Date.now;
 
+if (performance.getEntriesByType('navigation')[0].type === 'back_forward') {
+  void fetch('/report', { method: 'POST', body: 'not cached' });
+}
+
 globalThis.app = {
   barista,
   result,

@@ -11,15 +11,23 @@ const SPLICES_MAX = 128;
 
 const BITS = new DataView(new ArrayBuffer(8));
 
+/** Moves the surrogates above all other code units, so that `<` orders strings by code point. It is faster than `compareKeys`. */
+export function sortable(text: string): string {
+  return text.replace(/[\ud800-\uffff]/g, (unit) =>
+    String.fromCharCode(unit.charCodeAt(0) + (unit < '\ue000' ? 0x2000 : -0x800)),
+  );
+}
+
 /**
- * Encodes an index value so that `compareKeys` orders it, and no encoding starts with another. A string or array ends
+ * Encodes an index value so that `<` orders it, and no encoding starts with another. A string or array ends
  * with a terminator. Returns undefined if the value is or contains undefined, and throws if it is no index value.
  */
 export function rankOf(value: unknown): string | undefined {
   if (value === undefined) return undefined;
   if (value === null) return 'a';
   if (typeof value === 'boolean') return value ? 'c' : 'b';
-  if (typeof value === 'string') return `e${value.replaceAll('\x01', '\x01\x02').replaceAll('\0', '\x01\x01')}\0`;
+  if (typeof value === 'string')
+    return `e${sortable(value).replaceAll('\x01', '\x01\x02').replaceAll('\0', '\x01\x01')}\0`;
   if (Array.isArray(value)) {
     const ranks = Array.from(value, rankOf);
     return ranks.includes(undefined) ? undefined : `f${ranks.join('')}\0`;
@@ -71,7 +79,7 @@ export function selectorOf(query: IndexQuery): <T extends { readonly rank: strin
         if (bound === undefined) return [];
         return countBefore(items.length, (at) => {
           const { rank } = items[at] as { readonly rank: string };
-          return compareKeys(rank, bound) < 0 || (isInclusive && rank.startsWith(bound));
+          return rank < bound || (isInclusive && rank.startsWith(bound));
         });
       });
     const start = Math.max(0, ...counts(false, equals, open, from), ...counts(true, after));
@@ -88,15 +96,20 @@ export function resorted<T>(
   removed: readonly T[],
   added: readonly T[],
 ): T[] {
-  if (removed.length + added.length > SPLICES_MAX) {
-    const gone = new Set(removed);
-    return items
-      .filter((item) => !gone.has(item))
-      .concat(added)
-      .sort(compare);
+  const positionOf = (item: T, among: readonly T[]): number =>
+    countBefore(among.length, (at) => compare(among[at] as T, item) < 0);
+  if (removed.length + added.length <= SPLICES_MAX) {
+    for (const item of removed) items.splice(positionOf(item, items), 1);
+    for (const item of added) items.splice(positionOf(item, items), 0, item);
+    return items;
   }
-  const positionOf = (item: T): number => countBefore(items.length, (at) => compare(items[at] as T, item) < 0);
-  for (const item of removed) items.splice(positionOf(item), 1);
-  for (const item of added) items.splice(positionOf(item), 0, item);
-  return items;
+  const gone = new Set(removed);
+  const kept = gone.size === 0 ? items : items.filter((item) => !gone.has(item));
+  const merged: T[] = [];
+  let at = 0;
+  for (const item of [...added].sort(compare)) {
+    for (const end = positionOf(item, kept); at < end; at++) merged.push(kept[at] as T);
+    merged.push(item);
+  }
+  return merged.concat(kept.slice(at));
 }

@@ -4,7 +4,7 @@ import { checkedMs, checkOptions, decodeValue, fullKey, kindName, type OptionNam
 import { TIMEOUT_MS } from '../session/limits.js';
 import type { ValueCodec } from '../session/value-codec.js';
 import type { IndexFunction, IndexQuery, KeyQuery, LiveOptions, Query, Queryable, QueryOptions, Row } from './api.js';
-import { keyRangeOf, rankOf, selectorOf } from './order.js';
+import { keyRangeOf, rankOf, selectorOf, sortable } from './order.js';
 import type { Queries } from './queries.js';
 import { type Extent, type Item, type Ranking, Table } from './table.js';
 
@@ -56,7 +56,7 @@ export class QueryableCollection<V, Absent = undefined> implements Queryable<V, 
       const decoded = decodeValue(this.#codec, key, value);
       try {
         const rank = rankOf(indexValueOf(decoded, key.slice(this.prefix.length)));
-        return rank === undefined ? '' : rank + key;
+        return rank === undefined ? '' : rank + sortable(key);
       } catch (cause) {
         const message = `the index ${JSON.stringify(name)} cannot list ${JSON.stringify(key)}: ${messageOf(cause)}`;
         const advice = 'Correct the value, or return undefined for it from the index function.';

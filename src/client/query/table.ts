@@ -1,7 +1,7 @@
 import { sameBytes } from '../../base/byte-codec.js';
 import { BaristaError } from '../../base/errors.js';
 import { compareKeys } from '../../base/ids.js';
-import { resorted } from './order.js';
+import { resorted, sortable } from './order.js';
 import type { Range, State, Stored } from './source.js';
 
 /** The most keys that one index or query holds in memory. */
@@ -26,7 +26,7 @@ export interface Extent extends Range {
 /** Returns the rank of an entry, or the empty string to leave it out. It throws a `BaristaError` for an invalid one. */
 export type Ranking = (stored: Stored) => string;
 
-const byRank = (a: Item, b: Item): number => compareKeys(a.rank, b.rank);
+const byRank = (a: Item, b: Item): number => (a.rank < b.rank ? -1 : a.rank === b.rank ? 0 : 1);
 const byExpiry = (a: Item, b: Item): number => Number(a.expiresAt) - Number(b.expiresAt) || compareKeys(a.key, b.key);
 
 /** A sorted copy of a key range in memory: an index, or the result of a query by key. It rereads only changed keys. */
@@ -50,7 +50,7 @@ export class Table {
   /** The keys from before a reload that it has not met yet. */
   #unseen = new Set<string>();
 
-  constructor(extent: Extent, ranking: Ranking = ({ key }) => key) {
+  constructor(extent: Extent, ranking: Ranking = ({ key }) => sortable(key)) {
     this.extent = extent;
     this.#ranking = ranking;
     this.reload();

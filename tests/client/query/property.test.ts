@@ -1,7 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { compareKeys } from '../../../src/base/ids.js';
-import { rankOf } from '../../../src/client/query/order.js';
+import { rankOf, resorted } from '../../../src/client/query/order.js';
 import { Queries } from '../../../src/client/query/queries.js';
 import { json } from '../../../src/client/session/json-codec.js';
 import { LocalRoute } from '../../../src/client/session/local-route.js';
@@ -25,8 +24,21 @@ test('index values are ordered by kind, and then by number, code point or elemen
       fc.array(tie('any'), { maxLength: 3 }),
     ),
   }));
-  const agrees = (a, b) => Math.sign(compareKeys(rankOf(a), rankOf(b))) === Math.sign(compare(a, b));
+  const agrees = (a, b) =>
+    rankOf(a) < rankOf(b) === compare(a, b) < 0 && (rankOf(a) === rankOf(b)) === (compare(a, b) === 0);
   fc.assert(fc.property(any, any, agrees), { numRuns: 3_000 });
+});
+
+test('a sorted array stays sorted through few and many changes', () => {
+  const numbers = fc.uniqueArray(fc.nat(999), { maxLength: 300, size: 'max' });
+  const ascending = (a, b) => a - b;
+  const check = (items, changed) => {
+    const removed = changed.filter((item) => items.includes(item));
+    const added = changed.filter((item) => item % 3 !== 0);
+    const expected = [...items.filter((item) => !removed.includes(item)), ...added].sort(ascending);
+    expect(resorted(items.sort(ascending), ascending, removed, added)).toEqual(expected);
+  };
+  fc.assert(fc.property(numbers, numbers, check));
 });
 
 const ttlMs = fc.constantFrom(undefined, undefined, 700);

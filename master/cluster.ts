@@ -8,24 +8,10 @@ import type { KvOperation } from '../src/kv/machine/kv.js';
 import type { Plan } from '../src/lab/sim/plan.js';
 import type { PlanChecker } from '../src/lab/sim/verdict.js';
 import type { TlsOptions } from '../src/net/tls/options.js';
+import type { GetResult } from './results.js';
 import type { ScriptedDevices } from './scripted-devices.js';
 import type { ScriptedGroup } from './scripted-group.js';
 import type { Simulation } from './simulation.js';
-
-/** The result of a client's read. `ERR_CONN`: no linked replica responded. Only a device has `ERR_NOT_LOADED`. */
-export type GetResult =
-  | { readonly kind: 'found'; readonly value: Uint8Array }
-  | { readonly kind: 'ERR_KEY' }
-  | { readonly kind: 'ERR_DEP' }
-  | { readonly kind: 'ERR_CONN' }
-  | { readonly kind: 'ERR_NOT_LOADED' };
-
-/** A write of a device that did not take effect, or may not have. */
-export interface DeviceProblem {
-  readonly kind: 'refused' | 'lost' | 'unsure';
-  readonly code: string;
-  readonly parts: readonly BatchPart<KvOperation>[];
-}
 
 /** The IDs of a script, by kind. */
 export interface Ids {

@@ -4,7 +4,6 @@ import { didYouMean } from '../src/base/nearest.js';
 import { unwrap } from '../src/base/outcome.js';
 import { printable, quoted } from '../src/base/printable.js';
 import { actionRestAt } from '../src/lab/sim/actions.js';
-import type { GetResult } from './cluster.js';
 import {
   CLIENT,
   type Command,
@@ -19,6 +18,7 @@ import { DEVICE_COMMANDS } from './device-commands.js';
 import { formatClock, formatEntry, formatGet, formatMember, formatWrite } from './format.js';
 import { GROUP_COMMANDS } from './group-commands.js';
 import { byNames } from './operation-syntax.js';
+import type { GetResult } from './results.js';
 import { describeVerdict } from './simulation.js';
 import { WRITE_COMMANDS } from './write-commands.js';
 

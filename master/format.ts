@@ -7,7 +7,7 @@ import type { VersionVector } from '../src/kv/core/version-vector.js';
 import type { Write } from '../src/kv/core/write.js';
 import type { KvOperation } from '../src/kv/machine/kv.js';
 import { dismissed } from '../src/kv/machine/kv-conflicts.js';
-import type { DeviceProblem, GetResult } from './cluster.js';
+import type { DeviceProblem, GetResult } from './results.js';
 import type { NodeResult } from './scripted-group.js';
 
 /**

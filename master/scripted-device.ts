@@ -11,8 +11,8 @@ import { fromWire, fromWireError, isUnder, outermost, toWire } from '../src/devi
 import type { BatchPart } from '../src/kv/core/messages/messages.js';
 import { checkOperation, type KvOperation } from '../src/kv/machine/kv.js';
 import { checkParts } from '../src/kv/machine/kv-batch.js';
-import type { DeviceProblem, GetResult } from './cluster.js';
 import { memoryPort, randomOf } from './device-port.js';
+import type { DeviceProblem, GetResult } from './results.js';
 import type { DevicePlatform, ReplicaHandle, World } from './world.js';
 
 /** Milliseconds that a device syncs with one replica at most, and that it waits for a replica that is behind it. */

@@ -74,7 +74,8 @@ function rowsOfStep(step: Step, before: Scene, isFirst: boolean): readonly Row[]
     }
     rows.push({ kind, steps: [step], captions, event, scene });
   };
-  for (const event of inCausalOrder(step.earlier)) add('detail', captionsOf(event), event);
+  for (const event of inCausalOrder(step.earlier.filter((it) => !isIdleSync(it))))
+    add('detail', captionsOf(event), event);
   const comments = step.comments.map((text): Caption => ({ tone: 'comment', text }));
   if (comments.length > 0) add('comment', comments, null);
   scene = { ...step.scene, leaders: scene.leaders };

@@ -1,4 +1,5 @@
-import type { Cluster, GetResult } from '../../master/cluster.js';
+import type { Cluster } from '../../master/cluster.js';
+import type { GetResult } from '../../master/results.js';
 import { Simulation } from '../../master/simulation.js';
 import type { BaristaError } from '../../src/base/errors.js';
 import { originOf, type ReplicaId } from '../../src/base/ids.js';

@@ -131,7 +131,7 @@ export function addMasterCommand(program: Command, run: (request: MasterRequest)
           dataDir: options.dataDir ?? null,
           procedureFiles: options.procedures,
           tls,
-          web: tls === null && options.world === 'processes' && (options.web ?? hasDevices(script)),
+          ...(tls === null && options.world === 'processes' && (options.web ?? hasDevices(script)) && { web: true }),
         },
       });
     });

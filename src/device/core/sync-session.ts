@@ -60,7 +60,7 @@ export class SyncSession implements Session {
   #helloAt = 0;
   /** The server's mark; null while a push is in flight, or none may be sent. */
   #mark: Mark | null = null;
-  #push = { at: 0, bytes: PAGE_BYTES_MIN, isFull: false, sentBefore: 0, failures: 0 };
+  #push = { at: 0, after: 0, bytes: PAGE_BYTES_MIN, isFull: false, sentBefore: 0, failures: 0 };
   readonly #timers = new Map<string, Cancel>();
   #hasEnded = false;
 
@@ -238,7 +238,13 @@ export class SyncSession implements Session {
     this.#timers.get('push')?.();
     this.#timers.delete('push');
     this.#mark = null;
-    this.#push = { ...this.#push, at: context.clock.now() || 1, isFull: room <= 0, sentBefore: context.sentUpTo };
+    this.#push = {
+      ...this.#push,
+      at: context.clock.now() || 1,
+      after: mark.number,
+      isFull: room <= 0,
+      sentBefore: context.sentUpTo,
+    };
     context.sentUpTo = Math.max(context.sentUpTo, (writes.at(-1) as PushedWrite).number);
     context.link.send({ type: 'push', after: [mark.number, mark.tag], heard: meta.mark, writes });
   }
@@ -258,7 +264,11 @@ export class SyncSession implements Session {
     // A server accepts nothing after the mark of a copy.
     if (copiedBy(store, mark, 0) !== null) context.sentUpTo = push.sentBefore;
     if (yield* this.#isRenewed(mark)) return;
-    this.pushError = error === undefined ? null : fromWireError(error);
+    // Without a pause, the same push would be repeated at once, and for ever.
+    const stuck =
+      mark.number === push.after ? { code: 'ERR_OUTCOME', message: 'the server did not record the writes' } : undefined;
+    const delay = error ?? stuck;
+    this.pushError = delay === undefined ? null : fromWireError(delay);
     if (this.pushError === null) {
       push.failures = 0;
       return this.#pushAfter(mark);

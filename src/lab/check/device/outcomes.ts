@@ -38,7 +38,7 @@ class OutcomeCheck {
       const count = counts.get(write) ?? 0;
       findings.looked('device-once');
       if (count > 0) this.#checkAllowed(write);
-      if (count === 1 || (count === 0 && (!isExact || !this.#isOwed(write)))) continue;
+      if (count === 1 || (count === 0 ? !isExact || !this.#isOwed(write) : record.mayCountTwice(write))) continue;
       const reported = count === 0 ? ', and no device reports it' : '';
       findings.violated('device-once', () => `${describeWrite(write)} counts ${count} times in ${key}${reported}`);
     }

@@ -46,6 +46,7 @@ export class DeviceRecord {
   readonly problems = new Map<string, readonly ReportedProblem[]>();
   /** True if replicas may have dropped tombstones. A key that was deleted without a trace stays deleted. */
   readonly mayForget: boolean;
+  readonly #hasSmallLimits: boolean;
   readonly #lifecycle: readonly LifeEvent[];
   readonly #kinds = new Map<string, 'register' | 'counter' | 'list' | null>();
 
@@ -81,7 +82,8 @@ export class DeviceRecord {
       }
     }
     const deleted = [...this.keys.values()].filter((parts) => parts.some(([, [, kind]]) => kind === 'delete'));
-    this.mayForget = deleted.length > 0 && Number.isFinite(tombstonesMax);
+    this.#hasSmallLimits = Number.isFinite(tombstonesMax);
+    this.mayForget = deleted.length > 0 && this.#hasSmallLimits;
   }
 
   /** How the value of a key identifies its writes; null if it does not, because they are of different kinds. */
@@ -144,6 +146,16 @@ export class DeviceRecord {
     return (
       isOfCopy(write) && this.keys.get(key)?.some(([other]) => other.tab !== write.tab && isOfCopy(other)) === true
     );
+  }
+
+  /**
+   * True if two sides of a partition may each have compacted its own copy of the write: they retired each other, or one
+   * was beyond the horizon with a log over its small limit.
+   */
+  mayCountTwice({ sends }: RecordedWrite): boolean {
+    const retired = new Set(this.#lifecycle.filter(({ event }) => event === 'retired').map(({ replica }) => replica));
+    const isApart = retired.size > 1 || (this.#hasSmallLimits && this.happened(['absent']));
+    return isApart && new Set(sends.map(({ replica }) => replica)).size > 1;
   }
 
   #begin(event: DeviceWriteEvent, informedAt = Number.NEGATIVE_INFINITY): void {

@@ -80,7 +80,9 @@ class ViewCheck {
     const last = earlier.at(-1);
     if (isPending || last === write) return;
     this.#findings.looked('device-monotonic');
-    if (last !== undefined && earlier.includes(write) && !this.#mayVanish(last) && !this.#record.hasRival(last, key)) {
+    // A device may send a lost write again.
+    const isBack = earlier.includes(write) && !this.#record.happened(['lost'], write.at, this.#view.at);
+    if (last !== undefined && isBack && !this.#mayVanish(last) && !this.#record.hasRival(last, key)) {
       const message = `${this.#name} shows ${describeWrite(write)} again, after ${describeWrite(last)}`;
       this.#findings.violated('device-monotonic', () => message);
     }
@@ -98,7 +100,7 @@ class ViewCheck {
       if (before?.get(write) === count) continue;
       touched.add(write);
       findings.looked('device-once');
-      if (count === 1) continue;
+      if (count === 1 || record.mayCountTwice(write)) continue;
       findings.violated('device-once', () => `${this.#name} shows ${describeWrite(write)} ${count} times in ${key}`);
     }
     for (const write of before?.keys() ?? []) {

@@ -46,7 +46,8 @@ export class SimDevice {
   #isHealed = false;
   /** The device's addresses lead to the replicas this many positions further, as behind a load balancer. */
   #shift = 0;
-  #dialled = 0;
+  /** The replica that the next connection leads to; null: whichever the shift gives. */
+  #next: string | null = null;
 
   constructor(parts: SimDeviceParts) {
     this.#parts = parts;
@@ -57,8 +58,7 @@ export class SimDevice {
   }
 
   do(action: Exclude<DeviceAction, { kind: 'directWrite' | 'deviceCopy' }>): void {
-    const { network, servers } = this.#parts;
-    const { recorder } = network;
+    const { recorder } = this.#parts.network;
     switch (action.kind) {
       case 'deviceWrite':
         return this.#in(action.tab, (tab) => tab.write(action));
@@ -82,7 +82,7 @@ export class SimDevice {
         return this.#breakStreams();
       case 'deviceRoam':
         recorder.fault('device-roam');
-        this.#shift = servers.indexOf(action.replica) - this.#dialled + servers.length;
+        this.#next = action.replica;
         return this.#breakStreams();
       case 'deviceDisk':
         return this.#actOnStorage(action.how);
@@ -221,8 +221,10 @@ export class SimDevice {
 
   #dial(server: string, events: ChannelEvents, process: SimProcess): Channel {
     const { network, servers, accept } = this.#parts;
-    this.#dialled = servers.indexOf(server);
-    const replica = servers[(this.#dialled + this.#shift) % servers.length] as string;
+    const dialled = servers.indexOf(server);
+    if (this.#next !== null) this.#shift = servers.indexOf(this.#next) - dialled + servers.length;
+    this.#next = null;
+    const replica = servers[(dialled + this.#shift) % servers.length] as string;
     const ends = { network, from: this.#host, process, to: network.host(replica), events };
     const stream = new SimStream({ ...ends, accept: (channel) => accept(this, replica, channel) });
     this.#streams = [...this.#streams.filter(([it]) => it.isOpen), [stream, process]];

@@ -23,7 +23,7 @@ test('a seed with devices replays from its script, and its recorded history pass
   const lines = [];
   const verdict = checkPlan(plan, { checksum: (bytes) => crc32(bytes), onHistory: (it) => lines.push(formatLine(it)) });
   expect(verdict.violations).toEqual([]);
-  expect((await replay(writePlan(plan).join('\n'))).output).toEqual([`ok ${verdict.hash}`]);
+  expect((await replay(writePlan(plan).join('\n'))).output).toEqual([expect.stringContaining(`ok ${verdict.hash} `)]);
 
   const report = checkHistory(parseHistory(lines));
   expect(report.ok).toBe(true);

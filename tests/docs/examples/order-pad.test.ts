@@ -24,7 +24,10 @@ describe.skipIf(!hasChromium)('the order pad', () => {
     await bo.shows('.ticket .total', ['€5.00', '€3.80', '€3.00', '€3.50']);
 
     // The page loads without a network, and keeps its unsent changes.
-    await ana.page.waitForFunction(() => navigator.serviceWorker.controller !== null);
+    // A worker that activates during a navigation controls only the next one, so the test does not wait for a controller.
+    const workerState = () =>
+      ana.page.evaluate(async () => (await navigator.serviceWorker.getRegistration())?.active?.state);
+    await expect.poll(workerState, { timeout: 90_000 }).toBe('activated');
     for (const waiter of [ana, bo]) await waiter.setOnline(false);
     await ana.tap('Table 4', 'Add Croissant', 'Add Croissant', 'Done', 'Table 5', 'Take payment · €3.00');
     await ana.tap('1', 'Add Lemonade', 'Add Carrot cake', 'Done');

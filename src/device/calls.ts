@@ -159,6 +159,9 @@ class OutboxWrite implements DeviceWrite {
     const { meta } = this.#core;
     if (meta.store !== this.#store) return BaristaError.of('ERR_OUTCOME', 'the storage of the device was erased');
     const problem = meta.problems.find(({ number }) => number === this.#number);
+    if (problem === undefined && meta.refused.includes(this.#number)) {
+      return fromWireError({ code: 'ERR_DENIED', message: 'the server refused the write' });
+    }
     return problem === undefined ? settledOf(meta) >= this.#number : fromWireError(problem);
   }
 

@@ -130,6 +130,58 @@ describe('a server that was restored from a backup', () => {
   });
 });
 
+describe('a refused write', () => {
+  test.each(['a server that has not heard of it', 'a restored server'])('never takes effect at %s', async (where) => {
+    const world = new World();
+    const servers = await (where === 'a restored server' ? world.cluster('a') : world.cluster('a', 'b'));
+    const [a] = servers;
+    const backup = a.backup();
+    a.grant.write = [];
+    const device = await world.device(servers);
+    await device.counters('n/').increment('retried');
+    const dismissed = await device.counters('n/').increment('dismissed');
+    await device.sync();
+    await device.offline();
+    await device.problems[0].retry();
+    await device.problems[0].dismiss();
+    a.stop();
+    const next = servers[1] ?? world.server('a', backup, 2);
+    const shown = new Set();
+    const stop = device.core.subscribe(({ kind }) => {
+      if (kind === 'data') void device.values('n/').then((values) => shown.add(JSON.stringify(values)));
+    });
+    device.net.up = true;
+    await world.pass(10_000);
+    await world.exchange(...world.servers.values());
+    await device.sync();
+    stop();
+    expect([next.get('n/retried'), next.get('n/dismissed'), device.problems]).toEqual(['1', undefined, []]);
+    expect([...shown]).toEqual(['{"retried":"1"}']);
+    await expect(dismissed.accepted()).rejects.toMatchObject({ code: 'ERR_DENIED' });
+  });
+});
+
+test('after a restore, an expired value stays expired, and a set change that arrives too early is reported', async () => {
+  const world = new World();
+  const [a] = await world.cluster('a');
+  const backup = a.backup();
+  const [ana, ben] = [await world.device([a]), await world.device([a], { user: 'ben' })];
+  await ana.sync();
+  await ana.sets('tags/').addToSet('1', 'hot');
+  await ana.collection('').put('offer', 'tea', { ttlMs: MINUTE });
+  for (const device of [ana, ben]) await device.sync();
+  await ben.batch([ben.sets('tags/').part.removeFromSet('1', 'hot'), ben.counters('n/').part.increment('sold')]);
+  await ben.sync();
+  for (const device of [ana, ben]) await device.offline();
+  world.jump(2 * MINUTE);
+  const restored = world.server('a', backup, 2);
+  for (const device of [ben, ana, ben]) await device.sync();
+  expect(ben.problems).toMatchObject([{ kind: 'unsure', writes: [{ kind: 'setRemove', member: 'hot' }] }]);
+  await ben.problems[0].retry();
+  await ben.sync();
+  expect(['tags/1', 'n/sold', 'offer'].map((key) => restored.get(key))).toEqual(['[]', '1', undefined]);
+});
+
 describe('a device that was restored from a backup', () => {
   test('takes a new ID, sends its new writes, and reports the older pending ones as unsure', async () => {
     const world = new World();

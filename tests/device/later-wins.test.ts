@@ -90,15 +90,18 @@ test('a write over a value that the device had is no conflict, even with a clock
   expect([servers[0].get('note'), servers[0].losers()]).toEqual(['Tuesday', []]);
 });
 
-test('a write made under a clock that is years ahead does not win against later writes', async () => {
+test.each([
+  ['before', (ana, ben) => [ana, ben]],
+  ['after', (ana, ben) => [ben, ana]],
+])('a write made under a clock that is ahead loses to a later one, arriving %s it', async (_, inOrder) => {
   const { world, servers, ana, ben, write } = await cafe(['a']);
   world.jump(3_000 * DAY);
   await ana.collection('').put('note', 'future');
   world.jump(-3_000 * DAY);
-  await ana.sync();
   await write(ben, 'Monday');
-  await ben.sync();
-  expect(servers[0].get('note')).toBe('Monday');
+  world.jump(DAY);
+  for (const device of inOrder(ana, ben)) await device.sync();
+  expect([servers[0].get('note'), servers[0].losers()]).toEqual(['Monday', ['future']]);
 });
 
 test('a key that was deleted without a trace stays deleted', async () => {

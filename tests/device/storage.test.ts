@@ -1,4 +1,4 @@
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
@@ -24,6 +24,17 @@ test('the storages conform', async () => {
   const path = temporary();
   expect(await checkDeviceStorage(async (name) => new DirectoryStorage(join(path, name)))).toHaveLength(9);
   expect(await checkDeviceStorage(inMemory())).toHaveLength(9);
+});
+
+test('the files of a storage keep no trace of deleted pages and journal entries', async () => {
+  const path = temporary();
+  const storage = new DirectoryStorage(path);
+  const none = { pages: [], dropPages: [], journalBefore: 0, outboxUpTo: 0 };
+  await storage.commit({ ...none, sequence: 1, entry: 'recipe', pages: [['p', 'recipe'.repeat(5_000)]] });
+  await storage.commit({ ...none, sequence: 2, entry: '', dropPages: ['p'], journalBefore: 2 });
+  const files = readdirSync(path).filter((name) => name.startsWith('device.sqlite'));
+  expect(files.filter((name) => readFileSync(join(path, name)).includes('recipe'))).toEqual([]);
+  await storage.close();
 });
 
 test('the conformance suite fails a storage that overwrites a journal entry', async () => {

@@ -2,6 +2,7 @@ import { BaristaError } from '../../base/errors.js';
 import type { Task } from '../../base/task.js';
 import { RANGES_MAX, WROTE_MAX } from '../protocol/limits.js';
 import type { Change, Entry, StateEnd, StatePage, SyncRequest, Welcome, WireConflict } from '../protocol/messages.js';
+import { OUT_OF_ORDER } from '../protocol/messages.js';
 import { digestOf, isUnder, withDigest } from '../protocol/values.js';
 import type { Meta, StoredProblem } from './meta.js';
 import { byKey, merged, positionOf, sizeOf } from './pages.js';
@@ -111,8 +112,15 @@ export class Download {
       const trimmed = outbox.trimmable({ ...meta, ...facts, stable }, time);
       const counts = { confirmed: Math.max(meta.confirmed, mark.number), stable, trimmed, contact: time };
       const added = problems.length === 0 ? {} : { problems: [...meta.problems, ...problems] };
+      const numbers = problems.flatMap(({ kind, number }) =>
+        kind === 'refused' && number !== undefined ? number : [],
+      );
+      const isUnchanged = numbers.length === 0 && meta.refused.every((number) => number > trimmed);
+      const refused = isUnchanged
+        ? {}
+        : { refused: [...meta.refused, ...numbers].filter((number) => number > trimmed) };
       const pages = this.#isErasing ? 'rewrite' : undefined;
-      return { meta: { ...facts, ...counts, ...added, ...next, cursor }, changes: this.#changes, pages };
+      return { meta: { ...facts, ...counts, ...added, ...refused, ...next, cursor }, changes: this.#changes, pages };
     });
     const { store, version } = this.#store.meta;
     if (next === null || (isStored && version !== (next as Partial<Meta>).version)) return false;
@@ -124,8 +132,12 @@ export class Download {
   #problems({ mark, refused, time }: StateEnd): StoredProblem[] {
     const { meta, outbox } = this.#store;
     const problems = refused.flatMap(([number, code, message]) => {
-      const write = number > meta.mark ? outbox.find(number) : undefined;
-      return write === undefined ? [] : [{ ...problemOf(write, 'refused', code, message), at: time }];
+      const write = number > meta.mark && !outbox.isRefused(number) ? outbox.find(number) : undefined;
+      if (write === undefined) return [];
+      if (code !== OUT_OF_ORDER) return [{ ...problemOf(write, 'refused', code, message), at: time }];
+      // The rest of the batch has taken effect.
+      const parts = write.parts.filter(([, { kind }]) => kind === 'setAdd' || kind === 'setRemove');
+      return [{ ...problemOf({ ...write, parts }, 'unsure', code, message), at: time }];
     });
     for (const { key, stamp, operation, rule, wonBy } of this.#lost) {
       const what = rule === 'overwritten' ? 'lost to a later write' : 'did not apply to the value';

@@ -43,6 +43,8 @@ export interface Meta {
   readonly confirmed: number;
   /** When the writes up to each number were found stable; at most one entry for each day. */
   readonly stable: readonly (readonly [number: number, at: number])[];
+  /** The refused writes in the outbox. A server that lacks their numbers gets them without their operations. */
+  readonly refused: readonly number[];
   /** The writes up to this number have left the outbox. */
   readonly trimmed: number;
   /** The server's clock minus the device's, and the server's clock at the last stored contact; 0 before the first. */
@@ -58,7 +60,7 @@ export function randomHex(random: Random, digits: number): string {
 export function newMeta(random: Random): Meta {
   const id = randomHex(random, 24);
   const state = { loaded: [], cursor: null, version: '', mark: 0, tag: 0, confirmed: 0, stable: [], trimmed: 0 };
-  const rest = { cluster: null, follow: [], denied: [], offset: 0, contact: 0, problems: [] };
+  const rest = { cluster: null, follow: [], denied: [], refused: [], offset: 0, contact: 0, problems: [] };
   return { format: FORMAT, store: id, id, first: 1, ...state, ...rest };
 }
 

@@ -1,6 +1,6 @@
 import { countBefore } from '../../base/maps.js';
 import type { PushedWrite, WireOperation } from '../protocol/messages.js';
-import type { Meta } from './meta.js';
+import { type Meta, settledOf } from './meta.js';
 
 const DAY_MS = 86_400_000;
 /** A stable write is kept this long, to be sent again to a server that was restored from a backup. */
@@ -35,6 +35,7 @@ export class Outbox {
   readonly #reading = new Set<string>();
   #writes: QueuedWrite[] = [];
   #settled = 0;
+  #refused: ReadonlySet<number> = new Set();
 
   get pendingCount(): number {
     return this.#writes.length - this.#countUpTo(this.#settled);
@@ -51,6 +52,10 @@ export class Outbox {
     return write?.number === number ? write : undefined;
   }
 
+  isRefused(number: number): boolean {
+    return this.#refused.has(number);
+  }
+
   /** Adds the next write, and the keys that it changes to `changed`. */
   add(write: QueuedWrite, changed: Set<string>): void {
     if (write.number <= this.highest) return;
@@ -60,9 +65,10 @@ export class Outbox {
     this.#addReading(changed);
   }
 
-  /** Makes the writes after `settled` the pending ones, and forgets those up to `trimmed`. */
-  settle(settled: number, trimmed: number, changed: Set<string>): void {
-    const before = this.#settled;
+  /** Makes the writes after the mark the pending ones, and forgets those that are trimmed. */
+  settle(meta: Meta, changed: Set<string>): void {
+    const [before, settled, { trimmed }] = [this.#settled, settledOf(meta), meta];
+    this.#refused = new Set(meta.refused);
     this.#settled = settled;
     if (settled < before) {
       this.pendingOn.clear();
@@ -112,7 +118,7 @@ export class Outbox {
 
   #index({ number, parts, length }: QueuedWrite, changed: Set<string>): void {
     this.pendingLength += length;
-    for (const [key, operation] of parts) {
+    for (const [key, operation] of this.isRefused(number) ? [] : parts) {
       const pending = this.pendingOn.get(key);
       if (pending === undefined) this.pendingOn.set(key, [{ number, operation }]);
       else pending.push({ number, operation });

@@ -141,7 +141,7 @@ export class Store {
         const changed = new Set(update.changes?.keys());
         this.#apply(sequence, text, entry);
         for (const [id, page] of pages) this.pages.cache(id, added.get(id) ?? [], page.length);
-        this.outbox.settle(settledOf(this.meta), this.meta.trimmed, changed);
+        this.outbox.settle(this.meta, changed);
         this.#events.changed(update.pages === 'clear' ? null : changed);
       }
       this.#events.stored();
@@ -199,7 +199,7 @@ export class Store {
       this.#apply(sequence, text, entry);
       for (const [key] of entry.changes ?? []) changed.add(key);
     }
-    this.outbox.settle(settledOf(this.meta), this.meta.trimmed, changed);
+    this.outbox.settle(this.meta, changed);
     for (const write of writes) if (write.number > this.meta.trimmed) this.outbox.add(write, changed);
     this.outbox.highest = Math.max(this.outbox.highest, this.meta.trimmed);
     // A checkpoint that replaces no page lists all changes since the pages were written.

@@ -20,6 +20,8 @@ const PUSH_RETRY_MS = 250;
 const PUSH_RETRIES_MAX = 6;
 /** How often a device with writes that are not stable asks about them. */
 const STABLE_CHECK_MS = 60_000;
+/** The error of the device's corrected clock that is considered normal. */
+const CLOCK_ERROR_MS = 5_000;
 /** How long the application may take to supply a token. */
 const TOKEN_MS = 30_000;
 
@@ -229,7 +231,8 @@ export class SyncSession implements Session {
     let room = this.#push.bytes;
     for (const write of outbox.after(last, PUSH_WRITES_MAX)) {
       if (room <= 0) break;
-      const { number, tag, after, parts } = write;
+      const { number, tag, after } = write;
+      const parts = outbox.isRefused(number) ? [] : write.parts;
       const again = number <= meta.confirmed ? { again: true as const } : {};
       writes.push({ number, tag, made: this.#madeOf(write), after, parts, ...again });
       room -= write.length;
@@ -253,7 +256,8 @@ export class SyncSession implements Session {
   #madeOf({ made, at }: QueuedWrite): number {
     const offset = this.#context.offset ?? 0;
     const now = this.#context.clock.now() + offset;
-    return Math.max(0, Math.floor(made > 0 && made <= now ? made : Math.min(at + offset, now)));
+    // A time in the future is wrong by an unknown amount, so the write counts as made as early as possible.
+    return Math.floor([made, at + offset].find((time) => time > 0 && time <= now + CLOCK_ERROR_MS) ?? 0);
   }
 
   *#pushed({ mark, error }: Extract<Received, { type: 'pushed' }>): Task<void> {

@@ -14,7 +14,7 @@ const SCHEMA = `
   PRAGMA auto_vacuum = FULL;
   PRAGMA journal_mode = WAL;
   PRAGMA journal_size_limit = 4194304;
-  PRAGMA secure_delete = FAST;
+  PRAGMA secure_delete = ON;
   CREATE TABLE IF NOT EXISTS outbox (number INTEGER PRIMARY KEY AUTOINCREMENT, text TEXT NOT NULL);
   CREATE TABLE IF NOT EXISTS journal (number INTEGER PRIMARY KEY, text TEXT NOT NULL);
   CREATE TABLE IF NOT EXISTS pages (id TEXT PRIMARY KEY, text TEXT NOT NULL);
@@ -46,6 +46,7 @@ export class DirectoryStorage implements DeviceStorage {
   readonly #statements = new Map<string, Statement>();
   /** The appends of this turn, which share one flush. */
   #appends: Append[] = [];
+  #journalBefore = 0;
   #isClosed = false;
 
   readonly blobs: BlobStorage = {
@@ -108,7 +109,7 @@ export class DirectoryStorage implements DeviceStorage {
 
   async commit(commit: StorageCommit): Promise<boolean> {
     const { sequence, entry, pages, dropPages, journalBefore, outboxUpTo, isDurable } = commit;
-    return this.#transaction(isDurable === true ? 'FULL' : 'NORMAL', () => {
+    const isCommitted = this.#transaction(isDurable === true ? 'FULL' : 'NORMAL', () => {
       if (this.#prepared('INSERT OR IGNORE INTO journal VALUES (?, ?)').run(sequence, entry).changes === 0)
         return false;
       for (const [id, text] of pages) this.#prepared('INSERT INTO pages VALUES (?, ?)').run(id, text);
@@ -117,6 +118,12 @@ export class DirectoryStorage implements DeviceStorage {
       this.#prepared('DELETE FROM outbox WHERE number <= ?').run(outboxUpTo);
       return true;
     });
+    if (isCommitted && journalBefore > this.#journalBefore) {
+      this.#journalBefore = journalBefore;
+      // The log still has the deleted keys, which may be those of a revoked prefix.
+      this.#tryExec('PRAGMA wal_checkpoint(TRUNCATE)');
+    }
+    return isCommitted;
   }
 
   async destroy(): Promise<void> {
@@ -132,14 +139,18 @@ export class DirectoryStorage implements DeviceStorage {
     if (this.#isClosed) return;
     this.#flushAppends();
     this.#isClosed = true;
-    try {
-      // The connection lasts until its statements are garbage-collected, so it must release the log now.
-      this.#database.exec('PRAGMA journal_mode = DELETE');
-    } catch {
-      // On a full disk the log stays, and the next open reads it.
-    }
+    // The connection lasts until its statements are garbage-collected, so it must release the log now.
+    this.#tryExec('PRAGMA journal_mode = DELETE');
     this.#database.close();
     this.#lock.release();
+  }
+
+  #tryExec(checkpoint: string): void {
+    try {
+      this.#database.exec(checkpoint);
+    } catch {
+      // On a full disk the log stays, and is still valid.
+    }
   }
 
   #flushAppends(): void {

@@ -37,6 +37,7 @@ export interface PushedWrite {
   readonly made: number;
   /** The highest accept time of the state that the device had. */
   readonly after: number;
+  /** Empty if a server has refused the write. It then only advances the mark. */
   readonly parts: readonly Part[];
   /** Set if a server had accepted it before. */
   readonly again?: true;
@@ -48,6 +49,9 @@ export interface Mark {
   readonly tag: number;
   readonly made: number;
 }
+
+/** The code of an entry among the refusals for a write that was accepted, but perhaps before one that it had seen. */
+export const OUT_OF_ORDER = 'ERR_OUTCOME';
 
 export type Refusal = readonly [number: number, code: string, message: string];
 

@@ -103,7 +103,8 @@ export function toWireError({ code, message }: WireError): WireError {
 }
 
 export function fromWireError({ code, message }: WireError): BaristaError {
-  return BaristaError.of(/^ERR_[A-Z_]+$/.test(code) ? (code as ErrorCode) : 'ERR_INTERNAL', message);
+  const details = code === 'ERR_DENIED' ? { advice: "Check the user's token, and the rules of the web port." } : {};
+  return BaristaError.of(/^ERR_[A-Z_]+$/.test(code) ? (code as ErrorCode) : 'ERR_INTERNAL', message, details);
 }
 
 /** True for a name that a device can have as its user. */

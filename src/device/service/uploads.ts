@@ -2,6 +2,7 @@ import { checkKey } from '../../base/checks.js';
 import { TAGS } from '../../base/device-id.js';
 import { BaristaError, type ErrorCode, toBaristaError } from '../../base/errors.js';
 import type { ClientId } from '../../base/ids.js';
+import { isRefused } from '../../base/outcome.js';
 import { isReservedKey } from '../../base/reserved-keys.js';
 import { type Task, until } from '../../base/task.js';
 import { HYBRID_TICKS_PER_MS } from '../../kv/core/clock.js';
@@ -9,7 +10,14 @@ import { MADE_MIN } from '../../kv/core/log/overruling.js';
 import type { BatchPart } from '../../kv/core/messages/messages.js';
 import { checkOperation, type KvOperation, kvMachine } from '../../kv/machine/kv.js';
 import { checkParts } from '../../kv/machine/kv-batch.js';
-import type { Push, PushedWrite, Refusal } from '../protocol/messages.js';
+import {
+  OUT_OF_ORDER,
+  type Part,
+  type Push,
+  type PushedWrite,
+  type Refusal,
+  type WireOperation,
+} from '../protocol/messages.js';
 import { fromWire, isUnder } from '../protocol/values.js';
 import { markPart, readMark, type StoredMark } from './marks.js';
 import type { Grant, ServiceContext } from './ports.js';
@@ -20,6 +28,10 @@ const REFUSAL_LENGTH_MAX = 300;
 
 /** The errors of a replica that would recur, so that the write is refused instead of delayed. */
 const PERMANENT: ReadonlySet<ErrorCode> = new Set(['ERR_PROCEDURE', 'ERR_PRUNED', 'ERR_DENIED']);
+
+const UNHEARD = 'the device has not stored its last refusals yet';
+const OUT_OF_ORDER_MESSAGE =
+  'the change of a set was sent again to a server that lacks an earlier change, which may undo it when it arrives';
 
 type Parts = readonly BatchPart<KvOperation>[];
 
@@ -61,21 +73,23 @@ export class Uploads<G extends Grant> {
     };
     for (const write of writes) {
       if (current() === null || write.number <= number) return;
-      const parts = write.parts.map(([key, operation]) => ({ key, operation: fromWire(operation) }));
-      let refusal = this.#refusalOf(write, parts) ?? (yield* this.#validate(parts));
+      const parts = write.parts.map(([key, operation]) => ({ key, operation: this.#operationOf(write, operation) }));
+      let refusal = parts.length === 0 ? null : (this.#refusalOf(write, parts) ?? (yield* this.#validate(parts)));
       // Another connection of the device may have written while the hook ran.
       const stored = current();
       if (stored === null) return;
       const refused = stored.refused.filter(([of]) => of > heard);
       if (refusal === null) {
-        refusal = this.#accept(write, parts, stored, refused);
+        const doubts: Refusal[] = this.#isOutOfOrder(write) ? [[write.number, OUT_OF_ORDER, OUT_OF_ORDER_MESSAGE]] : [];
+        if (doubts.length > 0 && refused.length >= REFUSALS_MAX) throw behind(UNHEARD);
+        refusal = this.#accept(write, parts, stored, [...refused, ...doubts]);
         if (refusal !== null && !PERMANENT.has(refusal.code)) throw refusal;
       }
       if (refusal === null) {
         counts.accepted += 1;
         for (const { key } of parts) this.#onAccepted(key);
       } else {
-        if (refused.length >= REFUSALS_MAX) throw behind('the device has not stored its last refusals yet');
+        if (refused.length >= REFUSALS_MAX) throw behind(UNHEARD);
         const entry: Refusal = [write.number, refusal.code, refusal.message.slice(0, REFUSAL_LENGTH_MAX)];
         const error = this.#accept(write, [], stored, [...refused, entry]);
         // Only a replica that may write all keys may write a mark.
@@ -85,6 +99,31 @@ export class Uploads<G extends Grant> {
       }
       ({ number, tag } = write);
     }
+  }
+
+  /** A value that is sent again has only the rest of its time to live. */
+  #operationOf({ again, made }: PushedWrite, wire: WireOperation): KvOperation {
+    const operation = fromWire(wire);
+    if (again !== true || made === 0 || !('ttlMs' in operation) || !((operation.ttlMs ?? 0) > 0)) return operation;
+    const ageMs = Math.max(Math.floor(this.#context.clock.now()) - made, 0);
+    return { ...operation, ttlMs: Math.max((operation.ttlMs ?? 0) - ageMs, 1) };
+  }
+
+  /**
+   * True if a write that is sent again changes nothing in a set, and the replica lacks the value that it was made on.
+   * Puts and patches that arrive out of order are conflicts instead, and increments commute.
+   */
+  #isOutOfOrder({ again, parts }: PushedWrite): boolean {
+    const { host, clock } = this.#context;
+    const state = host.feeds.core.reader.claimed;
+    const isEarly = ([key, operation, saw]: Part): boolean => {
+      if (operation.kind !== 'setAdd' && operation.kind !== 'setRemove') return false;
+      const found = state.read(key, state.entryOf(key), clock.now());
+      if (found !== null && isRefused(found)) return false;
+      return (found?.stamp.acceptTime ?? 0) < saw && kvMachine.begin(found?.value).isMet(fromWire(operation));
+    };
+    // A replica that is behind gets the earlier change with its first stamp.
+    return again === true && !this.isBehind && parts.some(isEarly);
   }
 
   #refusalOf({ again }: PushedWrite, parts: Parts): BaristaError | null {

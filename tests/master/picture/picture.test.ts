@@ -51,6 +51,13 @@ describe('the picture shows', () => {
     expect(text).toContain('get y k ERR_TIMEOUT at a b has 1@a#1 » k:1');
   });
 
+  test('what a device sends and receives, and no sync without news', async () => {
+    const { text } = await draw(example('offline-device'), ['--clock', 'hybrid']);
+    expect(text).toContain('joinDevice phone s1 shop/7/ phone syncs with s1: receives 2 keys');
+    expect(text).toContain('phone syncs with s2: sends 2 writes, learns of 1 lost write');
+    expect(text.match(/phone syncs/g)).toHaveLength(2);
+  });
+
   test('elections, and commits', async () => {
     const { text } = await draw(example('majority'));
     expect(text).toMatch(/initGroup bar hall garden .*bar is elected leader for term \d.* » bar/);

@@ -8,7 +8,7 @@ import { WebSocket } from 'ws';
 import { formatAddress } from '../src/base/address.js';
 import { connect } from '../src/client/library.js';
 import { openDevice } from '../src/device/node/library.js';
-import { DEVICE_PROTOCOL, PING_MS } from '../src/device/protocol/limits.js';
+import { DEVICE_PROTOCOL, PING_MS, PING_SLOT_MS } from '../src/device/protocol/limits.js';
 import type { DeviceMessage, ServerMessage } from '../src/device/protocol/messages.js';
 import { printRows, type Row } from './measure.js';
 import { freshPath, killed, minded } from './scratch.js';
@@ -24,6 +24,8 @@ const KEYS = 10_000;
 const CHANGED = 10;
 const OTHER_WRITES = 50_000;
 const DAY_MS = 86_400_000;
+/** The pings of a slot arrive within this share of it, because clocks and network delays differ. */
+const SPREAD = 0.04;
 /** The unit of CPU time in /proc. */
 const TICK_MS = 10;
 
@@ -88,10 +90,13 @@ async function idleCost(child: ChildProcess, port: number, devices: number): Pro
   await memory();
   const [start, cpuBefore] = [performance.now(), cpuMs(pid)];
   for (const [i, socket] of sockets.entries()) {
-    const waitMs = start + ((i + 1) * PING_MS) / devices - performance.now();
+    const slot = Math.floor((i * PING_MS) / devices / PING_SLOT_MS);
+    const waitMs =
+      start + slot * PING_SLOT_MS + (((i * PING_MS) / devices) % PING_SLOT_MS) * SPREAD - performance.now();
     if (waitMs > 0) await sleep(waitMs);
     send(socket, { type: 'ping' });
   }
+  await sleep(start + PING_MS - performance.now());
   const cpu = (cpuMs(pid) - cpuBefore) / (performance.now() - start);
   const [heap, resident] = await memory();
   if (sockets.some(({ readyState }) => readyState !== WebSocket.OPEN))

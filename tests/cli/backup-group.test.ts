@@ -186,7 +186,7 @@ test('--verify finds a damaged database, and a changed byte anywhere in the file
 
 test.each([
   ['a name that leaves the folder', [['group/sql/../../x', 1, 0, 1]]],
-  ['an unknown section', [['attachments', 1, 0, 1]]],
+  ['an unknown section', [['indexes', 1, 0, 1]]],
   ['no state', [['group', 1, 0, 1]]],
   [
     'a gap',

@@ -202,6 +202,25 @@ describe('a device that was restored from a backup', () => {
     expect(copy.problems).toMatchObject([{ kind: 'unsure', writes: [{ by: 1 }] }]);
   });
 
+  test('reports that a restored server may lack the writes of its former ID', async () => {
+    const world = new World();
+    const [a] = await world.cluster('a');
+    const backup = a.backup();
+    const phone = await world.device([a]);
+    await phone.counters('n/').increment('sold');
+    await phone.sync();
+    const data = structuredClone(phone.storage.data);
+    await phone.counters('n/').increment('sold');
+    await phone.sync();
+    await phone.close();
+    const copy = await world.device([a], { storage: memoryStorage(data) });
+    await copy.sync();
+    world.server('a', backup, 2);
+    await world.pass(2_000);
+    await copy.sync();
+    expect(copy.problems).toMatchObject([{ kind: 'lost', writes: [], error: { code: 'ERR_GONE' } }]);
+  });
+
   test('and its original both count when they write under one number at servers that are apart', async () => {
     const world = new World();
     const [a, b] = await world.cluster('a', 'b');

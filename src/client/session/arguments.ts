@@ -8,15 +8,7 @@ import type { BatchPart as CorePart } from '../../kv/core/messages/messages.js';
 import { checkOperation, type KvOperation } from '../../kv/machine/kv.js';
 import { checkParts } from '../../kv/machine/kv-batch.js';
 import { integerOf, membersOf } from '../../kv/machine/kv-folding.js';
-import type {
-  BatchPart,
-  CallOptions,
-  MergeOptions,
-  Operation,
-  PutOptions,
-  SessionOptions,
-  SetOperation,
-} from './calls.js';
+import type { BatchPart, Operation, SetOperation } from './calls.js';
 import { TIMEOUT_MS_MAX } from './limits.js';
 import type { ValueCodec } from './value-codec.js';
 
@@ -117,27 +109,6 @@ function notAnOptionsObject<Options>(call: string, given: unknown, known: Option
 function wrong(message: string): BaristaError {
   return new BaristaError('ERR_OPTION', message);
 }
-
-/* The option names of each session call. Any other name is rejected. */
-
-export const SESSION_OPTIONS: OptionNames<SessionOptions> = {
-  guarantees: true,
-  token: true,
-  codec: true,
-  timeoutMs: true,
-  onMissing: true,
-  waitMs: true,
-};
-
-export const CALL_OPTIONS: OptionNames<CallOptions> = { timeoutMs: true, signal: true, onMissing: true, waitMs: true };
-export const PUT_OPTIONS: OptionNames<PutOptions> = { ttlMs: true, ...CALL_OPTIONS };
-export const MERGE_OPTIONS: OptionNames<MergeOptions<unknown>> = {
-  create: true,
-  expects: true,
-  expectsAbsent: true,
-  reads: true,
-  ...CALL_OPTIONS,
-};
 
 /** Throws ERR_INVALID_KEY if `text` is not a valid key. `what` names it in the message. */
 export function checkText(text: unknown, what = 'the key'): void {

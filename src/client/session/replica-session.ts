@@ -21,7 +21,6 @@ import { VersionVector } from '../../kv/core/version-vector.js';
 import { nameStamp } from '../../kv/core/write.js';
 import { type KvOperation, kvMachine } from '../../kv/machine/kv.js';
 import {
-  CALL_OPTIONS,
   checkCollectionPrefix,
   checkedCodec,
   checkedMs,
@@ -36,12 +35,9 @@ import {
   encodeParts,
   isJson,
   isOfCollection,
-  MERGE_OPTIONS,
   MERGE_PATCH,
   type OptionNames,
   operationOf,
-  PUT_OPTIONS,
-  SESSION_OPTIONS,
   set,
   ttlOption,
   utf8,
@@ -94,7 +90,17 @@ import {
   WATCH_CHANGES,
   WATCH_TIMEOUT_MS,
 } from './limits.js';
-import { CONFLICTS_OPTIONS, HISTORY_OPTIONS, READ_MANY_OPTIONS, SCAN_OPTIONS, WATCH_OPTIONS } from './read-options.js';
+import {
+  CALL_OPTIONS,
+  CONFLICTS_OPTIONS,
+  HISTORY_OPTIONS,
+  MERGE_OPTIONS,
+  PUT_OPTIONS,
+  READ_MANY_OPTIONS,
+  SCAN_OPTIONS,
+  SESSION_OPTIONS,
+  WATCH_OPTIONS,
+} from './option-names.js';
 import type { Ask, AskOptions, Pin, Route } from './route.js';
 import { isInRange, positionOf } from './scan-range.js';
 import type { Session } from './session.js';

@@ -26,7 +26,7 @@ import type {
 } from './calls.js';
 import type { Collection, CollectionParts, CounterParts, Counters, FieldsOf, SetParts, Sets } from './collection.js';
 import { areOptions } from './collection-parts.js';
-import { CONFLICTS_OPTIONS, SCAN_OPTIONS, WATCH_OPTIONS } from './read-options.js';
+import { CONFLICTS_OPTIONS, SCAN_OPTIONS, WATCH_OPTIONS } from './option-names.js';
 import { cursorWithin, encodeCursor, positionOf } from './scan-range.js';
 import type { Session } from './session.js';
 import type { ValueCodec } from './value-codec.js';

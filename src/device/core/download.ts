@@ -103,7 +103,7 @@ export class Download {
       const { meta, outbox } = this.#store;
       const { cursor, mark, time } = end;
       const { prefixes: loaded, denied, cluster } = welcome;
-      const problems = this.#problems(end).filter(({ id }) => meta.problems.every((known) => known.id !== id));
+      const problems = this.#problems(end, welcome).filter(({ id }) => meta.problems.every((known) => known.id !== id));
       const facts = { cluster, loaded, denied, mark: mark.number, tag: mark.tag };
       const isSame = JSON.stringify([facts, cursor.seen]) === JSON.stringify([pick(meta, facts), meta.cursor?.seen]);
       // Tabs that all sync would otherwise keep interrupting each other.
@@ -129,7 +129,7 @@ export class Download {
     return true;
   }
 
-  #problems({ mark, refused, time }: StateEnd): StoredProblem[] {
+  #problems({ mark, refused, time }: StateEnd, { coverage }: Welcome): StoredProblem[] {
     const { meta, outbox } = this.#store;
     const problems = refused.flatMap(([number, code, message]) => {
       const write = number > meta.mark && !outbox.isRefused(number) ? outbox.find(number) : undefined;
@@ -155,8 +155,10 @@ export class Download {
       });
     }
     const gone = Math.min(meta.mark, meta.trimmed) - Math.max(mark.number, meta.first - 1);
-    if (gone > 0) {
-      const message = `the server has lost up to ${gone} writes that the device no longer has`;
+    // The writes of a former ID are not sent again, and a server without the current mark may lack them too.
+    const former = coverage === 'rewound' && mark.number === 0 ? meta.first - 1 : 0;
+    if (gone > 0 || former > 0) {
+      const message = `the server has lost up to ${Math.max(gone, 0) + former} writes that the device no longer has`;
       problems.push({ id: `gone ${time}`, kind: 'lost', parts: [], code: 'ERR_GONE', message, at: time });
     }
     return problems;

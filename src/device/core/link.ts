@@ -1,8 +1,8 @@
 import { BaristaError } from '../../base/errors.js';
 import { type Done, fail, succeed } from '../../base/outcome.js';
 import type { Random } from '../../base/random.js';
-import type { Cancel, Timers } from '../../base/time.js';
-import { PING_MS, REQUESTS_MAX } from '../protocol/limits.js';
+import type { Cancel, Clock, Timers } from '../../base/time.js';
+import { PING_MS, PING_SLOT_MS, REQUESTS_MAX } from '../protocol/limits.js';
 import type { Answers, Channel, DeviceMessage, Dial, Request, ServerMessage } from '../protocol/messages.js';
 import { fromWireError } from '../protocol/values.js';
 
@@ -27,6 +27,7 @@ export interface Session {
 export interface LinkParts {
   readonly servers: readonly string[];
   readonly dial: Dial;
+  readonly clock: Clock;
   readonly timers: Timers;
   readonly random: Random;
   /** Starts a session, which sends its hello when it is ready. */
@@ -158,7 +159,7 @@ export class Link {
       return this.fail(new BaristaError('ERR_PROTOCOL', `${this.server} sent an invalid message`, { advice }));
     }
     this.#isAwaiting = false;
-    this.#arm(PING_MS, () => this.send({ type: 'ping' }));
+    this.#arm(PING_MS - (this.#parts.clock.now() % PING_SLOT_MS), () => this.send({ type: 'ping' }));
     if (message.type === 'error') return this.fail(fromWireError(message.error));
     if (message.type === 'answer') return this.#answered(message);
     if (message.type === 'pong') return;

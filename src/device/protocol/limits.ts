@@ -23,6 +23,8 @@ export const NUMBER_MAX = 2 ** 37 - 1;
 
 /** An idle device sends a ping this often. Common proxies close a connection after 60 idle seconds. */
 export const PING_MS = 45_000;
+/** Pings are sent at multiples of this on the wall clock, so that a server wakes up once for many of them. */
+export const PING_SLOT_MS = 5_000;
 /** The longest that a server holds a request for the progress of a write. */
 export const PROGRESS_WAIT_MS = 10_000;
 /** The most requests of one connection in flight. */

@@ -266,7 +266,7 @@ export function runWatchSuite(make: () => LibraryWorld): void {
 
   test('with whole history and two writers, a watch fails with ERR_FOLDED when its changes were compacted', async () => {
     const terms = { retryWindowMs: 0, cluster: 'whole', history: 'whole' } as const;
-    const [c, d] = await Promise.all([world.start('c', terms), world.start('d', terms)]);
+    const [c, d] = await Promise.all([world.start('e', terms), world.start('f', terms)]);
     await world.link(c, d);
     await c.sessions.session().put('k/1', 'v');
     const watch = c.sessions.watch('k');

@@ -44,7 +44,9 @@ function wrong(line: object | string): string {
   }
 }
 
-const TYPES = 'session, write, read, state, life, groupChange, groupRead, transaction';
+const TYPES =
+  'session, write, read, state, life, groupChange, groupRead, transaction, ' +
+  'deviceWrite, deviceResult, deviceMessage, deviceView, deviceLife, deviceStore';
 
 describe('a history as JSON lines', () => {
   test('is read as it was written', () => {

@@ -69,6 +69,7 @@ describe('the arguments of barista sim', () => {
         world: {
           replicas: 5,
           clients: 20,
+          devices: 0,
           hours: 1,
           thinkMs: 2_880,
           reads: null,
@@ -117,6 +118,7 @@ describe('the arguments of barista sim', () => {
         world: {
           replicas: 5,
           clients: 20,
+          devices: 0,
           hours: 1,
           thinkMs: 2_880,
           reads: null,

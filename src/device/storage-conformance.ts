@@ -1,8 +1,5 @@
 import type { DeviceStorage, StorageCommit } from './core/storage.js';
 
-/** Opens the storage with this name. A name that is new, or was destroyed, has no data. */
-type Open = (name: string) => Promise<DeviceStorage>;
-
 type Case = (storage: DeviceStorage, reopen: () => Promise<DeviceStorage>) => Promise<void>;
 
 function expect(actual: unknown, expected: unknown): void {
@@ -97,9 +94,10 @@ function cases(): Readonly<Record<string, Case>> {
 
 /**
  * Tests an implementation of `DeviceStorage`, with any test runner or none. Resolves to the names of the cases, or
- * rejects with the first that fails. It cannot test what survives a power failure.
+ * rejects with the first that fails. It cannot test what survives a power failure. `open` returns the storage with a
+ * name, which has no data if the name is new or was destroyed.
  */
-export async function checkDeviceStorage(open: Open): Promise<readonly string[]> {
+export async function checkDeviceStorage(open: (name: string) => Promise<DeviceStorage>): Promise<readonly string[]> {
   const all = Object.entries(cases());
   for (const [i, [title, run]] of all.entries()) {
     const name = `conformance-${i}`;

@@ -2,7 +2,7 @@ import { request } from 'node:http';
 import { connect } from 'node:net';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
-import { PING_MS } from '../../../src/device/protocol/limits.js';
+import { PING_MS, PING_SLOT_MS } from '../../../src/device/protocol/limits.js';
 import { dialWith } from '../../../src/device/transport.js';
 import { POLL_HOLD_MS } from '../../../src/server/web/limits.js';
 import { call, deviceAt, eventually, hello, httpServer, webReplica } from './site.js';
@@ -170,7 +170,11 @@ test.each(['passes', 'blocks'])(
     const spy = vi
       .spyOn(globalThis, 'setTimeout')
       .mockImplementation((run, ms, ...rest) =>
-        realTimeout(run, [PING_MS, POLL_HOLD_MS].includes(ms) ? ms / 500 : ms, ...rest),
+        realTimeout(
+          run,
+          ms === POLL_HOLD_MS || (ms > PING_MS - PING_SLOT_MS && ms <= PING_MS) ? ms / 500 : ms,
+          ...rest,
+        ),
       );
     onTestFinished(() => spy.mockRestore());
     const device = await deviceAt(proxy.url);

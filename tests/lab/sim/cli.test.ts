@@ -95,6 +95,7 @@ describe('the arguments of barista sim', () => {
         world: {
           replicas: 3,
           clients: 2,
+          devices: 0,
           hours: 0.25,
           thinkMs: 2_880,
           reads: null,

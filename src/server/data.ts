@@ -53,8 +53,18 @@ export interface Data {
   close(done: () => void): void;
 }
 
+/** The last incarnation that this process took from the clock, and the clock at that time. */
+let last = { incarnation: 0, at: 0 };
+
+/** The wall clock, unless that would give two replicas of this process one origin, under which writes would be lost. */
+function freshIncarnation(): number {
+  const at = systemClock.now();
+  last = { incarnation: at >= last.at ? Math.max(at, last.incarnation + 1) : at, at };
+  return last.incarnation;
+}
+
 export async function openData(options: DataOptions, log: Log, metrics?: Metrics): Promise<Data> {
-  const incarnation = options.incarnation ?? systemClock.now();
+  const incarnation = options.incarnation ?? freshIncarnation();
   return options.dataDir === null
     ? dataInMemory(options.id as ReplicaId, incarnation)
     : dataOnDisk(options, options.dataDir, incarnation, log, metrics);

@@ -100,7 +100,14 @@ test('two machines with one id report it, and lose no write of either', async ()
   await expectBothKept(hub, tills, 0);
 });
 
-onlyLong('so do two on images of one disk, of which neither tells that it is a copy', async () => {
+test('two replicas that one program opens under one id in the same millisecond have different origins', async () => {
+  const now = realNow();
+  Date.now = () => now;
+  const [first, second] = [await open({ id: 'till' }), await open({ id: 'till' })];
+  expect(first.origin).not.toBe(second.origin);
+});
+
+onlyLong('no write is lost by two on images of one disk, of which neither tells that it is a copy', async () => {
   const hub = await open({ id: 'hub' });
   const peers = [nameOf(hub)];
   const [original, image] = ['original', 'image'].map((name) => join(folder, name)) as [string, string];

@@ -41,7 +41,7 @@ export function rowsOf({ opening, range }: Recording, steps: readonly Step[]): r
   return rows;
 }
 
-/** Splits the steps into runs of one command. A step with a result of its own is a run by itself. */
+/** Splits the steps into runs of one command. A step with a result of its own forms a separate run. */
 function runsOf(steps: readonly Step[]): readonly (readonly Step[])[] {
   const runs: Step[][] = [];
   for (const step of steps) {

@@ -18,7 +18,7 @@ export interface AttachmentReference extends Content {
   readonly type: string;
 }
 
-/** Every reference starts with these bytes, so that other values are told apart without parsing them. */
+/** Every reference starts with these bytes, so that other values are recognized without parsing. */
 const START = bytesOf('{"$attachment":"');
 
 /** A media type with optional parameters, in at most 255 characters that are valid in an HTTP header. */

@@ -44,7 +44,7 @@ export interface Report {
 }
 
 export interface Page {
-  /** The ID of the page that this one follows. */
+  /** The ID of the preceding page. */
   readonly follows: string;
   readonly position: Position;
   /** At most one for each key. */

@@ -127,7 +127,7 @@ export class Tab {
     } else if (ask === 'probe' && isLeader) this.#send({});
     if (link !== undefined && !isLeader) {
       this.#mayTakeOver ||= link.link === 'online';
-      // The leader may be an old tab whose token has expired, so this one tries its own.
+      // The leader may be an old tab whose token has expired, so this tab tries its own token.
       const isRefused = link.link === 'offline' && !/^ERR_(CONN|TIMEOUT)$/.test(link.error?.code ?? '');
       if (isRefused && this.#mayTakeOver && this.#mayLead) this.#election.join(true);
       else this.#watch();

@@ -10,7 +10,7 @@ export const PUSH_WRITES_MAX = 256;
 
 /** The most prefixes that a device follows. */
 export const PREFIXES_MAX = 256;
-/** The most keys outside its prefixes on which a device is told of lost conflicts. The latest writes count. */
+/** The most keys outside its prefixes for which a device receives lost conflicts. The latest writes count. */
 export const WROTE_MAX = 256;
 /** The most key ranges in a comparison. */
 export const RANGES_MAX = 4_096;

@@ -64,7 +64,7 @@ export class BundleImportQueue<Op> {
     (link(peer) ?? this.#ownLink(peer)).pullThrough(way, offer.live === true, (outcome) => {
       // The checks below need a pull that has ended and writes that are durable.
       settle((settled) => {
-        if (link(peer) === undefined && this.#ownLinks.get(peer)?.pulling !== true) {
+        if (link(peer) === undefined && this.#ownLinks.get(peer)?.isBusy !== true) {
           this.cut(peer);
           onIdle(peer);
         }

@@ -327,6 +327,11 @@ export class Link<Op> {
     return this.#turn !== null;
   }
 
+  /** True if a pull is in progress or queued. */
+  get isBusy(): boolean {
+    return this.#turn !== null || this.#waiting.length + this.#alternates.length > 0;
+  }
+
   /** True if the current pull uses another connection, so that the peer does not see its requests. */
   get isAlternate(): boolean {
     return this.#alternate !== null;
@@ -663,7 +668,7 @@ export class Link<Op> {
     this.#alternate = null;
     this.#expected = null;
     for (const done of ended) done(outcome);
-    if (!this.#closed && this.#turn === null && this.#waiting.length + this.#alternates.length > 0) this.#begin();
+    if (!this.#closed && this.#turn === null && this.isBusy) this.#begin();
     this.#steps.pullEnded();
   }
 }

@@ -289,6 +289,26 @@ test("an import that is interrupted by a link to the bundle's creator can be ret
   expect(imported(world, b, bundle)).toEqual(done);
 });
 
+test.each(['fails', 'succeeds'])('an import that is queued behind one that %s is applied', (how) => {
+  const { world, a, b } = strangers();
+  world.put(a, 'first');
+  const first = bundleOf(a);
+  world.put(a, 'second');
+  const second = bundleOf(a);
+  if (how === 'succeeds') imported(world, b, first);
+  const delayed = new BundlePeer(first);
+  const pull = delayed.pull.bind(delayed);
+  delayed.pull = (request, timeoutMs, answer) =>
+    world.scheduler.after(100, () =>
+      how === 'fails' ? answer(fail(new BaristaError('ERR_ABORTED', 'aborted'))) : pull(request, timeoutMs, answer),
+    );
+  const ended: boolean[] = [];
+  b.driver.bundles.pullThrough(offerOf(first), delayed, ({ ok }) => ended.push(ok));
+  expect(imported(world, b, second)).toEqual(done);
+  expect(ended).toEqual([how === 'succeeds']);
+  expect(world.has(b, 'second')).toBe(true);
+});
+
 describe('an import over RPC', () => {
   function begun() {
     const { world, a, b } = strangers();

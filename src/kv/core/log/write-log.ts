@@ -103,8 +103,10 @@ export class WriteLog<Op, Value> {
   /** The highest accept time received from each origin. Absent if writes from before the restart may remain. */
   readonly #reached = new Map<Origin, number>();
   readonly lacking: MissingProcedures<Op, Value>;
-  /** No write in the log has a lower accept time; null if that has to be looked up. */
-  #oldest: number | null = null;
+  /** No write in the log has a lower accept time. */
+  #oldest = 1;
+  /** True if the first write may be far above `#oldest`, so that it must be looked up. */
+  #isOldestStale = true;
   /** No base has a higher accept time. */
   baseTime: number;
   /** Covers the former stamps of moved writes, so that sessions which depend on them are still served. */
@@ -142,11 +144,13 @@ export class WriteLog<Op, Value> {
 
   /** The accept time up to which the log is empty. */
   get emptyUpTo(): number {
-    if (this.#oldest === null) {
-      const firsts = Array.from(this.storage.origins(), (origin) => this.storage.run(origin, 0, TIME_MAX).next().value);
+    if (this.#isOldestStale) {
+      // A search from 0 would skip every write that was compacted since the last checkpoint.
+      const firsts = Array.from(this.storage.origins(), (origin) => this.first(origin, this.#oldest - 1));
       this.#oldest = firsts.reduce((oldest, write) => Math.min(oldest, write?.acceptTime ?? TIME_MAX), TIME_MAX);
+      this.#isOldestStale = false;
     }
-    return (this.#oldest as number) - 1;
+    return this.#oldest - 1;
   }
 
   read(key: string): ValueUnder<Op, Value> {
@@ -207,7 +211,7 @@ export class WriteLog<Op, Value> {
   }
 
   #inserted(write: Write<Op>, position: number): void {
-    if (write.acceptTime < (this.#oldest ?? 0)) this.#oldest = write.acceptTime;
+    if (write.acceptTime < this.#oldest) this.#oldest = write.acceptTime;
     this.lacking.note(write.operation);
     this.histories.inserted(write, position);
     this.dependencies?.inserted(write);
@@ -475,7 +479,7 @@ export class WriteLog<Op, Value> {
 
   /** Notes that compaction has removed the oldest writes. */
   truncated(): void {
-    this.#oldest = null;
+    this.#isOldestStale = true;
   }
 
   /** The first write of `origin` after the accept time `after`. */

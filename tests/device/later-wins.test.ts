@@ -1,5 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { json } from '../../src/client/session/json-codec.js';
+import { SEEN_MAX } from '../../src/device/protocol/limits.js';
+import { memoryStorage } from './memory-storage.js';
 import { DAY, World } from './world.js';
 
 async function cafe(ids = ['a', 'b'], options = {}) {
@@ -151,4 +153,111 @@ test('offline patches of different fields both apply, and those of one field con
   for (const device of [ana, ben, ana]) await device.sync();
   expect(JSON.parse(servers[0].get('order/1'))).toEqual({ drink: 'wine', table: 4, paid: true });
   expect(ana.problems).toMatchObject([{ kind: 'lost', wonBy: 'ben' }]);
+});
+
+describe('a put that arrives late from a replica with a slower clock', () => {
+  /** The late put is stamped before `first`, which Ana receives. She then writes offline, and never sees the late put. */
+  async function overwrittenUnseen({ first, meanwhile = () => undefined }, compacts) {
+    const { world, servers, ana, ben } = await cafe(['a', 'b'], { limits: { aloneWritesMax: 0 } });
+    const [a, b] = servers;
+    world.jump(1_000);
+    await ben.collection('').put('note', 'Ben');
+    world.jump(10_000);
+    await first(a, async () => {
+      world.servers.set('http://b', a);
+      await ben.sync();
+    });
+    world.jump(-5_000);
+    b.put('note', 'late');
+    world.jump(6_000);
+    await ana.sync();
+    await ana.offline();
+    await meanwhile(a);
+    await world.exchange(a, b);
+    if (compacts) await world.compact(servers);
+    world.jump(1_000);
+    await ana.collection('').put('note', 'Ana');
+    await ana.sync();
+    return { world, servers };
+  }
+
+  const append = (server) => server.apply('note', { kind: 'append', bytes: new Uint8Array([33]) });
+  const FIRSTS = [
+    ['a put that it overrules', { first: (_, syncBen) => syncBen() }, 'late'],
+    ['a put that is pruned', { first: (a) => a.put('note', 'one'), meanwhile: (a) => a.put('note', 'two') }, 'late'],
+    ['an append', { first: append }, 'late!'],
+  ];
+
+  describe.each([
+    ['in the log', false],
+    ['compacted', true],
+  ])('and is %s', (_, compacts) => {
+    test.each(FIRSTS)('is a conflict, although the winner had %s with a later stamp', async (_, steps, total) => {
+      const { world, servers } = await overwrittenUnseen(steps, compacts);
+      for (const pass of [() => world.exchange(...servers), () => world.compact(servers)]) {
+        await pass();
+        for (const server of servers) {
+          expect(server.get('note')).toBe('Ana');
+          expect(server.losers()).toContain(compacts ? total : 'late');
+        }
+      }
+    });
+  });
+});
+
+test('a put is no conflict if the winner had a second copy of it', async () => {
+  const { world, servers, ana, ben, write } = await cafe();
+  const [a, b] = servers;
+  await write(ben, 'Monday');
+  ben.net.drops = ({ type }) => type !== 'welcome';
+  ben.net.up = true;
+  ben.core.wake();
+  await world.pass(100);
+  await ben.offline();
+  ben.net.drops = () => false;
+  world.servers.set('http://b', a);
+  for (const device of [ben, ana]) await device.sync();
+  await ana.offline();
+  expect([a.get('note'), b.get('note')]).toEqual(['Monday', 'Monday']);
+  await world.exchange(a, b);
+  await write(ana, 'Tuesday');
+  await ana.sync();
+  expect([a.get('note'), a.losers()]).toEqual(['Tuesday', []]);
+});
+
+test('a put over the value of any of more origins than a write names is no conflict', async () => {
+  const world = new World();
+  const servers = Array.from({ length: SEEN_MAX + 2 }, (_, i) => world.server(`r${i}`));
+  const [a] = servers;
+  for (const server of servers) {
+    await world.pass(5);
+    server.put(server.id, 'old');
+    if (server !== a) await a.pull(server);
+  }
+  for (const server of servers.slice(1)) await server.pull(a);
+  await world.exchange(...servers);
+  const ana = await world.device([a]);
+  await ana.sync();
+  for (const { id } of servers) await ana.collection('').put(id, 'new');
+  await ana.sync();
+  const pushed = ana.net.sent.flatMap(({ writes = [] }) => writes);
+  expect([a.get('r1'), a.losers(), pushed[0].seen.length]).toEqual(['new', [], SEEN_MAX]);
+});
+
+// A known issue: replicas take both puts for those of one client, so the one with the higher number replaces the other.
+test.each([
+  ['first', 0],
+  ['second', 1],
+])('of two puts by a device and its copy at servers that are apart, the %s wins by its number', async (_, winner) => {
+  const { world, servers, ana } = await cafe();
+  const storage = memoryStorage(structuredClone(ana.storage.data));
+  const devices = [ana, await world.device([servers[1]], { storage })];
+  await devices[winner].collection('').put('other', 'one more write');
+  for (const [i, device] of devices.entries()) {
+    world.jump(1_000);
+    await device.collection('').put('note', `put ${i}`);
+    await device.sync();
+  }
+  await world.exchange(...servers);
+  for (const server of servers) expect([server.get('note'), server.losers()]).toEqual([`put ${winner}`, []]);
 });

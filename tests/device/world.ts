@@ -233,6 +233,10 @@ class Server {
   put(key, text, more = {}) {
     const operation =
       text === null ? { kind: 'delete' } : { kind: 'put', value: new TextEncoder().encode(text), ...more };
+    this.apply(key, operation);
+  }
+
+  apply(key, operation) {
     const error = this.driver.accept({
       client: `of ${this.id}`,
       clientTime: ++this.#clientTime,

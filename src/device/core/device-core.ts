@@ -4,7 +4,7 @@ import type { Random } from '../../base/random.js';
 import { runTask, type Task, TaskQueue, until } from '../../base/task.js';
 import type { Cancel, Clock, Timers } from '../../base/time.js';
 import type { Procedures } from '../../kv/machine/procedures.js';
-import { PREFIXES_MAX, WRITE_LENGTH_MAX } from '../protocol/limits.js';
+import { PREFIXES_MAX, SEEN_MAX, WRITE_LENGTH_MAX } from '../protocol/limits.js';
 import type { Answers, Dial, Part, Request, WireOperation } from '../protocol/messages.js';
 import { isUnder, outermost } from '../protocol/values.js';
 import { Download } from './download.js';
@@ -264,10 +264,18 @@ export class DeviceCore {
       const { cursor, contact } = store.meta;
       if (operations.length > 1) store.pages.need(operations.map(([key]) => key));
       const parts = operations.map(([key, operation]): Part => [key, operation, store.pages.get(key)?.[2] ?? 0]);
-      const after = cursor?.seen.reduce((highest, [, time]) => Math.max(highest, time), 0) ?? 0;
+      const seen = [...(cursor?.seen ?? [])].sort((a, b) => b[1] - a[1]).slice(0, SEEN_MAX);
+      const overwrites = parts.some(([, { kind }, saw]) => saw > 0 && ['put', 'delete', 'merge'].includes(kind));
       // A time before the last contact shows that the clock was reset, so the time is estimated when the write is sent.
       const made = contact > 0 && at + this.#offset >= contact - 1_000 ? at + this.#offset : 0;
-      return { tag: random.below(2 ** 32), made, at, after, parts };
+      return {
+        tag: random.below(2 ** 32),
+        made,
+        at,
+        after: seen[0]?.[1] ?? 0,
+        seen: overwrites ? seen : undefined,
+        parts,
+      };
     });
     const text = JSON.stringify(record);
     if (text.length > WRITE_LENGTH_MAX) {

@@ -10,7 +10,7 @@ const RETAINED_MAX = 10_000;
 const RETAINED_LENGTH_MAX = 16 * 1024 * 1024;
 
 /** A record of the outbox. `made` is corrected by the offset of that time, and `at` is the device's own clock. */
-export type OutboxRecord = Pick<PushedWrite, 'tag' | 'made' | 'after' | 'parts'> & { readonly at: number };
+export type OutboxRecord = Pick<PushedWrite, 'tag' | 'made' | 'after' | 'seen' | 'parts'> & { readonly at: number };
 
 export interface QueuedWrite extends OutboxRecord {
   readonly number: number;

@@ -163,8 +163,8 @@ export class Store {
     const number = yield* until<number>((done) => this.#storage.append(text, done));
     if (number === this.outbox.highest + 1 && outbox === this.outbox) {
       const changed = new Set<string>();
-      const { tag, made, at, after, parts } = record;
-      outbox.add({ number, length: text.length, tag, made, at, after, parts }, changed);
+      const { tag, made, at, after, seen, parts } = record;
+      outbox.add({ number, length: text.length, tag, made, at, after, seen, parts }, changed);
       this.#events.changed(changed);
     } else if (number > this.outbox.highest || number <= before || outbox !== this.outbox) {
       // Another tab has appended, or the storage was erased. The write is durable even if it cannot be loaded now.

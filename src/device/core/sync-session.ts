@@ -231,10 +231,10 @@ export class SyncSession implements Session {
     let room = this.#push.bytes;
     for (const write of outbox.after(last, PUSH_WRITES_MAX)) {
       if (room <= 0) break;
-      const { number, tag, after } = write;
+      const { number, tag, after, seen } = write;
       const parts = outbox.isRefused(number) ? [] : write.parts;
       const again = number <= meta.confirmed ? { again: true as const } : {};
-      writes.push({ number, tag, made: this.#madeOf(write), after, parts, ...again });
+      writes.push({ number, tag, made: this.#madeOf(write), after, seen, parts, ...again });
       room -= write.length;
     }
     if (writes.length === 0) return;

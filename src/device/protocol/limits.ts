@@ -12,6 +12,8 @@ export const PUSH_WRITES_MAX = 256;
 export const PREFIXES_MAX = 256;
 /** The most keys outside its prefixes for which a device receives lost conflicts. The latest writes count. */
 export const WROTE_MAX = 256;
+/** The most origins of the device's state that a write names. */
+export const SEEN_MAX = 16;
 /** The most key ranges in a comparison. */
 export const RANGES_MAX = 4_096;
 /** The maximum length of a token. */

@@ -37,6 +37,11 @@ export interface PushedWrite {
   readonly made: number;
   /** The highest accept time of the state that the device had. */
   readonly after: number;
+  /**
+   * The latest `SEEN_MAX` entries of that state's vector. Absent if the write overwrites no value of that state. A write
+   * that reaches the server late may precede `saw`, so only the vector tells whether the device had it.
+   */
+  readonly seen?: Cursor['seen'] | undefined;
   /** Empty if a server has refused the write. It then only advances the mark. */
   readonly parts: readonly Part[];
   /** Set if a server had accepted it before. */

@@ -11,6 +11,7 @@ import {
   PREFIXES_MAX,
   PUSH_WRITES_MAX,
   RANGES_MAX,
+  SEEN_MAX,
   TOKEN_LENGTH_MAX,
   WROTE_MAX,
 } from '../protocol/limits.js';
@@ -68,6 +69,7 @@ const isBase64: Check = (value) =>
   typeof value === 'string' && value.length % 4 === 0 && /^[A-Za-z0-9+/]*={0,2}$/.test(value);
 const isData: Check = (value) => (typeof value === 'string' ? isWellFormed(value) : tuple(isBase64)(value));
 const isPrefix: Check = (value) => value === '' || (typeof value === 'string' && checkKey(value) === null);
+const isOrigin: Check = (value) => typeof value === 'string' && value.length <= 300 && /.#\d{1,16}$/su.test(value);
 const isTag = integer(2 ** 32 - 1);
 
 // Keys and values beyond their limits are refused with their write, and do not end the connection.
@@ -93,6 +95,7 @@ const WRITES = list(
     tag: isTag,
     made: integer(),
     after: integer(),
+    seen: optional(list(tuple(isOrigin, integer()), SEEN_MAX)),
     parts: list(tuple(text(), OPERATION, integer()), 2 * BATCH_PARTS_MAX),
     again: optional((value) => value === true),
   }),
@@ -109,8 +112,6 @@ const areRanges: Check = (value) => {
   const ranges = value as NonNullable<SyncRequest['ranges']>;
   return RANGES(value) && ranges[0]?.[0] === '' && areAscending(ranges, (a, b) => compareKeys(a[0], b[0]));
 };
-
-const isOrigin: Check = (value) => typeof value === 'string' && value.length <= 300 && /.#\d{1,16}$/su.test(value);
 
 const MESSAGES: Readonly<Record<DeviceMessage['type'], Fields>> = {
   hello: {

@@ -1,15 +1,17 @@
 import { checkKey } from '../../base/checks.js';
 import { TAGS } from '../../base/device-id.js';
 import { BaristaError, type ErrorCode, toBaristaError } from '../../base/errors.js';
-import type { ClientId } from '../../base/ids.js';
+import type { ClientId, Origin } from '../../base/ids.js';
 import { isRefused } from '../../base/outcome.js';
 import { isReservedKey } from '../../base/reserved-keys.js';
 import { type Task, until } from '../../base/task.js';
 import { HYBRID_TICKS_PER_MS } from '../../kv/core/clock.js';
 import { MADE_MIN } from '../../kv/core/log/overruling.js';
 import type { BatchPart } from '../../kv/core/messages/messages.js';
+import { VersionVector } from '../../kv/core/version-vector.js';
 import { checkOperation, type KvOperation, kvMachine } from '../../kv/machine/kv.js';
 import { checkParts } from '../../kv/machine/kv-batch.js';
+import { SEEN_MAX } from '../protocol/limits.js';
 import {
   OUT_OF_ORDER,
   type Part,
@@ -174,9 +176,18 @@ export class Uploads<G extends Grant> {
       after: Math.max(Math.min(Math.max(byClock, write.after), reading), MADE_MIN),
       needs: null,
       parts: [...parts, markPart(this.#client, { number, tag, made: madeMs }, refused)],
-      saw: new Map(write.parts.map(([key, , saw]) => [key, saw])),
+      saw: { times: new Map(write.parts.map(([key, , saw]) => [key, saw])), seen: this.#seenBy(write) },
     };
     return host.accept(request);
+  }
+
+  /** The vector of the state on which a write was made. Omitted origins count as seen up to the earliest named time. */
+  #seenBy({ seen = [] }: PushedWrite): VersionVector {
+    const vector = new VersionVector(seen as Iterable<readonly [Origin, number]>);
+    if (seen.length < SEEN_MAX) return vector;
+    const earliest = Math.min(...seen.map(([, time]) => time));
+    for (const [origin] of this.#context.host.feeds.core.reader.claimed.seen.entries()) vector.raise(origin, earliest);
+    return vector;
   }
 }
 

@@ -1,7 +1,11 @@
 import { MARK_KEYS } from '../../../base/device-id.js';
+import type { ClientId } from '../../../base/ids.js';
 import { countBefore } from '../../../base/maps.js';
 import { iterable } from '../compaction/archive.js';
-import { type Write, withCausality } from '../write.js';
+import { stampsOf } from '../compaction/summary.js';
+import type { DeviceKnowledge } from '../messages/messages.js';
+import type { VersionVector } from '../version-vector.js';
+import { hasSameStamp, type Write, withCausality } from '../write.js';
 import { causalityOf } from './key-history.js';
 import { isOverruledByBase, overruled, overrules } from './overruling.js';
 import type { WriteLog } from './write-log.js';
@@ -12,14 +16,14 @@ import type { WriteLog } from './write-log.js';
  * them have arrived when the first is stable. If the first was compacted earlier, the compacted mark identifies them.
  */
 
-/** Appends a device's batch. `made` is when it was made, and `saw` has the accept time that it had of each key. */
+/** Appends a device's batch. `made` is the time at which it was made. */
 export function acceptOfDevice<Op, Value>(
   log: WriteLog<Op, Value>,
   writes: readonly Write<Op>[],
   made: number,
-  saw: ReadonlyMap<string, number>,
+  saw: DeviceKnowledge,
 ): void {
-  const placed = writes.map((write) => place(log, withCausality(write, { after: made }), saw.get(write.key) ?? 0));
+  const placed = writes.map((write) => place(log, withCausality(write, { after: made }), saw));
   log.append(placed);
   for (const write of placed) {
     const base = log.storage.base(write.key);
@@ -28,8 +32,9 @@ export function acceptOfDevice<Op, Value>(
 }
 
 /** Decides whether a write is overruled, and otherwise names the writes that its device knowingly overwrites. */
-function place<Op, Value>(log: WriteLog<Op, Value>, write: Write<Op>, saw: number): Write<Op> {
+function place<Op, Value>(log: WriteLog<Op, Value>, write: Write<Op>, { times, seen }: DeviceKnowledge): Write<Op> {
   const { key, client, operation, after = 0 } = write;
+  const saw = times.get(key) ?? 0;
   const { isBlind, isPatch } = log.rules.machine;
   if (key.startsWith(MARK_KEYS) || !(isBlind(operation) || isPatch(operation))) return write;
   const history = log.storage.history(key);
@@ -48,14 +53,28 @@ function place<Op, Value>(log: WriteLog<Op, Value>, write: Write<Op>, saw: numbe
       if (isChange && log.seen.includes(other) && takesEffect(at)) return overruled(write);
     }
   }
-  // An accept time that two writes share does not say which of them the device had.
-  const countUpTo = (time: number): number =>
-    countBefore(history.length, (at) => (history[at] as Write<Op>).acceptTime <= time);
-  const isAmbiguous = countUpTo(saw) - countUpTo(saw - 1) > 1;
-  const upTo = value === null ? Number.POSITIVE_INFINITY : saw - Number(isAmbiguous);
-  const known = base !== null && (base.acceptTime <= upTo || base.client === client) ? base : null;
-  const had = { base: known, history: history.slice(0, countUpTo(upTo)) };
-  return withCausality(write, causalityOf(had, log.seen, write, after, log.rules, takesEffect));
+  // Overwriting an absent key loses nothing.
+  if (value === null)
+    return withCausality(write, causalityOf({ base, history }, log.seen, write, after, log.rules, takesEffect));
+  // A write that arrived after the device's state may still precede `saw`, so the vector decides.
+  const hadBase = base === null || hasSeenBase(base, client, saw, seen);
+  const hasSeenCopy = (other: Write<Op>): boolean =>
+    log.histories.named(key, other.client, other.clientTime).writes.some((copy) => seen.includes(copy));
+  // Naming a later change by the base's origin would imply that the device had the base.
+  const impliesBase = (other: Write<Op>): boolean =>
+    !hadBase && other.origin === base.origin && !isBlind(other.operation);
+  const includes = (other: Write<Op>): boolean =>
+    log.seen.includes(other) && (seen.includes(other) || hasSeenCopy(other)) && !impliesBase(other);
+  const count = countBefore(history.length, (at) => (history[at] as Write<Op>).acceptTime <= saw);
+  const had = { base: hadBase ? base : null, history: history.slice(0, count) };
+  return withCausality(write, causalityOf(had, { includes }, write, after, log.rules, takesEffect));
+}
+
+/** True if a device had all writes of a base. It knows its own write before any state includes it. */
+function hasSeenBase<Op>(base: Write<Op>, client: ClientId, saw: number, seen: VersionVector): boolean {
+  const isOwn = base.client === client;
+  if (base.acceptTime > saw) return isOwn;
+  return stampsOf(base).every((stamp) => seen.includes(stamp) || (isOwn && hasSameStamp(stamp, base)));
 }
 
 /** Drops the batches that repeat the compacted operations of the device with this mark. */

@@ -489,7 +489,7 @@ const INHERITED_MAX = 32;
 /** Computes the causal metadata of a new blind write or patch, from the claimed writes that take effect. */
 export function causalityOf<Op, Value>(
   { base, history }: KeyEntry<Op>,
-  seen: VersionVector,
+  seen: { includes(write: Write<Op>): boolean },
   { client, operation }: Pick<Write<Op>, 'client' | 'operation'>,
   after: number,
   rules: KeyRules<Op, Value>,

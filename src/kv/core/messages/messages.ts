@@ -54,8 +54,16 @@ export interface BatchPart<Op> {
 export interface BatchRequest<Op> extends Pick<WriteRequest<Op>, 'client' | 'clientTime' | 'after' | 'needs'> {
   /** From 1 to BATCH_PARTS_MAX operations, each on a key of its own, of BATCH_BYTES_MAX bytes in all. */
   readonly parts: readonly BatchPart<Op>[];
-  /** Set for a device: by key, the accept time of the value that it had. `after` is when it made the batch. */
-  readonly saw?: ReadonlyMap<string, number>;
+  /** Set for a device. `after` is then the time at which it made the batch. */
+  readonly saw?: DeviceKnowledge;
+}
+
+/** The state on which a device made a batch. */
+export interface DeviceKnowledge {
+  /** By key, the accept time of the value that the device had; 0 if it had none. */
+  readonly times: ReadonlyMap<string, number>;
+  /** The version vector of that state. */
+  readonly seen: VersionVector;
 }
 
 export type WriteReply =

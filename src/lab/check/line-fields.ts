@@ -178,7 +178,15 @@ export const LINES: Readonly<Record<LineType, Fields>> = {
   },
   deviceResult: { fields: { at: moment, write: name, outcome: oneOf('resolved', 'rejected') } },
   deviceMessage: {
-    fields: { at: moment, device: name, replica: name, allowed: texts, writes: optional(texts), keys: optional(texts) },
+    fields: {
+      at: moment,
+      device: name,
+      replica: name,
+      allowed: texts,
+      writes: optional(texts),
+      id: optional(name),
+      keys: optional(texts),
+    },
   },
   deviceView: {
     fields: {

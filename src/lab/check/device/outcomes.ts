@@ -51,7 +51,6 @@ class OutcomeCheck {
     if (winner !== undefined) this.#checkAllowed(winner);
     else if (value !== undefined) return findings.violated('device-once', () => `no write explains ${key} = ${value}`);
     const deletes = parts.filter(([, [, kind]]) => kind === 'delete').map(([write]) => write);
-    const slackMs = 2 * (this.#store.clockErrorMs ?? Number.POSITIVE_INFINITY);
     const winners = winner === undefined ? deletes : [winner];
     for (const [write, [, kind, put]] of parts) {
       if (write === winner || !this.#isOwed(write) || (kind === 'delete' && winner === undefined)) continue;
@@ -61,7 +60,7 @@ class OutcomeCheck {
         const what = winner === undefined ? 'is absent' : `has the earlier ${describeWrite(winner)}`;
         findings.violated('device-later-wins', () => `${key} ${what}, in spite of ${describeWrite(write)}`);
       }
-      if (kind === 'put' && !parts.some(([other]) => other !== write && mayKnow(other, write, slackMs)))
+      if (kind === 'put' && !parts.some(([other]) => other !== write && mayKnow(other, write)))
         this.#checkListed(write, key, put);
     }
   }
@@ -146,9 +145,9 @@ function allowedSends({ sends, parts }: RecordedWrite): number {
   return sends.filter(({ allowed }) => parts.every(([key]) => isUnder(allowed, key))).length;
 }
 
-/** True if the author of `other` may have seen `write`, or a value with a later stamp, which a fast clock may issue earlier. */
-function mayKnow(other: RecordedWrite, write: RecordedWrite, slackMs: number): boolean {
-  const arrivedAt = (write.sends[0]?.at ?? write.at) - slackMs;
+/** True if the author of `other` may have seen `write`, or a later value of the key. */
+function mayKnow(other: RecordedWrite, write: RecordedWrite): boolean {
+  const arrivedAt = write.tab === undefined ? write.at : (write.sends[0]?.at ?? write.at);
   if (other.tab === undefined) return other.end >= arrivedAt;
   return other.informedAt >= arrivedAt || (other.by === write.by && other.end >= write.at);
 }

@@ -138,14 +138,19 @@ export class DeviceRecord {
   }
 
   /**
-   * True if a copy of the write's device also writes the key. Until the copies notice each other, the higher number wins
-   * between them, and no conflict is listed.
+   * True if a copy of the write's device also wrote the key, and replicas received both writes under one device ID.
+   * Between the two, the higher number wins, and no conflict is listed.
    */
   hasRival(write: RecordedWrite, key: string): boolean {
-    const isOfCopy = ({ by, tab }: RecordedWrite): boolean => tab !== undefined && this.wasCopied(by);
-    return (
-      isOfCopy(write) && this.keys.get(key)?.some(([other]) => other.tab !== write.tab && isOfCopy(other)) === true
-    );
+    // A device sends no write again under a new ID if a replica has accepted it.
+    const id = write.sends.at(-1)?.id;
+    if (id === undefined || !this.wasCopied(write.by)) return false;
+    const isRival = (other: RecordedWrite): boolean =>
+      other.sends.at(-1)?.id === id &&
+      other.tab !== write.tab &&
+      !this.#follows(other, write) &&
+      !this.#follows(write, other);
+    return this.keys.get(key)?.some(([other]) => isRival(other)) === true;
   }
 
   /**
@@ -156,6 +161,13 @@ export class DeviceRecord {
     const retired = new Set(this.#lifecycle.filter(({ event }) => event === 'retired').map(({ replica }) => replica));
     const isApart = retired.size > 1 || (this.#hasSmallLimits && this.happened(['absent']));
     return isApart && new Set(sends.map(({ replica }) => replica)).size > 1;
+  }
+
+  /** True if `later` was appended to the same storage as `earlier`, which was not replaced in between. */
+  #follows(later: RecordedWrite, earlier: RecordedWrite): boolean {
+    const isReplacement = ({ device, event, at }: DeviceLifeEvent): boolean =>
+      device === later.by && (event === 'copy' || event === 'restore') && at >= earlier.at && at <= later.end;
+    return later.by === earlier.by && later.at >= earlier.at && !this.lives.some(isReplacement);
   }
 
   #begin(event: DeviceWriteEvent, informedAt = Number.NEGATIVE_INFINITY): void {

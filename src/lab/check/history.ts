@@ -25,6 +25,8 @@ export interface Header {
   readonly retryWindow: number;
   /** The number of tombstones that a replica keeps after compaction. Default: 100,000. */
   readonly tombstonesMax?: number;
+  /** The number of writes that a replica keeps uncompacted while it has never had a peer. Default: 65,536. */
+  readonly aloneWritesMax?: number;
 }
 
 export type GuaranteeName = 'read-your-writes' | 'monotonic-reads' | 'writes-follow-reads' | 'monotonic-writes';

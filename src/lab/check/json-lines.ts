@@ -32,10 +32,14 @@ export class HistoryReader {
     const { type } = object;
     if (this.#header === null) {
       if (type !== 'history') throw this.#error('is not the header: the first line says {"type":"history", …}');
-      const { tieBreak, retryWindow, tombstonesMax } = this.#checked<Partial<Header>>(object, 'history');
+      const { tieBreak, retryWindow, tombstonesMax, aloneWritesMax } = this.#checked<Partial<Header>>(
+        object,
+        'history',
+      );
       this.#isOfGroup = tieBreak === undefined || retryWindow === undefined;
       this.#header = { type: 'history', version: 1, tieBreak: tieBreak ?? 'higher', retryWindow: retryWindow ?? 0 };
       if (tombstonesMax !== undefined) this.#header = { ...this.#header, tombstonesMax };
+      if (aloneWritesMax !== undefined) this.#header = { ...this.#header, aloneWritesMax };
       return null;
     }
     if (type === 'history') throw this.#error('is a second header: a file holds one history');

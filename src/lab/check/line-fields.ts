@@ -63,6 +63,7 @@ export const LINES: Readonly<Record<LineType, Fields>> = {
       tieBreak: optional(oneOf('higher', 'lower')),
       retryWindow: optional(time),
       tombstonesMax: optional(time),
+      aloneWritesMax: optional(time),
     },
   },
   session: {

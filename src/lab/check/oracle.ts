@@ -141,10 +141,15 @@ class Oracle {
   }
 }
 
+/** The number of writes that a replica without peers keeps uncompacted, unless the header says otherwise. */
+const ALONE_WRITES_MAX = 65_536;
+
 /** Checks that a tombstone is freed once it has been stable for long enough (invariant 8). */
 export function checkTombstones({ states, header }: Recording, findings: Findings): void {
   for (const state of states) {
     if (!state.final || state.stable === 0) continue;
+    // A replica that has never had a peer postpones its first compaction, so that it can join a cluster exactly.
+    if (state.isAlone && state.base === 0 && state.log.length <= (header.aloneWritesMax ?? ALONE_WRITES_MAX)) continue;
     // Compaction lags by two retry windows and runs at intervals. A tombstone that is one more window older is overdue.
     const limit = state.stable - 3 * header.retryWindow;
     for (const stamped of state.log) {

@@ -195,6 +195,7 @@ export class Recording {
       origin: this.origins.at(replica, incarnation),
       seen: this.origins.claims(event.seen),
       // `received` is omitted. An abandoned transfer leaves writes that no vector covers, so no check can rely on it.
+      isAlone: event.seen.every(([, of]) => of === replica),
       base,
       stable,
       log,

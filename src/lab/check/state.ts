@@ -6,6 +6,8 @@ export interface State {
   readonly at: number;
   readonly origin: Origin;
   readonly seen: Claims;
+  /** True if the version vector names no other replica. */
+  readonly isAlone: boolean;
   readonly base: number;
   readonly stable: number;
   readonly log: readonly StampedWrite[];

@@ -57,13 +57,14 @@ const CRASHED = { hash: '-', virtualMs: 0, rounds: null, operations: {}, faults:
 
 export const checkPlan: PlanChecker = (plan, ports) => {
   const { checksum, procedures = new DeterminismChecker(), onHistory, onMinute, onRan, makeDatabases } = ports;
-  const { tombstonesMax } = SIM_LIMITS[plan.limits].core;
+  const { tombstonesMax, aloneWritesMax } = SIM_LIMITS[plan.limits].core;
   const header: Header = {
     type: 'history',
     version: 1,
     tieBreak: plan.tieBreak,
     retryWindow: acceptTimeSpan(plan.clock, plan.retryWindowMs),
     ...(tombstonesMax === undefined ? {} : { tombstonesMax }),
+    ...(aloneWritesMax === undefined ? {} : { aloneWritesMax }),
   };
   // The checker takes each event as it comes, since keeping them all would cost more than checking them.
   const checker = new HistoryChecker(header, mergesOf(procedures));

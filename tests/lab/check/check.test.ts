@@ -239,7 +239,7 @@ const PLANTED: readonly (readonly [name: string, check: CheckName, story: Story,
     'deletes',
     story()
       .write('c', 'k', null, A1)
-      .state({ seen: [A1], stable: 100, log: [logged(A1, 'c:1', 'k', null)], final: true }),
+      .state({ seen: [A1, [0, 'b', 1]], stable: 100, log: [logged(A1, 'c:1', 'k', null)], final: true }),
     10,
   ],
   [
@@ -348,6 +348,17 @@ describe('the checkers, given a planted fault:', () => {
   for (const [name, check, planted, retryWindow] of PLANTED) {
     test(name, () => expect(planted.broken(retryWindow)).toEqual([check]));
   }
+
+  test('a tombstone at a replica without peers, once it has compacted or its log is full', () => {
+    const isOk = (base: number, aloneWritesMax: number): boolean => {
+      const { events } = story()
+        .write('c', 'k', null, A2)
+        .state({ seen: [A2], base, stable: 100, log: [logged(A2, 'c:1', 'k', null)], final: true });
+      const header = { type: 'history', version: 1, tieBreak: 'higher', retryWindow: 10, aloneWritesMax } as const;
+      return checkHistory({ header, events }).ok;
+    };
+    expect([isOk(0, 1), isOk(1, 1), isOk(0, 0)]).toEqual([true, false, false]);
+  });
 
   test('an increment that counts twice, or not at all', () => {
     const add = { change: 'increment' } as const;

@@ -34,6 +34,12 @@ function search(seeds: number, options: Partial<GenerateOptions>): string | null
 }
 
 describe('a run', () => {
+  test('of a single replica, which keeps its deletes in the log, passes all checks', () => {
+    const { violations, operations } = verdictOf(1, { replicas: 1, hours: 0.2, faults: [] });
+    expect(violations).toEqual([]);
+    expect(operations['accepted']).toBeGreaterThan(0);
+  });
+
   test('of another seed is another', () => {
     const seeds = searchLength('BARISTA_SIM_SEEDS', 2, 20);
     const hashes = Array.from({ length: seeds }, (_, seed) => run(seed).hash);

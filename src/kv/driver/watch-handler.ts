@@ -1,6 +1,7 @@
 import { BaristaError } from '../../base/errors.js';
 import type { ClientId } from '../../base/ids.js';
 import { type Done, fail, outcomeOf, type Refused } from '../../base/outcome.js';
+import { PrefixIndex } from '../../base/prefix-index.js';
 import type { Cancel } from '../../base/time.js';
 import type { WatchCursor, WatchReply, WatchRequest } from '../core/messages/watch.js';
 import type { Replica } from '../core/replica.js';
@@ -34,9 +35,7 @@ export class WatchHandler {
   /** The watches for which something may have arrived. */
   readonly #due = new Set<HeldWatch>();
   /** The other watches, by prefix. */
-  readonly #idle = new Map<string, Set<HeldWatch>>();
-  /** The number of these prefixes of each length. */
-  readonly #lengths = new Map<number, number>();
+  readonly #idle = new PrefixIndex<HeldWatch>();
   readonly #checkSoon: CoalescedTask;
 
   constructor(core: Core, parts: ReadContext) {
@@ -49,9 +48,10 @@ export class WatchHandler {
   /** Switches to another core. It may hold less, so each watch returns to the cursor of its request. */
   open(core: Core): void {
     this.#core = core;
-    core.reader.observe((key) => this.#changing(key));
+    core.reader.observe((key) => {
+      if (!this.#idle.isEmpty) this.#changing(key);
+    });
     this.#idle.clear();
-    this.#lengths.clear();
     for (const wait of this.#waiting) this.#wake(wait, wait.begun);
     this.changed();
   }
@@ -109,36 +109,19 @@ export class WatchHandler {
 
   /** Marks a watch as up to date. */
   #markIdle(wait: HeldWatch): void {
-    const { prefix } = wait.request;
     wait.from = null;
     this.#due.delete(wait);
-    const waits = this.#idle.get(prefix);
-    if (waits !== undefined) waits.add(wait);
-    else {
-      this.#idle.set(prefix, new Set([wait]));
-      this.#lengths.set(prefix.length, (this.#lengths.get(prefix.length) ?? 0) + 1);
-    }
-  }
-
-  #forgetIdle(prefix: string): void {
-    if (!this.#idle.delete(prefix)) return;
-    const left = (this.#lengths.get(prefix.length) ?? 1) - 1;
-    if (left === 0) this.#lengths.delete(prefix.length);
-    else this.#lengths.set(prefix.length, left);
+    this.#idle.add(wait.request.prefix, wait);
   }
 
   /** Wakes the watches of a key that is about to change. Their position is the current one of the replica. */
   #changing(key: string): void {
     let current: WatchCursor | null = null;
-    for (const length of this.#lengths.keys()) {
-      if (length > key.length) continue;
-      const prefix = key.slice(0, length);
-      const waits = this.#idle.get(prefix);
-      if (waits === undefined) continue;
+    this.#idle.forEachMatch(key, (wait) => {
       current ??= this.#core.reader.watches.standing;
-      for (const wait of waits) this.#wake(wait, current);
-      this.#forgetIdle(prefix);
-    }
+      this.#wake(wait, current);
+      this.#idle.delete(wait.request.prefix, wait);
+    });
   }
 
   #check(): void {
@@ -169,8 +152,7 @@ export class WatchHandler {
     wait.cancel();
     this.#waiting.delete(wait);
     this.#due.delete(wait);
-    const idle = this.#idle.get(prefix);
-    if (idle?.delete(wait) === true && idle.size === 0) this.#forgetIdle(prefix);
+    this.#idle.delete(prefix, wait);
     if (name !== null && this.#named.get(name) === wait) this.#named.delete(name);
     this.#answer(wait.done, reply, isShared);
   }

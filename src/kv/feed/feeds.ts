@@ -1,6 +1,7 @@
 import { BaristaError } from '../../base/errors.js';
 import { hashText } from '../../base/hash.js';
 import type { Done } from '../../base/outcome.js';
+import { PrefixIndex } from '../../base/prefix-index.js';
 import type { Cancel, Clock, Timers } from '../../base/time.js';
 import type { Replica } from '../core/replica.js';
 import type { KvOperation } from '../machine/kv.js';
@@ -29,9 +30,7 @@ export class Feeds {
   readonly settle: (done: Done<void>) => void;
   readonly #parts: FeedsParts;
   readonly #all = new Set<Feed>();
-  readonly #byPrefix = new Map<string, Set<Feed>>();
-  /** The number of these prefixes of each length. */
-  readonly #lengths = new Map<number, number>();
+  readonly #byPrefix = new PrefixIndex<Feed>();
   readonly #due = new Set<Feed>();
   readonly #awaitingClaims = new Set<Feed>();
   /** Null until the first feed, so that a replica without followers pays nothing. */
@@ -60,14 +59,7 @@ export class Feeds {
     const prefixes = request.wakeKey === undefined ? request.prefixes : [...request.prefixes, request.wakeKey];
     const feed: Feed = new Feed(request, core.reader.claimed, this.#recent, () => this.#remove(feed, prefixes));
     this.#all.add(feed);
-    for (const prefix of prefixes) {
-      const feeds = this.#byPrefix.get(prefix);
-      if (feeds !== undefined) feeds.add(feed);
-      else {
-        this.#byPrefix.set(prefix, new Set([feed]));
-        this.#lengths.set(prefix.length, (this.#lengths.get(prefix.length) ?? 0) + 1);
-      }
-    }
+    for (const prefix of prefixes) this.#byPrefix.add(prefix, feed);
     return feed;
   }
 
@@ -147,27 +139,19 @@ export class Feeds {
   #changing(key: string): void {
     if (this.#isQuiet) return;
     this.#recent?.add(key);
-    for (const length of this.#lengths.keys()) {
-      const feeds = length > key.length ? undefined : this.#byPrefix.get(key.slice(0, length));
-      for (const feed of feeds ?? []) {
-        feed.changing(key);
-        this.#due.add(feed);
-      }
-    }
+    this.#byPrefix.forEachMatch(key, this.#noteChange);
   }
+
+  readonly #noteChange = (feed: Feed, key: string): void => {
+    feed.changing(key);
+    this.#due.add(feed);
+  };
 
   #remove(feed: Feed, prefixes: readonly string[]): void {
     if (!this.#all.delete(feed)) return;
     this.#due.delete(feed);
     this.#awaitingClaims.delete(feed);
-    for (const prefix of prefixes) {
-      const feeds = this.#byPrefix.get(prefix);
-      if (feeds?.delete(feed) !== true || feeds.size > 0) continue;
-      this.#byPrefix.delete(prefix);
-      const left = (this.#lengths.get(prefix.length) ?? 1) - 1;
-      if (left === 0) this.#lengths.delete(prefix.length);
-      else this.#lengths.set(prefix.length, left);
-    }
+    for (const prefix of prefixes) this.#byPrefix.delete(prefix, feed);
   }
 }
 

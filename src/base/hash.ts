@@ -1,3 +1,6 @@
+/** The digests of entries are added modulo this number, so that their order does not matter. */
+export const DIGEST_MODULUS = 2 ** 48;
+
 /** Hashes a string to an integer from 0 to 2^53 - 1, the same on every machine (cyrb53, by bryc). Not cryptographic. */
 export function hashText(text: string): number {
   let high = 0xdeadbeef;

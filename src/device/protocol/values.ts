@@ -1,7 +1,7 @@
 import { bytesOf, textOf, utf8Length } from '../../base/byte-codec.js';
 import { hasControlCharacter } from '../../base/checks.js';
 import { BaristaError, type ErrorCode } from '../../base/errors.js';
-import { hashText } from '../../base/hash.js';
+import { DIGEST_MODULUS, hashText } from '../../base/hash.js';
 import { compareKeys } from '../../base/ids.js';
 import type { KvOperation } from '../../kv/machine/kv-operation.js';
 import { USER_BYTES_MAX } from './limits.js';
@@ -10,8 +10,6 @@ import type { Data, Entry, WireError, WireOperation } from './messages.js';
 declare function btoa(text: string): string;
 declare function atob(text: string): string;
 
-/** Digests are added modulo this number, as a feed adds them. */
-const DIGEST_MODULUS = 2 ** 48;
 /** JSON takes six characters for each of these. */
 // biome-ignore lint/suspicious/noControlCharactersInRegex: the pattern finds them
 const CONTROL = /[\0-\x08\x0b\x0c\x0e-\x1f]/;

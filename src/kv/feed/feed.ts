@@ -1,4 +1,5 @@
 import { BaristaError } from '../../base/errors.js';
+import { DIGEST_MODULUS } from '../../base/hash.js';
 import { compareKeys } from '../../base/ids.js';
 import { isRefused } from '../../base/outcome.js';
 import { isReservedKey, reservedPrefixOf } from '../../base/reserved-keys.js';
@@ -13,9 +14,6 @@ const EXAMINED_MAX = 4_096;
 const CHANGED_KEYS_MAX = 100_000;
 /** The estimated size of a change without its key and value. */
 const CHANGE_BYTES = 32;
-
-/** Digests are added modulo this number, so that their order does not matter. */
-export const DIGEST_MODULUS = 2 ** 48;
 
 export type Claimed = ClaimedState<KvOperation, Uint8Array>;
 export type FoundValue = ClaimedValue<Uint8Array>;

@@ -252,26 +252,30 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
   }
 
   write(request: Submission<KvOperation>, done: Done<WriteReply>): void {
-    const refusal = this.#outage.ofWrites ?? this.#gate.overload();
-    if (refusal !== null) return done(fail(refusal));
-    const reply = this.#replica.accept(request, this.#config.clock.now());
-    this.#gate.changed('own writes');
-    // Neighbours are notified before the flush, which may block this thread: their requests can arrive meanwhile.
-    if (reply.kind === 'accepted') this.#notifyNeighbours();
+    const reply = this.#stamp(request);
+    if (reply instanceof BaristaError) return done(fail(reply));
     this.#gate.answer(done, outcomeOf(reply));
     if (reply.kind === 'accepted') this.#answers.changed();
   }
 
   /** Like `write`, for a caller that waits for the flush itself. Returns the error, or null. */
   accept(request: Submission<KvOperation>): BaristaError | null {
+    const reply = this.#stamp(request);
+    if (reply instanceof BaristaError) return reply;
+    if (isRefused(reply)) return BaristaError.of(reply.code, reply.message);
+    this.#answers.changed();
+    return null;
+  }
+
+  /** Passes a write to the core. Returns an error instead during an outage or overload. */
+  #stamp(request: Submission<KvOperation>): WriteReply | Refused | BaristaError {
     const refusal = this.#outage.ofWrites ?? this.#gate.overload();
     if (refusal !== null) return refusal;
     const reply = this.#replica.accept(request, this.#config.clock.now());
-    if (isRefused(reply)) return BaristaError.of(reply.code, reply.message);
     this.#gate.changed('own writes');
-    this.#notifyNeighbours();
-    this.#answers.changed();
-    return null;
+    // Neighbours are notified before the flush, which may block this thread: their requests can arrive meanwhile.
+    if (reply.kind === 'accepted') this.#notifyNeighbours();
+    return reply;
   }
 
   authenticate(_request: AuthenticateRequest, done: Done<AuthenticateReply>): void {

@@ -29,6 +29,7 @@ const SLOW = [
   'tests/group/sqlite/torn-file.test.ts',
   'tests/hub/access.test.ts',
   'tests/hub/commands.test.ts',
+  'tests/hub/data-directories.test.ts',
   'tests/hub/postgres-kills.test.ts',
   'tests/hub/sites.test.ts',
   'tests/kv/storage/faulty-calls.test.ts',

@@ -324,6 +324,39 @@ describe('the storage', () => {
     expect(device.problems).toMatchObject([{ kind: 'unsure', writes: [{ key: 'unsent' }] }]);
   });
 
+  test('when it is erased before the first write, that write counts once', async () => {
+    const world = new World();
+    const [a] = await world.cluster('a');
+    const device = await world.device([a]);
+    await device.sync();
+    await device.storage.destroy();
+    await device.counters('n/').increment('sold');
+    await world.pass(1_000);
+    await device.sync();
+    expect([a.get('n/sold'), device.problems]).toEqual(['1', []]);
+  });
+
+  test('when it is erased just before a commit, later writes are still sent', async () => {
+    const world = new World();
+    const [a] = await world.cluster('a');
+    const storage = memoryStorage();
+    const { commit } = storage;
+    const device = await world.device([a], { storage });
+    await device.counters('n/').increment('sold');
+    await device.sync();
+    storage.commit = async (change) => {
+      storage.commit = commit;
+      await storage.destroy();
+      return commit(change);
+    };
+    a.put('menu', 'tea');
+    await world.pass(1_000);
+    await device.counters('n/').increment('sold', 10);
+    await world.pass(1_000);
+    await device.sync();
+    expect([a.get('n/sold'), device.problems]).toEqual(['11', []]);
+  });
+
   test('tabs that all sync count each write once', async () => {
     const world = new World();
     const [a] = await world.cluster('a');

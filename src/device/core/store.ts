@@ -56,6 +56,8 @@ export class Store {
   #checkpoint = 0;
   #garbage: readonly string[] = [];
   #reads = 0;
+  /** The `store` that is known to be erased. A commit that was in flight may have left its journal entry behind. */
+  #erased = '';
 
   constructor(storage: StoragePort, random: Random, events: StoreEvents) {
     this.#storage = storage;
@@ -158,10 +160,12 @@ export class Store {
 
   /** Appends a write, whose record is `text`, to the outbox. Calls are stored in their order. */
   *append(record: OutboxRecord, text: string): Task<number> {
-    const { outbox } = this;
+    const { outbox, meta } = this;
     const before = outbox.highest;
     const number = yield* until<number>((done) => this.#storage.append(text, done));
-    if (number === this.outbox.highest + 1 && outbox === this.outbox) {
+    // An erased storage numbers its writes from 1 again, so that number never proves that the storage is the same.
+    if (number === 1 && before > 0) this.#erased = meta.store;
+    if (number > 1 && number === this.outbox.highest + 1 && outbox === this.outbox) {
       const changed = new Set<string>();
       const { tag, made, at, after, seen, parts } = record;
       outbox.add({ number, length: text.length, tag, made, at, after, seen, parts }, changed);
@@ -185,9 +189,9 @@ export class Store {
       .filter(([sequence]) => sequence > known)
       .map((it) => [...it, parsed<JournalEntry>(it[1])] as const);
     const start = entries.findLastIndex(([, , { pages }]) => pages !== undefined);
-    const { store, format = FORMAT } = entries[start]?.[2].meta ?? {};
-    if (from !== 'continued' && (store === undefined || (from === 'same store' && store !== this.meta.store)))
-      return false;
+    const own = this.meta.store;
+    const { store = from === 'continued' ? own : undefined, format = FORMAT } = entries[start]?.[2].meta ?? {};
+    if (store === undefined || store === this.#erased || (from !== 'whole' && store !== own)) return false;
     if (format !== FORMAT) {
       const advice = 'Load the current version of the application.';
       throw new BaristaError('ERR_VERSION_MISMATCH', 'a later version of Barista has written the storage', { advice });

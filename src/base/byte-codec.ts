@@ -387,7 +387,7 @@ export class ByteReader {
   bytes(): Uint8Array {
     const length = this.number();
     const start = this.#take(length);
-    return this.#slab.copyOf(this.#bytes, start, length);
+    return length === 0 ? NO_BYTES : this.#slab.copyOf(this.#bytes, start, length);
   }
 
   /** Reads bytes without copying them. */

@@ -66,13 +66,16 @@ export function bodyOf(operation: KvOperation): Uint8Array {
   }
 }
 
+/** Shared, because every write that has lost its value decodes as a delete. */
+const DELETE: KvOperation = Object.freeze({ kind: 'delete' });
+
 function decode(kind: number, body: Uint8Array): KvOperation {
   switch (kind) {
     case KINDS.put:
       return { kind: 'put', value: body };
     case KINDS.delete:
       if (body.length > 0) break;
-      return { kind: 'delete' };
+      return DELETE;
     case KINDS.increment:
       return { kind: 'increment', by: numberFrom(body) };
     case KINDS.append:

@@ -10,6 +10,7 @@ import type { WriteLog } from './write-log.js';
  */
 export function answerRetry<Op, Value>(log: WriteLog<Op, Value>, request: Submission<Op>): WriteReply | Refused | null {
   const parts = partsOf(request);
+  if (!isBatch(request) && sameOrLater(log, request, request) === null) return null;
   const found = parts.map((part) => sameOrLater(log, request, part));
   const earlier = found.filter((write) => write !== null);
   if (earlier.length === 0) return null;

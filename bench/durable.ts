@@ -7,6 +7,7 @@ import { type ClientId, originOf, type ReplicaId } from '../src/base/ids.js';
 import { promised } from '../src/base/outcome.js';
 import { Replica } from '../src/kv/core/replica.js';
 import { FlushGate } from '../src/kv/driver/loop/flush-gate.js';
+import { DEFAULT_SETTINGS } from '../src/kv/driver/settings.js';
 import { type KvOperation, kvMachine, kvOperationCodec } from '../src/kv/machine/kv.js';
 import { DataDirectory } from '../src/kv/storage/node/data-directory.js';
 import { median, type Row, rateRow, report, seconds } from './measure.js';
@@ -37,10 +38,10 @@ function openLibrary(name: string) {
   const replica = new Replica({ origin: originOf('a' as ReplicaId, 1), terms, machine: kvMachine, storage });
   const gate = new FlushGate(
     storage,
-    65_536,
+    DEFAULT_SETTINGS,
     (run) => process.nextTick(run),
-    (error) => {
-      throw error;
+    (flushed) => {
+      if (!flushed.ok) throw flushed.error;
     },
   );
   let clientTime = Date.now() * 1_000;

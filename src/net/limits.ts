@@ -52,6 +52,12 @@ export const HELD_BYTES_MAX = 256 * 1024 * 1024;
 /** The size at which accumulated frames are sent before more are written. */
 export const BATCH_BYTES_MAX = 64 * 1024;
 
+/**
+ * The number of received frames after which the frames written so far are sent. With a fixed number of calls in flight,
+ * client and server then work at the same time; otherwise they would take turns.
+ */
+export const EARLY_FLUSH_FRAMES = 32;
+
 /** The size of the unsent replies of one connection at which the server stops reading from it. */
 export const UNSENT_REPLIES_BYTES_MAX = 1024 * 1024;
 

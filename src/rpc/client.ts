@@ -12,6 +12,7 @@ import { AdaptiveTimeout, FrameSplitter, Outbound } from '../net/frames.js';
 import {
   BATCH_BYTES_MAX,
   CALLS_IN_FLIGHT_MAX,
+  EARLY_FLUSH_FRAMES,
   FRAME_BYTES_MAX,
   LARGE_REQUEST_BYTES_MIN,
   QUICK_REPLY_MS_MAX,
@@ -402,7 +403,10 @@ class ClientSocket {
     this.#receiving = true;
     try {
       this.#splitter.push(bytes, length);
-      while (this.#nextFrame()) this.#events.onFrame(this.#reader);
+      for (let frames = 1; this.#nextFrame(); frames++) {
+        this.#events.onFrame(this.#reader);
+        if (frames === EARLY_FLUSH_FRAMES) this.outbound.flush();
+      }
       if (!this.#over) this.#events.onBytes(length, this.#splitter.hasPartialFrame);
     } finally {
       this.#receiving = false;

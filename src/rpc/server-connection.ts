@@ -13,6 +13,7 @@ import { FieldError, malformed } from '../net/field-error.js';
 import { FrameSplitter, Outbound, StallTimer } from '../net/frames.js';
 import {
   BATCH_BYTES_MAX,
+  EARLY_FLUSH_FRAMES,
   LINGER_MS_MAX,
   SERVED_CALLS_MAX,
   SERVED_ROWS_MAX,
@@ -47,12 +48,6 @@ const READ_BYTES = 64 * 1024;
 
 /** The number of calls that a connection serves before checking whether others are waiting. */
 const TURN_CALLS = 16;
-
-/**
- * The number of calls after which the first replies are sent without waiting for the rest. A client with a fixed number
- * of calls in flight then works while the server does; otherwise the two would take turns.
- */
-const EARLY_REPLY_CALLS = 32;
 
 interface ConnectionSettings {
   /** The table that holds the connection. */
@@ -249,7 +244,7 @@ export class ServerConnection implements Replier, TableEntry {
       while (!this.#isBlocked() && this.#nextFrame()) {
         served++;
         this.#serve();
-        if (served === EARLY_REPLY_CALLS) this.#outbound.flush();
+        if (served === EARLY_FLUSH_FRAMES) this.#outbound.flush();
         if (served % TURN_CALLS === 0 || this.#repliedBytes >= BATCH_BYTES_MAX) this.#askForTurn();
       }
     } catch (thrown) {

@@ -65,6 +65,8 @@ export interface ReplicaOptions extends DataOptions {
   readonly antiEntropyMs: number | null;
   /** The interval of heartbeats on idle links; absent: the default. */
   readonly heartbeatMs?: number | undefined;
+  /** See `DriverSettings`; absent: no limit. */
+  readonly blockingAnswersMax?: number;
   /** Sets the horizon of the cluster, in milliseconds; null: never. Absent: it is unchanged. */
   readonly horizonMs?: number | null | undefined;
   /** How long the content of an attachment is kept after its last reference is gone; absent: the default. */
@@ -216,6 +218,7 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
       antiEntropyMs,
       heartbeatMs: options.heartbeatMs ?? HEARTBEAT_MS,
       compactMs: antiEntropyMs === null ? null : COMPACT_PERIOD_MS,
+      blockingAnswersMax: options.blockingAnswersMax ?? DEFAULT_SETTINGS.blockingAnswersMax,
     },
     onShutdown: options.onShutdown,
   });

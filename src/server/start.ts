@@ -19,6 +19,8 @@ import { notifyServiceManager } from './service-manager.js';
 
 /** The time limit for a graceful shutdown. Docker kills a container after ten seconds. */
 const STOP_MS_MAX = 8_000;
+/** A server's clients are other processes, which send further requests during a flush. */
+const BLOCKING_ANSWERS_MAX = 16;
 
 /**
  * Runs a replica in this process, and resolves when it listens. By then it has announced its address, as one line of
@@ -121,6 +123,7 @@ async function run(
     listen: { host: options.host, port: options.port },
     peers: options.peers.map(({ id, host, port }) => ({ id: id as ReplicaId, address: { host, port } })),
     hasMaster: options.runId !== null,
+    blockingAnswersMax: BLOCKING_ANSWERS_MAX,
     procedures,
     log,
     ...(monitoring === null ? {} : { metrics: monitoring.meter }),

@@ -118,10 +118,9 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
     });
     this.#gate = new FlushGate(
       config.storage,
-      config.settings.heldAnswersMax,
+      config.settings,
       (run) => config.timers.soon(run),
       (flushed) => (flushed.ok ? this.#outage.flushed() : this.#outage.begin(flushed.error)),
-      config.settings.heldBytesMax,
       config.metrics,
     );
     this.#notices = new Notices({

@@ -36,6 +36,8 @@ export interface DriverSettings {
   readonly heldAnswersMax: number;
   /** The total size of those answers in bytes. An answer that would exceed it becomes ERR_OVERLOADED. */
   readonly heldBytesMax: number;
+  /** The most answers for which a flush may block the thread. With more, further requests are served meanwhile. */
+  readonly blockingAnswersMax: number;
 }
 
 export const DEFAULT_SETTINGS: DriverSettings = {
@@ -58,6 +60,7 @@ export const DEFAULT_SETTINGS: DriverSettings = {
   leavesCopies: false,
   heldAnswersMax: 65_536,
   heldBytesMax: 64 * 1024 * 1024,
+  blockingAnswersMax: Number.POSITIVE_INFINITY,
 };
 
 /** How often a running replica may be superseded before it concludes that another machine uses its id. */

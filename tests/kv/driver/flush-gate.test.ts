@@ -16,6 +16,8 @@ class SlowStorage {
   }
 }
 
+const LIMITS = { heldAnswersMax: 3, heldBytesMax: Number.POSITIVE_INFINITY, blockingAnswersMax: 2 };
+
 describe('the flush gate', () => {
   let storage: SlowStorage;
   let gate: FlushGate;
@@ -37,7 +39,7 @@ describe('the flush gate', () => {
     failures = [];
     turn = [];
     const soon = (run: () => void): void => void turn.push(run);
-    gate = new FlushGate(storage, 3, soon, (flushed) => flushed.ok || failures.push(flushed.error.code));
+    gate = new FlushGate(storage, LIMITS, soon, (flushed) => flushed.ok || failures.push(flushed.error.code));
     answers = [];
   });
 
@@ -67,13 +69,23 @@ describe('the flush gate', () => {
     expect(storage.awaited).toEqual([false, true, false]);
   });
 
+  test('lets a flush block only while few answers wait for it', () => {
+    for (const count of [2, 3]) {
+      storage.dirty = true;
+      gate.changed('own writes');
+      for (let i = 0; i < count; i++) answer('a');
+      endTurn();
+      storage.flushes.pop()?.(succeed(undefined));
+    }
+    expect(storage.awaited).toEqual([true, false]);
+  });
+
   test('has no room beyond the limit on pending bytes, until the next flush', () => {
     gate = new FlushGate(
       storage,
-      3,
+      { ...LIMITS, heldBytesMax: 10 },
       (run) => void turn.push(run),
       () => undefined,
-      10,
     );
     const hold = (name: string, bytes: number): void =>
       gate.answer(

@@ -10,6 +10,13 @@ interface Flushable {
   flush(done: Done<void>, isAwaited: boolean): void;
 }
 
+/** See `DriverSettings`. */
+interface GateLimits {
+  readonly heldAnswersMax: number;
+  readonly heldBytesMax: number;
+  readonly blockingAnswersMax: number;
+}
+
 /**
  * The unflushed changes that an answer waits for: all, those to the replica's vector, metadata and own writes
  * (`claims`), or only its own writes.
@@ -21,10 +28,9 @@ const RANK: Readonly<Record<Rest, number>> = { anything: 0, claims: 1, 'own writ
 /** Holds every answer until the changes that it depends on are durable. One flush serves them all (group commit). */
 export class FlushGate {
   readonly #storage: Flushable;
-  readonly #heldMax: number;
+  readonly #limits: GateLimits;
   readonly #soon: (run: () => void) => void;
   readonly #onFlushed: (flushed: Outcome<void>) => void;
-  readonly #heldBytesMax: number;
   #heldBytes = 0;
   #held: ((flushed: Outcome<void>) => void)[] = [];
   #flushing = false;
@@ -39,16 +45,14 @@ export class FlushGate {
   /** `soon` defers a flush past the pending inputs. `onFlushed` is called after each flush, before the answers. */
   constructor(
     storage: Flushable,
-    heldMax: number,
+    limits: GateLimits,
     soon: (run: () => void) => void,
     onFlushed: (flushed: Outcome<void>) => void,
-    heldBytesMax = Number.POSITIVE_INFINITY,
     metrics?: Metrics,
   ) {
     this.#metrics = metrics;
-    this.#heldBytesMax = heldBytesMax;
     this.#storage = storage;
-    this.#heldMax = heldMax;
+    this.#limits = limits;
     this.#soon = soon;
     this.#onFlushed = onFlushed;
   }
@@ -69,7 +73,7 @@ export class FlushGate {
       if (!this.#flushing && this.#storage.dirty) this.#flushSoon();
       return;
     }
-    if (bytes > 0 && this.#heldBytes + bytes > this.#heldBytesMax) {
+    if (bytes > 0 && this.#heldBytes + bytes > this.#limits.heldBytesMax) {
       return done(fail(new BaristaError('ERR_OVERLOADED', `${this.#heldBytes} bytes already wait for the storage`)));
     }
     this.#heldBytes += bytes;
@@ -88,7 +92,7 @@ export class FlushGate {
 
   /** The error for a new call while too many answers wait; null if there is room. */
   overload(): BaristaError | null {
-    if (this.#held.length < this.#heldMax) return null;
+    if (this.#held.length < this.#limits.heldAnswersMax) return null;
     return new BaristaError('ERR_OVERLOADED', `${this.#held.length} answers already wait for the storage`);
   }
 
@@ -105,7 +109,7 @@ export class FlushGate {
     this.#inFlight = this.#changed;
     this.#changed = -1;
     // A client waits for the disk if it wrote something. Writes that a neighbour holds too can be read meanwhile.
-    const isAwaited = this.#inFlight >= RANK['own writes'];
+    const isAwaited = this.#inFlight >= RANK['own writes'] && held.length <= this.#limits.blockingAnswersMax;
     this.#storage.flush((flushed) => {
       this.#flushing = false;
       this.#inFlight = -1;

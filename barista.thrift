@@ -1714,6 +1714,19 @@ struct ChangeReply {
   3: optional FaultyChange fault
 }
 
+/** Independent requests in one message. Each gets its own log entry and index. */
+struct ChangeManyRequest {
+  /** At most 128. */
+  1: required list<ChangeRequest> requests
+  /** The timeout in milliseconds. It replaces those of the requests. */
+  2: required i32 budgetMs
+}
+
+struct ChangeManyReply {
+  /** The replies up to the first request that failed. Resend the other requests to learn their results. */
+  1: required list<ChangeReply> replies
+}
+
 /** Opens a session, or changes its timeout. The session expires after that long without a heartbeat. */
 struct SessionRequest {
   1: required string client
@@ -1821,6 +1834,8 @@ struct WatchNodesReply {
 
 service Tree {
   ChangeReply change(1: ChangeRequest request) throws (1: Failure failure)
+  /** Since 0.2.0. Like one `change` for each request, in order. Fails only if all of them fail. */
+  ChangeManyReply changeMany(1: ChangeManyRequest request) throws (1: Failure failure)
   ChangeReply openSession(1: SessionRequest request) throws (1: Failure failure)
   /** Sends a heartbeat for a session. */
   EmptyMessage keepSession(1: SessionClient request) throws (1: Failure failure)

@@ -36,6 +36,8 @@ import { bool, type Codec, list, mapped, nullable, optional, recordOf, required,
 import { failure } from './failure-codec.js';
 import { backupChunk, backupRequest } from './group/backup-codec.js';
 import {
+  changeManyReply,
+  changeManyRequest,
   changeReply,
   changeRequest,
   endSession,
@@ -453,6 +455,7 @@ export const METHODS = {
     attachments.checkAttachmentsReply,
   ),
   change: method('agree', 'Tree', 'change', changeRequest, changeReply),
+  changeMany: method('changeMany', 'Tree', 'changeMany', changeManyRequest, changeManyReply),
   openSession: method('agree', 'Tree', 'openSession', sessionRequest, changeReply),
   endSession: method('agree', 'Tree', 'endSession', endSession, changeReply),
   keepSession: method('keepSession', 'Tree', 'keepSession', sessionClient, empty),

@@ -5,7 +5,7 @@ import type { GroupCalls } from '../../group/host/calls.js';
 import type { Deadline } from '../session/arguments.js';
 import type { Ask, Route } from '../session/route.js';
 
-type BudgetedName = 'agree' | 'readNode' | 'watchNodes' | 'keepSession' | 'sql' | 'sqlDatabases';
+type BudgetedName = 'agree' | 'changeMany' | 'readNode' | 'watchNodes' | 'keepSession' | 'sql' | 'sqlDatabases';
 
 export interface GroupAskOptions<Reply> extends GroupRules<Reply> {
   readonly deadline: Deadline;

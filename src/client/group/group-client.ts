@@ -2,6 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { checkValue } from '../../base/checks.js';
 import { BaristaError } from '../../base/errors.js';
 import {
+  type ChangeCommand,
   NAMES_MAX,
   type NodeReply,
   type NodeRequest,
@@ -27,6 +28,7 @@ import { TIMEOUT_MS } from '../session/limits.js';
 import type { Route } from '../session/route.js';
 import type { ValueCodec } from '../session/value-codec.js';
 import type { GroupCallOptions } from './call-options.js';
+import { ChangeSender } from './change-sender.js';
 import { checkConsistency } from './check-consistency.js';
 import { ClientTimes } from './client-times.js';
 import type {
@@ -84,10 +86,12 @@ export class GroupClient {
   readonly check: () => void;
   readonly hasSession: boolean;
   #times = new ClientTimes();
+  readonly changes: ChangeSender;
 
   constructor(id: string, route: Route, session: { readonly check: () => void } | null = null) {
     this.#id = id;
     this.route = route;
+    this.changes = new ChangeSender(route);
     this.hasSession = session !== null;
     this.check = session?.check ?? (() => undefined);
   }
@@ -105,6 +109,7 @@ export class GroupClient {
     try {
       // Each attempt sets the budget in a copy, which is much faster if the field exists.
       const command = { client: this.#id, clientTime, answered: times.answered, action, budgetMs: 0 };
+      if (action.kind === 'change') return await this.changes.send(what, command as ChangeCommand, deadline);
       return await askMembers(this.route, 'agree', command, { what, deadline });
     } finally {
       times.end(clientTime);

@@ -143,6 +143,7 @@ class LiveSession implements GroupSession {
 
   async #closeInGroup(): Promise<void> {
     if (this.#timer !== null) clearTimeout(this.#timer);
+    this.#client.changes.flush();
     const action = { kind: 'end' } as const;
     const request = { client: this.id, clientTime: 0, answered: 0, action };
     const deadline = new Deadline(Math.min(this.#ttlMs, TIMEOUT_MS), undefined);

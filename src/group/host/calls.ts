@@ -21,6 +21,20 @@ export interface ProposeRequest {
   readonly budgetMs: number;
 }
 
+/** A command that changes the tree or the keys. */
+export interface ChangeCommand extends Omit<ProposeRequest, 'action'> {
+  readonly action: Extract<ClientAction, { readonly kind: 'change' }>;
+}
+
+/** The most commands in one message. */
+export const MESSAGE_COMMANDS_MAX = 128;
+
+/** Independent commands in one message. `budgetMs` replaces their own. */
+export interface ChangeManyRequest {
+  readonly commands: readonly ChangeCommand[];
+  readonly budgetMs: number;
+}
+
 /** The most names in one reply. */
 export const NAMES_MAX = 1_000_000;
 
@@ -313,6 +327,7 @@ type Call<Request, Reply> = readonly [Request, Reply];
 /** Every group call, with its request and its reply. Any member accepts client calls. */
 export interface GroupCalls {
   readonly agree: Call<ProposeRequest, Answer>;
+  readonly changeMany: Call<ChangeManyRequest, readonly Answer[]>;
   readonly keepSession: Call<{ readonly client: string; readonly budgetMs: number }, void>;
   readonly readNode: Call<NodeRequest, NodeReply>;
   readonly watchNodes: Call<WatchNodesRequest, Events>;
@@ -365,6 +380,7 @@ const refuse = (_: unknown, done: Done<never>): void =>
 /** The handlers of a replica that has no group. */
 export const NO_GROUP: GroupService = {
   agree: refuse,
+  changeMany: refuse,
   keepSession: refuse,
   readNode: refuse,
   watchNodes: refuse,

@@ -21,6 +21,7 @@ import { BackupSource, type PostgresBackupSource } from './backup-source.js';
 import {
   type BackupChunk,
   type BackupRequest,
+  type ChangeManyRequest,
   DORMANT_ADVICE,
   type DormantState,
   type GroupMember,
@@ -44,6 +45,7 @@ import {
   type SqlRequest,
   type WatchNodesRequest,
 } from './calls.js';
+import { changeMany } from './change-many.js';
 import { dormantStateOf, resumedIdentity, resumedRecords } from './dormant.js';
 import type { Events } from './events.js';
 import { GROUP_LIMITS, GroupHost, type GroupLimits } from './host.js';
@@ -532,6 +534,10 @@ export class ServedGroup implements GroupService {
       if (error === null) host.propose(admitted.value, command.budgetMs, done);
       else done(fail(error));
     });
+  }
+
+  changeMany(request: ChangeManyRequest, done: Done<readonly Answer[]>, principal?: Principal): void {
+    changeMany(request, (command, answered) => this.agree(command, answered, principal), done);
   }
 
   keepSession({ client, budgetMs }: { readonly client: string; readonly budgetMs: number }, done: Done<void>): void {

@@ -1,4 +1,5 @@
 import type {
+  ChangeManyRequest,
   DormantState,
   GroupMember,
   GroupStatus,
@@ -16,7 +17,7 @@ import type {
   ResumeRequest,
   WatchNodesRequest,
 } from '../../group/host/calls.js';
-import { NAMES_MAX } from '../../group/host/calls.js';
+import { MESSAGE_COMMANDS_MAX, NAMES_MAX } from '../../group/host/calls.js';
 import type { Events, WatchedEvent } from '../../group/host/events.js';
 import type { Space } from '../../group/machine/group-codec.js';
 import type { Answer } from '../../group/machine/group-state.js';
@@ -218,6 +219,15 @@ export const changeReply: Codec<Answer> = structOf<Answer>('ChangeReply')
   .required(2, 'nodes', list(changedNode), ({ result }) => (result.kind === 'changed' ? result.nodes : []))
   .optional(3, 'fault', faultyChange, ({ result }) => (result.kind === 'fault' ? result : null))
   .build((index, nodes, fault) => ({ index, result: fault ?? { kind: 'changed', nodes } }));
+
+export const changeManyRequest: Codec<ChangeManyRequest> = structOf<ChangeManyRequest>('ChangeManyRequest')
+  .required(1, 'requests', list(changeRequest, MESSAGE_COMMANDS_MAX), (request) => request.commands)
+  .required(2, 'budgetMs', milliseconds, (request) => request.budgetMs)
+  .build((commands, budgetMs) => ({ commands, budgetMs }));
+
+export const changeManyReply: Codec<readonly Answer[]> = structOf<readonly Answer[]>('ChangeManyReply')
+  .required(1, 'replies', list(changeReply, MESSAGE_COMMANDS_MAX), (answers) => answers)
+  .build((answers) => answers);
 
 export const nodeRequest: Codec<NodeRequest> = structOf<NodeRequest>('NodeRequest')
   .required(1, 'space', space, (request) => request.space)

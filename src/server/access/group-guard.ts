@@ -23,6 +23,7 @@ export interface GuardedGroup extends GroupService {
  */
 const MEMBER_CALLS: ReadonlySet<GroupCallName> = new Set([
   'agree',
+  'changeMany',
   'keepSession',
   'readNode',
   'watchNodes',

@@ -1,4 +1,4 @@
-import type { GroupCallName, GroupCalls } from '../../group/host/calls.js';
+import type { GroupCallName, GroupCalls, ProposeRequest } from '../../group/host/calls.js';
 import type { Space } from '../../group/machine/group-codec.js';
 import type { NodeChange } from '../../group/machine/nodes.js';
 import { type CallName, partsOf, type RequestOf } from '../../kv/core/calls.js';
@@ -67,13 +67,16 @@ export type EphemeralNodes = (client: string) => Iterable<string>;
 
 type GroupNeeds<Request> = (request: Request, ephemeral: EphemeralNodes) => readonly Need[] | null;
 
+/** Readers see the id of a session in its nodes. Ending it, or shortening its timeout, deletes all of them. */
+function toPropose({ client, action }: ProposeRequest, ephemeral: EphemeralNodes): readonly Need[] {
+  if (action.kind !== 'change') return Array.from(ephemeral(client), toWriteNode);
+  return [...action.changes.map((change) => toChange(action.space, change)), ...toUseSession(ephemeral(client))];
+}
+
 /** The same for calls about a group; null: no user may make the call. For prefixes, paths and database names count as keys. */
 const NEEDS_IN_GROUP: { readonly [Name in GroupCallName]: GroupNeeds<GroupCalls[Name][0]> } = {
-  // Readers see the id of a session in its nodes. Ending it, or shortening its timeout, deletes all of them.
-  agree: ({ client, action }, ephemeral) =>
-    action.kind === 'change'
-      ? [...action.changes.map((change) => toChange(action.space, change)), ...toUseSession(ephemeral(client))]
-      : Array.from(ephemeral(client), toWriteNode),
+  agree: toPropose,
+  changeMany: ({ commands }, ephemeral) => commands.flatMap((command) => toPropose(command, ephemeral)),
   keepSession: ({ client }, ephemeral) => toUseSession(ephemeral(client)),
   // The reply has the names of the children.
   readNode: ({ space, path }) => [inSpace(space, path, need('read', { prefix: path }))],

@@ -17,6 +17,9 @@ test('keys expire only after the last member is upgraded, and keep their time to
     const page = await keys.list('p/', { values: true, after: 'p/1', limit: 1 });
     expect(page).toMatchObject({ entries: [{ value: 'p/2' }], next: 'p/2' });
     await expect(keys.put('lease', 'v', DAY)).rejects.toMatchObject({ code: 'ERR_PROTOCOL' });
+    // These members cannot take several changes in one message.
+    const concurrent = await Promise.all(Array.from({ length: 300 }, () => keys.put('busy', 'v', SLOW)));
+    expect(concurrent.map(({ version }) => version)).toEqual(concurrent.map((_, i) => i + 1));
   });
   for (const id of IDS) {
     await site.stop([id]);

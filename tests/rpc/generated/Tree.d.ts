@@ -166,6 +166,8 @@ import ChangeRequest = ttypes.ChangeRequest
 import ChangedNode = ttypes.ChangedNode
 import FaultyChange = ttypes.FaultyChange
 import ChangeReply = ttypes.ChangeReply
+import ChangeManyRequest = ttypes.ChangeManyRequest
+import ChangeManyReply = ttypes.ChangeManyReply
 import SessionRequest = ttypes.SessionRequest
 import SessionClient = ttypes.SessionClient
 import NodeRequest = ttypes.NodeRequest
@@ -220,6 +222,16 @@ declare class Client {
 
     change(request: ChangeRequest, callback?: (error: ttypes.Failure, response: ChangeReply)=>void): void;
 
+    /**
+     * Since 0.2.0. Like one `change` for each request, in order. Fails only if all of them fail.
+     */
+    changeMany(request: ChangeManyRequest): Promise<ChangeManyReply>;
+
+    /**
+     * Since 0.2.0. Like one `change` for each request, in order. Fails only if all of them fail.
+     */
+    changeMany(request: ChangeManyRequest, callback?: (error: ttypes.Failure, response: ChangeManyReply)=>void): void;
+
     openSession(request: SessionRequest): Promise<ChangeReply>;
 
     openSession(request: SessionRequest, callback?: (error: ttypes.Failure, response: ChangeReply)=>void): void;
@@ -253,6 +265,7 @@ declare class Processor {
   constructor(handler: object);
   process(input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_change(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
+    process_changeMany(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_openSession(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_keepSession(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_endSession(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;

@@ -1702,6 +1702,22 @@ declare class ChangeReply {
   }
 
 /**
+ * Independent requests in one message. Each gets its own log entry and index.
+ */
+declare class ChangeManyRequest {
+    public requests: ChangeRequest[];
+    public budgetMs: number;
+
+      constructor(args?: { requests: ChangeRequest[]; budgetMs: number; });
+  }
+
+declare class ChangeManyReply {
+    public replies: ChangeReply[];
+
+      constructor(args?: { replies: ChangeReply[]; });
+  }
+
+/**
  * Opens a session, or changes its timeout. The session expires after that long without a heartbeat.
  */
 declare class SessionRequest {

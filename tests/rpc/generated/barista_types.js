@@ -14267,6 +14267,161 @@ const ChangeReply = module.exports.ChangeReply = class {
   }
 
 };
+const ChangeManyRequest = module.exports.ChangeManyRequest = class {
+  constructor(args) {
+    this.requests = null;
+    this.budgetMs = null;
+    if (args) {
+      if (args.requests !== undefined && args.requests !== null) {
+        this.requests = Thrift.copyList(args.requests, [ttypes.ChangeRequest]);
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field requests is unset!');
+      }
+      if (args.budgetMs !== undefined && args.budgetMs !== null) {
+        this.budgetMs = args.budgetMs;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field budgetMs is unset!');
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.LIST) {
+          this.requests = [];
+          const _rtmp3386 = input.readListBegin();
+          const _size385 = _rtmp3386.size || 0;
+          for (let _i387 = 0; _i387 < _size385; ++_i387) {
+            let elem388 = null;
+            elem388 = new ttypes.ChangeRequest();
+            elem388.read(input);
+            this.requests.push(elem388);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 2:
+        if (ftype == Thrift.Type.I32) {
+          this.budgetMs = input.readI32();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('ChangeManyRequest');
+    if (this.requests !== null && this.requests !== undefined) {
+      output.writeFieldBegin('requests', Thrift.Type.LIST, 1);
+      output.writeListBegin(Thrift.Type.STRUCT, this.requests.length);
+      for (let iter389 in this.requests) {
+        if (this.requests.hasOwnProperty(iter389)) {
+          iter389 = this.requests[iter389];
+          iter389.write(output);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    if (this.budgetMs !== null && this.budgetMs !== undefined) {
+      output.writeFieldBegin('budgetMs', Thrift.Type.I32, 2);
+      output.writeI32(this.budgetMs);
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
+const ChangeManyReply = module.exports.ChangeManyReply = class {
+  constructor(args) {
+    this.replies = null;
+    if (args) {
+      if (args.replies !== undefined && args.replies !== null) {
+        this.replies = Thrift.copyList(args.replies, [ttypes.ChangeReply]);
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field replies is unset!');
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.LIST) {
+          this.replies = [];
+          const _rtmp3391 = input.readListBegin();
+          const _size390 = _rtmp3391.size || 0;
+          for (let _i392 = 0; _i392 < _size390; ++_i392) {
+            let elem393 = null;
+            elem393 = new ttypes.ChangeReply();
+            elem393.read(input);
+            this.replies.push(elem393);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 0:
+          input.skip(ftype);
+          break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('ChangeManyReply');
+    if (this.replies !== null && this.replies !== undefined) {
+      output.writeFieldBegin('replies', Thrift.Type.LIST, 1);
+      output.writeListBegin(Thrift.Type.STRUCT, this.replies.length);
+      for (let iter394 in this.replies) {
+        if (this.replies.hasOwnProperty(iter394)) {
+          iter394 = this.replies[iter394];
+          iter394.write(output);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
 const SessionRequest = module.exports.SessionRequest = class {
   constructor(args) {
     this.client = null;
@@ -14876,12 +15031,12 @@ const NodeReply = module.exports.NodeReply = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.children = [];
-          const _rtmp3386 = input.readListBegin();
-          const _size385 = _rtmp3386.size || 0;
-          for (let _i387 = 0; _i387 < _size385; ++_i387) {
-            let elem388 = null;
-            elem388 = input.readString();
-            this.children.push(elem388);
+          const _rtmp3396 = input.readListBegin();
+          const _size395 = _rtmp3396.size || 0;
+          for (let _i397 = 0; _i397 < _size395; ++_i397) {
+            let elem398 = null;
+            elem398 = input.readString();
+            this.children.push(elem398);
           }
           input.readListEnd();
         } else {
@@ -14905,13 +15060,13 @@ const NodeReply = module.exports.NodeReply = class {
         case 10:
         if (ftype == Thrift.Type.LIST) {
           this.nodes = [];
-          const _rtmp3390 = input.readListBegin();
-          const _size389 = _rtmp3390.size || 0;
-          for (let _i391 = 0; _i391 < _size389; ++_i391) {
-            let elem392 = null;
-            elem392 = new ttypes.ListedNode();
-            elem392.read(input);
-            this.nodes.push(elem392);
+          const _rtmp3400 = input.readListBegin();
+          const _size399 = _rtmp3400.size || 0;
+          for (let _i401 = 0; _i401 < _size399; ++_i401) {
+            let elem402 = null;
+            elem402 = new ttypes.ListedNode();
+            elem402.read(input);
+            this.nodes.push(elem402);
           }
           input.readListEnd();
         } else {
@@ -14962,10 +15117,10 @@ const NodeReply = module.exports.NodeReply = class {
     if (this.children !== null && this.children !== undefined) {
       output.writeFieldBegin('children', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRING, this.children.length);
-      for (let iter393 in this.children) {
-        if (this.children.hasOwnProperty(iter393)) {
-          iter393 = this.children[iter393];
-          output.writeString(iter393);
+      for (let iter403 in this.children) {
+        if (this.children.hasOwnProperty(iter403)) {
+          iter403 = this.children[iter403];
+          output.writeString(iter403);
         }
       }
       output.writeListEnd();
@@ -14984,10 +15139,10 @@ const NodeReply = module.exports.NodeReply = class {
     if (this.nodes !== null && this.nodes !== undefined) {
       output.writeFieldBegin('nodes', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRUCT, this.nodes.length);
-      for (let iter394 in this.nodes) {
-        if (this.nodes.hasOwnProperty(iter394)) {
-          iter394 = this.nodes[iter394];
-          iter394.write(output);
+      for (let iter404 in this.nodes) {
+        if (this.nodes.hasOwnProperty(iter404)) {
+          iter404 = this.nodes[iter404];
+          iter404.write(output);
         }
       }
       output.writeListEnd();
@@ -15266,13 +15421,13 @@ const WatchNodesReply = module.exports.WatchNodesReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.events = [];
-          const _rtmp3396 = input.readListBegin();
-          const _size395 = _rtmp3396.size || 0;
-          for (let _i397 = 0; _i397 < _size395; ++_i397) {
-            let elem398 = null;
-            elem398 = new ttypes.NodeEvent();
-            elem398.read(input);
-            this.events.push(elem398);
+          const _rtmp3406 = input.readListBegin();
+          const _size405 = _rtmp3406.size || 0;
+          for (let _i407 = 0; _i407 < _size405; ++_i407) {
+            let elem408 = null;
+            elem408 = new ttypes.NodeEvent();
+            elem408.read(input);
+            this.events.push(elem408);
           }
           input.readListEnd();
         } else {
@@ -15314,10 +15469,10 @@ const WatchNodesReply = module.exports.WatchNodesReply = class {
     if (this.events !== null && this.events !== undefined) {
       output.writeFieldBegin('events', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.events.length);
-      for (let iter399 in this.events) {
-        if (this.events.hasOwnProperty(iter399)) {
-          iter399 = this.events[iter399];
-          iter399.write(output);
+      for (let iter409 in this.events) {
+        if (this.events.hasOwnProperty(iter409)) {
+          iter409 = this.events[iter409];
+          iter409.write(output);
         }
       }
       output.writeListEnd();
@@ -15706,12 +15861,12 @@ const PostgresState = module.exports.PostgresState = class {
         case 13:
         if (ftype == Thrift.Type.LIST) {
           this.pendingRestart = [];
-          const _rtmp3401 = input.readListBegin();
-          const _size400 = _rtmp3401.size || 0;
-          for (let _i402 = 0; _i402 < _size400; ++_i402) {
-            let elem403 = null;
-            elem403 = input.readString();
-            this.pendingRestart.push(elem403);
+          const _rtmp3411 = input.readListBegin();
+          const _size410 = _rtmp3411.size || 0;
+          for (let _i412 = 0; _i412 < _size410; ++_i412) {
+            let elem413 = null;
+            elem413 = input.readString();
+            this.pendingRestart.push(elem413);
           }
           input.readListEnd();
         } else {
@@ -15728,12 +15883,12 @@ const PostgresState = module.exports.PostgresState = class {
         case 15:
         if (ftype == Thrift.Type.LIST) {
           this.voters = [];
-          const _rtmp3405 = input.readListBegin();
-          const _size404 = _rtmp3405.size || 0;
-          for (let _i406 = 0; _i406 < _size404; ++_i406) {
-            let elem407 = null;
-            elem407 = input.readI64();
-            this.voters.push(elem407);
+          const _rtmp3415 = input.readListBegin();
+          const _size414 = _rtmp3415.size || 0;
+          for (let _i416 = 0; _i416 < _size414; ++_i416) {
+            let elem417 = null;
+            elem417 = input.readI64();
+            this.voters.push(elem417);
           }
           input.readListEnd();
         } else {
@@ -15814,10 +15969,10 @@ const PostgresState = module.exports.PostgresState = class {
     if (this.pendingRestart !== null && this.pendingRestart !== undefined) {
       output.writeFieldBegin('pendingRestart', Thrift.Type.LIST, 13);
       output.writeListBegin(Thrift.Type.STRING, this.pendingRestart.length);
-      for (let iter408 in this.pendingRestart) {
-        if (this.pendingRestart.hasOwnProperty(iter408)) {
-          iter408 = this.pendingRestart[iter408];
-          output.writeString(iter408);
+      for (let iter418 in this.pendingRestart) {
+        if (this.pendingRestart.hasOwnProperty(iter418)) {
+          iter418 = this.pendingRestart[iter418];
+          output.writeString(iter418);
         }
       }
       output.writeListEnd();
@@ -15831,10 +15986,10 @@ const PostgresState = module.exports.PostgresState = class {
     if (this.voters !== null && this.voters !== undefined) {
       output.writeFieldBegin('voters', Thrift.Type.LIST, 15);
       output.writeListBegin(Thrift.Type.I64, this.voters.length);
-      for (let iter409 in this.voters) {
-        if (this.voters.hasOwnProperty(iter409)) {
-          iter409 = this.voters[iter409];
-          output.writeI64(iter409);
+      for (let iter419 in this.voters) {
+        if (this.voters.hasOwnProperty(iter419)) {
+          iter419 = this.voters[iter419];
+          output.writeI64(iter419);
         }
       }
       output.writeListEnd();
@@ -16036,13 +16191,13 @@ const GroupState = module.exports.GroupState = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3411 = input.readListBegin();
-          const _size410 = _rtmp3411.size || 0;
-          for (let _i412 = 0; _i412 < _size410; ++_i412) {
-            let elem413 = null;
-            elem413 = new ttypes.GroupMember();
-            elem413.read(input);
-            this.members.push(elem413);
+          const _rtmp3421 = input.readListBegin();
+          const _size420 = _rtmp3421.size || 0;
+          for (let _i422 = 0; _i422 < _size420; ++_i422) {
+            let elem423 = null;
+            elem423 = new ttypes.GroupMember();
+            elem423.read(input);
+            this.members.push(elem423);
           }
           input.readListEnd();
         } else {
@@ -16059,13 +16214,13 @@ const GroupState = module.exports.GroupState = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.progress = [];
-          const _rtmp3415 = input.readListBegin();
-          const _size414 = _rtmp3415.size || 0;
-          for (let _i416 = 0; _i416 < _size414; ++_i416) {
-            let elem417 = null;
-            elem417 = new ttypes.MemberProgress();
-            elem417.read(input);
-            this.progress.push(elem417);
+          const _rtmp3425 = input.readListBegin();
+          const _size424 = _rtmp3425.size || 0;
+          for (let _i426 = 0; _i426 < _size424; ++_i426) {
+            let elem427 = null;
+            elem427 = new ttypes.MemberProgress();
+            elem427.read(input);
+            this.progress.push(elem427);
           }
           input.readListEnd();
         } else {
@@ -16111,12 +16266,12 @@ const GroupState = module.exports.GroupState = class {
         case 13:
         if (ftype == Thrift.Type.LIST) {
           this.copying = [];
-          const _rtmp3419 = input.readListBegin();
-          const _size418 = _rtmp3419.size || 0;
-          for (let _i420 = 0; _i420 < _size418; ++_i420) {
-            let elem421 = null;
-            elem421 = input.readString();
-            this.copying.push(elem421);
+          const _rtmp3429 = input.readListBegin();
+          const _size428 = _rtmp3429.size || 0;
+          for (let _i430 = 0; _i430 < _size428; ++_i430) {
+            let elem431 = null;
+            elem431 = input.readString();
+            this.copying.push(elem431);
           }
           input.readListEnd();
         } else {
@@ -16186,10 +16341,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter422 in this.members) {
-        if (this.members.hasOwnProperty(iter422)) {
-          iter422 = this.members[iter422];
-          iter422.write(output);
+      for (let iter432 in this.members) {
+        if (this.members.hasOwnProperty(iter432)) {
+          iter432 = this.members[iter432];
+          iter432.write(output);
         }
       }
       output.writeListEnd();
@@ -16203,10 +16358,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.progress !== null && this.progress !== undefined) {
       output.writeFieldBegin('progress', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.progress.length);
-      for (let iter423 in this.progress) {
-        if (this.progress.hasOwnProperty(iter423)) {
-          iter423 = this.progress[iter423];
-          iter423.write(output);
+      for (let iter433 in this.progress) {
+        if (this.progress.hasOwnProperty(iter433)) {
+          iter433 = this.progress[iter433];
+          iter433.write(output);
         }
       }
       output.writeListEnd();
@@ -16240,10 +16395,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.copying !== null && this.copying !== undefined) {
       output.writeFieldBegin('copying', Thrift.Type.LIST, 13);
       output.writeListBegin(Thrift.Type.STRING, this.copying.length);
-      for (let iter424 in this.copying) {
-        if (this.copying.hasOwnProperty(iter424)) {
-          iter424 = this.copying[iter424];
-          output.writeString(iter424);
+      for (let iter434 in this.copying) {
+        if (this.copying.hasOwnProperty(iter434)) {
+          iter434 = this.copying[iter434];
+          output.writeString(iter434);
         }
       }
       output.writeListEnd();
@@ -16357,13 +16512,13 @@ const DormantState = module.exports.DormantState = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3426 = input.readListBegin();
-          const _size425 = _rtmp3426.size || 0;
-          for (let _i427 = 0; _i427 < _size425; ++_i427) {
-            let elem428 = null;
-            elem428 = new ttypes.GroupMember();
-            elem428.read(input);
-            this.members.push(elem428);
+          const _rtmp3436 = input.readListBegin();
+          const _size435 = _rtmp3436.size || 0;
+          for (let _i437 = 0; _i437 < _size435; ++_i437) {
+            let elem438 = null;
+            elem438 = new ttypes.GroupMember();
+            elem438.read(input);
+            this.members.push(elem438);
           }
           input.readListEnd();
         } else {
@@ -16420,10 +16575,10 @@ const DormantState = module.exports.DormantState = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter429 in this.members) {
-        if (this.members.hasOwnProperty(iter429)) {
-          iter429 = this.members[iter429];
-          iter429.write(output);
+      for (let iter439 in this.members) {
+        if (this.members.hasOwnProperty(iter439)) {
+          iter439 = this.members[iter439];
+          iter439.write(output);
         }
       }
       output.writeListEnd();
@@ -16603,13 +16758,13 @@ const FoundRequest = module.exports.FoundRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3431 = input.readListBegin();
-          const _size430 = _rtmp3431.size || 0;
-          for (let _i432 = 0; _i432 < _size430; ++_i432) {
-            let elem433 = null;
-            elem433 = new ttypes.GroupMember();
-            elem433.read(input);
-            this.members.push(elem433);
+          const _rtmp3441 = input.readListBegin();
+          const _size440 = _rtmp3441.size || 0;
+          for (let _i442 = 0; _i442 < _size440; ++_i442) {
+            let elem443 = null;
+            elem443 = new ttypes.GroupMember();
+            elem443.read(input);
+            this.members.push(elem443);
           }
           input.readListEnd();
         } else {
@@ -16652,10 +16807,10 @@ const FoundRequest = module.exports.FoundRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter434 in this.members) {
-        if (this.members.hasOwnProperty(iter434)) {
-          iter434 = this.members[iter434];
-          iter434.write(output);
+      for (let iter444 in this.members) {
+        if (this.members.hasOwnProperty(iter444)) {
+          iter444 = this.members[iter444];
+          iter444.write(output);
         }
       }
       output.writeListEnd();
@@ -16697,13 +16852,13 @@ const MembersRequest = module.exports.MembersRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3436 = input.readListBegin();
-          const _size435 = _rtmp3436.size || 0;
-          for (let _i437 = 0; _i437 < _size435; ++_i437) {
-            let elem438 = null;
-            elem438 = new ttypes.GroupMember();
-            elem438.read(input);
-            this.members.push(elem438);
+          const _rtmp3446 = input.readListBegin();
+          const _size445 = _rtmp3446.size || 0;
+          for (let _i447 = 0; _i447 < _size445; ++_i447) {
+            let elem448 = null;
+            elem448 = new ttypes.GroupMember();
+            elem448.read(input);
+            this.members.push(elem448);
           }
           input.readListEnd();
         } else {
@@ -16727,10 +16882,10 @@ const MembersRequest = module.exports.MembersRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter439 in this.members) {
-        if (this.members.hasOwnProperty(iter439)) {
-          iter439 = this.members[iter439];
-          iter439.write(output);
+      for (let iter449 in this.members) {
+        if (this.members.hasOwnProperty(iter449)) {
+          iter449 = this.members[iter449];
+          iter449.write(output);
         }
       }
       output.writeListEnd();
@@ -17130,13 +17285,13 @@ const MemberProbe = module.exports.MemberProbe = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.addresses = [];
-          const _rtmp3441 = input.readListBegin();
-          const _size440 = _rtmp3441.size || 0;
-          for (let _i442 = 0; _i442 < _size440; ++_i442) {
-            let elem443 = null;
-            elem443 = new ttypes.MemberAddress();
-            elem443.read(input);
-            this.addresses.push(elem443);
+          const _rtmp3451 = input.readListBegin();
+          const _size450 = _rtmp3451.size || 0;
+          for (let _i452 = 0; _i452 < _size450; ++_i452) {
+            let elem453 = null;
+            elem453 = new ttypes.MemberAddress();
+            elem453.read(input);
+            this.addresses.push(elem453);
           }
           input.readListEnd();
         } else {
@@ -17146,12 +17301,12 @@ const MemberProbe = module.exports.MemberProbe = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.unreachable = [];
-          const _rtmp3445 = input.readListBegin();
-          const _size444 = _rtmp3445.size || 0;
-          for (let _i446 = 0; _i446 < _size444; ++_i446) {
-            let elem447 = null;
-            elem447 = input.readI64();
-            this.unreachable.push(elem447);
+          const _rtmp3455 = input.readListBegin();
+          const _size454 = _rtmp3455.size || 0;
+          for (let _i456 = 0; _i456 < _size454; ++_i456) {
+            let elem457 = null;
+            elem457 = input.readI64();
+            this.unreachable.push(elem457);
           }
           input.readListEnd();
         } else {
@@ -17191,10 +17346,10 @@ const MemberProbe = module.exports.MemberProbe = class {
     if (this.addresses !== null && this.addresses !== undefined) {
       output.writeFieldBegin('addresses', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.addresses.length);
-      for (let iter448 in this.addresses) {
-        if (this.addresses.hasOwnProperty(iter448)) {
-          iter448 = this.addresses[iter448];
-          iter448.write(output);
+      for (let iter458 in this.addresses) {
+        if (this.addresses.hasOwnProperty(iter458)) {
+          iter458 = this.addresses[iter458];
+          iter458.write(output);
         }
       }
       output.writeListEnd();
@@ -17203,10 +17358,10 @@ const MemberProbe = module.exports.MemberProbe = class {
     if (this.unreachable !== null && this.unreachable !== undefined) {
       output.writeFieldBegin('unreachable', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.I64, this.unreachable.length);
-      for (let iter449 in this.unreachable) {
-        if (this.unreachable.hasOwnProperty(iter449)) {
-          iter449 = this.unreachable[iter449];
-          output.writeI64(iter449);
+      for (let iter459 in this.unreachable) {
+        if (this.unreachable.hasOwnProperty(iter459)) {
+          iter459 = this.unreachable[iter459];
+          output.writeI64(iter459);
         }
       }
       output.writeListEnd();
@@ -17486,13 +17641,13 @@ const ResumeRequest = module.exports.ResumeRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3451 = input.readListBegin();
-          const _size450 = _rtmp3451.size || 0;
-          for (let _i452 = 0; _i452 < _size450; ++_i452) {
-            let elem453 = null;
-            elem453 = new ttypes.GroupMember();
-            elem453.read(input);
-            this.members.push(elem453);
+          const _rtmp3461 = input.readListBegin();
+          const _size460 = _rtmp3461.size || 0;
+          for (let _i462 = 0; _i462 < _size460; ++_i462) {
+            let elem463 = null;
+            elem463 = new ttypes.GroupMember();
+            elem463.read(input);
+            this.members.push(elem463);
           }
           input.readListEnd();
         } else {
@@ -17535,10 +17690,10 @@ const ResumeRequest = module.exports.ResumeRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter454 in this.members) {
-        if (this.members.hasOwnProperty(iter454)) {
-          iter454 = this.members[iter454];
-          iter454.write(output);
+      for (let iter464 in this.members) {
+        if (this.members.hasOwnProperty(iter464)) {
+          iter464 = this.members[iter464];
+          iter464.write(output);
         }
       }
       output.writeListEnd();
@@ -18353,13 +18508,13 @@ const SqlAnswer = module.exports.SqlAnswer = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.columns = [];
-          const _rtmp3456 = input.readListBegin();
-          const _size455 = _rtmp3456.size || 0;
-          for (let _i457 = 0; _i457 < _size455; ++_i457) {
-            let elem458 = null;
-            elem458 = new ttypes.SqlColumn();
-            elem458.read(input);
-            this.columns.push(elem458);
+          const _rtmp3466 = input.readListBegin();
+          const _size465 = _rtmp3466.size || 0;
+          for (let _i467 = 0; _i467 < _size465; ++_i467) {
+            let elem468 = null;
+            elem468 = new ttypes.SqlColumn();
+            elem468.read(input);
+            this.columns.push(elem468);
           }
           input.readListEnd();
         } else {
@@ -18369,21 +18524,21 @@ const SqlAnswer = module.exports.SqlAnswer = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.rows = [];
-          const _rtmp3460 = input.readListBegin();
-          const _size459 = _rtmp3460.size || 0;
-          for (let _i461 = 0; _i461 < _size459; ++_i461) {
-            let elem462 = null;
-            elem462 = [];
-            const _rtmp3464 = input.readListBegin();
-            const _size463 = _rtmp3464.size || 0;
-            for (let _i465 = 0; _i465 < _size463; ++_i465) {
-              let elem466 = null;
-              elem466 = new ttypes.SqlValue();
-              elem466.read(input);
-              elem462.push(elem466);
+          const _rtmp3470 = input.readListBegin();
+          const _size469 = _rtmp3470.size || 0;
+          for (let _i471 = 0; _i471 < _size469; ++_i471) {
+            let elem472 = null;
+            elem472 = [];
+            const _rtmp3474 = input.readListBegin();
+            const _size473 = _rtmp3474.size || 0;
+            for (let _i475 = 0; _i475 < _size473; ++_i475) {
+              let elem476 = null;
+              elem476 = new ttypes.SqlValue();
+              elem476.read(input);
+              elem472.push(elem476);
             }
             input.readListEnd();
-            this.rows.push(elem462);
+            this.rows.push(elem472);
           }
           input.readListEnd();
         } else {
@@ -18434,10 +18589,10 @@ const SqlAnswer = module.exports.SqlAnswer = class {
     if (this.columns !== null && this.columns !== undefined) {
       output.writeFieldBegin('columns', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.columns.length);
-      for (let iter467 in this.columns) {
-        if (this.columns.hasOwnProperty(iter467)) {
-          iter467 = this.columns[iter467];
-          iter467.write(output);
+      for (let iter477 in this.columns) {
+        if (this.columns.hasOwnProperty(iter477)) {
+          iter477 = this.columns[iter477];
+          iter477.write(output);
         }
       }
       output.writeListEnd();
@@ -18446,14 +18601,14 @@ const SqlAnswer = module.exports.SqlAnswer = class {
     if (this.rows !== null && this.rows !== undefined) {
       output.writeFieldBegin('rows', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.LIST, this.rows.length);
-      for (let iter468 in this.rows) {
-        if (this.rows.hasOwnProperty(iter468)) {
-          iter468 = this.rows[iter468];
-          output.writeListBegin(Thrift.Type.STRUCT, iter468.length);
-          for (let iter469 in iter468) {
-            if (iter468.hasOwnProperty(iter469)) {
-              iter469 = iter468[iter469];
-              iter469.write(output);
+      for (let iter478 in this.rows) {
+        if (this.rows.hasOwnProperty(iter478)) {
+          iter478 = this.rows[iter478];
+          output.writeListBegin(Thrift.Type.STRUCT, iter478.length);
+          for (let iter479 in iter478) {
+            if (iter478.hasOwnProperty(iter479)) {
+              iter479 = iter478[iter479];
+              iter479.write(output);
             }
           }
           output.writeListEnd();
@@ -18608,13 +18763,13 @@ const SqlRequest = module.exports.SqlRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.parameters = [];
-          const _rtmp3471 = input.readListBegin();
-          const _size470 = _rtmp3471.size || 0;
-          for (let _i472 = 0; _i472 < _size470; ++_i472) {
-            let elem473 = null;
-            elem473 = new ttypes.SqlParameter();
-            elem473.read(input);
-            this.parameters.push(elem473);
+          const _rtmp3481 = input.readListBegin();
+          const _size480 = _rtmp3481.size || 0;
+          for (let _i482 = 0; _i482 < _size480; ++_i482) {
+            let elem483 = null;
+            elem483 = new ttypes.SqlParameter();
+            elem483.read(input);
+            this.parameters.push(elem483);
           }
           input.readListEnd();
         } else {
@@ -18735,10 +18890,10 @@ const SqlRequest = module.exports.SqlRequest = class {
     if (this.parameters !== null && this.parameters !== undefined) {
       output.writeFieldBegin('parameters', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.parameters.length);
-      for (let iter474 in this.parameters) {
-        if (this.parameters.hasOwnProperty(iter474)) {
-          iter474 = this.parameters[iter474];
-          iter474.write(output);
+      for (let iter484 in this.parameters) {
+        if (this.parameters.hasOwnProperty(iter484)) {
+          iter484 = this.parameters[iter484];
+          iter484.write(output);
         }
       }
       output.writeListEnd();
@@ -19267,13 +19422,13 @@ const SqlDatabases = module.exports.SqlDatabases = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.databases = [];
-          const _rtmp3476 = input.readListBegin();
-          const _size475 = _rtmp3476.size || 0;
-          for (let _i477 = 0; _i477 < _size475; ++_i477) {
-            let elem478 = null;
-            elem478 = new ttypes.SqlDatabaseState();
-            elem478.read(input);
-            this.databases.push(elem478);
+          const _rtmp3486 = input.readListBegin();
+          const _size485 = _rtmp3486.size || 0;
+          for (let _i487 = 0; _i487 < _size485; ++_i487) {
+            let elem488 = null;
+            elem488 = new ttypes.SqlDatabaseState();
+            elem488.read(input);
+            this.databases.push(elem488);
           }
           input.readListEnd();
         } else {
@@ -19297,10 +19452,10 @@ const SqlDatabases = module.exports.SqlDatabases = class {
     if (this.databases !== null && this.databases !== undefined) {
       output.writeFieldBegin('databases', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.databases.length);
-      for (let iter479 in this.databases) {
-        if (this.databases.hasOwnProperty(iter479)) {
-          iter479 = this.databases[iter479];
-          iter479.write(output);
+      for (let iter489 in this.databases) {
+        if (this.databases.hasOwnProperty(iter489)) {
+          iter489 = this.databases[iter489];
+          iter489.write(output);
         }
       }
       output.writeListEnd();

@@ -64,6 +64,17 @@ test('a grant on a subtree covers its nodes and locks, and no sibling', async ()
   expect(await Promise.all(calls.map(codeOf))).toEqual(calls.map(() => DENIED));
 });
 
+test('a denied change does not affect the others in its message', async () => {
+  const shop = new Shop();
+  const { members, admin } = await shop.group(['hub']);
+  await shop.grant(members[0], 'user', 'ann', { grants: { write: ['ann/'] } });
+  const { group } = await shop.client(members, 'user', 'ann');
+  const keys = Array.from({ length: 40 }, (_, i) => (i === 20 ? 'ben/key' : `ann/${i}`));
+  const codes = await Promise.all(keys.map((key) => codeOf(group.keys.put(key, 'v'))));
+  expect(codes).toEqual(keys.map((key) => (key === 'ben/key' ? DENIED : 'done')));
+  expect(await admin.group.keys.list('')).toHaveLength(39);
+});
+
 test('a reader cannot end, shorten or prolong the session of a writer', async () => {
   const shop = new Shop();
   const { members, admin } = await shop.group(['hub']);

@@ -43,6 +43,11 @@ const keyed = (key) => ({ key });
 const prefixed = (prefix) => ({ prefix });
 const ownOrigin = (_, { caller }) => ({ from: originOf(caller, 1) });
 const spaceOf = (path) => (path.startsWith('/') ? 'tree' : 'keys');
+const removalOf = (path) => ({
+  kind: 'change',
+  space: spaceOf(path),
+  changes: [{ kind: 'remove', path, version: null }],
+});
 const located = (path) => ({ space: spaceOf(path), path, after: undefined });
 
 /**
@@ -87,9 +92,12 @@ const ROWS = {
   change: {
     keys: `${WRITERS} member`,
     nodes: `${WRITERS} exact member`,
-    with: (path) => ({
-      action: { kind: 'change', space: spaceOf(path), changes: [{ kind: 'remove', path, version: null }] },
-    }),
+    with: (path) => ({ action: removalOf(path) }),
+  },
+  changeMany: {
+    keys: `${WRITERS} member`,
+    nodes: `${WRITERS} exact member`,
+    with: (path) => ({ commands: [{ client: 'c', clientTime: 1, answered: 1, action: removalOf(path), budgetMs: 0 }] }),
   },
   readNode: { keys: `${READERS} member`, nodes: `${READERS} exact member`, with: located },
   watchNodes: {

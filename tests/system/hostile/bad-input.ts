@@ -70,6 +70,7 @@ const SERVICES: Readonly<Record<MethodName, ServiceName>> = {
   importBatch: 'admin',
   shutdown: 'admin',
   change: 'client',
+  changeMany: 'client',
   openSession: 'client',
   endSession: 'client',
   keepSession: 'client',

@@ -57,6 +57,15 @@ export const TERMS_FIELDS: Fields = {
 };
 
 export type MethodName = keyof typeof METHODS;
+const CHANGE: Fields = {
+  1: text('c'),
+  2: i64(1),
+  3: i64(1),
+  4: i32(1),
+  5: list(WireType.struct, [struct({ 4: struct({ 1: text('/a'), 2: i64(1) }) })]),
+  6: i32(1),
+};
+
 export const METHOD_NAMES = Object.keys(METHODS) as readonly MethodName[];
 
 /** A request of each method with every field set. None of them is sent as it is. */
@@ -185,14 +194,8 @@ export const REQUESTS: Readonly<Record<MethodName, Fields>> = {
     3: struct({ 1: text('ERR_BUNDLE'), 2: text('what'), 3: text('why') }),
   },
   shutdown: {},
-  change: {
-    1: text('c'),
-    2: i64(1),
-    3: i64(1),
-    4: i32(1),
-    5: list(WireType.struct, [struct({ 4: struct({ 1: text('/a'), 2: i64(1) }) })]),
-    6: i32(1),
-  },
+  change: CHANGE,
+  changeMany: { 1: list(WireType.struct, [struct(CHANGE)]), 2: i32(1) },
   openSession: { 1: text('c'), 2: i64(1), 3: i64(1), 4: i32(1), 5: i32(1) },
   endSession: { 1: text('c'), 2: i32(1) },
   keepSession: { 1: text('c'), 2: i32(1) },

@@ -1,3 +1,4 @@
+import { Slab } from '../../base/byte-codec.js';
 import { type BaristaError, toBaristaError } from '../../base/errors.js';
 import { mayStillCommit } from '../../base/retry/failures.js';
 import { type ChangeCommand, MESSAGE_COMMANDS_MAX } from '../../group/host/calls.js';
@@ -12,6 +13,8 @@ import { askMembers } from './group-caller.js';
 const SEPARATE_MAX = 8;
 /** The largest command that shares a message, counted as the length of its names and values. */
 const SHARED_BYTES_MAX = 4 * 1024;
+
+const slab = new Slab();
 
 interface Pending {
   readonly what: string;
@@ -48,7 +51,7 @@ export class ChangeSender {
       // Commands leave in the order of their calls.
       if (!isShared || first?.what !== what || first.deadline.timeoutMs !== deadline.timeoutMs) this.flush();
       if (!isShared) return this.#sendSeparately(pending);
-      const queued = this.#queued.push(pending);
+      const queued = this.#queued.push({ what, command: withOwnValues(command), deadline, resolve });
       if (queued === MESSAGE_COMMANDS_MAX) this.flush();
       else if (queued === 1) process.nextTick(() => this.flush());
     });
@@ -105,6 +108,13 @@ function mayShare({ command, deadline }: Pending): boolean {
     bytes += change.path.length + ('value' in change ? change.value.length : 0);
   }
   return deadline.signal === undefined && bytes <= SHARED_BYTES_MAX;
+}
+
+/** Copies the values, because a program's codec may reuse its buffer before a queued command is sent. */
+function withOwnValues(command: ChangeCommand): ChangeCommand {
+  const { action } = command;
+  const changes = action.changes.map((it) => ('value' in it ? { ...it, value: slab.copyOf(it.value) } : it));
+  return { ...command, action: { ...action, changes } };
 }
 
 /** True for an error that the retries of any command would have ended with. */

@@ -66,6 +66,15 @@ test('changes that cannot share a message keep their place in the order', async 
   expect(sent).toContain('changeMany');
 });
 
+test('a codec may reuse its buffer as soon as a call has returned', async () => {
+  const buffer = new Uint8Array(1);
+  const codec = { name: 'byte', encode: (byte) => buffer.fill(byte), decode: ([byte]) => byte };
+  const keys = observed().keys.withCodec(codec);
+  await Promise.all(times(40, (i) => keys.put(`byte/${i}`, i)));
+  const nodes = await Promise.all(times(40, (i) => keys.get(`byte/${i}`)));
+  expect(nodes.map(({ value }) => value)).toEqual(times(40, (i) => i));
+});
+
 test('a message whose reply is lost is applied once', async () => {
   let isLost = false;
   const { keys, sent } = observed((name, forward, done) => {

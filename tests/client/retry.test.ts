@@ -89,6 +89,12 @@ describe('a statement', () => {
     expect(stepFor(error('ERR_GROUP', { reason: 'not-bootstrapped' }))).toBe('wait');
     expect(stepFor(error('ERR_GROUP'))).toBe('fail');
   });
+
+  test('reports that a group is not bootstrapped instead of starting a round that would time out', () => {
+    const refusal = error('ERR_GROUP', { reason: 'not-bootstrapped' });
+    const step = statement().afterRound(succeed({ refusal }), { leftMs: 205, elapsedMs: 4_795 });
+    expect(step).toMatchObject({ kind: 'fail', error: { code: 'ERR_GROUP' } });
+  });
 });
 
 test('a repeated request stops at its limits, and at a permanent error', async () => {

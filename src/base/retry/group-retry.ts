@@ -14,6 +14,8 @@ const STATEMENT_MS_MIN = 100;
 /** Milliseconds between two rounds, and the same while the group is not bootstrapped. */
 const PAUSE_MS = 20;
 const BOOTSTRAP_PAUSE_MS = 200;
+/** The milliseconds that a round needs after that pause. A shorter one may time out, which would hide the refusal. */
+const BOOTSTRAP_ROUND_MS_MIN = 500;
 /** Milliseconds after which the client concludes that no reachable replica is a member. */
 const NO_MEMBER_MS = 500;
 
@@ -142,9 +144,11 @@ export class GroupRetry<Request extends object, Reply> {
       pin.executing = refusal.reason === 'still-executing' ? pin.to : null;
       pin.to = null;
     }
-    const ms = refusal.reason === 'not-bootstrapped' ? BOOTSTRAP_PAUSE_MS : PAUSE_MS;
+    const isBootstrapping = refusal.reason === 'not-bootstrapped';
+    const ms = isBootstrapping ? BOOTSTRAP_PAUSE_MS : PAUSE_MS;
+    const neededMs = isBootstrapping ? ms + BOOTSTRAP_ROUND_MS_MIN : Math.max(ms, this.#isSql ? STATEMENT_MS_MIN : 0);
     const hasNoMember = isFromNonMember(refusal) && elapsedMs >= NO_MEMBER_MS;
-    if (!hasNoMember && leftMs > Math.max(ms, this.#isSql ? STATEMENT_MS_MIN : 0)) return { kind: 'wait', ms };
+    if (!hasNoMember && leftMs > neededMs) return { kind: 'wait', ms };
     // Members drop a queued statement at the deadline. Only then is it certain that the statement never starts.
     const afterMs = this.#isSql && this.#mayBeQueued ? leftMs : 0;
     const error = refusal.told(`${what}: ${refusal.message}`);

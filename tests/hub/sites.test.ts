@@ -220,6 +220,8 @@ describe.skipIf(MISSING !== null)('sites and their hub', () => {
   test('while the engine rejects writes, a site works, gets its feeds and reports why it cannot send', async () => {
     const chain = await newChain();
     const till = await chain.replica('shop', 'till');
+    // The backlog is exact only after the first copy.
+    await chain.untilSent(till);
     await sql(
       chain.url,
       `create function no_room() returns trigger language plpgsql as $$ begin raise disk_full using message = 'No space left on device'; end $$;

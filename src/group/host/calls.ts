@@ -21,10 +21,13 @@ export interface ProposeRequest {
   readonly budgetMs: number;
 }
 
+/** A request with this kind of action. */
+export type ProposalOf<Kind extends ClientAction['kind']> = ProposeRequest & {
+  readonly action: Extract<ClientAction, { kind: Kind }>;
+};
+
 /** A command that changes the tree or the keys. */
-export interface ChangeCommand extends Omit<ProposeRequest, 'action'> {
-  readonly action: Extract<ClientAction, { readonly kind: 'change' }>;
-}
+export type ChangeCommand = ProposalOf<'change'>;
 
 /** The most commands in one message. */
 export const MESSAGE_COMMANDS_MAX = 128;

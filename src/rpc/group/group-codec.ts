@@ -9,7 +9,7 @@ import type {
   NodeReply,
   NodeRequest,
   Probe,
-  ProposeRequest,
+  ProposalOf,
   RaftReply,
   RaftRequest,
   ReadNode,
@@ -145,11 +145,7 @@ const nodeChange: Codec<NodeChange> = unionOf<NodeChange>('NodeChange')
   .arm(6, 'putExpiring', expiringKey, (change): change is Expiring => change.kind === 'put')
   .build();
 
-type AgreeOn<Kind extends ProposeRequest['action']['kind']> = ProposeRequest & {
-  readonly action: Extract<ProposeRequest['action'], { kind: Kind }>;
-};
-
-export const changeRequest: Codec<AgreeOn<'change'>> = structOf<AgreeOn<'change'>>('ChangeRequest')
+export const changeRequest: Codec<ProposalOf<'change'>> = structOf<ProposalOf<'change'>>('ChangeRequest')
   .required(1, 'client', clientId as Codec<string>, (request) => request.client)
   .required(2, 'clientTime', time, (request) => request.clientTime)
   .required(3, 'answered', time, (request) => request.answered)
@@ -163,7 +159,7 @@ export const changeRequest: Codec<AgreeOn<'change'>> = structOf<AgreeOn<'change'
     return { client, clientTime, answered, action: { kind: 'change', space, changes }, budgetMs };
   });
 
-export const sessionRequest: Codec<AgreeOn<'open'>> = structOf<AgreeOn<'open'>>('SessionRequest')
+export const sessionRequest: Codec<ProposalOf<'open'>> = structOf<ProposalOf<'open'>>('SessionRequest')
   .required(1, 'client', clientId as Codec<string>, (request) => request.client)
   .required(2, 'clientTime', time, (request) => request.clientTime)
   .required(3, 'answered', time, (request) => request.answered)
@@ -187,7 +183,7 @@ export const sessionClient: Codec<SessionClient> = recordOf<SessionClient>('Sess
   budgetMs: required(2, milliseconds),
 });
 
-export const endSession: Codec<AgreeOn<'end'>> = mapped(
+export const endSession: Codec<ProposalOf<'end'>> = mapped(
   sessionClient,
   ({ client, budgetMs }) => ({ client, clientTime: 0, answered: 0, action: { kind: 'end' }, budgetMs }),
   ({ client, budgetMs }) => ({ client, budgetMs }),

@@ -98,6 +98,9 @@ test('psql copies a table in and out, and a query is cancelled', async () => {
   expect(stdout).toBe(rows);
   const client = await connect(doors[0]);
   const asleep = client.query('select pg_sleep(60)');
+  // PostgreSQL ignores a cancel request that arrives before the query.
+  const sleepers = "select pid from pg_stat_activity where wait_event = 'PgSleep'";
+  await expect.poll(() => run(doors[0], sleepers), { timeout: 30_000 }).toEqual([[client.processID]]);
   // The client is connected to the first replica, and sends the cancel request to another.
   cancel(singleAddress(doors[1]).port, client);
   await expect(asleep).rejects.toMatchObject({ code: '57014' });

@@ -83,6 +83,52 @@ describe('a write whose reply was lost', () => {
   });
 });
 
+describe("a replica's clock that jumps two years ahead and back", () => {
+  /** Leaves the replica's timestamps in the future, and its marks expired. */
+  async function jumpAndReturn(world, a, b) {
+    world.jump(730 * DAY);
+    a.put('other', 'ahead');
+    await world.compact([a, b]);
+    world.jump(-730 * DAY);
+  }
+
+  test('makes a write whose reply was lost unsure, and later writes count', async () => {
+    const world = new World();
+    const [a, b] = await world.cluster('a', 'b');
+    const device = await world.device([a]);
+    await incrementUnheard(world, device, 1);
+    await jumpAndReturn(world, a, b);
+    await device.sync();
+    await device.counters('n/').increment('sold', 5);
+    await device.sync();
+    expect(a.get('n/sold')).toBe('6');
+    expect(device.problems).toMatchObject([{ kind: 'unsure', writes: [{ key: 'n/sold', by: 1 }] }]);
+  });
+
+  test('does not repeat the writes of a connected device', async () => {
+    const world = new World();
+    const [a, b] = await world.cluster('a', 'b');
+    const device = await world.device([a], { follow: ['n/'] });
+    await device.counters('n/').increment('sold', 1);
+    await device.sync();
+    await jumpAndReturn(world, a, b);
+    await device.counters('n/').increment('sold', 5);
+    await device.sync();
+    expect(a.get('n/sold')).toBe('1');
+    expect(device.problems).toMatchObject([{ kind: 'unsure', writes: [{ key: 'n/sold', by: 5 }] }]);
+  });
+
+  test('does not affect a new device', async () => {
+    const world = new World();
+    const [a, b] = await world.cluster('a', 'b');
+    await jumpAndReturn(world, a, b);
+    const device = await world.device([a], { net: { up: false } });
+    await device.counters('n/').increment('sold', 5);
+    await device.sync();
+    expect([a.get('n/sold'), device.problems]).toEqual(['5', []]);
+  });
+});
+
 describe('a server that was restored from a backup', () => {
   async function restored(options) {
     const world = new World(options);

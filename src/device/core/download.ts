@@ -101,7 +101,7 @@ export class Download {
       next = this.isCurrent ? more() : null;
       if (next === null) return null;
       const { meta, outbox } = this.#store;
-      const { cursor, mark, time } = end;
+      const { cursor, mark, time, ahead } = end;
       const { prefixes: loaded, denied, cluster } = welcome;
       const problems = this.#problems(end, welcome).filter(({ id }) => meta.problems.every((known) => known.id !== id));
       const facts = { cluster, loaded, denied, mark: mark.number, tag: mark.tag };
@@ -110,7 +110,7 @@ export class Download {
       if (isSame && this.#changes.size + problems.length === 0) return null;
       const stable = meta.stable.filter(([number]) => number <= mark.number);
       const trimmed = outbox.trimmable({ ...meta, ...facts, stable }, time);
-      const counts = { confirmed: Math.max(meta.confirmed, mark.number), stable, trimmed, contact: time };
+      const counts = { confirmed: Math.max(meta.confirmed, mark.number), stable, trimmed, contact: time, ahead };
       const added = problems.length === 0 ? {} : { problems: [...meta.problems, ...problems] };
       const numbers = problems.flatMap(({ kind, number }) =>
         kind === 'refused' && number !== undefined ? number : [],

@@ -1,6 +1,6 @@
 import { MARK_TTL_MS } from '../../base/device-id.js';
 import type { Random } from '../../base/random.js';
-import type { Mark } from '../protocol/messages.js';
+import type { Mark, MarkReport } from '../protocol/messages.js';
 import { type Meta, randomHex, settledOf } from './meta.js';
 import type { QueuedWrite } from './outbox.js';
 import { problemOf, type Store } from './store.js';
@@ -28,7 +28,10 @@ export function copiedBy({ meta, outbox }: Store, mark: Mark, sentUpTo: number):
 }
 
 /** Not null if the server has no mark because it may have expired. `isRewound`: the server has lost writes. */
-export function expiredAt({ meta, outbox }: Store, mark: Mark, now: number, isRewound: boolean): Doubt | null {
+export function expiredAt({ meta, outbox }: Store, report: MarkReport, isRewound: boolean): Doubt | null {
+  const { mark, time, ahead } = report;
+  // A replica's clock that jumped ahead, even briefly, has aged the marks by as much.
+  const now = time + ahead - meta.ahead;
   // A write without a time may have been sent at the last contact.
   const isUnsure = ({ made }: QueuedWrite): boolean => meta.contact > 0 && (made || meta.contact) < now - EXPIRED_MS;
   const [oldest] = outbox.after(settledOf(meta), 1);

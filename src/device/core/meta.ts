@@ -50,6 +50,8 @@ export interface Meta {
   /** The server's clock minus the device's, and the server's clock at the last stored contact; 0 before the first. */
   readonly offset: number;
   readonly contact: number;
+  /** How far the clock by which marks expire was ahead of the server's clock then. */
+  readonly ahead: number;
   readonly problems: readonly StoredProblem[];
 }
 
@@ -60,7 +62,7 @@ export function randomHex(random: Random, digits: number): string {
 export function newMeta(random: Random): Meta {
   const id = randomHex(random, 24);
   const state = { loaded: [], cursor: null, version: '', mark: 0, tag: 0, confirmed: 0, stable: [], trimmed: 0 };
-  const rest = { cluster: null, follow: [], denied: [], refused: [], offset: 0, contact: 0, problems: [] };
+  const rest = { cluster: null, follow: [], denied: [], refused: [], offset: 0, contact: 0, ahead: 0, problems: [] };
   return { format: FORMAT, store: id, id, first: 1, ...state, ...rest };
 }
 

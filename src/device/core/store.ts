@@ -79,10 +79,10 @@ export class Store {
       const all = yield* this.#load(0, 0);
       if (store !== this.meta.store || sequence !== this.#sequence) continue;
       if (this.#take(all, 'whole')) return;
-      const { follow, offset, contact } = this.meta;
+      const { follow, offset, contact, ahead } = this.meta;
       const problems = [...this.meta.problems, ...this.outbox.after(settledOf(this.meta)).map(erased)];
       const entry = JSON.stringify({
-        meta: { ...newMeta(this.#random), follow, problems, offset, contact },
+        meta: { ...newMeta(this.#random), follow, problems, offset, contact, ahead },
         pages: [],
       });
       const next = (all.journal.at(-1)?.[0] ?? 0) + 1;

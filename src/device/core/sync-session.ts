@@ -153,7 +153,7 @@ export class SyncSession implements Session {
 
   *#welcomed(welcome: Welcome): Task<void> {
     const { store, download, link, serverCount } = this.#context;
-    const { cluster, coverage, mark, time } = welcome;
+    const { cluster, coverage, mark, time, ahead } = welcome;
     const isFirst = this.welcome === null;
     if (cluster !== (store.meta.cluster ?? cluster)) {
       const message = `${link.server} belongs to the cluster ${cluster}, and the device to ${store.meta.cluster}`;
@@ -163,8 +163,8 @@ export class SyncSession implements Session {
     if (!this.#syncs) return link.worked();
     const offset = this.#context.offset ?? 0;
     // From now on a server may have the device's writes.
-    if (store.meta.contact === 0) yield* store.update(() => ({ meta: { contact: time, offset, cluster } }));
-    const isExpired = (): Doubt | null => expiredAt(store, mark, time, coverage !== 'covered');
+    if (store.meta.contact === 0) yield* store.update(() => ({ meta: { contact: time, ahead, offset, cluster } }));
+    const isExpired = (): Doubt | null => expiredAt(store, welcome, coverage !== 'covered');
     if (yield* this.#isRenewed(mark, coverage === 'behind' ? undefined : isExpired)) return;
     if (coverage !== 'behind') {
       this.#timers.get('behind')?.();
@@ -199,7 +199,7 @@ export class SyncSession implements Session {
     if (!(yield* download.take(page))) return void (this.#hasEnded || link.restart());
     if (end === undefined) return;
     const isRewound = welcome.coverage === 'rewound';
-    if (yield* this.#isRenewed(end.mark, () => expiredAt(store, end.mark, end.time, isRewound))) return;
+    if (yield* this.#isRenewed(end.mark, () => expiredAt(store, end, isRewound))) return;
     const offset = this.#context.offset ?? 0;
     const more = () => (this.#terms === this.#currentTerms ? { version: randomHex(random, 16), offset } : null);
     const isStored = yield* download.finish(welcome, end, more);
@@ -268,6 +268,8 @@ export class SyncSession implements Session {
     // A server accepts nothing after the mark of a copy.
     if (copiedBy(store, mark, 0) !== null) context.sentUpTo = push.sentBefore;
     if (yield* this.#isRenewed(mark)) return;
+    // The mark has expired, so the next welcome must decide which writes may be sent.
+    if (mark.number === 0 && push.after > 0) return context.link.restart();
     // Without a pause, the same push would be repeated at once, and for ever.
     const stuck =
       mark.number === push.after ? { code: 'ERR_OUTCOME', message: 'the server did not record the writes' } : undefined;

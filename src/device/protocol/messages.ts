@@ -130,11 +130,17 @@ export type DeviceMessage =
   | { readonly type: 'ack' }
   | { readonly type: 'ping' };
 
-export interface Welcome {
+/** A device's mark at a server, and the server's clocks when it read the mark. */
+export interface MarkReport {
+  readonly mark: Mark;
+  readonly time: number;
+  /** How many milliseconds the clock by which marks expire is ahead of `time`. */
+  readonly ahead: number;
+}
+
+export interface Welcome extends MarkReport {
   readonly type: 'welcome';
   readonly cluster: string;
-  readonly time: number;
-  readonly mark: Mark;
   /** How the server relates to the cursor. One that is `behind` sends no state until another welcome. */
   readonly coverage: 'covered' | 'behind' | 'rewound';
   /** The prefixes of the states that follow. The device keeps its keys under `kept`, and drops all others. */
@@ -159,11 +165,9 @@ export interface StatePage {
   readonly end?: StateEnd;
 }
 
-export interface StateEnd {
+export interface StateEnd extends MarkReport {
   readonly cursor: Cursor;
-  readonly mark: Mark;
   readonly refused: readonly Refusal[];
-  readonly time: number;
 }
 
 export type ServerMessage =

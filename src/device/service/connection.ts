@@ -6,7 +6,7 @@ import { runTask, type Task, until } from '../../base/task.js';
 import type { Cancel } from '../../base/time.js';
 import type { VersionVector } from '../../kv/core/version-vector.js';
 import { REQUESTS_MAX } from '../protocol/limits.js';
-import type { Channel, DeviceMessage, Hello, Push, ServerMessage, Welcome } from '../protocol/messages.js';
+import type { Channel, DeviceMessage, Hello, Push, ServerMessage } from '../protocol/messages.js';
 import { isUnder, outermost, toWireError } from '../protocol/values.js';
 import { Downloads, vectorOf } from './downloads.js';
 import { malformed, parseMessage } from './parse.js';
@@ -166,8 +166,8 @@ export class DeviceConnection<G extends Grant> {
         const [{ mark }, resend] = [uploads.mark, context.resend !== false];
         yield* until<void>(context.host.feeds.settle);
         const time = Math.floor(context.clock.now());
-        const welcome: Welcome = { type: 'welcome', cluster, time, mark, coverage, prefixes, kept, denied, resend };
-        this.#send(welcome);
+        const ahead = core.reader.claimed.aheadMs(time);
+        this.#send({ type: 'welcome', cluster, mark, time, ahead, coverage, prefixes, kept, denied, resend });
       }
       if (sync === undefined || this.#isClosed) return;
       if (coverage !== 'behind') {

@@ -143,7 +143,8 @@ export class Downloads {
     counts.states += 1;
     const time = Math.floor(clock.now());
     const { mark, refused } = readMark(state, client, time);
-    const end = { cursor: { seen: [...cursor.seen.entries()], recent: cursor.recent }, mark, refused, time };
+    const ahead = state.aheadMs(time);
+    const end = { cursor: { seen: [...cursor.seen.entries()], recent: cursor.recent }, mark, refused, time, ahead };
     // The device may write keys that it may not read, and must not learn who else writes them.
     const { prefixes } = this.#feed.request;
     const conflicts = lost.map((it) => toWireConflict(isUnder(prefixes, it.key) ? it : { ...it, winner: null }));

@@ -99,6 +99,12 @@ export class ClaimedState<Op, Value> {
     return { value, stamp: stampOf(last), expiresAt };
   }
 
+  /** How many milliseconds the clock by which values expire is ahead of the wall clock. */
+  aheadMs(now: number): number {
+    const { clock } = this.#parts;
+    return clock.kind === 'hybrid' ? clock.aheadMs(clock.reading(now), now) : 0;
+  }
+
   /** True if the value of the key may change when received writes are claimed. */
   hasUnclaimed(key: string, { history }: KeyEntry<Op>): boolean {
     const { log } = this.#parts;

@@ -13,6 +13,7 @@ import { VersionVector } from '../kv/core/version-vector.js';
 import type { SecureDialer } from '../net/secure-dialer.js';
 import { ReplicaConnection } from '../rpc/client.js';
 import { AHEAD_MS_MAX, MEASURE_MS } from './limits.js';
+import { onAbort } from './on-abort.js';
 import { type Deadline, startStopwatch } from './session/arguments.js';
 import { CALLS_MAX, WATCHES_MAX } from './session/limits.js';
 import type { Ask, AskOptions, Route } from './session/route.js';
@@ -156,12 +157,12 @@ export class EndpointPool implements Route {
       if (this.#closed) return done(fail(closed()));
       const wake = (): void => {
         clearTimeout(timer);
-        deadline.signal?.removeEventListener('abort', wake);
+        stopListening();
         this.#sleepers.delete(wake);
         done(this.#closed ? fail(closed()) : succeed(undefined));
       };
       const timer = setTimeout(wake, ms);
-      deadline.signal?.addEventListener('abort', wake);
+      const stopListening = onAbort(deadline.signal, wake);
       this.#sleepers.add(wake);
     });
     await paused.catch((thrown: BaristaError) => {

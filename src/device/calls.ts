@@ -2,6 +2,7 @@ import { BaristaError } from '../base/errors.js';
 import { type Done, promised } from '../base/outcome.js';
 import { isReservedKey } from '../base/reserved-keys.js';
 import type { Cancel } from '../base/time.js';
+import { onAbort } from '../client/on-abort.js';
 import { checkedMs, checkOptions, type OptionNames } from '../client/session/arguments.js';
 import type { BatchPart } from '../kv/core/messages/messages.js';
 import type { KvOperation } from '../kv/machine/kv-operation.js';
@@ -43,12 +44,12 @@ function limited<T>(
     const end = (error: BaristaError | null): void => {
       isOver = true;
       clearTimeout(timer);
-      signal?.removeEventListener('abort', abort);
+      stopListening();
       stop?.();
       if (error !== null) reject(error);
     };
+    const stopListening = onAbort(signal, abort);
     if (signal?.aborted === true) return abort();
-    signal?.addEventListener('abort', abort);
     stop = start((outcome) => {
       if (outcome.ok) resolve(outcome.value);
       end(outcome.ok ? null : outcome.error);

@@ -1,6 +1,7 @@
 import { BaristaError, toBaristaError } from '../../base/errors.js';
 import type { GroupCallOptions } from '../group/call-options.js';
 import type { GroupSession } from '../group/group.js';
+import { onAbort } from '../on-abort.js';
 import { checkOptions, Deadline, type OptionNames } from '../session/arguments.js';
 import { binary } from '../session/binary-codec.js';
 import { TIMEOUT_MS_MAX } from '../session/limits.js';
@@ -71,14 +72,14 @@ export class Contender implements Lease {
     new Deadline(timeoutMs ?? 0, signal);
     const contender = new Contender(queue);
     const stop = contender.#stop;
-    const onAbort = (): void =>
+    const abort = (): void =>
       stop.abort(new BaristaError('ERR_ABORTED', 'the caller aborted', { cause: signal?.reason }));
     const onTimeout = (): void => {
       const advice = 'Another client holds it, or the group is unreachable. Try again, or raise timeoutMs.';
       stop.abort(new BaristaError('ERR_TIMEOUT', `${queue.path} was not acquired within ${timeoutMs} ms`, { advice }));
     };
     const timer = timeoutMs === undefined ? undefined : setTimeout(onTimeout, timeoutMs);
-    signal?.addEventListener('abort', onAbort);
+    const stopListening = onAbort(signal, abort);
     try {
       const isHeld = await contender.#contend(bid);
       stop.signal.throwIfAborted();
@@ -94,7 +95,7 @@ export class Contender implements Lease {
       throw error;
     } finally {
       clearTimeout(timer);
-      signal?.removeEventListener('abort', onAbort);
+      stopListening();
     }
   }
 

@@ -1,4 +1,3 @@
-import { setMaxListeners } from 'node:events';
 import { BaristaError } from '../../base/errors.js';
 import type { NodeReply, NodeRequest } from '../../group/host/calls.js';
 import type { Events, WatchedEvent } from '../../group/host/events.js';
@@ -86,8 +85,6 @@ class NodeWatch<V> implements GroupWatch<V> {
     this.#isRecursive = isDeep;
     this.#timeoutMs = timeoutMs;
     this.#signal = signal === undefined ? this.#closing.signal : anySignal([signal, this.#closing.signal]);
-    // Each concurrent read, and the background request, listens to the signal.
-    setMaxListeners(2 * READS_MAX, this.#signal);
     this.#present = from === 'start' ? new Map() : null;
     this.#started = this.#begin(from);
     // The loop reports this error.

@@ -1,5 +1,6 @@
 import { BaristaError, messageOf } from '../../base/errors.js';
 import type { Cancel } from '../../base/time.js';
+import { onAbort } from '../on-abort.js';
 import { checkedMs, checkOptions, decodeValue, fullKey, kindName, type OptionNames } from '../session/arguments.js';
 import { TIMEOUT_MS } from '../session/limits.js';
 import type { ValueCodec } from '../session/value-codec.js';
@@ -77,7 +78,7 @@ export class QueryableCollection<V, Absent = undefined> implements Queryable<V, 
       const end = (result: Row<V>[] | BaristaError): void => {
         stop();
         clearTimeout(timer);
-        signal?.removeEventListener('abort', abort);
+        stopListening();
         if (Array.isArray(result)) resolve(result);
         else reject(result);
       };
@@ -86,7 +87,7 @@ export class QueryableCollection<V, Absent = undefined> implements Queryable<V, 
       const stop = this.#follow(table, select, owns, query.onInvalid, end, end);
       const expire = (): void => end(table.error ?? new BaristaError('ERR_TIMEOUT', `query took over ${timeoutMs} ms`));
       const timer = setTimeout(expire, timeoutMs);
-      signal?.addEventListener('abort', abort);
+      const stopListening = onAbort(signal, abort);
       if (signal?.aborted === true) abort();
     });
   }

@@ -8,6 +8,7 @@ import type { BatchPart as CorePart } from '../../kv/core/messages/messages.js';
 import { checkOperation, type KvOperation } from '../../kv/machine/kv.js';
 import { checkParts } from '../../kv/machine/kv-batch.js';
 import { integerOf, membersOf } from '../../kv/machine/kv-folding.js';
+import { onAbort } from '../on-abort.js';
 import type { BatchPart, Operation, SetOperation } from './calls.js';
 import { TIMEOUT_MS_MAX } from './limits.js';
 import type { ValueCodec } from './value-codec.js';
@@ -199,18 +200,17 @@ export class Deadline {
         if (isOver) return false;
         isOver = true;
         clearTimeout(timer);
-        signal?.removeEventListener('abort', onAbort);
+        stopListening();
         return true;
       };
-      const onAbort = (): void => {
+      const stopListening = onAbort(signal, () => {
         if (end()) reject(aborted(signal as AbortSignal));
-      };
+      });
       const expire = (): void => {
         if (end()) reject(timeout(what, timeoutMs < leftMs ? timeoutMs : this.timeoutMs));
       };
       // The reply may have arrived while the event loop was blocked. `setImmediate` lets it be read first.
       const timer = setTimeout(() => setImmediate(expire), limitMs);
-      signal?.addEventListener('abort', onAbort, { once: true });
       const done: Done<T> = (outcome) => {
         if (!end()) return;
         if (outcome.ok) resolve(outcome.value);

@@ -6,6 +6,7 @@ import {
   type WatchFrom,
   type WatchReply,
 } from '../../kv/core/messages/watch.js';
+import { onAbort } from '../on-abort.js';
 import type { Change, Watch } from './calls.js';
 import { WATCH_SLICE_MS } from './limits.js';
 import { encodeWatchCursor } from './watch-cursor.js';
@@ -104,13 +105,13 @@ export class SessionWatch<V> implements Watch<V> {
     const ending = this.#closing;
     const abort = (): void => ending.abort(signal?.reason);
     if (signal?.aborted === true) abort();
-    signal?.addEventListener('abort', abort);
+    const stopListening = onAbort(signal, abort);
     try {
       const reply = await this.#steps.ask(from, budgetMs, ending.signal);
       if (reply.kind === 'changes') return reply;
       throw new BaristaError('ERR_DEP', `cannot continue the watch: no responding replica has ${reply.missing}`);
     } finally {
-      signal?.removeEventListener('abort', abort);
+      stopListening();
       if (ending.signal.aborted && budgetMs > 0) this.#steps.forget(from);
     }
   }

@@ -1,5 +1,6 @@
 import { Pace } from '../../attachments/pace.js';
 import { BaristaError } from '../../base/errors.js';
+import { onAbort } from '../../client/on-abort.js';
 import { fromWireError } from '../protocol/values.js';
 import type { Held } from './contents.js';
 
@@ -34,7 +35,7 @@ export class ContentHttp {
     const controller = new AbortController();
     const abort = (): void => controller.abort();
     const timer = setTimeout(abort, timeoutMs);
-    signal?.addEventListener('abort', abort);
+    const stopListening = onAbort(signal, abort);
     this.#inFlight.add(controller);
     let [status, error] = [0, null as BaristaError | null];
     try {
@@ -52,7 +53,7 @@ export class ContentHttp {
       error = new BaristaError('ERR_CONN', `cannot transfer an attachment with ${server}`, { cause });
     } finally {
       clearTimeout(timer);
-      signal?.removeEventListener('abort', abort);
+      stopListening();
       this.#inFlight.delete(controller);
     }
     if (status === 0 || status === 401) this.#token = null;

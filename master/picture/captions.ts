@@ -1,3 +1,4 @@
+import type { Origin } from '../../src/base/ids.js';
 import { formatCount } from '../../src/base/printable.js';
 import type { VersionVector } from '../../src/kv/core/version-vector.js';
 import { nameStamp } from '../../src/kv/core/write.js';
@@ -39,6 +40,13 @@ export function captionsOf(event: RunEvent): readonly Caption[] {
 /** True if the exchange neither brought a write nor failed. */
 export function isIdle({ before, after, peers }: Exchange): boolean {
   return before.dominates(after) && peers.every(({ error }) => error === null);
+}
+
+/** True if only the replica's own entry advanced, because of a device's write or a write of its own. */
+export function isOwnAdvance({ replica, peers, before, after }: Exchange): boolean {
+  const isOwn = ([origin, time]: readonly [Origin, number]): boolean =>
+    origin.startsWith(`${replica}#`) || before.get(origin) === time;
+  return peers.length === 0 && after.sorted().every(isOwn);
 }
 
 /** True for a connection of a device in which nothing was exchanged. */
@@ -101,7 +109,8 @@ function describeRequest({ replica, reply, isResent }: Request): readonly Captio
   }
 }
 
-function describeExchange({ replica, peers, before, after }: Exchange): readonly Caption[] {
+function describeExchange(exchange: Exchange): readonly Caption[] {
+  const { replica, peers, before, after } = exchange;
   const reached = peers.filter(({ error }) => error === null).map(({ id }) => id);
   const captions = peers.flatMap(({ id, error }): Caption[] =>
     error === null ? [] : [{ tone: 'bad', text: `${subject(replica)} cannot pull from ${id}: ${error}` }],
@@ -109,8 +118,7 @@ function describeExchange({ replica, peers, before, after }: Exchange): readonly
   if (before.dominates(after)) return captions;
   const origins = after.sorted().filter(([, time]) => time > 0);
   const changed = origins.filter(([origin, time]) => before.get(origin) !== time).map(([origin]) => origin);
-  const isOwn = changed.every((origin) => origin.startsWith(`${replica}#`));
-  const unrequested = isOwn ? 'advances its vector' : 'syncs in the background';
+  const unrequested = isOwnAdvance(exchange) ? 'advances its vector' : 'syncs in the background';
   const title = `${subject(replica)} ${reached.length > 0 ? `pulls from ${reached.join(', ')}` : unrequested}`;
   const part = (vector: VersionVector): string =>
     `[${changed.map((origin) => `${origin}:${vector.get(origin)}`).join(' ')} …]`;

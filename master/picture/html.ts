@@ -2,7 +2,7 @@ import { compareIds } from '../../src/base/ids.js';
 import type { Band, Diagram, Slice } from './diagram.js';
 import type { Contents, Listing, Step } from './recording.js';
 import { DIAGRAM_STYLE } from './svg.js';
-import { markup, visible } from './text.js';
+import { displayed, markup, visible } from './text.js';
 import { VIEWER_SCRIPT, VIEWER_STYLE } from './viewer.js';
 
 /** Numbers distinct values, since most entries and listings recur in many steps. */
@@ -62,10 +62,10 @@ ${slice('rows', { svg: rows.svg + cursor, height: rows.height })}
 function viewerData(steps: readonly Step[], bands: ReadonlyMap<Step, Band>): object {
   const pool = new Pool();
   const listing = (name: string, { note, lines }: Listing): number =>
-    pool.add([name, visible(note), lines.map((line) => pool.add(visible(line)))]);
+    pool.add([name, visible(note), lines.map((line) => pool.add(displayed(line)))]);
   const pooled = ({ origin, vector, log, store, group }: Contents): number => {
     const listings = [listing('Vector', vector), listing('Log', log), listing('Store', store)];
-    return pool.add([visible(origin), group === null ? listings : [...listings, listing('Group', group)]]);
+    return pool.add([displayed(origin), group === null ? listings : [...listings, listing('Group', group)]]);
   };
   const contents = new Map<string, number>();
   const unresponsive = new Set<string>();

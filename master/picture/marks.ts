@@ -1,4 +1,5 @@
 import { type AcceptStamp, nameStamp } from '../../src/kv/core/write.js';
+import { isOwnAdvance } from './captions.js';
 import type { Lanes } from './lanes.js';
 import type { DeviceSync, Exchange, Loss, Request, RunEvent, Step } from './recording.js';
 import type { Row } from './rows.js';
@@ -89,7 +90,7 @@ export class Marks {
       case 'request':
         return this.#request(event, at, event.isResent ? undefined : this.#at(step.actors[0], y));
       case 'exchange':
-        return this.#exchange(event, at);
+        return isOwnAdvance(event) ? undefined : this.#exchange(event, at);
       case 'device':
         return this.#sync(event, at);
       case 'conflict':

@@ -1,8 +1,9 @@
-import { accessSync, constants, realpathSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { dirname } from 'node:path';
+import { accessSync, constants, realpathSync, renameSync, statSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { BaristaError } from '../../src/base/errors.js';
 import { fileError, newFileError } from '../../src/base/file-error.js';
 import { printable } from '../../src/base/printable.js';
+import { removeLeftover } from '../../src/disk/node/remove-leftover.js';
 
 /** Throws ERR_OPTION if the picture cannot be written to the path, or would replace the script. */
 export function checkPictureFile(path: string, script: string | null): void {
@@ -27,13 +28,14 @@ export function checkPictureFile(path: string, script: string | null): void {
 /** Replaces the file atomically, so that a failure keeps the previous picture. */
 export function writePictureFile(path: string, text: string): void {
   const target = targetOf(path);
-  const temporary = `${target}.${process.pid}.tmp`;
+  // The name of the target may already have the maximum length.
+  const temporary = join(dirname(target), `.barista-picture.${process.pid}.tmp`);
   try {
     const mode = statSync(target, { throwIfNoEntry: false })?.mode ?? 0o666;
     writeFileSync(temporary, text, { mode });
     renameSync(temporary, target);
   } catch (thrown) {
-    rmSync(temporary, { force: true });
+    removeLeftover(temporary);
     throw newFileError('ERR_STORAGE', thrown, path);
   }
 }

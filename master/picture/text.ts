@@ -6,6 +6,8 @@ import { TEXT_MAX } from './limits.js';
 const UNSAFE = /[\p{Surrogate}\ufffe\uffff\u202a-\u202e\u2066-\u2069]/gu;
 const WIDE =
   /[\u1100-\u115f\u2e80-\ua4cf\uac00-\ud7a3\uf900-\ufaff\ufe30-\ufe6f\uff00-\uff60\u{20000}-\u{3ffff}\p{Emoji_Presentation}]/u;
+/** The position between a right-to-left ID and its incarnation. */
+const AFTER_RTL_ID = /(?<=[\u0590-\u08ff\ufb1d-\ufdff\ufe70-\ufefc][\d_.-]*)(?=#\d)/g;
 const NARROW = /^[ -~]*$/;
 
 /** Returns the text on one line, with JSON escapes for the characters that cannot be shown. */
@@ -13,9 +15,14 @@ export function visible(text: string): string {
   return printable(text).replace(UNSAFE, (unit) => `\\u${unit.charCodeAt(0).toString(16)}`);
 }
 
+/** Like `visible`. It also keeps the numbers of a stamp or vector to the right of a right-to-left ID. */
+export function displayed(text: string): string {
+  return visible(text).replace(AFTER_RTL_ID, '\u200e');
+}
+
 /** Returns the text as the content of an element or attribute, in XML or HTML. */
 export function markup(text: string): string {
-  return escaped(visible(text));
+  return escaped(displayed(text));
 }
 
 /** Truncates a text for the recording. The result does not keep a long original in memory. */

@@ -1,4 +1,4 @@
-import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { execa } from 'execa';
 import { expect, test } from 'vitest';
@@ -44,6 +44,13 @@ test.each([
   expect(readFileSync(join(cwd, 'script.svg'), 'utf8')).toBe(script);
 });
 
+test('a picture may have the longest name that the file system allows', async () => {
+  const cwd = temporaryFolder();
+  const name = `${'n'.repeat(251)}.svg`;
+  const { exitCode } = await master(['--world', 'simulated', '--picture', name], { cwd, input: 'joinServer a\n' });
+  expect([exitCode, readdirSync(cwd)]).toEqual([0, [name]]);
+});
+
 test('an interrupted run is drawn as far as it got', async () => {
   const cwd = temporaryFolder();
   const child = master(['--picture', 'run.svg'], { cwd });
@@ -59,9 +66,9 @@ test('a picture that cannot be written fails the run, and keeps the results and 
   const limited = ['-c', 'ulimit -f 1; exec "$@"', 'sh', process.execPath, CLI];
   const input = 'joinServer a\nprintMembers a\n';
   const words = [...limited, 'master', '--world', 'simulated', '--picture', 'run.svg'];
-  const { exitCode, stdout, stderr, pid } = await execa('sh', words, { cwd, input, reject: false });
+  const { exitCode, stdout, stderr } = await execa('sh', words, { cwd, input, reject: false });
   expect({ exitCode, stdout }).toEqual({ exitCode: 1, stdout: 'a#1' });
   expect(stderr).toContain('cannot write run.svg');
   expect(readFileSync(join(cwd, 'run.svg'), 'utf8')).toBe('previous');
-  expect(existsSync(join(cwd, `run.svg.${pid}.tmp`))).toBe(false);
+  expect(readdirSync(cwd)).toEqual(['run.svg']);
 });

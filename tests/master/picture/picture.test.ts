@@ -51,6 +51,17 @@ describe('the picture shows', () => {
     expect(text).toContain('get y k ERR_TIMEOUT at a b has 1@a#1 » k:1');
   });
 
+  test("no anti-entropy for a device's write", async () => {
+    const { text } = await draw('joinServer a\njoinDevice phone a k\nput phone k v');
+    expect(text).toContain('phone syncs with a: sends 1 write a advances its vector');
+    expect(text).not.toContain('anti-entropy');
+  });
+
+  test('the incarnation to the right of a right-to-left ID', async () => {
+    const { text } = await draw('joinServer שרת\njoinClient x שרת\nput x k v');
+    expect(text).toContain('stamped 1@שרת\u200e#1');
+  });
+
   test('what a device sends and receives, and no sync without news', async () => {
     const { text } = await draw(example('offline-device'), ['--clock', 'hybrid']);
     expect(text).toContain('joinDevice phone s1 shop/7/ phone syncs with s1: receives 2 keys');

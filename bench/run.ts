@@ -2,10 +2,6 @@ import { saveQuick } from './measure.js';
 import { missingPeers } from './peers.js';
 import { IS_QUICK, QUICK_BENCHES } from './quick.js';
 
-/**
- * `npm run bench` runs all benchmarks, `npm run bench -- master` runs one, `-- --quick` takes the headline figures, and
- * `-- document` writes the results into docs/.
- */
 const BENCHES = [
   'master',
   'rpc',
@@ -41,12 +37,23 @@ const BENCHES = [
 /** Run only when named, because they take many minutes and gigabytes, or measure nothing. */
 const BY_NAME = ['idle', 'large', 'sql-large', 'document'];
 
+const USAGE = `Usage: npm run bench -- [--quick] [NAME...] [document]
+
+  NAME      runs only that benchmark: ${BENCHES.join(', ')}
+            These run only when named: ${BY_NAME.filter((name) => name !== 'document').join(', ')}
+  --quick   takes the headline figures, of: ${QUICK_BENCHES.join(', ')}
+  document  writes the stored results into docs/`;
+
 const known = IS_QUICK ? [...QUICK_BENCHES, 'document'] : [...BENCHES, ...BY_NAME];
 const named = process.argv.slice(2).filter((word) => word !== '--quick');
+if (named.includes('--help')) {
+  console.log(USAGE);
+  process.exit(0);
+}
 const unknown = named.filter((name) => !known.includes(name));
 if (unknown.length > 0) {
   const kind = IS_QUICK ? 'quick benchmark' : 'benchmark';
-  console.error(`no ${kind} called ${unknown.join(', ')}; there are: ${known.join(', ')}`);
+  console.error(`no ${kind} called ${unknown.join(', ')}\n\n${USAGE}`);
   process.exit(2);
 }
 const measured = named.filter((name) => name !== 'document');

@@ -200,8 +200,8 @@ export const CATALOGUE = {
     advice: 'See its output on standard error, then restart it.',
   },
   ERR_CLOSED: {
-    when: 'A connection, replica or cluster was closed before or during the call.',
-    advice: 'Open it again.',
+    when: 'A connection, replica or cluster was closed before or during the call, or the only member of a group that was reached is out of service.',
+    advice: 'Open it again, or remove the cause that the message names. A write may still have been applied.',
   },
   ERR_ABORTED: {
     when: 'The call was aborted by its AbortSignal.',

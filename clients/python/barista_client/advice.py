@@ -42,7 +42,7 @@ ADVICE: Mapping[str, str] = {
     "ERR_PORT_IN_USE": "Choose another port, or 0 for a free one. cleanup-ports.sh stops replicas left by an earlier run.",
     "ERR_START": "Fix the error shown in the replica's output, then restart it.",
     "ERR_DIED": "See its output on standard error, then restart it.",
-    "ERR_CLOSED": "Open it again.",
+    "ERR_CLOSED": "Open it again, or remove the cause that the message names. A write may still have been applied.",
     "ERR_ABORTED": "A write may still have been applied.",
     "ERR_SNAPSHOT": "Resume from the scan's cursor, or scan without a snapshot.",
     "ERR_FOLDED": "Restart the watch from 'start', which reports every key and then the changes, or from 'now'.",

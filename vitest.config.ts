@@ -150,6 +150,8 @@ export default defineConfig(({ mode }) => ({
     // These timeouts catch only hangs. They exceed the tests' own timeouts, whose failures name the missing event.
     testTimeout: 300_000,
     hookTimeout: 300_000,
+    // On a busy machine, a single attempt can outlast the default of one second.
+    expect: { poll: { timeout: 60_000 } },
     maxConcurrency: 4,
     // Files share a process, because loading the modules takes longer than most tests. Long tests measure memory, so they do not.
     isolate: mode === 'long',

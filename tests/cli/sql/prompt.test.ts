@@ -121,12 +121,12 @@ test('the prompt shows that it is waiting until a statement returns', async () =
     progress: { show: (text) => shown.push(text()), clear: () => shown.push('') },
   });
   input.write('select 1;\r');
-  await vi.waitFor(() => expect(fail).not.toBeNull());
+  await vi.waitFor(() => expect(fail).not.toBeNull(), 60_000);
   shown.length = 0;
   vi.advanceTimersByTime(4_000);
   expect(shown).toEqual(['waiting for 3 s; press Ctrl-C to cancel', 'waiting for 4 s; press Ctrl-C to cancel']);
   fail(new BaristaError('ERR_NO_MAJORITY', 'the group has no leader in reach'));
-  await vi.waitFor(() => expect(shown.at(-1)).toBe(''));
+  await vi.waitFor(() => expect(shown.at(-1)).toBe(''), 60_000);
   vi.advanceTimersByTime(9_000);
   expect(shown.at(-1)).toBe('');
   input.write('.quit\r\x04');

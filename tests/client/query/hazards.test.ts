@@ -109,6 +109,6 @@ test('a callback that throws does not keep others from their results', async () 
   await orders.query();
   await orders.put('1', 'tea');
   await orders.query();
-  await vi.waitFor(() => expect(uncaught).toEqual(['mistake', 'mistake']));
+  await expect.poll(() => uncaught).toEqual(['mistake', 'mistake']);
   expect(results).toEqual([undefined, 'tea']);
 });

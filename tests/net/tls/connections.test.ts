@@ -92,7 +92,7 @@ describe('a server with certificates', () => {
     });
     const [error] = await once(socket, 'error');
     expect(error.message).toMatch(/protocol version/i);
-    await vi.waitFor(() => expect(logged).toEqual([expect.stringContaining('does not support TLS 1.3')]));
+    await expect.poll(() => logged).toEqual([expect.stringContaining('does not support TLS 1.3')]);
   });
 
   test('aborts a handshake that stalls', async () => {

@@ -1,6 +1,7 @@
-import { afterAll, beforeAll, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, expect, test } from 'vitest';
 import { BaristaError, type Client, connect, json, NodeError } from '../../../src/client/library.js';
 import { type EmbeddedReplica, openReplica } from '../../../src/server/library.js';
+import { freePort } from '../../support/ports.js';
 
 /* Groups as programs use them: from a client of all members, and from the replica in the program. */
 
@@ -20,7 +21,8 @@ afterAll(async () => {
 
 test('a group is initialized when the last of its replicas has started', async () => {
   const options = { listen: 0, group: 'van' };
-  const [first, absent] = [await openReplica({ id: 'one', ...options }), await openReplica({ id: 'two', ...options })];
+  const first = await openReplica({ id: 'one', ...options });
+  const absent = await openReplica({ id: 'two', ...options, listen: await freePort() });
   const addresses = [first, absent].map(({ address }) => `127.0.0.1:${address.port}`);
   await absent.close();
   const founder = await connect({ endpoints: addresses });
@@ -109,7 +111,7 @@ test('each member forwards a read to the leader, or serves it locally', async ()
   for (const { group } of replicas) {
     for (const at of ['current', 'leader'])
       expect(await group.keys.get('till', { at })).toMatchObject({ value: 'open' });
-    await vi.waitFor(async () => expect(await group.keys.get('till', { at: 'here' })).toMatchObject({ value: 'open' }));
+    await expect.poll(() => group.keys.get('till', { at: 'here' })).toMatchObject({ value: 'open' });
   }
   await client.group.keys.delete('till');
 });
@@ -143,11 +145,13 @@ test('a watch delivers existing entries, then each change with its value', async
 
 test('the nodes of a session are deleted with it', async () => {
   const { tree } = client.group;
-  const session = await client.group.session({ silenceMs: 1_000 });
+  // A stall or an election that lasts three quarters of this time expires the session.
+  const silenceMs = 5_000;
+  const session = await client.group.session({ silenceMs });
   await session.tree.create('/here', 'me', { ephemeral: true });
   expect(await tree.get('/here')).toMatchObject({ session: session.id });
   // It sends heartbeats automatically.
-  await new Promise((resolve) => setTimeout(resolve, 2_000));
+  await new Promise((resolve) => setTimeout(resolve, silenceMs + 2_000));
   expect(await tree.get('/here')).toBeDefined();
   await session.close();
   expect(await tree.get('/here')).toBeUndefined();
@@ -157,13 +161,13 @@ test('the nodes of a session are deleted with it', async () => {
 
 test('a session whose program cannot reach the group says that it was lost', async () => {
   const apart = await connect({ endpoints: client.endpoints.map(({ port }) => `127.0.0.1:${port}`) });
-  const session = await apart.group.session({ silenceMs: 1_000 });
+  const session = await apart.group.session({ silenceMs: 3_000 });
   await session.tree.create('/apart', 'me', { ephemeral: true });
   await apart.close();
   if (!session.signal.aborted) await new Promise((resolve) => session.signal.addEventListener('abort', resolve));
   expect(session.signal.reason).toMatchObject({ code: 'ERR_SESSION' });
   expect(await refusal(session.tree.get('/'))).toMatchObject({ code: 'ERR_SESSION' });
-  await expect.poll(() => client.group.tree.get('/apart'), { timeout: 10_000 }).toBeUndefined();
+  await expect.poll(() => client.group.tree.get('/apart')).toBeUndefined();
 });
 
 test('invalid input is rejected immediately, with advice', async () => {

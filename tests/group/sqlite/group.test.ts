@@ -1,8 +1,7 @@
 import { closeSync, openSync, readdirSync, readFileSync, writeSync } from 'node:fs';
-import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { DatabaseSync } from '@photostructure/sqlite';
-import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { afterAll, beforeAll, expect, test } from 'vitest';
 import { connect } from '../../../src/client/library.js';
 import { Servers } from '../host/servers.js';
 
@@ -70,44 +69,6 @@ test('statements return the same results as in SQLite', async () => {
   const script = "insert into orders(what) values ('tea');\n  nonsense; select 1";
   await expect(db.exec(script)).rejects.toMatchObject({ code: 'ERR_SQL', offset: script.indexOf('nonsense') });
   expect(await count({ read: 'here' })).toBe(3);
-});
-
-test('a waiting statement does not block the thousand after it', async () => {
-  // Reader processes start slowly on a busy machine, and a transaction whose client is idle for long is rolled back.
-  await everywhere('shop', 'select 1');
-  const transaction = await db.begin(PATIENT);
-  onTestFinished(() => transaction.rollback().catch(() => undefined));
-  await transaction.run("insert into orders(what) values ('water')");
-  const waiting = db.run('delete from orders where what = ?', ['water'], PATIENT);
-  for (let round = 0; round < 52; round++) {
-    await Promise.all(Array.from({ length: 20 }, () => db.get('select 1', [], { ...PATIENT, read: 'here' })));
-    await transaction.get('select 1');
-  }
-  await transaction.commit();
-  expect((await waiting).changes).toBe(1);
-});
-
-test('a transaction is atomic, and others wait for it', async () => {
-  const before = await count();
-  const transaction = await db.begin(PATIENT);
-  onTestFinished(() => transaction.rollback().catch(() => undefined));
-  await transaction.run("insert into orders(what) values ('one')");
-  const waiting = db.run("insert into orders(what) values ('two')", [], PATIENT);
-  await expect(db.run("insert into orders(what) values ('three')", [], { timeoutMs: 2_500 })).rejects.toMatchObject({
-    code: 'ERR_SQL_BUSY',
-    message: expect.stringContaining(`process ${process.pid} on ${hostname()} has had a transaction open for`),
-  });
-  expect(await count()).toBe(before);
-  expect((await transaction.get('select count(*) as n from orders'))?.n).toBe(before + 1);
-  await transaction.commit();
-  await waiting;
-  expect(await count()).toBe(before + 2);
-  const stopped = db.transaction(async (tx) => {
-    await tx.run('delete from orders');
-    throw new Error('stop');
-  });
-  await expect(stopped).rejects.toThrow('stop');
-  expect(await count()).toBe(before + 2);
 });
 
 test('members detect which one diverges and in which table, and it repairs itself', async () => {

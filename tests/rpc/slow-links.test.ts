@@ -1,8 +1,9 @@
-import { describe, expect, test } from 'vitest';
+import { beforeEach, describe, expect, test } from 'vitest';
 import { succeed } from '../../src/base/outcome.js';
 import { secureDialer } from '../../src/net/secure-dialer.js';
 import { CredentialFiles } from '../../src/net/tls/credential-files.js';
 import { TestAuthority } from '../net/tls/certificates.js';
+import { ignoreStalls } from '../support/stalls.js';
 import { memoryService } from './memory-service.js';
 import { connectTo, errorOf, get, putRequest, reply, startServer } from './replica.js';
 import { slowLink } from './slow-link.js';
@@ -26,6 +27,8 @@ const PROTOCOLS = [
     { secure: secureDialer(authority.options('user', 'alice')) },
   ],
 ] as const;
+
+beforeEach(ignoreStalls);
 
 describe.each(MANNERS)('over a link that carries %s', (_, manner) => {
   const value = new Uint8Array(140_000).fill(7);

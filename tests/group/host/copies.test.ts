@@ -1,4 +1,4 @@
-import { expect, onTestFinished, test } from 'vitest';
+import { beforeEach, expect, onTestFinished, test } from 'vitest';
 import { SILENT_LOG } from '../../../src/base/log.js';
 import { promised, succeed } from '../../../src/base/outcome.js';
 import { seededRandom } from '../../../src/base/random.js';
@@ -9,12 +9,15 @@ import { systemClock, systemTimers } from '../../../src/net/system.js';
 import { ReplicaConnection } from '../../../src/rpc/client.js';
 import { startServer } from '../../rpc/replica.js';
 import { slowLink } from '../../rpc/slow-link.js';
+import { ignoreStalls } from '../../support/stalls.js';
 
 /* A member that lacks a database copies it from others, which it reaches over loopback. */
 
 const PIECE = { copy: 7, index: 3, length: 2 };
 const NEW = { database: 'shop', copy: 0, offset: 0 };
 const SECOND = { database: 'shop', copy: 7, offset: 1 };
+
+beforeEach(ignoreStalls);
 
 /** Another member, which answers `copySql` and `statesMax` state requests. Any reply shows that it is alive. */
 async function otherMember(copySql, statesMax = Number.POSITIVE_INFINITY) {

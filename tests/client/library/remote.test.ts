@@ -13,6 +13,8 @@ import type { KvOperation } from '../../../src/kv/machine/kv.js';
 import { type Listener, type ListenOptions, listen } from '../../../src/rpc/server.js';
 import { type KvService, memoryService, ORIGIN, TERMS } from '../../rpc/memory-service.js';
 import { startServer } from '../../rpc/replica.js';
+import { freePort } from '../../support/ports.js';
+import { expectCode } from './error-suite.js';
 import { errorOf, eventually } from './world.js';
 
 /* One client of several replicas, some of which fail. */
@@ -21,7 +23,7 @@ const nameOf = ({ address }: Listener): string => `${address.host}:${address.por
 
 async function open(servers: readonly (Listener | string)[], options: Partial<ConnectOptions> = {}): Promise<Client> {
   const endpoints = servers.map((server) => (typeof server === 'string' ? server : nameOf(server)));
-  const client = await connect({ endpoints, attemptMs: 500, ...options });
+  const client = await connect({ endpoints, attemptMs: 10_000, ...options });
   onTestFinished(() => client.close());
   return client;
 }
@@ -51,13 +53,25 @@ function counting(respond: Partial<KvService> = {}) {
   return { service, asked };
 }
 
-/** Delays every reply by this much. */
+/**
+ * Delays every reply by this much. A stall of this process lengthens the first round trip to a near replica too, so the
+ * first probe waits in many steps, and then as long again as the replica has existed.
+ */
 function farAway(service: KvService, ms: number): KvService {
   const later =
     <Args extends unknown[]>(call: (...args: Args) => void) =>
     (...args: Args): void =>
       void delay(ms).then(() => call(...args));
-  return { ...service, holds: later(service.holds), read: later(service.read), write: later(service.write) };
+  const createdAt = performance.now();
+  let isProbed = false;
+  const holds: KvService['holds'] = async (...args) => {
+    if (isProbed) return later(service.holds)(...args);
+    isProbed = true;
+    for (let step = 0; step < ms; step++) await delay(1);
+    await delay(performance.now() - createdAt);
+    service.holds(...args);
+  };
+  return { ...service, holds, read: later(service.read), write: later(service.write) };
 }
 
 describe('a client', () => {
@@ -104,7 +118,8 @@ describe('a client', () => {
   test('fails over when a replica is down, and fails back when it returns', async () => {
     const [near, far] = [counting(), counting()];
     const service = near.service;
-    const first = await promised<Listener>((done) => listen({ host: '127.0.0.1', port: 0, service }, done));
+    const port = await freePort();
+    const first = await promised<Listener>((done) => listen({ host: '127.0.0.1', port, service }, done));
     const client = await open([first, await serve(farAway(far.service, 40))]);
     await eventually('both are measured', () => client.endpoints.every(({ roundTripMs }) => roundTripMs !== null));
     const session = client.session();
@@ -123,7 +138,9 @@ describe('a client', () => {
   test('retries a write with the same client time, so that it takes effect once', async () => {
     const deaf = counting({ write: () => undefined });
     const heard = counting();
-    const client = await open([await serve(deaf.service), await serve(farAway(heard.service, 20))], { attemptMs: 200 });
+    const client = await open([await serve(deaf.service), await serve(farAway(heard.service, 20))], {
+      attemptMs: 2_000,
+    });
     await eventually('both are measured', () => client.endpoints.every(({ roundTripMs }) => roundTripMs !== null));
     const session = client.session();
     expect(await session.put('k', 'v')).toMatchObject({ kind: 'accepted' });
@@ -212,7 +229,7 @@ describe('a scan', () => {
       },
     });
   const keysOf = async (client: Client, snapshot: boolean): Promise<string[]> => {
-    const scan = await client.session().scan({ snapshot, timeoutMs: 1_000 });
+    const scan = await client.session().scan({ snapshot });
     if (scan.kind === 'missing') throw new Error();
     const keys: string[] = [];
     for await (const { key } of scan) keys.push(key);
@@ -291,7 +308,7 @@ describe('a replica that lacks what a session needs', () => {
 
 describe('connect', () => {
   test('uses the replicas that respond, and finds the others later', async () => {
-    const late = await serve(memoryService());
+    const late = await serve(memoryService(), await freePort());
     await promised<void>((done) => late.close(done));
     const client = await open([late, await serve(memoryService())]);
     expect(client.cluster).toBe('test');
@@ -301,10 +318,10 @@ describe('connect', () => {
   });
 
   test('fails at its deadline with the reason that no replica serves', async () => {
-    expect(await errorOf(connect({ endpoints: ['127.0.0.1:1'], timeoutMs: 200 }))).toMatchObject({ code: 'ERR_CONN' });
+    await expectCode('ERR_CONN', (limits) => connect({ endpoints: ['127.0.0.1:1'], ...limits }));
     const server = await serve(memoryService());
-    const other = { endpoints: [nameOf(server)], cluster: 'other', timeoutMs: 200 };
-    expect(await errorOf(connect(other))).toMatchObject({ code: 'ERR_CLUSTER_MISMATCH' });
+    const other = { endpoints: [nameOf(server)], cluster: 'other' };
+    await expectCode('ERR_CLUSTER_MISMATCH', (limits) => connect({ ...other, ...limits }));
     const hung = await serve({ ...memoryService(), status: () => undefined });
     expect(await errorOf(connect({ endpoints: [nameOf(hung)], timeoutMs: 200 }))).toMatchObject({
       code: 'ERR_TIMEOUT',

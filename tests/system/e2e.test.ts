@@ -1,6 +1,7 @@
-import { once } from 'node:events';
+import { on, once } from 'node:events';
 import { createServer } from 'node:net';
-import { createInterface, type Interface } from 'node:readline';
+import { createInterface } from 'node:readline';
+import type { Readable } from 'node:stream';
 import { setTimeout as delay } from 'node:timers/promises';
 import { execa } from 'execa';
 import { afterEach, describe, expect, test } from 'vitest';
@@ -27,18 +28,25 @@ function spawnMaster(args: readonly string[]) {
   return execa(process.execPath, [CLI, 'master', ...args], { reject: false, stdin: 'pipe' });
 }
 
-function startMaster(...args: readonly string[]): { readonly master: Master; readonly lines: Interface } {
+function startMaster(...args: readonly string[]): { readonly master: Master; readonly lines: Lines } {
   const master = spawnMaster(args);
   started.add(master);
-  return { master, lines: createInterface({ input: master.stdout }) };
+  return { master, lines: linesOf(master.stdout) };
 }
 
 function say(master: Master, ...lines: readonly string[]): void {
   master.stdin.write(`${lines.join('\n')}\n`);
 }
 
-async function nextLine(lines: Interface): Promise<string> {
-  const [line] = (await once(lines, 'line', { signal: AbortSignal.timeout(PATIENCE_MS) })) as [string];
+type Lines = AsyncIterator<string[], undefined>;
+
+/** Buffers the lines, since several may arrive in one chunk. */
+function linesOf(input: Readable): Lines {
+  return on(createInterface({ input }), 'line', { signal: AbortSignal.timeout(2 * PATIENCE_MS) });
+}
+
+async function nextLine(lines: Lines): Promise<string | undefined> {
+  const [line] = (await lines.next()).value ?? [];
   return line;
 }
 
@@ -91,7 +99,6 @@ describe('a master', () => {
     say(master, 'joinServer 1', 'joinClient c 1', 'get c k');
     await nextLine(lines);
     const replicas = replicasOf(master);
-    lines.close();
     master.stdout.destroy();
     say(master, 'get c k', 'sleep 50', 'get c k', 'sleep 50', 'get c k');
     const { exitCode, stderr } = await master;
@@ -173,8 +180,8 @@ describe('a master', () => {
 describe('a server', () => {
   test('prints where it listens, serves, and exits on SIGTERM', async () => {
     const server = execa(process.execPath, [CLI, 'server', '--id', 'till-7'], { reject: false });
-    const line = await nextLine(createInterface({ input: server.stdout }));
-    expect(JSON.parse(line)).toMatchObject({ event: 'listening', host: '127.0.0.1', pid: server.pid });
+    const line = await nextLine(linesOf(server.stdout));
+    expect(JSON.parse(line ?? '')).toMatchObject({ event: 'listening', host: '127.0.0.1', pid: server.pid });
     server.kill('SIGTERM');
     expect((await server).exitCode).toBe(0);
   });

@@ -1,5 +1,5 @@
 import { connect, createServer } from 'node:net';
-import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { MISSING } from '../../group/postgres/installed.js';
 import { startPostgres } from './postgres.js';
 import { Client, draftParams, Program, startMember, statement } from './servers.js';
@@ -13,7 +13,7 @@ describe.runIf(MISSING === null)('calls of Barista SQL', () => {
 
   beforeAll(async () => {
     postgres = await startPostgres();
-    members = await Promise.all([1, 2].map(() => startMember(postgres, { transactionIdleMs: 1_500 })));
+    members = await Promise.all([1, 2].map(() => startMember(postgres)));
     ports = members.map(({ port }) => port);
   });
 
@@ -389,7 +389,11 @@ describe.runIf(MISSING === null)('calls of Barista SQL', () => {
     });
 
     test('of an idle client are rolled back, and the client gets the reason', async () => {
-      const [client, other] = [await program(), await program()];
+      const member = await startMember(postgres, { transactionIdleMs: 1_500 });
+      onTestFinished(() => member.stop());
+      const [client, other] = [new Program('idle', [member.port, ports[1]]), await program()];
+      programs.push(client);
+      await client.open();
       const name = await table('a int primary key');
       await client.call('begin_txn');
       await client.sql(`insert into ${name} values (1)`, { name: 'execute_sql_txn' });

@@ -134,6 +134,8 @@ describe.skipIf(MISSING !== null)('sites and their hub', () => {
     const b = await chain.replica('shop', 'b', { peers: [a] });
     await b.session.increment('sold');
     await until('the hub has the write of b', async () => (await chain.content('shop')).sold === '1');
+    // The hub may have the write of b before b has that of a.
+    await untilHas(b, { first: '1', sold: '1' });
     await until('one stands by', () => a.uplink.state.isSending !== b.uplink.state.isSending);
     await a.stop();
     await b.session.increment('sold');

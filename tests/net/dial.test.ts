@@ -36,8 +36,8 @@ async function freePort(): Promise<number> {
   return port;
 }
 
-/** A server of 127.0.0.1 that takes no connection for a second, as over a slow link. */
-async function slowServer(): Promise<number> {
+/** A server of 127.0.0.1 that takes no connection for a second, as over a slow link, or never. */
+async function slowServer({ isHung = false } = {}): Promise<number> {
   const server = spawn(process.execPath, ['-e', SERVER], { stdio: ['ignore', 'pipe', 'inherit'] });
   const port = Number(String((await once(server.stdout, 'data'))[0]));
   server.kill('SIGSTOP');
@@ -47,7 +47,7 @@ async function slowServer(): Promise<number> {
     for (const filler of fillers) filler.destroy();
   });
   await once(fillers[0] as Socket, 'connect');
-  setTimeout(() => server.kill('SIGCONT'), 600);
+  if (!isHung) setTimeout(() => server.kill('SIGCONT'), 600);
   return port;
 }
 
@@ -58,7 +58,7 @@ test('a slow address is not abandoned for the next', async () => {
 });
 
 test('an unresponsive address does not keep others from being tried', async () => {
-  const port = await slowServer();
+  const port = await slowServer({ isHung: true });
   const other = createServer((socket) => socket.resume()).listen(port, '127.0.0.2');
   onTestFinished(() => void other.close());
   await once(other, 'listening');

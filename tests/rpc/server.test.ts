@@ -278,14 +278,13 @@ describe('a client that', () => {
         done(succeed(found(value)));
       },
     });
-    const { address } = await startServer({ service, stallMsMax: 300 });
-    const client = await rawClient(address);
+    const listener = await startServer({ service, stallMsMax: 300 });
+    const client = await rawClient(listener.address);
     client.socket.pause();
     client.send(Buffer.concat(Array.from({ length: 1000 }, (_, i) => getFrame('k', i + 1))));
-    await new Promise((resolve) => setTimeout(resolve, 100));
+    await until(() => served > 0 && listener.load.connections === 0);
     // What the kernel buffers on both sides, and the megabyte it may leave unsent.
     expect(served).toBeLessThan(100);
-    await new Promise((resolve) => setTimeout(resolve, 400));
     client.socket.resume();
     await client.ended();
     expect(served).toBeLessThan(100);

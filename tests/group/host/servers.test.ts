@@ -65,11 +65,12 @@ test('a member whose addition was interrupted counts once it is added again', as
   await expect(work.add(there, 'voter')).rejects.toThrow('cut short');
   work.close();
   const partOf = (members) => members.find(({ id }) => id === 'e').part;
-  const before = await status();
-  expect(partOf(before.members)).toBe('learner');
-  expect(before.notices).toEqual([
-    `e is not a voter yet: barista group add ${address} promotes it when it has caught up`,
-  ]);
+  expect(partOf((await status()).members)).toBe('learner');
+  // One slow flush also causes a notice, which only further writes clear.
+  const notices = () => barista('group-keys', 'put', 'k', 'v').then(async () => (await status()).notices);
+  await expect
+    .poll(notices)
+    .toEqual([`e is not a voter yet: barista group add ${address} promotes it when it has caught up`]);
   expect(await barista('group', 'add', address)).toBe('replica e joined group shop');
   expect(partOf((await status()).members)).toBe('voter');
   expect(await barista('group', 'add', address)).toContain('replica e is already a member');

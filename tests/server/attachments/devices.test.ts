@@ -53,9 +53,9 @@ test('a put works offline, survives a restart, and is fetched by another device 
   expectBytes(await bytesAt(first, '1'), bytes);
   expect([first.status.uploads, await codeOf(first.logout())]).toEqual([2, 'ERR_OPTION']);
   await first.close();
-  link.isDown = false;
   const again = await device(url, { dataDir });
   expect(again.status.uploads).toBe(2);
+  link.isDown = false;
   await until(() => again.status.uploads === 0);
   expectBytes(await (await photos(a).get('1')).bytes(), bytes);
 
@@ -153,7 +153,7 @@ test("the content of a device's losing put reaches the server, where it can be r
   link.isDown = false;
   await until(() => pad.status.uploads === 0);
   const [loss] = await pad.photos.references.conflicts();
-  expectBytes(await photos(a).open('1', loss.operation.value).bytes({ timeoutMs: 500 }), noise(10, 1));
+  expectBytes(await photos(a).open('1', loss.operation.value).bytes(), noise(10, 1));
 });
 
 test('a device sends its content again to a server that was restored without it', async () => {

@@ -1,6 +1,7 @@
+import dns from 'node:dns';
 import { createServer, type Socket } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { Address } from '../../src/base/address.js';
 import { BaristaError } from '../../src/base/errors.js';
 import { type Done, fail, type Outcome, promised, succeed } from '../../src/base/outcome.js';
@@ -65,6 +66,12 @@ async function nobody(): Promise<Address> {
   return listener.address;
 }
 
+/** Replaces the resolver until the test ends, so that nothing leaves this machine. */
+function lookUpWith(lookup) {
+  const spy = vi.spyOn(dns, 'lookup').mockImplementation(lookup);
+  onTestFinished(() => spy.mockRestore());
+}
+
 describe('a call', () => {
   test('where nobody listens is ERR_CONN', async () => {
     const address = await nobody();
@@ -79,6 +86,7 @@ describe('a call', () => {
   });
 
   test('to a host that is not there is ERR_CONN', async () => {
+    lookUpWith((host, _options, done) => process.nextTick(done, new Error(`getaddrinfo ENOTFOUND ${host}`)));
     expect(await getError(connectTo({ host: 'no-such-host.invalid', port: 1 }))).toMatchObject({ code: 'ERR_CONN' });
   });
 
@@ -155,9 +163,8 @@ describe('a call that is not answered', () => {
   });
 
   test('times out also while the connection is not made', async () => {
-    // An address that no packet comes back from, or that is refused at once where there is no network.
-    const error = await getError(connectTo({ host: '192.0.2.1', port: 9 }), 30);
-    expect(['ERR_TIMEOUT', 'ERR_CONN']).toContain(error.code);
+    lookUpWith(() => undefined);
+    expect(await getError(connectTo({ host: 'slow.invalid', port: 9 }), 30)).toMatchObject({ code: 'ERR_TIMEOUT' });
   });
 
   test('repeatedly causes the connection to be replaced', async () => {

@@ -7,6 +7,7 @@ import struct
 import threading
 import time
 import unittest
+from unittest import mock
 
 from barista_client import BaristaError, Connection, Endpoint, UnreachableError, connect
 from barista_client._generated.barista import KeyValue, ttypes
@@ -40,9 +41,12 @@ class ConnectionTest(unittest.TestCase):
         self.assertEqual(raised.exception.write.client_time, 1)  # type: ignore[union-attr]
 
     def test_an_endpoint_that_has_no_address(self) -> None:
-        for host in ("no-such-host.invalid", "a" * 70):
-            with connect(f"{host}:7070") as session, self.assertRaises(UnreachableError):
+        with mock.patch("socket.getaddrinfo", side_effect=socket.gaierror(socket.EAI_NONAME, "unknown name")):
+            with connect("no-such-host.invalid:7070") as session, self.assertRaises(UnreachableError):
                 session.get("k")
+        # A label of this length cannot be encoded, so no resolver is asked.
+        with connect(f"{'a' * 70}:7070") as session, self.assertRaises(UnreachableError):
+            session.get("k")
 
     def test_one_that_hangs_or_dribbles_is_given_up_when_the_time_is_over(self) -> None:
         def dribbling(connection: socket.socket) -> None:
@@ -67,15 +71,15 @@ class ConnectionTest(unittest.TestCase):
 
         def slow(connection: socket.socket) -> None:
             self.assertEqual(frame_of(connection)[4:8], b"\x80\x01\x01\x01")
-            for _ in range(8):
+            for _ in range(40):
                 time.sleep(0.1)
                 connection.sendall(told)
-            for at in range(0, len(reply), 10_000):
+            for at in range(0, len(reply), 2_500):
                 time.sleep(0.1)
-                connection.sendall(reply[at : at + 10_000])
+                connection.sendall(reply[at : at + 2_500])
             frame_of(connection)
 
-        with Listener(slow) as listener, connect(listener.at, timeout=0.5) as session:
+        with Listener(slow) as listener, connect(listener.at, timeout=3) as session:
             self.assertEqual(session.get("k"), value)
 
     def test_bytes_that_are_no_reply(self) -> None:

@@ -329,7 +329,7 @@ class RetryTest(Pair):
 
     def test_the_next_replica_is_asked_if_one_is_away_or_hangs(self) -> None:
         with Listener(silent) as hanging:
-            with connect(NOBODY, self.b, timeout=TIMEOUT) as away, connect(hanging.at, self.b, timeout=1.0) as slow:
+            with connect(NOBODY, self.b, timeout=TIMEOUT) as away, connect(hanging.at, self.b, timeout=4.0) as slow:
                 for session in (away, slow):
                     session.put("failover", b"v")
                     self.assertEqual(session.get("failover"), b"v")

@@ -1,6 +1,6 @@
 import { saveQuick } from './measure.js';
 import { missingPeers } from './peers.js';
-import { IS_QUICK, QUICK_BENCHES } from './quick.js';
+import { IS_QUICK, QUICK_BENCHES, QUICK_RATES } from './quick.js';
 
 const BENCHES = [
   'master',
@@ -41,8 +41,8 @@ const USAGE = `Usage: npm run bench -- [--quick] [NAME...] [document]
 
   NAME      runs only that benchmark: ${BENCHES.join(', ')}
             These run only when named: ${BY_NAME.filter((name) => name !== 'document').join(', ')}
-  --quick   takes the headline figures, of: ${QUICK_BENCHES.join(', ')}
-  document  writes the stored results into docs/`;
+  --quick   takes the headline rates in about two minutes: ${QUICK_RATES.join(', ')}
+  document  writes the stored results into docs/. With --quick, it first measures: ${QUICK_BENCHES.join(', ')}`;
 
 const known = IS_QUICK ? [...QUICK_BENCHES, 'document'] : [...BENCHES, ...BY_NAME];
 const named = process.argv.slice(2).filter((word) => word !== '--quick');
@@ -58,12 +58,16 @@ if (unknown.length > 0) {
 }
 const measured = named.filter((name) => name !== 'document');
 const isWhole = measured.length === 0 && (IS_QUICK || named.length === 0);
-const wanted = isWhole ? (IS_QUICK ? QUICK_BENCHES : BENCHES) : measured;
+const isDocumented = named.includes('document');
+const whole = IS_QUICK ? (isDocumented ? QUICK_BENCHES : QUICK_RATES) : BENCHES;
+const wanted = isWhole ? whole : measured;
 const missing = missingPeers(wanted);
 for (const line of missing) console.error(line);
 if (missing.length > 0) console.error('The benchmarks run without these baselines.\n');
 for (const name of wanted) await import(`./${name}.js`);
-// A partial run would leave gaps in the stored table.
-if (IS_QUICK && isWhole && missing.length === 0) saveQuick();
-else if (IS_QUICK) console.error('These figures are incomplete, and were not stored.');
-if (named.includes('document')) await import('./document.js');
+if (IS_QUICK && isDocumented) {
+  // A partial run would leave gaps in the stored table.
+  if (isWhole && missing.length === 0) saveQuick();
+  else console.error('These figures are incomplete, and were not stored.');
+}
+if (isDocumented) await import('./document.js');

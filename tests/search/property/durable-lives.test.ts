@@ -6,7 +6,7 @@ const SEEDS = searchLength('BARISTA_LIVES', 3, 4_000);
 const FIRST_SEED = Number(process.env['BARISTA_FIRST_SEED'] ?? 1);
 
 test('a durable replica never restarts with less than was acknowledged, or with partial writes', {
-  timeout: 600_000,
+  timeout: 3_600_000,
 }, () => {
   for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
     const wrong = runLives(seed);

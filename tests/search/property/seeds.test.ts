@@ -45,6 +45,9 @@ test.each([
   ['snapshots', 3_994, 'the origin of such a write takes a new incarnation'],
   ['apart', 5_705, 'two lost totals that end with the same write are both listed'],
   ['away', 20_010, 'a conflict outlasts a page though its winner overwrote nothing that it knew'],
+  ['away', 779_593_736, 'so it does while the editions of some members are unknown'],
+  ['away', 779_595_647, 'a base that the next one names as overwritten is not listed'],
+  ['apart', 779_594_012, 'a lost total is listed at a replica whose log still has the winner'],
   ['forgetful', 1_378, 'a delete stays though the peer has dropped its tombstone'],
 ] as const)('operators in the world "%s", seed %i: %s', (world, seed) => {
   expect(runOperators(seed, world)).toBeNull();

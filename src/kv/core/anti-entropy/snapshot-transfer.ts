@@ -6,7 +6,7 @@ import type { WriteLog } from '../log/write-log.js';
 import type { Conflict } from '../messages/conflict.js';
 import type { SnapshotPage } from '../messages/messages.js';
 import type { VersionVector } from '../version-vector.js';
-import { type AcceptStamp, type Write, withCausality } from '../write.js';
+import { type AcceptStamp, hasSameStamp, type Write, withCausality } from '../write.js';
 import type { BatchLimits } from './batch.js';
 
 /** The maximum size of a page, and separately of its conflicts. */
@@ -88,8 +88,9 @@ export function joinPage<Op, Value>(log: WriteLog<Op, Value>, page: SnapshotPage
   log.baseTime = Math.max(log.baseTime, page.time);
   for (const conflict of page.lost ?? []) {
     // Otherwise this replica has detected the conflict itself, and may have dropped it since.
-    const isNew = !writesOf(conflict).every((stamp) => seen.includes(stamp));
-    if (isNew || log.get({ key: conflict.key, ...conflict.lost.stamp }) !== undefined) ledger.add(conflict);
+    const isOpen = (stamp: AcceptStamp): boolean =>
+      !seen.includes(stamp) || log.get({ key: conflict.key, ...stamp }) !== undefined;
+    if (writesOf(conflict).some(isOpen)) ledger.add(conflict);
   }
   let changed = 0;
   for (const entry of page.entries) if (joinEntry(log, entry, page.vector, theirs)) changed += 1;
@@ -118,9 +119,15 @@ function joinEntry<Op, Value>(
   const { base, loser = null, isInexact = false } = own === null ? { base: other } : join(own, other, rules);
   if (loser !== null && isInexact) ledger.lost(loser, loser === own ? other : (own ?? other), 'overwritten');
   else if (loser !== null && !isDelete(loser.operation)) {
-    if (!(loser === own ? theirs : seen).includes(loser)) ledger.overwritten(loser, base);
+    // A peer whose own transfer was interrupted holds the winner without claiming what that overwrote.
+    const isNamed = loser.summary === undefined && base.over !== undefined && hasSameStamp(base.over, loser);
+    if (!isNamed && !(loser === own ? theirs : seen).includes(loser)) ledger.overwritten(loser, base);
   }
   if (base === own) return false;
+  // The conflicts that the log shows up to the new base must outlast the removal of their losers from it.
+  const claimed = storage.history(key).filter((write) => seen.includes(write));
+  const count = claimed.findIndex((write) => hasSameStamp(write, base)) + 1;
+  if (count > 0) ledger.compacting(storage.base(key), claimed, count);
   log.setBase(key, base);
   recordOverruled(log, base);
   for (const write of storage.history(key)) {

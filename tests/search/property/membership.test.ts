@@ -25,7 +25,7 @@ for (const clock of ['logical', 'hybrid'] as const) {
 }
 
 for (const clock of ['logical', 'hybrid'] as const) {
-  test(`no history applies a read-modify-write operation twice, with ${clock} clocks`, { timeout: 3_600_000 }, () => {
+  test(`no history applies a read-modify-write operation twice, with ${clock} clocks`, { timeout: 600_000 }, () => {
     // What is never pruned makes long logs: each takes as long as ten of the others.
     for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS / 20; seed++) {
       const wrong = tryMembership(seed, clock, { operations: true });
@@ -36,7 +36,7 @@ for (const clock of ['logical', 'hybrid'] as const) {
 
 for (const clock of ['logical', 'hybrid'] as const) {
   for (const exchange of ['pulls', 'both'] as const) {
-    test(`no history shows a partial batch, with ${clock} clocks and ${exchange}`, { timeout: 3_600_000 }, () => {
+    test(`no history shows a partial batch, with ${clock} clocks and ${exchange}`, { timeout: 600_000 }, () => {
       for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS / 4; seed++) {
         const wrong = tryMembership(seed, clock, { batches: true, exchange });
         if (wrong !== null) expect.fail(`seed ${seed}: ${wrong}`);
@@ -47,7 +47,7 @@ for (const clock of ['logical', 'hybrid'] as const) {
 
 for (const clock of ['logical', 'hybrid'] as const) {
   test(`no write is lost when replicas start on the wrong data, with ${clock} clocks`, {
-    timeout: 3_600_000,
+    timeout: 600_000,
   }, () => {
     for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS / 10; seed++) {
       const wrong = tryMembership(seed, clock, { mistakes: true });
@@ -58,7 +58,7 @@ for (const clock of ['logical', 'hybrid'] as const) {
 
 for (const clock of ['logical', 'hybrid'] as const) {
   test(`no write is lost when replicas lose their data and are restored from backups, with ${clock} clocks`, {
-    timeout: 3_600_000,
+    timeout: 600_000,
   }, () => {
     for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS / 10; seed++) {
       const wrong = tryMembership(seed, clock, { backups: true });
@@ -68,7 +68,7 @@ for (const clock of ['logical', 'hybrid'] as const) {
 }
 
 for (const clock of ['logical', 'hybrid'] as const) {
-  test(`no write is lost with replicas of an earlier edition, with ${clock} clocks`, { timeout: 3_600_000 }, () => {
+  test(`no write is lost with replicas of an earlier edition, with ${clock} clocks`, { timeout: 600_000 }, () => {
     for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS / 16; seed++) {
       const wrong = tryMembership(seed, clock, { mixed: true });
       if (wrong !== null) expect.fail(`seed ${seed}: ${wrong}`);
@@ -77,7 +77,7 @@ for (const clock of ['logical', 'hybrid'] as const) {
 }
 
 for (const clock of ['logical', 'hybrid'] as const) {
-  test(`no history waits forever for an absent member, with ${clock} clocks`, { timeout: 3_600_000 }, () => {
+  test(`no history waits forever for an absent member, with ${clock} clocks`, { timeout: 600_000 }, () => {
     for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS / 10; seed++) {
       const wrong = tryMembership(seed, clock, { away: true });
       if (wrong !== null) expect.fail(`seed ${seed}: ${wrong}`);

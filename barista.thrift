@@ -1938,6 +1938,28 @@ enum GroupOrder {
   PAXOS = 3
 }
 
+/** Group data that was copied, or restored from a backup. It is not served until `Group.resume`. */
+struct DormantState {
+  /** The group that the data came from, and the number that the member had there. */
+  1: required string id
+  2: required i64 number
+  /** True for a restored backup, false for a copy of a data directory. */
+  3: required bool isBackup
+  4: required list<GroupMember> members
+  /** The index and the epoch of the last entry of the log. */
+  5: required i64 last
+  6: required i64 lastEpoch
+  /** The highest epoch that the member has seen. */
+  7: required i64 epoch
+}
+
+struct MemberProgress {
+  1: required i64 number
+  2: required i64 index
+  /** The milliseconds since the leader last received a message from the member. */
+  3: optional i32 silentMs
+}
+
 struct GroupState {
   /** The name that the replica was started with. */
   1: required string group
@@ -1971,28 +1993,6 @@ struct GroupState {
   16: optional i32 requiredVersion
   /** Set if the replica is not a member, but has copied or restored group data. */
   17: optional DormantState dormant
-}
-
-/** Group data that was copied, or restored from a backup. It is not served until `Group.resume`. */
-struct DormantState {
-  /** The group that the data came from, and the number that the member had there. */
-  1: required string id
-  2: required i64 number
-  /** True for a restored backup, false for a copy of a data directory. */
-  3: required bool isBackup
-  4: required list<GroupMember> members
-  /** The index and the epoch of the last entry of the log. */
-  5: required i64 last
-  6: required i64 lastEpoch
-  /** The highest epoch that the member has seen. */
-  7: required i64 epoch
-}
-
-struct MemberProgress {
-  1: required i64 number
-  2: required i64 index
-  /** The milliseconds since the leader last received a message from the member. */
-  3: optional i32 silentMs
 }
 
 /** Makes the replica a member of a new group, or of one that has added it. */

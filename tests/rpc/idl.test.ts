@@ -142,3 +142,12 @@ function fieldsOf(shape: Shape | undefined): string[] {
   if (shape?.kind !== 'struct') return [];
   return shape.fields.map((field) => `${field.id}: ${wordOfShape(field.shape)} ${field.name}`);
 }
+
+test('each struct is defined before its first use, which the generated C and C++ need', () => {
+  const early = idl.structs.flatMap(({ name, fields }, at) => {
+    const later = idl.structs.slice(at + 1).map((struct) => struct.name);
+    const used = fields.flatMap(({ typeId, type }) => wordOfIdl(typeId, type).match(/\w+/g));
+    return used.filter((word) => later.includes(word)).map((word) => `${name} uses ${word}`);
+  });
+  expect(early).toEqual([]);
+});

@@ -1854,28 +1854,6 @@ declare class PostgresCommand {
       constructor(args?: { action: PostgresAction; member?: Int64; });
   }
 
-declare class GroupState {
-    public group: string;
-    public id?: string;
-    public number?: Int64;
-    public leader?: Int64;
-    public members: GroupMember[];
-    public applied: Int64;
-    public progress: MemberProgress[];
-    public last?: Int64;
-    public fault?: string;
-    public flushMs?: number;
-    public postgres?: PostgresState;
-    public lastEpoch?: Int64;
-    public copying?: string[];
-    public order?: GroupOrder;
-    public version?: number;
-    public requiredVersion?: number;
-    public dormant?: DormantState;
-
-      constructor(args?: { group: string; id?: string; number?: Int64; leader?: Int64; members: GroupMember[]; applied: Int64; progress: MemberProgress[]; last?: Int64; fault?: string; flushMs?: number; postgres?: PostgresState; lastEpoch?: Int64; copying?: string[]; order?: GroupOrder; version?: number; requiredVersion?: number; dormant?: DormantState; });
-  }
-
 /**
  * Group data that was copied, or restored from a backup. It is not served until `Group.resume`.
  */
@@ -1897,6 +1875,28 @@ declare class MemberProgress {
     public silentMs?: number;
 
       constructor(args?: { number: Int64; index: Int64; silentMs?: number; });
+  }
+
+declare class GroupState {
+    public group: string;
+    public id?: string;
+    public number?: Int64;
+    public leader?: Int64;
+    public members: GroupMember[];
+    public applied: Int64;
+    public progress: MemberProgress[];
+    public last?: Int64;
+    public fault?: string;
+    public flushMs?: number;
+    public postgres?: PostgresState;
+    public lastEpoch?: Int64;
+    public copying?: string[];
+    public order?: GroupOrder;
+    public version?: number;
+    public requiredVersion?: number;
+    public dormant?: DormantState;
+
+      constructor(args?: { group: string; id?: string; number?: Int64; leader?: Int64; members: GroupMember[]; applied: Int64; progress: MemberProgress[]; last?: Int64; fault?: string; flushMs?: number; postgres?: PostgresState; lastEpoch?: Int64; copying?: string[]; order?: GroupOrder; version?: number; requiredVersion?: number; dormant?: DormantState; });
   }
 
 /**

@@ -16068,368 +16068,6 @@ const PostgresCommand = module.exports.PostgresCommand = class {
   }
 
 };
-const GroupState = module.exports.GroupState = class {
-  constructor(args) {
-    this.group = null;
-    this.id = null;
-    this.number = null;
-    this.leader = null;
-    this.members = null;
-    this.applied = null;
-    this.progress = null;
-    this.last = null;
-    this.fault = null;
-    this.flushMs = null;
-    this.postgres = null;
-    this.lastEpoch = null;
-    this.copying = null;
-    this.order = null;
-    this.version = null;
-    this.requiredVersion = null;
-    this.dormant = null;
-    if (args) {
-      if (args.group !== undefined && args.group !== null) {
-        this.group = args.group;
-      } else {
-        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field group is unset!');
-      }
-      if (args.id !== undefined && args.id !== null) {
-        this.id = args.id;
-      }
-      if (args.number !== undefined && args.number !== null) {
-        this.number = args.number;
-      }
-      if (args.leader !== undefined && args.leader !== null) {
-        this.leader = args.leader;
-      }
-      if (args.members !== undefined && args.members !== null) {
-        this.members = Thrift.copyList(args.members, [ttypes.GroupMember]);
-      } else {
-        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field members is unset!');
-      }
-      if (args.applied !== undefined && args.applied !== null) {
-        this.applied = args.applied;
-      } else {
-        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field applied is unset!');
-      }
-      if (args.progress !== undefined && args.progress !== null) {
-        this.progress = Thrift.copyList(args.progress, [null]);
-      } else {
-        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field progress is unset!');
-      }
-      if (args.last !== undefined && args.last !== null) {
-        this.last = args.last;
-      }
-      if (args.fault !== undefined && args.fault !== null) {
-        this.fault = args.fault;
-      }
-      if (args.flushMs !== undefined && args.flushMs !== null) {
-        this.flushMs = args.flushMs;
-      }
-      if (args.postgres !== undefined && args.postgres !== null) {
-        this.postgres = new ttypes.PostgresState(args.postgres);
-      }
-      if (args.lastEpoch !== undefined && args.lastEpoch !== null) {
-        this.lastEpoch = args.lastEpoch;
-      }
-      if (args.copying !== undefined && args.copying !== null) {
-        this.copying = Thrift.copyList(args.copying, [null]);
-      }
-      if (args.order !== undefined && args.order !== null) {
-        this.order = args.order;
-      }
-      if (args.version !== undefined && args.version !== null) {
-        this.version = args.version;
-      }
-      if (args.requiredVersion !== undefined && args.requiredVersion !== null) {
-        this.requiredVersion = args.requiredVersion;
-      }
-      if (args.dormant !== undefined && args.dormant !== null) {
-        this.dormant = new ttypes.DormantState(args.dormant);
-      }
-    }
-  }
-
-  read (input) {
-    input.readStructBegin();
-    while (true) {
-      const ret = input.readFieldBegin();
-      const ftype = ret.ftype;
-      const fid = ret.fid;
-      if (ftype == Thrift.Type.STOP) {
-        break;
-      }
-      switch (fid) {
-        case 1:
-        if (ftype == Thrift.Type.STRING) {
-          this.group = input.readString();
-        } else {
-          input.skip(ftype);
-        }
-        break;
-        case 2:
-        if (ftype == Thrift.Type.STRING) {
-          this.id = input.readString();
-        } else {
-          input.skip(ftype);
-        }
-        break;
-        case 3:
-        if (ftype == Thrift.Type.I64) {
-          this.number = input.readI64();
-        } else {
-          input.skip(ftype);
-        }
-        break;
-        case 4:
-        if (ftype == Thrift.Type.I64) {
-          this.leader = input.readI64();
-        } else {
-          input.skip(ftype);
-        }
-        break;
-        case 5:
-        if (ftype == Thrift.Type.LIST) {
-          this.members = [];
-          const _rtmp3421 = input.readListBegin();
-          const _size420 = _rtmp3421.size || 0;
-          for (let _i422 = 0; _i422 < _size420; ++_i422) {
-            let elem423 = null;
-            elem423 = new ttypes.GroupMember();
-            elem423.read(input);
-            this.members.push(elem423);
-          }
-          input.readListEnd();
-        } else {
-          input.skip(ftype);
-        }
-        break;
-        case 6:
-        if (ftype == Thrift.Type.I64) {
-          this.applied = input.readI64();
-        } else {
-          input.skip(ftype);
-        }
-        break;
-        case 7:
-        if (ftype == Thrift.Type.LIST) {
-          this.progress = [];
-          const _rtmp3425 = input.readListBegin();
-          const _size424 = _rtmp3425.size || 0;
-          for (let _i426 = 0; _i426 < _size424; ++_i426) {
-            let elem427 = null;
-            elem427 = new ttypes.MemberProgress();
-            elem427.read(input);
-            this.progress.push(elem427);
-          }
-          input.readListEnd();
-        } else {
-          input.skip(ftype);
-        }
-        break;
-        case 8:
-        if (ftype == Thrift.Type.I64) {
-          this.last = input.readI64();
-        } else {
-          input.skip(ftype);
-        }
-        break;
-        case 9:
-        if (ftype == Thrift.Type.STRING) {
-          this.fault = input.readString();
-        } else {
-          input.skip(ftype);
-        }
-        break;
-        case 10:
-        if (ftype == Thrift.Type.I32) {
-          this.flushMs = input.readI32();
-        } else {
-          input.skip(ftype);
-        }
-        break;
-        case 11:
-        if (ftype == Thrift.Type.STRUCT) {
-          this.postgres = new ttypes.PostgresState();
-          this.postgres.read(input);
-        } else {
-          input.skip(ftype);
-        }
-        break;
-        case 12:
-        if (ftype == Thrift.Type.I64) {
-          this.lastEpoch = input.readI64();
-        } else {
-          input.skip(ftype);
-        }
-        break;
-        case 13:
-        if (ftype == Thrift.Type.LIST) {
-          this.copying = [];
-          const _rtmp3429 = input.readListBegin();
-          const _size428 = _rtmp3429.size || 0;
-          for (let _i430 = 0; _i430 < _size428; ++_i430) {
-            let elem431 = null;
-            elem431 = input.readString();
-            this.copying.push(elem431);
-          }
-          input.readListEnd();
-        } else {
-          input.skip(ftype);
-        }
-        break;
-        case 14:
-        if (ftype == Thrift.Type.I32) {
-          this.order = input.readI32();
-        } else {
-          input.skip(ftype);
-        }
-        break;
-        case 15:
-        if (ftype == Thrift.Type.I32) {
-          this.version = input.readI32();
-        } else {
-          input.skip(ftype);
-        }
-        break;
-        case 16:
-        if (ftype == Thrift.Type.I32) {
-          this.requiredVersion = input.readI32();
-        } else {
-          input.skip(ftype);
-        }
-        break;
-        case 17:
-        if (ftype == Thrift.Type.STRUCT) {
-          this.dormant = new ttypes.DormantState();
-          this.dormant.read(input);
-        } else {
-          input.skip(ftype);
-        }
-        break;
-        default:
-          input.skip(ftype);
-      }
-      input.readFieldEnd();
-    }
-    input.readStructEnd();
-    return;
-  }
-
-  write (output) {
-    output.writeStructBegin('GroupState');
-    if (this.group !== null && this.group !== undefined) {
-      output.writeFieldBegin('group', Thrift.Type.STRING, 1);
-      output.writeString(this.group);
-      output.writeFieldEnd();
-    }
-    if (this.id !== null && this.id !== undefined) {
-      output.writeFieldBegin('id', Thrift.Type.STRING, 2);
-      output.writeString(this.id);
-      output.writeFieldEnd();
-    }
-    if (this.number !== null && this.number !== undefined) {
-      output.writeFieldBegin('number', Thrift.Type.I64, 3);
-      output.writeI64(this.number);
-      output.writeFieldEnd();
-    }
-    if (this.leader !== null && this.leader !== undefined) {
-      output.writeFieldBegin('leader', Thrift.Type.I64, 4);
-      output.writeI64(this.leader);
-      output.writeFieldEnd();
-    }
-    if (this.members !== null && this.members !== undefined) {
-      output.writeFieldBegin('members', Thrift.Type.LIST, 5);
-      output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter432 in this.members) {
-        if (this.members.hasOwnProperty(iter432)) {
-          iter432 = this.members[iter432];
-          iter432.write(output);
-        }
-      }
-      output.writeListEnd();
-      output.writeFieldEnd();
-    }
-    if (this.applied !== null && this.applied !== undefined) {
-      output.writeFieldBegin('applied', Thrift.Type.I64, 6);
-      output.writeI64(this.applied);
-      output.writeFieldEnd();
-    }
-    if (this.progress !== null && this.progress !== undefined) {
-      output.writeFieldBegin('progress', Thrift.Type.LIST, 7);
-      output.writeListBegin(Thrift.Type.STRUCT, this.progress.length);
-      for (let iter433 in this.progress) {
-        if (this.progress.hasOwnProperty(iter433)) {
-          iter433 = this.progress[iter433];
-          iter433.write(output);
-        }
-      }
-      output.writeListEnd();
-      output.writeFieldEnd();
-    }
-    if (this.last !== null && this.last !== undefined) {
-      output.writeFieldBegin('last', Thrift.Type.I64, 8);
-      output.writeI64(this.last);
-      output.writeFieldEnd();
-    }
-    if (this.fault !== null && this.fault !== undefined) {
-      output.writeFieldBegin('fault', Thrift.Type.STRING, 9);
-      output.writeString(this.fault);
-      output.writeFieldEnd();
-    }
-    if (this.flushMs !== null && this.flushMs !== undefined) {
-      output.writeFieldBegin('flushMs', Thrift.Type.I32, 10);
-      output.writeI32(this.flushMs);
-      output.writeFieldEnd();
-    }
-    if (this.postgres !== null && this.postgres !== undefined) {
-      output.writeFieldBegin('postgres', Thrift.Type.STRUCT, 11);
-      this.postgres.write(output);
-      output.writeFieldEnd();
-    }
-    if (this.lastEpoch !== null && this.lastEpoch !== undefined) {
-      output.writeFieldBegin('lastEpoch', Thrift.Type.I64, 12);
-      output.writeI64(this.lastEpoch);
-      output.writeFieldEnd();
-    }
-    if (this.copying !== null && this.copying !== undefined) {
-      output.writeFieldBegin('copying', Thrift.Type.LIST, 13);
-      output.writeListBegin(Thrift.Type.STRING, this.copying.length);
-      for (let iter434 in this.copying) {
-        if (this.copying.hasOwnProperty(iter434)) {
-          iter434 = this.copying[iter434];
-          output.writeString(iter434);
-        }
-      }
-      output.writeListEnd();
-      output.writeFieldEnd();
-    }
-    if (this.order !== null && this.order !== undefined) {
-      output.writeFieldBegin('order', Thrift.Type.I32, 14);
-      output.writeI32(this.order);
-      output.writeFieldEnd();
-    }
-    if (this.version !== null && this.version !== undefined) {
-      output.writeFieldBegin('version', Thrift.Type.I32, 15);
-      output.writeI32(this.version);
-      output.writeFieldEnd();
-    }
-    if (this.requiredVersion !== null && this.requiredVersion !== undefined) {
-      output.writeFieldBegin('requiredVersion', Thrift.Type.I32, 16);
-      output.writeI32(this.requiredVersion);
-      output.writeFieldEnd();
-    }
-    if (this.dormant !== null && this.dormant !== undefined) {
-      output.writeFieldBegin('dormant', Thrift.Type.STRUCT, 17);
-      this.dormant.write(output);
-      output.writeFieldEnd();
-    }
-    output.writeFieldStop();
-    output.writeStructEnd();
-    return;
-  }
-
-};
 const DormantState = module.exports.DormantState = class {
   constructor(args) {
     this.id = null;
@@ -16512,13 +16150,13 @@ const DormantState = module.exports.DormantState = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3436 = input.readListBegin();
-          const _size435 = _rtmp3436.size || 0;
-          for (let _i437 = 0; _i437 < _size435; ++_i437) {
-            let elem438 = null;
-            elem438 = new ttypes.GroupMember();
-            elem438.read(input);
-            this.members.push(elem438);
+          const _rtmp3421 = input.readListBegin();
+          const _size420 = _rtmp3421.size || 0;
+          for (let _i422 = 0; _i422 < _size420; ++_i422) {
+            let elem423 = null;
+            elem423 = new ttypes.GroupMember();
+            elem423.read(input);
+            this.members.push(elem423);
           }
           input.readListEnd();
         } else {
@@ -16575,10 +16213,10 @@ const DormantState = module.exports.DormantState = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter439 in this.members) {
-        if (this.members.hasOwnProperty(iter439)) {
-          iter439 = this.members[iter439];
-          iter439.write(output);
+      for (let iter424 in this.members) {
+        if (this.members.hasOwnProperty(iter424)) {
+          iter424 = this.members[iter424];
+          iter424.write(output);
         }
       }
       output.writeListEnd();
@@ -16682,6 +16320,368 @@ const MemberProgress = module.exports.MemberProgress = class {
     if (this.silentMs !== null && this.silentMs !== undefined) {
       output.writeFieldBegin('silentMs', Thrift.Type.I32, 3);
       output.writeI32(this.silentMs);
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
+const GroupState = module.exports.GroupState = class {
+  constructor(args) {
+    this.group = null;
+    this.id = null;
+    this.number = null;
+    this.leader = null;
+    this.members = null;
+    this.applied = null;
+    this.progress = null;
+    this.last = null;
+    this.fault = null;
+    this.flushMs = null;
+    this.postgres = null;
+    this.lastEpoch = null;
+    this.copying = null;
+    this.order = null;
+    this.version = null;
+    this.requiredVersion = null;
+    this.dormant = null;
+    if (args) {
+      if (args.group !== undefined && args.group !== null) {
+        this.group = args.group;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field group is unset!');
+      }
+      if (args.id !== undefined && args.id !== null) {
+        this.id = args.id;
+      }
+      if (args.number !== undefined && args.number !== null) {
+        this.number = args.number;
+      }
+      if (args.leader !== undefined && args.leader !== null) {
+        this.leader = args.leader;
+      }
+      if (args.members !== undefined && args.members !== null) {
+        this.members = Thrift.copyList(args.members, [ttypes.GroupMember]);
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field members is unset!');
+      }
+      if (args.applied !== undefined && args.applied !== null) {
+        this.applied = args.applied;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field applied is unset!');
+      }
+      if (args.progress !== undefined && args.progress !== null) {
+        this.progress = Thrift.copyList(args.progress, [ttypes.MemberProgress]);
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field progress is unset!');
+      }
+      if (args.last !== undefined && args.last !== null) {
+        this.last = args.last;
+      }
+      if (args.fault !== undefined && args.fault !== null) {
+        this.fault = args.fault;
+      }
+      if (args.flushMs !== undefined && args.flushMs !== null) {
+        this.flushMs = args.flushMs;
+      }
+      if (args.postgres !== undefined && args.postgres !== null) {
+        this.postgres = new ttypes.PostgresState(args.postgres);
+      }
+      if (args.lastEpoch !== undefined && args.lastEpoch !== null) {
+        this.lastEpoch = args.lastEpoch;
+      }
+      if (args.copying !== undefined && args.copying !== null) {
+        this.copying = Thrift.copyList(args.copying, [null]);
+      }
+      if (args.order !== undefined && args.order !== null) {
+        this.order = args.order;
+      }
+      if (args.version !== undefined && args.version !== null) {
+        this.version = args.version;
+      }
+      if (args.requiredVersion !== undefined && args.requiredVersion !== null) {
+        this.requiredVersion = args.requiredVersion;
+      }
+      if (args.dormant !== undefined && args.dormant !== null) {
+        this.dormant = new ttypes.DormantState(args.dormant);
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.STRING) {
+          this.group = input.readString();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 2:
+        if (ftype == Thrift.Type.STRING) {
+          this.id = input.readString();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 3:
+        if (ftype == Thrift.Type.I64) {
+          this.number = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 4:
+        if (ftype == Thrift.Type.I64) {
+          this.leader = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 5:
+        if (ftype == Thrift.Type.LIST) {
+          this.members = [];
+          const _rtmp3426 = input.readListBegin();
+          const _size425 = _rtmp3426.size || 0;
+          for (let _i427 = 0; _i427 < _size425; ++_i427) {
+            let elem428 = null;
+            elem428 = new ttypes.GroupMember();
+            elem428.read(input);
+            this.members.push(elem428);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 6:
+        if (ftype == Thrift.Type.I64) {
+          this.applied = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 7:
+        if (ftype == Thrift.Type.LIST) {
+          this.progress = [];
+          const _rtmp3430 = input.readListBegin();
+          const _size429 = _rtmp3430.size || 0;
+          for (let _i431 = 0; _i431 < _size429; ++_i431) {
+            let elem432 = null;
+            elem432 = new ttypes.MemberProgress();
+            elem432.read(input);
+            this.progress.push(elem432);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 8:
+        if (ftype == Thrift.Type.I64) {
+          this.last = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 9:
+        if (ftype == Thrift.Type.STRING) {
+          this.fault = input.readString();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 10:
+        if (ftype == Thrift.Type.I32) {
+          this.flushMs = input.readI32();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 11:
+        if (ftype == Thrift.Type.STRUCT) {
+          this.postgres = new ttypes.PostgresState();
+          this.postgres.read(input);
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 12:
+        if (ftype == Thrift.Type.I64) {
+          this.lastEpoch = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 13:
+        if (ftype == Thrift.Type.LIST) {
+          this.copying = [];
+          const _rtmp3434 = input.readListBegin();
+          const _size433 = _rtmp3434.size || 0;
+          for (let _i435 = 0; _i435 < _size433; ++_i435) {
+            let elem436 = null;
+            elem436 = input.readString();
+            this.copying.push(elem436);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 14:
+        if (ftype == Thrift.Type.I32) {
+          this.order = input.readI32();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 15:
+        if (ftype == Thrift.Type.I32) {
+          this.version = input.readI32();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 16:
+        if (ftype == Thrift.Type.I32) {
+          this.requiredVersion = input.readI32();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 17:
+        if (ftype == Thrift.Type.STRUCT) {
+          this.dormant = new ttypes.DormantState();
+          this.dormant.read(input);
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('GroupState');
+    if (this.group !== null && this.group !== undefined) {
+      output.writeFieldBegin('group', Thrift.Type.STRING, 1);
+      output.writeString(this.group);
+      output.writeFieldEnd();
+    }
+    if (this.id !== null && this.id !== undefined) {
+      output.writeFieldBegin('id', Thrift.Type.STRING, 2);
+      output.writeString(this.id);
+      output.writeFieldEnd();
+    }
+    if (this.number !== null && this.number !== undefined) {
+      output.writeFieldBegin('number', Thrift.Type.I64, 3);
+      output.writeI64(this.number);
+      output.writeFieldEnd();
+    }
+    if (this.leader !== null && this.leader !== undefined) {
+      output.writeFieldBegin('leader', Thrift.Type.I64, 4);
+      output.writeI64(this.leader);
+      output.writeFieldEnd();
+    }
+    if (this.members !== null && this.members !== undefined) {
+      output.writeFieldBegin('members', Thrift.Type.LIST, 5);
+      output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
+      for (let iter437 in this.members) {
+        if (this.members.hasOwnProperty(iter437)) {
+          iter437 = this.members[iter437];
+          iter437.write(output);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    if (this.applied !== null && this.applied !== undefined) {
+      output.writeFieldBegin('applied', Thrift.Type.I64, 6);
+      output.writeI64(this.applied);
+      output.writeFieldEnd();
+    }
+    if (this.progress !== null && this.progress !== undefined) {
+      output.writeFieldBegin('progress', Thrift.Type.LIST, 7);
+      output.writeListBegin(Thrift.Type.STRUCT, this.progress.length);
+      for (let iter438 in this.progress) {
+        if (this.progress.hasOwnProperty(iter438)) {
+          iter438 = this.progress[iter438];
+          iter438.write(output);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    if (this.last !== null && this.last !== undefined) {
+      output.writeFieldBegin('last', Thrift.Type.I64, 8);
+      output.writeI64(this.last);
+      output.writeFieldEnd();
+    }
+    if (this.fault !== null && this.fault !== undefined) {
+      output.writeFieldBegin('fault', Thrift.Type.STRING, 9);
+      output.writeString(this.fault);
+      output.writeFieldEnd();
+    }
+    if (this.flushMs !== null && this.flushMs !== undefined) {
+      output.writeFieldBegin('flushMs', Thrift.Type.I32, 10);
+      output.writeI32(this.flushMs);
+      output.writeFieldEnd();
+    }
+    if (this.postgres !== null && this.postgres !== undefined) {
+      output.writeFieldBegin('postgres', Thrift.Type.STRUCT, 11);
+      this.postgres.write(output);
+      output.writeFieldEnd();
+    }
+    if (this.lastEpoch !== null && this.lastEpoch !== undefined) {
+      output.writeFieldBegin('lastEpoch', Thrift.Type.I64, 12);
+      output.writeI64(this.lastEpoch);
+      output.writeFieldEnd();
+    }
+    if (this.copying !== null && this.copying !== undefined) {
+      output.writeFieldBegin('copying', Thrift.Type.LIST, 13);
+      output.writeListBegin(Thrift.Type.STRING, this.copying.length);
+      for (let iter439 in this.copying) {
+        if (this.copying.hasOwnProperty(iter439)) {
+          iter439 = this.copying[iter439];
+          output.writeString(iter439);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    if (this.order !== null && this.order !== undefined) {
+      output.writeFieldBegin('order', Thrift.Type.I32, 14);
+      output.writeI32(this.order);
+      output.writeFieldEnd();
+    }
+    if (this.version !== null && this.version !== undefined) {
+      output.writeFieldBegin('version', Thrift.Type.I32, 15);
+      output.writeI32(this.version);
+      output.writeFieldEnd();
+    }
+    if (this.requiredVersion !== null && this.requiredVersion !== undefined) {
+      output.writeFieldBegin('requiredVersion', Thrift.Type.I32, 16);
+      output.writeI32(this.requiredVersion);
+      output.writeFieldEnd();
+    }
+    if (this.dormant !== null && this.dormant !== undefined) {
+      output.writeFieldBegin('dormant', Thrift.Type.STRUCT, 17);
+      this.dormant.write(output);
       output.writeFieldEnd();
     }
     output.writeFieldStop();

@@ -81,6 +81,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     'device/core',
     'device/protocol',
     'device/service',
+    'disk',
     'net',
     'net/tls',
     'rpc',

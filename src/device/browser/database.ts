@@ -6,8 +6,7 @@ const ANSWER_MS = 20_000;
 /** How long a deletion waits for other tabs to close the database. */
 const DELETE_MS = 2_000;
 
-/** After `commit()`, Firefox aborts a transaction only if its last request fails, and otherwise keeps the other changes. */
-const IGNORES_EARLY_ERRORS = /Firefox\//.test(globalThis.navigator?.userAgent);
+const IS_FIREFOX = /Firefox\//.test(globalThis.navigator?.userAgent);
 
 export const STORES = ['outbox', 'journal', 'pages', 'blobs'] as const;
 
@@ -78,7 +77,8 @@ export class Database {
             if (requests.some((it) => errorOf(it)?.name === 'ConstraintError')) resolve(null);
             else reject([transaction.error, ...requests.map(errorOf)].find(isFull) ?? transaction.error);
           };
-          if (!IGNORES_EARLY_ERRORS || durability === null || requests.length === 1) transaction.commit();
+          // After `commit()`, Firefox aborts only if the last request fails, and otherwise keeps the other changes.
+          if (!IS_FIREFOX || durability === null || requests.length === 1) transaction.commit();
         } catch (thrown) {
           transaction.abort();
           throw thrown;
@@ -114,7 +114,10 @@ export class Database {
       for (const name of STORES) request.result.createObjectStore(name, { autoIncrement: name === 'outbox' });
     };
     const connection = await answered<IDBDatabase>((resolve, reject) => {
-      request.onsuccess = () => resolve(request.result);
+      request.onsuccess = () => {
+        if (IS_FIREFOX) advanceKeyGenerator(request.result);
+        resolve(request.result);
+      };
       request.onerror = () => reject(request.error);
     }).finally(() => {
       // A connection that arrives too late would block other tabs.
@@ -147,6 +150,16 @@ export function storageError(cause: unknown): BaristaError {
   if (cause instanceof BaristaError) return cause;
   const advice = 'Check that the browser lets this site store data. Close its other tabs, and load the page again.';
   return new BaristaError('ERR_STORAGE', `cannot use IndexedDB: ${messageOf(cause)}`, { cause, advice });
+}
+
+/**
+ * Firefox may read the key generator of a new connection before the last transaction of a closed one commits, and then
+ * issues its outbox numbers again. Storing the last record under its own key moves the generator past it.
+ */
+function advanceKeyGenerator(connection: IDBDatabase): void {
+  const outbox = connection.transaction('outbox', 'readwrite').objectStore('outbox');
+  const last = outbox.openCursor(null, 'prev');
+  last.onsuccess = () => last.result && outbox.put(last.result.value, last.result.key);
 }
 
 function answered<T>(start: (resolve: (value: T) => void, reject: (error: unknown) => void) => void): Promise<T> {

@@ -135,7 +135,9 @@ export class IndexedDbStorage implements DeviceStorage {
       const connection = await this.#retried(async (connection) => connection);
       try {
         const add = (outbox: IDBObjectStore) => records.map((record) => outbox.add(record));
-        return (await database.transact(connection, ['outbox'], 'strict', (store) => add(store('outbox')))) as number[];
+        const numbers = await database.transact(connection, ['outbox'], 'strict', (store) => add(store('outbox')));
+        if (numbers === null) throw new Error('the key is taken');
+        return numbers as number[];
       } catch (thrown) {
         if (thrown instanceof BaristaError) throw thrown;
         const numbers = await this.#find(records);

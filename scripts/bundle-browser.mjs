@@ -1,5 +1,6 @@
 // Bundles `barista/device` for browsers into one module without imports. The application's bundler minifies it.
-import { readFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { build, transform } from 'esbuild';
 
 /** The codes whose default advice suits a device. That of the others is about replicas and the command line. */
@@ -18,6 +19,14 @@ export async function bundleBrowser(root, outdir) {
     logLevel: 'warning',
     plugins: [{ name: 'catalogue', setup: ({ onLoad }) => onLoad({ filter: /error-catalogue\.ts$/ }, shortCatalogue) }],
   });
+  const path = join(outdir, 'device-browser.js');
+  writeFileSync(path, withPureConstants(readFileSync(path, 'utf8')));
+}
+
+/** Marks constants such as `LIMIT = 8 * 1024` as pure. esbuild keeps unused arithmetic otherwise. */
+function withPureConstants(code) {
+  const arithmetic = /(?<=\b[A-Z][A-Z\d_]* = )(?:\w+(?: \*\*? \w+)+|Number\.MAX_SAFE_INTEGER)(?=[,;])/g;
+  return code.replaceAll(arithmetic, '/* @__PURE__ */ (() => $&)()');
 }
 
 /** The error catalogue without the texts that only the manual and other programs need. */

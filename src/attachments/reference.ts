@@ -19,7 +19,7 @@ export interface AttachmentReference extends Content {
 }
 
 /** Every reference starts with these bytes, so that other values are recognized without parsing. */
-const START = bytesOf('{"$attachment":"');
+const START = /* @__PURE__ */ bytesOf('{"$attachment":"');
 
 /** A media type with optional parameters, in at most 255 characters that are valid in an HTTP header. */
 const MEDIA_TYPE = /^(?=.{3,255}$)[\w!#$&^.+-]+\/[\w!#$&^.+-]+(?: ?;[ -~]*)?$/;

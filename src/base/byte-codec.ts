@@ -9,7 +9,7 @@ declare class TextDecoder {
 }
 
 const ENCODER = new TextEncoder();
-const DECODER = new TextDecoder('utf-8', { fatal: false, ignoreBOM: true });
+const DECODER = /* @__PURE__ */ new TextDecoder('utf-8', { fatal: false, ignoreBOM: true });
 const STRICT_DECODER = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 /** Encodes a string as UTF-8. It must not contain a lone surrogate. */
@@ -252,12 +252,16 @@ export class ByteWriter {
   }
 }
 
-const NO_BYTES = new Uint8Array();
+const NO_BYTES = /* @__PURE__ */ new Uint8Array();
 
 /** The length in bytes up to which building an ASCII string in JavaScript is faster than a call into the runtime. */
 const SHORT_TEXT_BYTES = 32;
 /** A reusable array of each of these lengths. */
-const CHAR_CODES = Array.from({ length: SHORT_TEXT_BYTES + 1 }, (_, length) => Array.from({ length }, () => 0));
+const CHAR_CODES = /* @__PURE__ */ arraysUpTo(SHORT_TEXT_BYTES);
+
+function arraysUpTo(lengthMax: number): number[][] {
+  return Array.from({ length: lengthMax + 1 }, (_, length) => Array.from({ length }, () => 0));
+}
 
 /** Decodes a short ASCII string; null if the bytes are too many, or not ASCII. */
 function shortAsciiAt(bytes: Uint8Array, start: number, length: number): string | null {

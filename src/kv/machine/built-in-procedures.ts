@@ -1,5 +1,6 @@
 import { bytesOf, textOf } from '../../base/byte-codec.js';
 import { EXACT_PROCEDURES, jsonMergePatchExisting } from './exact-procedures.js';
+import { isTooDeep, parseJson } from './json-text.js';
 import type { Merge, MergeCall } from './merge.js';
 
 /*
@@ -10,9 +11,6 @@ import type { Merge, MergeCall } from './merge.js';
  * numbers beyond 1e308 into null. They apply merges accepted by that release or in a cluster that includes it, whose
  * result must be the same on every replica. All other merges use exact-procedures.ts.
  */
-
-/** The maximum JSON nesting. Stack sizes differ between machines, and a merge result must not depend on them. */
-const DEPTH_MAX = 100;
 
 type Json = null | boolean | number | string | readonly Json[] | { readonly [name: string]: Json };
 
@@ -134,23 +132,6 @@ function jsonOf(bytes: Uint8Array): Json | undefined {
 }
 
 function parsed(text: string): Json | undefined {
-  // A text of at most DEPTH_MAX characters cannot be too deep.
-  if (text.length > DEPTH_MAX && depthOf(text) > DEPTH_MAX) return undefined;
-  try {
-    return JSON.parse(text) as Json;
-  } catch (thrown) {
-    if (thrown instanceof SyntaxError) return undefined;
-    throw thrown;
-  }
-}
-
-/** The deepest nesting of arrays and objects in a JSON text. */
-function depthOf(text: string): number {
-  let depth = 0;
-  let deepest = 0;
-  for (const [token] of text.matchAll(/"(?:[^"\\]|\\.)*"|[[\]{}]/gs)) {
-    if (token === '[' || token === '{') deepest = Math.max(deepest, ++depth);
-    else if (token === ']' || token === '}') depth -= 1;
-  }
-  return deepest;
+  const value = parseJson(text) as Json | undefined;
+  return value === undefined || isTooDeep(text) ? undefined : value;
 }

@@ -19,8 +19,8 @@ interface ObjectText {
   readonly tail: string;
 }
 
-/** Limits nesting, because patches are applied recursively. */
-const PATCH_DEPTH_MAX = 100;
+/** Patches are applied recursively. Stack sizes differ between machines, and a result must not depend on them. */
+const DEPTH_MAX = 100;
 
 /** A JSON value with the white space around it. */
 interface JsonIn {
@@ -29,14 +29,19 @@ interface JsonIn {
   readonly after: string;
 }
 
-/** Splits a text into a JSON value and the white space around it; undefined if it is not JSON. */
-export function jsonIn(text: string): JsonIn | undefined {
+/** Undefined if the text is not JSON. */
+export function parseJson(text: string): unknown {
   try {
-    JSON.parse(text);
+    return JSON.parse(text);
   } catch (thrown) {
     if (thrown instanceof SyntaxError) return undefined;
     throw thrown;
   }
+}
+
+/** Splits a text into a JSON value and the white space around it; undefined if it is not JSON. */
+export function jsonIn(text: string): JsonIn | undefined {
+  if (parseJson(text) === undefined) return undefined;
   const from = afterSpace(text, 0);
   const json = text.slice(from).trimEnd();
   return { before: text.slice(0, from), json, after: text.slice(from + json.length) };
@@ -70,9 +75,9 @@ export function withElement(array: string, element: string): string {
   return `[${elements},${indent}${element}${inside.slice(elements.length)}]`;
 }
 
-export function isTooDeep(patch: string): boolean {
-  // A text of at most PATCH_DEPTH_MAX characters cannot be too deep.
-  return patch.length > PATCH_DEPTH_MAX && depthOf(patch) > PATCH_DEPTH_MAX;
+export function isTooDeep(json: string): boolean {
+  // A text of at most DEPTH_MAX characters cannot be too deep.
+  return json.length > DEPTH_MAX && depthOf(json) > DEPTH_MAX;
 }
 
 /** Applies the patch to the target (RFC 7396), which is undefined if there is none. */

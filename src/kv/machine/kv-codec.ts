@@ -67,7 +67,7 @@ export function bodyOf(operation: KvOperation): Uint8Array {
 }
 
 /** Shared, because every write that has lost its value decodes as a delete. */
-const DELETE: KvOperation = Object.freeze({ kind: 'delete' });
+const DELETE: KvOperation = /* @__PURE__ */ Object.freeze({ kind: 'delete' });
 
 function decode(kind: number, body: Uint8Array): KvOperation {
   switch (kind) {

@@ -2,6 +2,7 @@ import { bytesOf, sameBytes, textOf, utf8Length } from '../../base/byte-codec.js
 import { compareKeys } from '../../base/ids.js';
 import { DEFAULT_LIMITS } from '../../base/limits.js';
 import type { Folding, Reading } from '../../base/state-machine.js';
+import { parseJson } from './json-text.js';
 import type { KvOperation } from './kv-operation.js';
 import type { Merge } from './merge.js';
 
@@ -206,13 +207,7 @@ export function integerOf(value: Uint8Array): number | null {
 export function membersOf(value: Uint8Array): Set<string> | null {
   const text = textOf(value);
   if (text === null) return null;
-  let array: unknown;
-  try {
-    array = JSON.parse(text);
-  } catch (thrown) {
-    if (thrown instanceof SyntaxError) return null;
-    throw thrown;
-  }
+  const array = parseJson(text);
   if (!Array.isArray(array) || !array.every((member): member is string => typeof member === 'string')) return null;
   return new Set(array);
 }

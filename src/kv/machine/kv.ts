@@ -17,7 +17,7 @@ const MERGE_BYTES = 6;
 /** The size of a key that a merge reads, without its text, in bytes. */
 const READ_BYTES = 2;
 const NO_KEYS: readonly string[] = [];
-const NO_BYTES = new Uint8Array();
+const NO_BYTES = /* @__PURE__ */ new Uint8Array();
 /** The encoded size of a time to live and its expiry. */
 const TTL_BYTES = 16;
 

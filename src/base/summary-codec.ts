@@ -9,10 +9,16 @@ interface Stamp {
   readonly acceptTime: number;
 }
 
+/** No write has the stamp of an expiry, so no vector need ever cover it. */
+export interface Anchor extends Stamp {
+  /** For an expiry, the accept time of the last write of the expired value. That write has the same origin. */
+  readonly written?: number;
+}
+
 /** Describes the writes that a base includes: all up to its anchor, and after that those in its shares. */
 export interface Summary {
-  /** The last put or delete; null if none is known. */
-  readonly anchor: Stamp | null;
+  /** The last put, delete or expiry; null if none is known. */
+  readonly anchor: Anchor | null;
   readonly shares: readonly Share[];
   /** Later writes that are retries of included ones, and so have no effect. */
   readonly repeats: readonly Stamp[];
@@ -34,7 +40,7 @@ export interface Share extends Stamp {
 }
 
 const KINDS = ['none', 'sum', 'union', 'other'] as const;
-const [SEEDED, INEXACT, HAS_ANCHOR, FLAGS_END] = [4, 8, 16, 32];
+const [SEEDED, INEXACT, HAS_ANCHOR, IS_EXPIRY, FLAGS_END] = [4, 8, 16, 32, 64];
 
 export function writeSummary(writer: ByteWriter, summary: Summary, writeOrigin: (origin: Origin) => void): void {
   const { anchor, shares, repeats, kind, isSeeded, isInexact, legacy } = summary;
@@ -42,9 +48,11 @@ export function writeSummary(writer: ByteWriter, summary: Summary, writeOrigin: 
     writeOrigin(origin);
     writer.number(acceptTime);
   };
-  writer.number(KINDS.indexOf(kind) + (isSeeded ? SEEDED : 0) + (isInexact ? INEXACT : 0) + (anchor ? HAS_ANCHOR : 0));
+  const anchorFlags = anchor === null ? 0 : HAS_ANCHOR + (anchor.written === undefined ? 0 : IS_EXPIRY);
+  writer.number(KINDS.indexOf(kind) + (isSeeded ? SEEDED : 0) + (isInexact ? INEXACT : 0) + anchorFlags);
   writer.number(legacy);
   if (anchor !== null) stamp(anchor);
+  if (anchor?.written !== undefined) writer.number(anchor.written);
   writer.number(shares.length);
   for (const share of shares) {
     stamp(share);
@@ -67,7 +75,8 @@ export function readSummary(reader: ByteReader, readOrigin: () => Origin): Summa
   const stamp = (): Stamp => ({ origin: readOrigin(), acceptTime: reader.number() });
   const flags = below(FLAGS_END);
   const legacy = reader.number();
-  const anchor = (flags & HAS_ANCHOR) === 0 ? null : stamp();
+  let anchor: Anchor | null = (flags & HAS_ANCHOR) === 0 ? null : stamp();
+  if (anchor !== null && (flags & IS_EXPIRY) !== 0) anchor = { ...anchor, written: reader.number() };
   const shares = list((): Share => {
     const { origin, acceptTime } = stamp();
     const [first, amount] = [acceptTime - below(acceptTime + 1), reader.number()];

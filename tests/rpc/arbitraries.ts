@@ -51,7 +51,7 @@ export function summaryOf(origins: fc.Arbitrary<Origin>): fc.Arbitrary<Summary> 
     return { ...last, first: Math.min(first, last.acceptTime), sum };
   });
   return fc.record({
-    anchor: orNull(stamps),
+    anchor: orNull(fc.oneof(stamps, fc.record({ origin: origins, acceptTime: time, written: time }))),
     shares: fc.array(share, { maxLength: 3 }),
     repeats: fc.array(stamps, { maxLength: 2 }),
     kind: fc.constantFrom('none', 'sum', 'union', 'other'),

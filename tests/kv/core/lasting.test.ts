@@ -232,6 +232,21 @@ describe('an expired value', () => {
     expect([a.logSize, at(a, 60_999), at(a, 61_000)]).toEqual([0, '8', 'absent']);
   });
 
+  test('leaves a session no dependency on its expiry, which no write has as its stamp', () => {
+    const cluster = clusterOf(['a', 'b'], TERMS) as [KvReplica, KvReplica];
+    const [a, b] = cluster;
+    a.accept(write('k', putFor(60_000, '7')), 1_000);
+    pull(b, a, undefined, 1_100);
+    b.accept(write('k', { kind: 'increment', by: 1 }), 70_000);
+    settle(cluster, 71_000);
+    const session = new Session('reader' as ClientId);
+    for (const replica of [a, b, a]) {
+      const reply = replica.read(session.read('k'), 72_000);
+      expect([replica.logSize, reply]).toMatchObject([0, { kind: 'found', value: encoder.encode('1') }]);
+      session.found('k', reply.stamp, undefined, reply.basis);
+    }
+  });
+
   test('leaves a tombstone, and not its value', () => {
     const { storage, replica } = homeOf('a', TERMS);
     replica.accept(write('k', putFor(1_000, 'x'.repeat(1_000))), 1_000);

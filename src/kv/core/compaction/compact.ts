@@ -132,7 +132,8 @@ function applyAll<Op, Value>(
     const { expires } = fold;
     // An expiry acts as a delete.
     if (expires !== null && expires <= write.acceptTime) {
-      summary = { ...NO_WRITES, anchor: { origin: (start ?? write).origin, acceptTime: expires - 1 } };
+      const { origin, acceptTime: written } = fold.last ?? write;
+      summary = { ...NO_WRITES, anchor: { origin, acceptTime: expires - 1, written } };
     }
     if (!fold.take(write)) continue;
     const isMisplaced = start !== null && order(write, start) < 0 && !commutes(initial, write.operation, machine);

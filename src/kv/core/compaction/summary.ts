@@ -104,7 +104,8 @@ export function isRetryOf<Op>(base: Write<Op>, write: Write<Op>, rules: { readon
 /** The stamps of the last writes in a base, one for each origin. */
 export function stampsOf<Op>(base: Write<Op>): readonly AcceptStamp[] {
   const { anchor, shares, legacy } = base.summary ?? NO_WRITES;
-  return [base, ...(anchor === null ? [] : [anchor]), ...shares.filter(({ acceptTime }) => acceptTime > legacy)];
+  const anchors = anchor === null ? [] : [{ origin: anchor.origin, acceptTime: anchor.written ?? anchor.acceptTime }];
+  return [base, ...anchors, ...shares.filter(({ acceptTime }) => acceptTime > legacy)];
 }
 
 export interface Joined<Op> {

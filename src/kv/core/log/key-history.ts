@@ -334,6 +334,11 @@ export class KeyFold<Op, Value> {
     };
   }
 
+  /** The last write that changed the value; null before the first. */
+  get last(): Write<Op> | null {
+    return this.#last;
+  }
+
   get expires(): number | null {
     return this.#folding.expires;
   }
@@ -518,7 +523,8 @@ export function causalityOf<Op, Value>(
   }
   if (at < 0 && base !== null) {
     // Other replicas may still have these writes in their logs.
-    over = summaryOf(base, rules).anchor ?? undefined;
+    const { anchor } = summaryOf(base, rules);
+    over = anchor === null ? undefined : stampOf(anchor);
     for (const stamp of stampsOf(base)) if (over === undefined || order(stamp, over) > 0) last.raiseTo([stamp]);
   }
   const overToo: AcceptStamp[] = [];

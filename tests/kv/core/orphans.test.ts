@@ -72,3 +72,26 @@ test('an orphaned write is not claimed while a member may still replicate it', (
   fold(a, LATER);
   expect(log(a)).toEqual([`${a.seen().get('b#1' as Origin)}@b#1 k`]);
 });
+
+test('an interrupted transfer is claimed a horizon after its last write arrived, not after its first', () => {
+  let uptime = 0;
+  const [a, b] = ['a', 'b'].map((id) => replicaOf(id, TERMS, null, () => uptime));
+  introduce([a, b]);
+  a.setHorizon(100_000, NOW);
+  for (const key of ['k', 'l', 'm']) b.accept(put(key, 1, key, 'v'), NOW);
+  const compactAt = (ms) => {
+    uptime = ms;
+    fold(a, NOW + ms);
+    return a.seen().get(b.origin) > 0;
+  };
+  const pullOne = () => {
+    const request = a.nextPull(b.id, { ...LIMITS, writesMax: 1 });
+    expect(a.integrate(b.id, request, serve(b, request, NOW), NOW + uptime)).toMatchObject({ more: true });
+    a.interrupted(b.id);
+  };
+  compactAt(0);
+  pullOne();
+  compactAt(90_000);
+  pullOne();
+  expect([compactAt(150_000), compactAt(250_000)]).toEqual([false, true]);
+});

@@ -55,7 +55,7 @@ export function compactDue<Op, Value>(
 
 /**
  * Claims the writes of an interrupted transfer once no peer will complete it: their origin has ended and every member
- * has reported since, or it attests a later time without them, or the horizon has passed.
+ * has reported since, or it attests a later time without them, or none has arrived within the horizon.
  */
 function claimOrphans<Op, Value>(
   { self, log, members, transfers, retention, save }: CoreParts<Op, Value>,
@@ -65,9 +65,10 @@ function claimOrphans<Op, Value>(
   now: number,
 ): void {
   for (const origin of [...log.storage.origins()]) {
-    const upTo = stable > 0 && members.hasEnded(origin) ? Number.POSITIVE_INFINITY : Math.max(overdue, stable);
     const first = log.first(origin, log.seen.get(origin));
-    if (first === undefined || first.acceptTime > upTo || origin === self) continue;
+    if (first === undefined || origin === self) continue;
+    const isAbandoned = first.acceptTime <= stable || (stable > 0 && members.hasEnded(origin));
+    if (!isAbandoned && (first.acceptTime > overdue || log.first(origin, overdue) !== undefined)) continue;
     // The snapshot of that transfer may still lack earlier writes.
     if (integration.awaited !== null || transfers.isDelivering(origin, log.seen)) continue;
     const orphans = [...iterable(log.storage.run(origin, log.seen.get(origin), Number.POSITIVE_INFINITY))];

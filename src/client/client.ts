@@ -145,6 +145,7 @@ export class Client {
       (outcome) => {
         if (outcome.ok && outcome.value.kind === 'accepted') {
           const { stamp } = outcome.value;
+          this.session.stamped(request, stamp);
           for (const { key, operation } of partsOf(request)) {
             this.session.wrote(key, stamp, kvMachine.isBlind(operation));
           }

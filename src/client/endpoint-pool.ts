@@ -61,18 +61,18 @@ export class EndpointPool implements Route {
     return this.#cluster ?? '';
   }
 
-  /**
-   * The highest accept time reported by any replica. With the hybrid clock it is ignored if it is too far ahead of the
-   * local clock, so that one replica with a fast clock cannot make the others reject the next write.
-   */
+  /** The highest plausible accept time reported by any replica. */
   get heard(): number {
-    const latest =
-      this.#clock === 'hybrid' ? acceptTimeSpan('hybrid', Date.now() + AHEAD_MS_MAX) : this.#highestAcceptTime;
-    return this.#highestAcceptTime <= latest ? this.#highestAcceptTime : 0;
+    return this.#isPlausible(this.#highestAcceptTime) ? this.#highestAcceptTime : 0;
   }
 
   hear(acceptTime: number): void {
-    this.#highestAcceptTime = Math.max(this.#highestAcceptTime, acceptTime);
+    if (acceptTime > this.#highestAcceptTime && this.#isPlausible(acceptTime)) this.#highestAcceptTime = acceptTime;
+  }
+
+  /** False if it is too far ahead of the local clock. One fast replica must not make the others reject the next write. */
+  #isPlausible(acceptTime: number): boolean {
+    return this.#clock !== 'hybrid' || acceptTime <= acceptTimeSpan('hybrid', Date.now() + AHEAD_MS_MAX);
   }
 
   /** Resolves when any replica has responded. At the deadline it rejects with the cause. */

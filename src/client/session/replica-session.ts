@@ -416,6 +416,7 @@ class ReplicaSession<V> implements Session<V> {
     );
     if (reply.kind === 'missing') return refusedFor(missingOf(reply.missing));
     this.#route.hear(reply.stamp.acceptTime);
+    this.#needs.stamped(request, reply.stamp);
     for (const { key, operation, before } of parts) {
       this.#needs.wrote(key, reply.stamp, kvMachine.isBlind(operation), before);
       this.#needs.restsOn(key, kvMachine.reads(operation));

@@ -1,4 +1,5 @@
 import type { ClientId } from '../../base/ids.js';
+import { acceptTimeSpan, WRONG_MS } from './clock.js';
 import type { BatchPart, BatchRequest, ReadRequest, WriteRequest } from './messages/messages.js';
 import { VersionVector } from './version-vector.js';
 import type { AcceptStamp } from './write.js';
@@ -112,6 +113,17 @@ export class Session<Op> {
   /** Records a replica's clock. Later writes follow it, without further needs. */
   heard(acceptTime: number): void {
     this.#highest = Math.max(this.#highest, acceptTime);
+  }
+
+  /**
+   * Records the stamp of an accepted request. If it is far below `after`, the replica knew `after` to come from a clock
+   * that was corrected. The session forgets that time, or replicas would ignore its `after` from now on.
+   */
+  stamped({ after }: { readonly after: number }, { acceptTime }: AcceptStamp): void {
+    const plausible = acceptTime + acceptTimeSpan('hybrid', WRONG_MS);
+    if (after <= plausible) return;
+    const vectors = [this.#writeNeeds, this.#otherNeeds, ...this.#needs.values()];
+    this.#highest = Math.max(acceptTime, ...vectors.map((needs) => needs.highestTime(plausible)));
   }
 
   /** The needs of all `keys` together; null if there are none. */

@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { originOf, type ReplicaId } from '../../../src/base/ids.js';
 import { Replica } from '../../../src/kv/core/replica.js';
+import { Session } from '../../../src/kv/core/session.js';
 import { kvMachine, kvOperationCodec } from '../../../src/kv/machine/kv.js';
 import { MemoryStorage } from '../../../src/kv/storage/memory.js';
 import { exchange, introduce, type KvReplica, put, replicaOf, settle, TERMS, tryPull } from './replicas.js';
@@ -41,6 +42,21 @@ describe('a replica that has corrected its clock', () => {
     expect(replica.accept(put('c', 9, 'k', 'y', wrong[0]), now).kind).toBe('accepted');
     const other = accepted(replicaOf('e', HYBRID), put('d', 1, 'k', 'x'), NOW + YEAR);
     expect(replica.accept(put('d', 2, 'k', 'y', other), now)).toMatchObject({ code: 'ERR_CLOCK_DRIFT' });
+  });
+
+  test('orders the later writes of a session of that clock after its reads again', () => {
+    const { replica, wrong, now } = corrected([2 * YEAR]);
+    const session = new Session('s');
+    const write = () => {
+      const request = session.write('k', { kind: 'delete' });
+      const { stamp } = replica.accept(request, now);
+      session.stamped(request, stamp);
+      return stamp.acceptTime;
+    };
+    session.found('old', { origin: replica.origin, acceptTime: wrong[0] });
+    const ahead = write() + 100_000;
+    session.found('k', { origin: 'e#1', acceptTime: ahead });
+    expect(write()).toBeGreaterThan(ahead);
   });
 
   test('shifts no write before one of its own that is compacted, although the clock has jumped twice', () => {

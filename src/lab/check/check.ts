@@ -62,11 +62,11 @@ export class HistoryChecker {
     checkOperations(recording, findings);
     checkOrder(recording, stamps, findings);
     checkVectors(recording, stamps, findings);
-    checkPrefix(recording, stamps, findings);
+    checkPrefix(recording, stamps, late, findings);
     checkStore(recording, findings);
     checkOracle(recording, stamps, late, findings);
     checkChanges(recording, stamps, late, findings);
-    checkAtMostOnce(recording, findings);
+    checkAtMostOnce(recording, late, findings);
     checkTombstones(recording, findings);
     checkExpiry(recording, findings);
     checkDurability(recording, stamps, findings);

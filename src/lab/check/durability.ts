@@ -72,7 +72,9 @@ class FinalCheck {
 
   /** True if every disk that is known to have held it was lost, or has no final state. */
   #mayBeGone(operation: Operation, accepted: StampedWrite): boolean {
-    if (this.#diskSurvives(accepted.origin, operation.acceptedAt)) return false;
+    // The disk may be lost while the acknowledgement is in transit.
+    const since = Number.isFinite(operation.begin) ? operation.begin : operation.acceptedAt;
+    if (this.#diskSurvives(accepted.origin, since)) return false;
     return !this.#recording.states.some(
       ({ origin, seen, at }) => covers(seen, accepted) && this.#diskSurvives(origin, at),
     );

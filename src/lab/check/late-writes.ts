@@ -1,5 +1,5 @@
 import { baseIdOf, type ReplicaId } from '../../base/ids.js';
-import type { Operation, StampedWrite } from './operation.js';
+import { type Claims, covers, type Operation, type StampedWrite } from './operation.js';
 import type { Recording } from './recording.js';
 
 /** The number of tombstones that a replica keeps, unless the header says otherwise. */
@@ -31,7 +31,26 @@ export class LateWrites {
   /** True if the operation may be late under one of its stamps, which the history need not show if it was retried. */
   mayBeLate({ stampedWrites, repeated }: Operation): boolean {
     if (repeated || stampedWrites.length === 0) return this.#absent.size > 0;
-    return stampedWrites.some(({ origin }) => this.#absent.has(nameOf(origin.replica)));
+    return stampedWrites.some((stamped) => this.mayArriveLate(stamped));
+  }
+
+  /** True if other replicas may not have waited for the origin of this stamp. */
+  mayArriveLate({ origin }: StampedWrite): boolean {
+    return this.#absent.has(nameOf(origin.replica));
+  }
+
+  /**
+   * True if a replica with the vector `seen` may lack the write at the time `at`. The write's origin may have pruned it,
+   * and the replica may have stopped waiting for the replacement, and claimed an interrupted transfer.
+   */
+  mayBeSkipped(stamped: StampedWrite, seen: Claims, at: number): boolean {
+    const { operation } = stamped;
+    if (operation?.change !== null || !this.mayArriveLate(stamped)) return false;
+    const isReplacement = ({ client, clientTime, change, begin }: Operation): boolean =>
+      client === operation.client && clientTime > operation.clientTime && change === null && begin <= at;
+    const replacements = (this.#recording.keys.get(stamped.key)?.operations ?? []).filter(isReplacement);
+    const stamps = replacements.flatMap(({ stampedWrites }) => stampedWrites);
+    return stamps.length > 0 && !stamps.some((it) => covers(seen, it));
   }
 
   /**

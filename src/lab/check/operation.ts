@@ -1,6 +1,9 @@
 import { compareIds, quarantineIdOf, type ReplicaId } from '../../base/ids.js';
 import type { ChangeName, GuaranteeName, Reading } from './history.js';
 
+/** A clock is corrected only if it was ahead by more than this accept time: 15 minutes. */
+export const CORRECTION_MIN = 15 * 60_000 * 2_048;
+
 /** A client that reads and writes in one session. */
 export interface Client {
   readonly id: string;

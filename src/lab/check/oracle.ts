@@ -96,7 +96,7 @@ class Oracle {
       const claimed = shown.seen[index] ?? 0;
       const count = countBefore(run.length, (at) => (run[at] as StampedWrite).time <= claimed);
       if (shown.stamped === null) wrong.put ??= this.#notDeleted(run, count, shown);
-      else this.#findAfter(run, count, shown.stamped, wrong);
+      else this.#findAfter(run, count, shown.stamped, shown, wrong);
     }
     const messageFor = (stamped: StampedWrite) => (): string => {
       const what = shown.stamped === null ? `no ${shown.key}` : describeWrite(shown.stamped);
@@ -110,13 +110,20 @@ class Oracle {
    * Searches the first `count` writes of the run for a put and for a delete that take effect and are ordered after
    * `shown`.
    */
-  #findAfter(run: readonly StampedWrite[], count: number, shown: StampedWrite, wrong: Wrong): void {
+  #findAfter(
+    run: readonly StampedWrite[],
+    count: number,
+    shown: StampedWrite,
+    { seen, when }: Shown,
+    wrong: Wrong,
+  ): void {
     for (let at = count - 1; at >= 0; at--) {
       const stamped = run[at] as StampedWrite;
       if (this.#stamps.order(stamped, shown) <= 0) return;
       const { operation } = stamped;
       if (operation === null || !this.#stamps.isSure(operation) || !this.#stamps.isBefore(shown, operation)) continue;
       if (this.#late.mayOutlive(shown, operation) && this.#mayHaveEnded(shown)) continue;
+      if (this.#late.mayBeSkipped(stamped, seen, when.by)) continue;
       if (operation.value !== null) wrong.put ??= stamped;
       else wrong.deleted ??= stamped;
       if (wrong.put !== null && wrong.deleted !== null) return;
@@ -126,12 +133,12 @@ class Oracle {
   /**
    * Returns the last of the first `count` writes of the run, if it is a put whose value must still be there; else null.
    */
-  #notDeleted(run: readonly StampedWrite[], count: number, { when }: Shown): StampedWrite | null {
+  #notDeleted(run: readonly StampedWrite[], count: number, { seen, when }: Shown): StampedWrite | null {
     const stamped = run[count - 1];
     const operation = stamped?.operation ?? null;
     if (stamped === undefined || operation === null || operation.value === null || !this.#stamps.isSure(operation))
       return null;
-    return this.#stamps.mayBeGone(operation, when) ? null : stamped;
+    return this.#stamps.mayBeGone(operation, when) || this.#late.mayBeSkipped(stamped, seen, when.by) ? null : stamped;
   }
 
   /** True if a delete or an expiry may have removed the key after this write. */

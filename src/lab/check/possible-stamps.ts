@@ -3,6 +3,7 @@ import { countBefore } from '../../base/maps.js';
 import { earliestExpiry, HYBRID_MIN, type Moment } from './expiry.js';
 import {
   type Client,
+  CORRECTION_MIN,
   covers,
   isSetApart,
   mayBeWritten,
@@ -13,9 +14,6 @@ import {
 } from './operation.js';
 import type { Recording } from './recording.js';
 import type { State } from './state.js';
-
-/** A clock is corrected only if it was ahead by more than this accept time: 15 minutes. */
-const CORRECTION_MIN = 15 * 60_000 * 2_048;
 
 /** Writes that leave their key absent from some time on, sorted by that time. */
 interface Removals {

@@ -1,5 +1,6 @@
 import { countBefore } from '../../base/maps.js';
 import { describeWrite } from './describe.js';
+import type { LateWrites } from './late-writes.js';
 import { covers, type Origin, type StampedWrite } from './operation.js';
 import type { PossibleStamps } from './possible-stamps.js';
 import type { Recording } from './recording.js';
@@ -14,7 +15,7 @@ import { describeState, type State } from './state.js';
  * The check is incremental: it examines only writes that the incarnation's previous state did not cover, and writes
  * that have left the log since.
  */
-export function checkPrefix(recording: Recording, stamps: PossibleStamps, findings: Findings): void {
+export function checkPrefix(recording: Recording, stamps: PossibleStamps, late: LateWrites, findings: Findings): void {
   const { origins, states } = recording;
   const runs = origins.all.map((origin) => {
     const stampedWrites = [...origins.writesOf(origin).values()].flat().filter(({ operation }) => operation !== null);
@@ -22,7 +23,7 @@ export function checkPrefix(recording: Recording, stamps: PossibleStamps, findin
   });
   const previous = new Map<Origin, State>();
   for (const state of states) {
-    const check = new StateCheck(state, recording, stamps, findings);
+    const check = new StateCheck(state, recording, stamps, late, findings);
     const before = previous.get(state.origin) ?? null;
     for (const [index, run] of runs.entries()) {
       const known = before?.seen[index] ?? 0;
@@ -42,25 +43,27 @@ class StateCheck {
   readonly #state: State;
   readonly #recording: Recording;
   readonly #stamps: PossibleStamps;
+  readonly #late: LateWrites;
   readonly #findings: Findings;
   readonly #log: ReadonlySet<StampedWrite>;
   /** The log by key, built on first use. */
   #byKey: Map<string, StampedWrite[]> | null = null;
 
-  constructor(state: State, recording: Recording, stamps: PossibleStamps, findings: Findings) {
+  constructor(state: State, recording: Recording, stamps: PossibleStamps, late: LateWrites, findings: Findings) {
     this.#state = state;
     this.#recording = recording;
     this.#stamps = stamps;
+    this.#late = late;
     this.#findings = findings;
     this.#log = new Set(state.log);
   }
 
   holds(stamped: StampedWrite): void {
     this.#findings.looked('prefix');
-    const { base } = this.#state;
+    const { base, seen, at } = this.#state;
     if (stamped.time <= base || this.#log.has(stamped) || this.#isReplaced(stamped) || this.#mayHaveYielded(stamped))
       return;
-    if (this.#isReplacedByMoved(stamped)) return;
+    if (this.#isReplacedByMoved(stamped) || this.#late.mayBeSkipped(stamped, seen, at)) return;
     this.#findings.violated('prefix', () => {
       return `${describeState(this.#state)} covers ${describeWrite(stamped)}, but holds neither it nor its replacement`;
     });

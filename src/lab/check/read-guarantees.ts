@@ -62,6 +62,10 @@ class SessionCheck {
   #wrote(operation: Operation): void {
     const needs = this.#needsOf(operation.key);
     if (needs.own !== null && needs.own.clientTime > operation.clientTime) return;
+    const { after, accepted } = operation;
+    // The first write after a corrected clock need not follow the session's reads.
+    const isUnordered = after !== null && accepted !== null && this.#stamps.order(accepted, after) < 0;
+    if (isUnordered && this.#stamps.mayBeCorrected(after, accepted)) [needs.found, needs.sure] = [null, null];
     if (operation.change !== null) {
       needs.changes.push(operation);
       return;

@@ -17,6 +17,7 @@ import type { Merges } from './merge.js';
 import {
   areOneBatch,
   type Client,
+  CORRECTION_MIN,
   mayBeWritten,
   nameStamp,
   type Operation,
@@ -154,6 +155,8 @@ export class Recording {
       this.#assignStamp(operation, accepted);
       operation.accepted ??= accepted;
       operation.acceptedAt = Math.min(operation.acceptedAt, end ?? begin);
+      // A session forgets a time that a replica has ignored, because it came from a corrected clock.
+      if (isFirst && (operation.after?.time ?? 0) - accepted.time > CORRECTION_MIN) this.#last.delete(client);
       this.#noteKnown(client, accepted);
     }
     client.steps.push({ kind: 'write', operation, isFirst, accepted, begin, end, replica });

@@ -79,6 +79,29 @@ describe('a valid history passes', () => {
     ).toEqual(['vectors', 'durability']);
   });
 
+  test('in which the disk was lost while the acknowledgement was in transit', () => {
+    const lost = new Story().write('c', 'k', 'x', A1, { end: 3 }).life('lost').life('start', 'a', 2);
+    expect(lost.state({ incarnation: 2, seen: [], final: true, at: 9 }).broken()).toEqual([]);
+  });
+
+  test("in which a retry was compacted before an absent replica's first copy arrived", () => {
+    const retried = (): Story =>
+      story()
+        .write('c', 'k', 'x', B2, { repeated: true })
+        .state({ seen: [A1], log: [logged(A1, 'c:1', 'k', 'x')], store: [['k', 'x', A1]] });
+    const compacted = { replica: 'b', seen: [A1, B2], base: 2, store: [['k', 'x', B2]] as const };
+    expect(retried().life('absent').state(compacted).broken()).toEqual([]);
+    expect(retried().state(compacted).broken()).toEqual(['at-most-once']);
+  });
+
+  test('in which an interrupted transfer from an absent replica was claimed without a pruned write', () => {
+    const written = (): Story => story().write('c', 'k', 'x', A1).write('d', 'l', 'y', A2);
+    const claimed = { replica: 'b', seen: [A2], log: [logged(A2, 'd:1', 'l', 'y')], store: [['l', 'y', A2]] as const };
+    expect(written().write('c', 'k', 'z', A3).life('absent').state(claimed).broken()).toEqual([]);
+    expect(written().write('c', 'k', 'z', A3).state(claimed).broken()).toEqual(['prefix', 'oracle']);
+    expect(written().life('absent').state(claimed).broken()).toEqual(['prefix', 'oracle']);
+  });
+
   test('in which a replica was started on other data, answered a read, and came back to its own', () => {
     const between = (story: Story): Story => story.read('d', 'k', null, null, []).state({ seen: [A1] });
     const begun = (): Story => new Story().write('c', 'k', 'x', A1).state({ seen: [A1] });

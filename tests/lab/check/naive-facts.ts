@@ -197,6 +197,26 @@ export class NaiveFacts {
     return Math.min(...stamps.map((stamp) => this.endOf(stamp) ?? Number.POSITIVE_INFINITY));
   }
 
+  /** True if others may not have waited for the replica of the stamp. */
+  mayArriveLate([, replica]: Stamp): boolean {
+    const origins = this.events.flatMap((event) => [
+      ...(event.type === 'life' || event.type === 'state' ? [[0, event.replica, event.incarnation]] : []),
+      ...(('seen' in event && event.seen) || []),
+      ...sightingsOf(event).map(({ stamp }) => stamp),
+    ]);
+    const incarnations = new Set(origins.filter(([, of]) => of === replica).map(([, , incarnation]) => incarnation));
+    const isAway = this.lives.some((it) => it.replica === replica && ['retired', 'absent'].includes(it.event));
+    return isAway || incarnations.size > 1;
+  }
+
+  /** True if the write may have been pruned at a replica that stayed away, and its replacement is not claimed. */
+  mayBeSkipped(stamp: Stamp, { client, clientTime, key }: NaiveOperation, seen: Vector, at: number): boolean {
+    const stamps = this.operations
+      .filter((it) => it.client === client && it.key === key && it.clientTime > clientTime)
+      .flatMap((it) => ((it.first?.begin ?? at) <= at ? it.stamps : []));
+    return stamps.length > 0 && !stamps.some((it) => covers(seen, it)) && this.mayArriveLate(stamp);
+  }
+
   isLost(replica: string, incarnation: number, from: number, to: number): boolean {
     return this.lives.some(
       (it) =>

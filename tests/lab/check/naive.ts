@@ -181,7 +181,7 @@ function naivePrefix(facts: NaiveFacts): boolean {
         write.clientTime > operation.clientTime &&
         facts.order(stamp, write.stamp) < 0,
     );
-    if (isReplaced) return true;
+    if (isReplaced || facts.mayBeSkipped(stamp, operation, state.seen, state.at)) return true;
     const told = acknowledged(operation);
     const isSure = told !== null && same(told.stamp, stamp) && !isRepeated(operation);
     return state.base > 0 && stamp[0] - header.retryWindow < state.base && !isSure;
@@ -257,10 +257,12 @@ function naiveShown(facts: NaiveFacts): NaiveOperation[] {
   ];
   return shown.flatMap(({ key, stamp, seen, when }) => {
     const onKey = operations.filter((operation) => operation.key === key && facts.isSure(operation));
+    const isDue = (operation: NaiveOperation, at: Stamp): boolean =>
+      covers(seen, at) && !facts.mayBeSkipped(at, operation, seen, when.by);
     if (stamp !== null) {
       return onKey.filter(
         (operation) =>
-          operation.stamps.some((other) => covers(seen, other) && facts.order(other, stamp) > 0) &&
+          operation.stamps.some((other) => isDue(operation, other) && facts.order(other, stamp) > 0) &&
           facts.isBefore(stamp, operation),
       );
     }
@@ -269,7 +271,7 @@ function naiveShown(facts: NaiveFacts): NaiveOperation[] {
     return onKey.filter(
       (operation) =>
         operation.value !== null &&
-        operation.stamps.some((other) => last.some((it) => same(it, other))) &&
+        operation.stamps.some((other) => isDue(operation, other) && last.some((it) => same(it, other))) &&
         !facts.mayBeGone(operation, when),
     );
   });
@@ -290,7 +292,7 @@ function naiveTombstones({ states, header }: NaiveFacts): boolean {
 }
 
 function naiveAtMostOnce(facts: NaiveFacts): boolean {
-  const isTwice = (stamp: Stamp, seen: Vector): boolean => {
+  const isTwice = (stamp: Stamp, seen: Vector, compacted: number): boolean => {
     const operation = facts.operationAt(stamp);
     if (operation === null) return false;
     const first = operation.stamps.filter(
@@ -304,11 +306,13 @@ function naiveAtMostOnce(facts: NaiveFacts): boolean {
           clientTime > operation.clientTime &&
           stamps.some((other) => facts.order(other, at) < 0),
       );
-    return first.some((at) => !isOvertaken(at));
+    return first.some((at) => !isOvertaken(at) && !(stamp[0] <= compacted && facts.mayArriveLate(at)));
   };
   return (
-    facts.states.some(({ store, seen }) => store.some(([, , stamp]) => isTwice(stamp, seen))) ||
-    facts.reads.some(({ stamp, seen }) => stamp !== undefined && seen !== undefined && isTwice(stamp, seen))
+    facts.states.some(({ store, seen, base }) => store.some(([, , stamp]) => isTwice(stamp, seen, base))) ||
+    facts.reads.some(
+      ({ stamp, seen, asOf = ANY_TIME }) => stamp !== undefined && seen !== undefined && isTwice(stamp, seen, asOf[1]),
+    )
   );
 }
 
@@ -336,7 +340,7 @@ function naiveDurability(facts: NaiveFacts): boolean {
       const isHere = operations.some(
         (it) => it.client === client && it.key === key && it.clientTime >= clientTime && isThere(it, final),
       );
-      return !isHere && !mayBeGone(told.stamp, told.at);
+      return !isHere && !mayBeGone(told.stamp, operation.first?.begin ?? told.at);
     }),
   );
 }

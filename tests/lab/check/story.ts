@@ -95,7 +95,7 @@ export class Story {
     return this;
   }
 
-  life(event: 'start' | 'end' | 'retired' | 'lost', replica = 'a', incarnation = 1, disk?: string): this {
+  life(event: 'start' | 'end' | 'retired' | 'lost' | 'absent', replica = 'a', incarnation = 1, disk?: string): this {
     const life = { type: 'life', at: this.#span().begin, replica, incarnation, event } as const;
     this.events.push(disk === undefined ? life : { ...life, disk });
     return this;

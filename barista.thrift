@@ -1037,11 +1037,12 @@ struct PackedWrites {
    * Only in the entries of a StorePage: summarizes the writes that a compacted value includes. For each entry that has
    * a summary: the number of preceding entries without one; its flags (0 to 3 for no operations since the anchor,
    * increments, additions to a set, or any; plus 4 if a putIfAbsent began the value; plus 8 if a write arrived after
-   * later ones were compacted; plus 16 if it has an anchor); the accept time of the total of edition 1 or 2 that the
-   * value began with, or 0; the anchor, which is the last put or delete; the number of shares, and each; the number of
-   * retries that take no effect, and their stamps. A stamp is an origin as in `known`, and an accept time. A share is
-   * the stamp of an origin's last operation since the anchor, that accept time minus the one of its first operation,
-   * the magnitude of their sum, and unless that is 0, 1 if the sum is negative and else 0.
+   * later ones were compacted; plus 16 if it has an anchor; plus 32 if that is an expiry); the accept time of the total
+   * of edition 1 or 2 that the value began with, or 0; the anchor, which is the last put, delete or expiry; for an
+   * expiry, the accept time of the last write before it; the number of shares, and each; the number of retries that
+   * take no effect, and their stamps. A stamp is an origin as in `known`, and an accept time. A share is the stamp of an
+   * origin's last operation since the anchor, that accept time minus the one of its first operation, the magnitude of
+   * their sum, and unless that is 0, 1 if the sum is negative and else 0.
    */
   4: optional binary summaries
 }

@@ -270,7 +270,15 @@ export class Target {
         return 'closed meanwhile';
       }
     });
-    return links.sort().join(', ');
+    const sockets = readFileSync(`/proc/${this.pid}/net/tcp`, 'utf8')
+      .split('\n')
+      .map((line) => line.trim().split(/\s+/))
+      .map(([, , remote, state, , , , , , inode]) => [`socket:[${inode}]`, `socket to ${remote} in state ${state}`]);
+    const described = new Map(sockets);
+    return links
+      .map((link) => described.get(link) ?? link)
+      .sort()
+      .join(', ');
   }
 
   #statusMb(field: string): number {

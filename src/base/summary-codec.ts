@@ -76,7 +76,10 @@ export function readSummary(reader: ByteReader, readOrigin: () => Origin): Summa
   const flags = below(FLAGS_END);
   const legacy = reader.number();
   let anchor: Anchor | null = (flags & HAS_ANCHOR) === 0 ? null : stamp();
-  if (anchor !== null && (flags & IS_EXPIRY) !== 0) anchor = { ...anchor, written: reader.number() };
+  if ((flags & IS_EXPIRY) !== 0) {
+    if (anchor === null) throw new RangeError('an expiry has no anchor');
+    anchor = { ...anchor, written: reader.number() };
+  }
   const shares = list((): Share => {
     const { origin, acceptTime } = stamp();
     const [first, amount] = [acceptTime - below(acceptTime + 1), reader.number()];

@@ -35,7 +35,8 @@ test('a summary that is truncated at any byte is refused', () => {
 
 // The fields: flags, legacy, number of shares, each share (origin, last, last - first, sum, sign), number of repeats.
 test.each([
-  ['unknown flags', [32, 0, 0, 0]],
+  ['unknown flags', [64, 0, 0, 0]],
+  ['an expiry without an anchor', [32, 0, 0, 0]],
   ['too many shares', [0, 0, ORIGINS_MAX + 1]],
   ['too many repeats', [0, 0, 0, ORIGINS_MAX + 1]],
   ['a share that begins before time 0', [1, 0, 1, 0, 5, 6, 0, 0]],

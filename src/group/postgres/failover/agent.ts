@@ -292,13 +292,14 @@ export class Agent {
   }
 
   *#promote(record: StoredRecord, view: GroupView): Task<void> {
-    const { server, clock } = this.#parts;
+    const { group, server, clock } = this.#parts;
     const { epoch } = record;
     const { since } = this.#epoch;
     const owner = { counts: true, generation: record.generation, group: view.id, member: view.self };
     const config = configOf(record, view);
     if (!record.isFounded) {
-      if (!(yield* this.#confirm(epoch))) return;
+      // This also cancels a write in flight by which an earlier process announces the database that it created.
+      if (!(yield* call<boolean>((done) => group.write(record, record, done)))) return;
       yield* call<void>((done) => server.stop('immediate', done));
       yield* call<void>((done) => server.create({ ...owner, followed: 1 }, done));
       const system = yield* call<string>((done) => server.startPrimary(config, done));

@@ -30,6 +30,10 @@ test('a member does not rewind the only other copy of a commit', () => {
   expect(playFailovers(295).violation).toBeNull();
 });
 
+test('a member that crashes while it announces a new database does not create a second one', () => {
+  expect(playFailovers(779_596_421).violation).toBeNull();
+});
+
 test('a seed replays its history', () => {
   const [first, second] = [[], []];
   for (const lines of [first, second]) playFailovers(7, (line) => lines.push(line));

@@ -282,6 +282,24 @@ describe('a device that was restored from a backup', () => {
     await world.compact([a, b]);
     expect([a.get('n/sold'), b.get('n/sold')]).toEqual(['22', '22']);
   });
+
+  test("keeps its write when the original's later numbers are compacted first", async () => {
+    const world = new World();
+    const [a, b] = await world.cluster('a', 'b');
+    const phone = await world.device([a]);
+    await phone.sync();
+    const copy = await world.device([b], { storage: memoryStorage(structuredClone(phone.storage.data)) });
+    for (const by of [1, 2]) await phone.counters('n/').increment('sold', by);
+    await phone.sync();
+    await world.pass(10 * MINUTE);
+    await copy.counters('n/').increment('sold', 10);
+    await copy.collection('n/').put('note', 'kept');
+    await copy.sync();
+    for (const device of [phone, copy]) await device.offline();
+    for (let round = 0; round < 12; round++) await world.compact([a, b], 3 * MINUTE);
+    for (const server of [a, b])
+      expect([server.core.logSize, server.get('n/sold'), server.get('n/note')]).toEqual([0, '13', 'kept']);
+  });
 });
 
 test('a full batch of a device replicates with its mark', async () => {

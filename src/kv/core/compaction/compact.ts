@@ -2,7 +2,7 @@ import { isDeviceClient, MARK_KEYS } from '../../../base/device-id.js';
 import { assert } from '../../../base/outcome.js';
 import type { Summary } from '../../../base/summary-codec.js';
 import { RunMerge } from '../anti-entropy/batch.js';
-import { dropCopies } from '../log/device-writes.js';
+import { dropCopies, Forks } from '../log/device-writes.js';
 import { Effects, KeyFold, type KeyRules, startAt, startOf } from '../log/key-history.js';
 import { isOverruled, overruled } from '../log/overruling.js';
 import type { WriteLog } from '../log/write-log.js';
@@ -25,16 +25,20 @@ export function compactLog<Op, Value>(
     merge.add(log.storage.run(origin, log.emptyUpTo, Math.min(upTo, log.seen.get(origin))));
   }
   const due: Write<Op>[] = [];
+  const forks = new Forks(log);
   let more = false;
+  // The accept times that must be compacted together: those of one write, or of a device's mark up to its last fork.
+  let [from, to] = [0, 0];
   for (let write = merge.peek(); write !== undefined; merge.advance(), write = merge.peek()) {
-    // Writes of one accept time are compacted together.
-    more = due.length >= writesMax && write.acceptTime !== due.at(-1)?.acceptTime;
-    if (!more && !log.lacking.note(write.operation) && !waits(write)) due.push(write);
-    else {
-      upTo = write.acceptTime - 1;
+    if (write.acceptTime > to) from = write.acceptTime;
+    more = due.length >= writesMax && write.acceptTime > to;
+    to = Math.max(to, write.acceptTime, forks.lastOf(write));
+    if (more || to > upTo || log.lacking.note(write.operation) || waits(write)) {
+      upTo = from - 1;
       while ((due.at(-1)?.acceptTime ?? 0) > upTo) due.pop();
       break;
     }
+    due.push(write);
   }
   const compacted = log.baseVector.clone();
   const isClaimed = (write: Write<Op>): boolean => log.seen.includes(write);

@@ -6,7 +6,7 @@ import { stampsOf } from '../compaction/summary.js';
 import type { DeviceKnowledge } from '../messages/messages.js';
 import type { VersionVector } from '../version-vector.js';
 import { hasSameStamp, type Write, withCausality } from '../write.js';
-import { causalityOf } from './key-history.js';
+import { causalityOf, yieldsTo } from './key-history.js';
 import { isOverruledByBase, overruled, overrules } from './overruling.js';
 import type { WriteLog } from './write-log.js';
 
@@ -81,6 +81,48 @@ function hasSeenBase<Op>(base: Write<Op>, client: ClientId, saw: number, seen: V
 export function dropCopies<Op, Value>(log: WriteLog<Op, Value>, markKey: string): void {
   for (const { origin, acceptTime } of log.storage.history(markKey).filter((mark) => log.isCompactedCopy(mark))) {
     for (const part of [...iterable(log.storage.run(origin, acceptTime - 1, acceptTime))]) log.drop(part);
+  }
+}
+
+/**
+ * Finds forks: writes that follow a mark with their number or a higher one, but repeat no operation. A copy of the
+ * device has made them. Once that mark is compacted they would be dropped as repeats, so they are compacted with it.
+ */
+export class Forks<Op, Value> {
+  readonly #log: WriteLog<Op, Value>;
+  /** By the key of a mark, the marks of its forks in stamp order. */
+  readonly #found = new Map<string, readonly Write<Op>[]>();
+
+  constructor(log: WriteLog<Op, Value>) {
+    this.#log = log;
+  }
+
+  /** The accept time of the last fork that compacting this write would drop; 0 if there is none. */
+  lastOf({ key, clientTime }: Write<Op>): number {
+    if (!key.startsWith(MARK_KEYS)) return 0;
+    const forks = this.#found.get(key) ?? this.#find(key);
+    return forks.findLast((fork) => fork.clientTime <= clientTime)?.acceptTime ?? 0;
+  }
+
+  #find(markKey: string): readonly Write<Op>[] {
+    const earlier = new Set<number>();
+    let highest = 0;
+    const forks = this.#log.storage.history(markKey).filter((mark) => {
+      const isFork = mark.clientTime < highest && !earlier.has(mark.clientTime) && !this.#yields(mark);
+      earlier.add(mark.clientTime);
+      highest = Math.max(highest, mark.clientTime);
+      return isFork;
+    });
+    this.#found.set(markKey, forks);
+    return forks;
+  }
+
+  /** True if each part of the batch yields to an earlier write, as in a repeat whose first copy was pruned. */
+  #yields({ origin, acceptTime, client }: Write<Op>): boolean {
+    const { storage, order, rules } = this.#log;
+    return [...iterable(storage.run(origin, acceptTime - 1, acceptTime))].every((part) =>
+      storage.history(part.key).some((it) => it.client === client && order(it, part) < 0 && yieldsTo(part, it, rules)),
+    );
   }
 }
 

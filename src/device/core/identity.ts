@@ -23,7 +23,9 @@ export function copiedBy({ meta, outbox }: Store, mark: Mark, sentUpTo: number):
   if (own === undefined ? mark.number <= meta.trimmed : own === mark.tag) return null;
   return {
     message: 'the device was copied or restored, and its copy may have sent the write',
-    isUnsure: ({ number, made, at }) => number <= sentUpTo || (number <= mark.number && (made || at) <= mark.made),
+    // `made` follows the clock of one server, which may have been ahead of the one that set the mark.
+    isUnsure: ({ number, made, at }) =>
+      number <= sentUpTo || (number <= mark.number && Math.min(made || at, at) <= mark.made),
   };
 }
 

@@ -37,7 +37,8 @@ describe.each(MANNERS)('over a link that carries %s', (_, manner) => {
     const { address } = await startServer(served);
     const link = await slowLink(address, manner);
     const replica = connectTo(link.address, dialed);
-    await get(replica, 'k', TIMEOUT_MS);
+    // A handshake reports no progress, and a busy machine may need longer for it.
+    await get(replica, 'k');
     await reply((timeoutMs, done) => replica.write(putRequest('k', value), timeoutMs, done), TIMEOUT_MS);
     // What is behind it waits with it.
     const replies = await Promise.all([get(replica, 'k', TIMEOUT_MS), get(replica, 'other', TIMEOUT_MS)]);

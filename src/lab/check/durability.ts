@@ -73,8 +73,7 @@ class FinalCheck {
   /** True if every disk that is known to have held it was lost, or has no final state. */
   #mayBeGone(operation: Operation, accepted: StampedWrite): boolean {
     // The disk may be lost while the acknowledgement is in transit.
-    const since = Number.isFinite(operation.begin) ? operation.begin : operation.acceptedAt;
-    if (this.#diskSurvives(accepted.origin, since)) return false;
+    if (this.#diskSurvives(accepted.origin, operation.begin)) return false;
     return !this.#recording.states.some(
       ({ origin, seen, at }) => covers(seen, accepted) && this.#diskSurvives(origin, at),
     );

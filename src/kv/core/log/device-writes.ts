@@ -79,9 +79,14 @@ function hasSeenBase<Op>(base: Write<Op>, client: ClientId, saw: number, seen: V
 
 /** Drops the batches that repeat the compacted operations of the device with this mark. */
 export function dropCopies<Op, Value>(log: WriteLog<Op, Value>, markKey: string): void {
-  for (const { origin, acceptTime } of log.storage.history(markKey).filter((mark) => log.isCompactedCopy(mark))) {
-    for (const part of [...iterable(log.storage.run(origin, acceptTime - 1, acceptTime))]) log.drop(part);
+  for (const mark of log.storage.history(markKey).filter((it) => log.isCompactedCopy(it))) {
+    for (const part of batchOf(log, mark)) log.drop(part);
   }
+}
+
+/** The parts of the batch that has this mark. */
+function batchOf<Op, Value>(log: WriteLog<Op, Value>, { origin, acceptTime }: Write<Op>): readonly Write<Op>[] {
+  return [...iterable(log.storage.run(origin, acceptTime - 1, acceptTime))];
 }
 
 /**
@@ -118,9 +123,10 @@ export class Forks<Op, Value> {
   }
 
   /** True if each part of the batch yields to an earlier write, as in a repeat whose first copy was pruned. */
-  #yields({ origin, acceptTime, client }: Write<Op>): boolean {
+  #yields(mark: Write<Op>): boolean {
+    const { client } = mark;
     const { storage, order, rules } = this.#log;
-    return [...iterable(storage.run(origin, acceptTime - 1, acceptTime))].every((part) =>
+    return batchOf(this.#log, mark).every((part) =>
       storage.history(part.key).some((it) => it.client === client && order(it, part) < 0 && yieldsTo(part, it, rules)),
     );
   }

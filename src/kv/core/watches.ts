@@ -1,14 +1,8 @@
 import { countBefore } from '../../base/maps.js';
 import { isRefused, type Refused, refused } from '../../base/outcome.js';
 import type { BatchLimits } from './anti-entropy/batch.js';
-import {
-  foldHistory,
-  isExpired,
-  isSuperseded,
-  missingProcedureMessage,
-  startOf,
-  type ValueUnder,
-} from './log/key-history.js';
+import { isSuperseded } from './log/effects.js';
+import { foldHistory, isExpired, missingProcedureMessage, startOf, type ValueUnder } from './log/key-history.js';
 import type { LogWalk } from './log/log-walk.js';
 import { isDecidedByBase, outcomesOf } from './log/outcomes.js';
 import { type KeyTrace, PrefixWalk } from './log/prefix-walk.js';

@@ -1,6 +1,7 @@
 import type { Origin } from '../../../base/ids.js';
 import { type Refused, refused } from '../../../base/outcome.js';
-import { type KeyRules, positionOf } from '../log/key-history.js';
+import { positionOf } from '../log/key-history.js';
+import type { KeyRules } from '../log/key-rules.js';
 import { type KeyWindow, windowOf } from '../log/key-window.js';
 import type { LogWalk } from '../log/log-walk.js';
 import type { WriteLog } from '../log/write-log.js';

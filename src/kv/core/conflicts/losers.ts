@@ -1,6 +1,8 @@
 import { isDeviceClient } from '../../../base/device-id.js';
 import type { ClientId, Origin } from '../../../base/ids.js';
-import { type KeyRules, knows, positionOf, SeenWrites } from '../log/key-history.js';
+import { knows, SeenWrites } from '../log/causality.js';
+import { positionOf } from '../log/key-history.js';
+import type { KeyRules } from '../log/key-rules.js';
 import { isDecidedByBase, nameOf, outcomesOf } from '../log/outcomes.js';
 import type { Concurrent, Conflict, LossRule } from '../messages/conflict.js';
 import type { Fate, WriteName } from '../messages/history.js';

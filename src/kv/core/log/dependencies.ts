@@ -4,15 +4,8 @@ import { CORE_LIMITS } from '../limits.js';
 import type { ReplicaStorage } from '../ports.js';
 import { VersionVector } from '../version-vector.js';
 import { type AcceptStamp, nameWrite, type StampOrder, type Write } from '../write.js';
-import {
-  foldHistory,
-  isExpired,
-  type KeyReading,
-  type KeyRules,
-  positionOf,
-  readingsOf,
-  type ValueUnder,
-} from './key-history.js';
+import { foldHistory, isExpired, positionOf, readingsOf, type ValueUnder } from './key-history.js';
+import type { KeyReading, KeyRules } from './key-rules.js';
 import type { LongHistories } from './long-histories.js';
 
 type Source<Op> = Pick<ReplicaStorage<Op>, 'history' | 'base' | 'origins' | 'run'>;

@@ -6,7 +6,8 @@ import { stampsOf } from '../compaction/summary.js';
 import type { DeviceKnowledge } from '../messages/messages.js';
 import type { VersionVector } from '../version-vector.js';
 import { hasSameStamp, type Write, withCausality } from '../write.js';
-import { causalityOf, yieldsTo } from './key-history.js';
+import { causalityOf } from './causality.js';
+import { yieldsTo } from './effects.js';
 import { isOverruledByBase, overruled, overrules } from './overruling.js';
 import type { WriteLog } from './write-log.js';
 

@@ -3,19 +3,9 @@ import { isIncluded } from '../compaction/summary.js';
 import { CORE_LIMITS, type CoreLimits } from '../limits.js';
 import type { KeyEntry, ReplicaStorage } from '../ports.js';
 import { hasSameStamp, type Write } from '../write.js';
-import {
-  Effects,
-  type Folded,
-  type FoldPoint,
-  foldHistory,
-  isSuperseded,
-  KeyFold,
-  type KeyRules,
-  mayBeOverruled,
-  setsValue,
-  startOf,
-  type ValueUnder,
-} from './key-history.js';
+import { Effects, isSuperseded, mayBeOverruled, setsValue } from './effects.js';
+import { type Folded, type FoldPoint, foldHistory, KeyFold, startOf, type ValueUnder } from './key-history.js';
+import type { KeyRules } from './key-rules.js';
 import { isOverrulable } from './overruling.js';
 
 /** The estimated overhead of each write and each mark, in bytes. */

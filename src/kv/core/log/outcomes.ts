@@ -2,7 +2,9 @@ import type { ClientId } from '../../../base/ids.js';
 import { anchored, isIncluded, join, summaryOf } from '../compaction/summary.js';
 import type { Fate, WriteName } from '../messages/history.js';
 import { stampOf, type Write } from '../write.js';
-import { Effects, type KeyRules, readingsOf, yieldsTo } from './key-history.js';
+import { Effects, yieldsTo } from './effects.js';
+import { readingsOf } from './key-history.js';
+import type { KeyRules } from './key-rules.js';
 
 const EFFECTIVE: Fate = { kind: 'stands' };
 const EXPIRED: Fate = { kind: 'expired' };

@@ -19,22 +19,14 @@ import {
   type WriteId,
   withCausality,
 } from '../write.js';
+import { causalityOf, isOnlyWitness } from './causality.js';
 import { Dependencies } from './dependencies.js';
-import {
-  causalityOf,
-  foldHistory,
-  isOnlyWitness,
-  isPrunedOnArrival,
-  type KeyRules,
-  overwrittenSince,
-  positionOf,
-  replacedBatch,
-  replacedSince,
-  type ValueUnder,
-  yieldsTo,
-} from './key-history.js';
+import { yieldsTo } from './effects.js';
+import { foldHistory, positionOf, type ValueUnder } from './key-history.js';
+import type { KeyRules } from './key-rules.js';
 import { LongHistories } from './long-histories.js';
 import { isOverruledByBase, madeOf, overruled } from './overruling.js';
+import { isPrunedOnArrival, overwrittenSince, replacedBatch, replacedSince } from './pruning.js';
 
 /** The estimated overhead of a write in a batch, in bytes. */
 const STAMP_BYTES = 16;

@@ -1,0 +1,27 @@
+import type { Reading, StateMachine } from '../../../base/state-machine.js';
+import type { CoreLimits } from '../limits.js';
+import type { VersionVector } from '../version-vector.js';
+import type { StampOrder, Write } from '../write.js';
+
+/** The rules for evaluating the writes on a key. */
+export interface KeyRules<Op, Value> {
+  readonly machine: StateMachine<Op, Value>;
+  readonly order: StampOrder;
+  /** A retry takes no effect within this difference of accept times after the first copy. */
+  readonly retryWindow: number;
+  /** Set if operations may read other keys. Then nothing is pruned, since a late operation may read any value. */
+  readonly readings?: { of(write: Write<Op>): readonly KeyReading<Value>[] };
+  /** Absent: `CORE_LIMITS`. */
+  readonly limits?: CoreLimits;
+}
+
+/*
+ * Operations may read other keys (Terry et al., SOSP 1995, section 4.2), and see the result of all earlier writes
+ * there. So a late write may change the results of later writes on other keys. Only those are executed again.
+ */
+
+/** The value that an operation reads under another key, and the writes that it depends on. */
+export interface KeyReading<Value> extends Reading<Value> {
+  /** For each origin, the last write that the value depends on; null if the key is absent. */
+  readonly basis: VersionVector | null;
+}

@@ -5,6 +5,7 @@ import { BaristaError, toBaristaError } from '../base/errors.js';
 import { type Origin, type ReplicaId, replicaIdOf } from '../base/ids.js';
 import { promised } from '../base/outcome.js';
 import { printable } from '../base/printable.js';
+import { retiredPeers } from '../kv/core/membership/retired-peers.js';
 import type { Status } from '../kv/core/messages/admin.js';
 import type { DigestReply, DigestRequest } from '../kv/core/messages/digest.js';
 import type { ClusterTerms } from '../kv/core/messages/messages.js';
@@ -103,7 +104,8 @@ export async function verifyReplicas(options: VerifyOptions): Promise<Report> {
   }
 }
 
-/** Connects to the given replicas and, transitively, to their peers. Each replica is visited once. */
+/** Connects to the given replicas and, transitively, to their peers. Each replica is visited once. A retired
+ * replica is visited only if it was given. */
 async function connectAll(
   { at, timeoutMs }: VerifyOptions,
   open: (address: Address) => ReplicaConnection,
@@ -116,6 +118,9 @@ async function connectAll(
     address,
     peer: null,
   }));
+  // A retirement or a return may not have reached every replica yet, so all their statuses count.
+  const [ended, known] = [new Set<Origin>(), new Set<Origin>()];
+  let retired: ReadonlySet<ReplicaId> = new Set();
   for (let next = left.shift(); next !== undefined; next = left.shift()) {
     const { address, peer } = next;
     const name = printable(formatAddress(address));
@@ -127,13 +132,16 @@ async function connectAll(
       const id = replicaIdOf(status.origin);
       if (reached.has(id)) continue;
       reached.set(id, { connection, address, status });
-      left.push(...status.links.map((link) => ({ address: link.address, peer: link.peer })));
+      for (const origin of status.retired) ended.add(origin);
+      for (const [origin] of status.seen.entries()) known.add(origin);
+      retired = retiredPeers(ended, known);
+      left.push(...status.links.filter((link) => !retired.has(link.peer)));
     } catch (thrown) {
       if (peer === null) skip(name, thrown);
       else failed.set(peer, thrown);
     }
   }
-  for (const [peer, thrown] of failed) if (!reached.has(peer)) skip(`replica ${peer}`, thrown);
+  for (const [peer, thrown] of failed) if (!reached.has(peer) && !retired.has(peer)) skip(`replica ${peer}`, thrown);
   return [...reached.values()];
 }
 

@@ -70,6 +70,24 @@ const verify = async (...at) => {
   return { status, error, ...(out === '' ? {} : JSON.parse(out)) };
 };
 
+test('a retired replica that is still linked is skipped, also if only one replica knows that', async () => {
+  const [a, b, gone] = [await replica('a'), await replica('b'), await replica('gone')];
+  await link(a, gone);
+  await link(b, gone);
+  await link(a, b);
+  await gone.end();
+  expect(await verify(a.at)).toMatchObject({ status: 2, error: expect.stringContaining('replica gone') });
+  await promised((done) => b.driver.retire({ id: 'gone' }, done));
+  for (const { at } of [a, b]) expect(await verify(at)).toMatchObject({ status: 0, error: '' });
+  // The replica learns of the retirement during the command.
+  expect(await run(['compact', '--at', a.at])).toMatchObject({ status: 0, error: '' });
+  const { links } = JSON.parse((await run(['status', '--json', '--at', a.at])).out);
+  expect(links.map(({ id, retired }) => [id, retired])).toEqual([
+    ['b', undefined],
+    ['gone', true],
+  ]);
+});
+
 test('replicas with the same data verify as equal, and linked replicas are discovered', async () => {
   const [a, b, c] = [await replica('a'), await replica('b'), await replica('c')];
   await link(a, b);

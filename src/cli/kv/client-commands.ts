@@ -455,13 +455,14 @@ With --json:
    "retired": [{"id": string, "incarnation": number}], "lacks": [string],
    "seen": [{"id": string, "incarnation": number, "time": number}],
    "links": [{"id": string, "host": string, "port": number,
-     "lastError": string | null, "oneWay": "out" | "in",
+     "lastError": string | null, "oneWay": "out" | "in", "retired": true,
      "drift": {"id": string, "incarnation": number, "aheadMs": number} | null,
      "progress": {"done": number, "total": number, "perSecond": number} | null
    }], "notices": [string], "web": string, "devices": number, "open": true,
    "certificatesEnd": number}
-"oneWay", "notices", "web", "devices", "open" (access anyone) and
-"certificatesEnd" (in Unix milliseconds) are omitted when they do not apply.
+A link's "oneWay" and "retired", "notices", "web", "devices", "open" (access
+anyone) and "certificatesEnd" (in Unix milliseconds) are omitted when they do
+not apply.
 ${PRINTING_HELP}
 Examples:
   barista status --at 127.0.0.1:7070 --at 127.0.0.1:7071

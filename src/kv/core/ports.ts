@@ -143,6 +143,8 @@ export interface StoredLinks {
   readonly links: readonly { readonly peer: ReplicaId; readonly address: Address; readonly by: LinkAsker }[];
   /** The peers that an operator unlinked. */
   readonly cut: readonly ReplicaId[];
+  /** The replicas that were last found at the peers that are configured only by address. */
+  readonly met?: readonly { readonly peer: ReplicaId; readonly address: Address }[];
 }
 
 /** Stores the links of a replica. */

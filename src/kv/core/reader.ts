@@ -258,7 +258,9 @@ export class Reader<Op, Value> {
     const { origin, acceptTime } = this.#claimedFor(stamp);
     const isHere = !integration.isBehind && log.seen.covers(origin, acceptTime);
     const holders = new Set<Origin>(isHere ? [self] : []);
-    for (const [peer, seen] of heard.holders) if (seen.covers(origin, acceptTime)) holders.add(peer);
+    // A link remembers what its peer last held, but the copy of a retired replica protects nothing.
+    for (const [peer, seen] of heard.holders)
+      if (seen.covers(origin, acceptTime) && !members.isRetired(peer)) holders.add(peer);
     // Attestations cover only the writes of members.
     const isMembers = isHere && members.isMember(origin);
     if (isMembers) for (const member of members.holding(acceptTime)) holders.add(member);

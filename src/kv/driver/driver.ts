@@ -31,7 +31,7 @@ import { DuplicateSuppression } from './duplicate-suppression.js';
 import { Link, type LinkSteps, type PullOptions } from './link.js';
 import { FlushGate, Outage } from './loop/flush-gate.js';
 import { type Arrival, Pace } from './loop/pace.js';
-import { type Observation, observe } from './observation.js';
+import { awaitedLinks, isRetiredPeer, type Observation, observe } from './observation.js';
 import { OVERTAKEN_MAX, RENEWALS_MAX, RENEWALS_WITHIN_MS } from './settings.js';
 import { Stabilizer } from './stabilizer.js';
 import { SurveyHandler } from './survey-handler.js';
@@ -143,7 +143,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
         if (config.settings.antiEntropyMs !== null) this.#notices.check();
         this.#gate.answer((outcome) => done(more && outcome.ok), succeed(undefined));
       },
-      neighbours: () => [...this.#links.keys()],
+      neighbours: () => awaitedLinks(this.#replica, this.#links.values()).map(({ peer }) => peer),
       hasToCompact: () => this.#replica.hasToCompact(config.clock.now()),
     });
     this.bundles = new BundleHandler<KvOperation>({
@@ -159,6 +159,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
       ...config,
       compactor: this.#compactor,
       neighbours: () => this.#links.keys(),
+      isRetired: (peer) => this.isRetired(peer),
       pullFrom: (peer, done) => this.#pullFrom(peer, done),
       answer: (done, outcomes) => this.#gate.answer(done, succeed({ outcomes, seen: this.#replica.seen() })),
     });
@@ -351,7 +352,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
       this.#surveys.forget(peer);
       this.peers.add(peer);
       this.#links.set(peer, new Link(peer, address, dialer.dial(peer, address), this, this.#config));
-    }
+    } else old.retry();
     this.#gate.answer(done, succeed(undefined));
   }
 
@@ -623,6 +624,10 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
     return this.#compactor.isDue(peer);
   }
 
+  isRetired(peer: ReplicaId): boolean {
+    return isRetiredPeer(this.#replica, peer);
+  }
+
   /** Sends new notices, because other neighbours may rely on this replica having notified the peer. */
   newsFailed(peer: ReplicaId): void {
     this.#surveys.forget(peer);
@@ -644,7 +649,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
     const { askedMax } = this.#config.settings;
     for (let i = 0; i < Math.min(links.length, askedMax); i++) {
       const link = links[(this.#asked + i) % links.length] as Link<KvOperation>;
-      if (link.pulling) continue;
+      if (!link.mayAsk) continue;
       if (hops !== null) this.#compactor.ask([link.peer], hops);
       link.pull(() => undefined);
     }

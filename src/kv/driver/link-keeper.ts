@@ -8,6 +8,7 @@ import type { LinkAsker, LinkRequest, LinkStatus, Status, UnlinkRequest } from '
 import type { AdminConnection, LinkStore } from '../core/ports.js';
 import type { KvOperation } from '../machine/kv.js';
 import type { Driver } from './driver.js';
+import { BACKOFF_MS_MAX } from './link.js';
 
 /** How long a peer may take to answer, in milliseconds. */
 const TIMEOUT_MS = 15_000;
@@ -24,9 +25,8 @@ const PROBE_MS = 500;
 const PROBE_MS_MAX = 60_000;
 /** After this many consecutive checks, a working link that delivers nothing must lead to another machine. */
 const DUPLICATE_AFTER_CHECKS = 2;
-/** The delay before an unreachable peer is tried again. It doubles each time, up to the maximum. */
+/** The delay before an unreachable peer is tried again. It doubles each time, up to the link's maximum. */
 const RETRY_MS = 100;
-const RETRY_MS_MAX = 10_000;
 
 /** The errors with which a peer's pull ends if it did not reach this replica at the address that the peer uses. */
 const UNREACHABLE: ReadonlySet<ErrorCode | null> = new Set<ErrorCode>([
@@ -97,15 +97,17 @@ export class LinkKeeper {
   constructor(peers: readonly Peer[], parts: LinkKeeperParts) {
     this.#parts = parts;
     const { driver, store } = parts;
-    const { links, cut } = store.load();
+    const { links, cut, met = [] } = store.load();
     const named = new Set(peers.map(({ id }) => id));
     this.#cut = new Set(cut.filter((id) => !named.has(id)));
     for (const { address, id } of peers) {
       const stored = links.find(({ peer }) => peer === id)?.address;
       const addresses = stored === undefined || isSame(stored, address) ? [address] : [address, stored];
-      // The replica waits for named peers as for linked ones.
-      driver.peers.add(id ?? formatAddress(address));
-      this.#add({ expectedId: id, id, addresses, isNamed: true, by: stored === undefined ? null : 'peer' });
+      // The replica waits for named peers as for linked ones. If it knew a peer only by its address after a restart,
+      // retiring that peer could not end the wait, and nothing would be compacted again.
+      const known = id ?? met.find((one) => isSame(one.address, address))?.peer ?? null;
+      driver.peers.add(known ?? formatAddress(address));
+      this.#add({ expectedId: id, id: known, addresses, isNamed: true, by: stored === undefined ? null : 'peer' });
     }
     for (const { peer, address, by } of links) {
       if (named.has(peer) || peer === this.#id) continue;
@@ -213,8 +215,11 @@ export class LinkKeeper {
     const links = [...this.#kept].flatMap(({ id: peer, addresses: [address], by }) => {
       return peer === null || address === undefined || by === null ? [] : [{ peer, address, by }];
     });
+    const met = [...this.#kept].flatMap(({ expectedId, id: peer, addresses }) =>
+      expectedId !== null || peer === null ? [] : addresses.map((address) => ({ peer, address })),
+    );
     try {
-      this.#parts.store.save({ links, cut: [...this.#cut] });
+      this.#parts.store.save({ links, cut: [...this.#cut], ...(met.length === 0 ? {} : { met }) });
     } catch (thrown) {
       return fail(toBaristaError(thrown, 'ERR_STORAGE'));
     }
@@ -253,7 +258,10 @@ export class LinkKeeper {
     const { driver, reachedFrom } = this.#parts;
     const peer = replicaIdOf(origin);
     if (kept.id !== null && kept.id !== peer) driver.unlink({ peer: kept.id }, () => undefined);
+    const isNew = kept.id !== peer;
     kept.id = peer;
+    // If this fails, the replica merely waits for the address again after its next start.
+    if (isNew) this.#save();
     const theirs = links.find((link) => link.peer === this.#id);
     kept.unknown = theirs === undefined ? kept.unknown + 1 : 0;
     if (!kept.isNamed && kept.by === 'peer' && kept.unknown > 2) {
@@ -311,14 +319,15 @@ export class LinkKeeper {
     unmetBecause.set(nameOf(kept), error);
     // An existing link reports an unreachable peer itself.
     const isTold = UNREACHABLE.has(error.code) && kept.id !== null && this.#parts.driver.linkTo(kept.id) !== undefined;
-    if (kept.failures === 0 && !isTold) {
+    const isRetired = kept.id !== null && this.#parts.driver.isRetired(kept.id);
+    if (kept.failures === 0 && !isTold && !isRetired) {
       const peer = formatAddress(kept.addresses[0] as Address);
       this.#parts.log.warn(
         { code: error.code, peer },
         `cannot link the replica at ${peer} yet, retrying: ${error.message}`,
       );
     }
-    const delayMs = Math.min(RETRY_MS * 2 ** kept.failures, RETRY_MS_MAX);
+    const delayMs = Math.min(RETRY_MS * 2 ** kept.failures, BACKOFF_MS_MAX);
     kept.failures += 1;
     // Jitter keeps replicas that lost the same peer from retrying simultaneously.
     this.#lookAfter(kept, delayMs * (0.5 + (this.#parts.clock.now() % 512) / 1_024));

@@ -43,6 +43,20 @@ const IDLE_FACTOR = 20;
 const IDLE_MS_MAX = 8_000;
 /** The interval between attempts to reach a peer that pushes its writes. */
 const UNREACHABLE_MS = 20_000;
+/** The longest interval between attempts to reach a peer that does not respond, or that rejects the link. */
+export const BACKOFF_MS_MAX = 30_000;
+/** The shortest interval between such attempts on behalf of waiting callers, in milliseconds. */
+const WAITED_FOR_MS = 1_000;
+
+/** The errors, besides those of an unreachable peer, that last until an operator acts. */
+const REJECTIONS: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
+  'ERR_NOT_LINKED',
+  'ERR_IDENTITY',
+  'ERR_CLUSTER_MISMATCH',
+  'ERR_PROTOCOL',
+  'ERR_TLS',
+  'ERR_DENIED',
+]);
 
 const unlinked = (_request: unknown, _timeoutMs: number, done: Done<never>): void =>
   done(fail(new BaristaError('ERR_NOT_LINKED', 'there is no link')));
@@ -86,6 +100,8 @@ export interface LinkSteps<Op> {
   emptyNews(peer: ReplicaId): UpdateNotice;
   /** True if the next pull from `peer` asks for a stability report. */
   needsReport(peer: ReplicaId): boolean;
+  /** True if the peer was retired, and has not returned. */
+  isRetired(peer: ReplicaId): boolean;
   /** Reports that a peer could not be notified. */
   newsFailed(peer: ReplicaId): void;
 }
@@ -129,6 +145,8 @@ export class Link<Op> {
   /** The time since the last change or failure, and since the last periodic pull. Both are sums of timer delays. */
   #idleMs = 0;
   #sinceSyncMs = 0;
+  /** How long the peer has been unreachable or has rejected the link, since it last called. A sum of timer delays. */
+  #failingMs = 0;
   #pauseMs = 0;
   #lastError: ErrorCode | null = null;
   readonly #failures = new FailureLog(LOG_AFTER_MS);
@@ -270,6 +288,8 @@ export class Link<Op> {
   asked(): void {
     this.#askedAt = this.#now;
     this.#pushes = false;
+    // The peer is back, so its link may work again too.
+    this.#failingMs = 0;
     this.#peerHeartbeat.acknowledge();
   }
 
@@ -401,6 +421,19 @@ export class Link<Op> {
     if (this.#turn === null) this.#begin();
   }
 
+  /** True if a pull on behalf of a waiting caller is worth starting. Many callers must not defeat the backoff. */
+  get mayAsk(): boolean {
+    if (this.pulling) return false;
+    if (!this.#isFailing) return true;
+    // The wall clock may have been set back, so the difference may be negative.
+    return Math.abs(this.#now - this.#begunAt) >= WAITED_FOR_MS && !this.#steps.isRetired(this.peer);
+  }
+
+  /** Pulls without waiting for the backoff to end, because an operator or the link keeper expects the peer to be back. */
+  retry(): void {
+    if (this.#isFailing && this.#context.settings.antiEntropyMs !== null) this.#sync(() => this.#startHeartbeat());
+  }
+
   /** Pulls once through `source`: from the peer's bundle, or if `isLive` from the peer. The caller closes `source`. */
   pullThrough(source: PeerConnection<Op>, isLive: boolean, done: Done<void>): void {
     this.#alternates.push({ source, isLive, done });
@@ -426,7 +459,16 @@ export class Link<Op> {
     return this.#context.clock.now();
   }
 
-  /** Runs once a period. With heartbeats, the interval between pulls grows with the time since the last change. */
+  /** True if the last pull failed for a reason that a prompt retry is unlikely to remove. */
+  get #isFailing(): boolean {
+    const { lastError } = this;
+    return lastError !== null && (isUnreachable(lastError) || REJECTIONS.has(lastError));
+  }
+
+  /**
+   * Runs once a period. With heartbeats, the interval between pulls grows with the time since the last change. While
+   * the link fails, the interval is a third of the time since the first failure, so a short outage ends with a short delay.
+   */
   #tick(periodMs: number): void {
     const next = (): void => {
       if (this.#closed) return;
@@ -436,12 +478,14 @@ export class Link<Op> {
       this.#cancelTimer = this.#context.timers.after(delayMs, () => {
         this.#idleMs += delayMs;
         this.#sinceSyncMs += delayMs;
+        this.#failingMs = this.#isFailing ? this.#failingMs + delayMs : 0;
         this.#tick(periodMs);
       });
     };
     if (this.#context.settings.heartbeatMs === null || this.lastError !== null) this.#idleMs = 0;
     const intervalMs = this.#idleMs * (this.#steps.needsReport(this.peer) ? REPORT_FRACTION : 1 / 2);
-    if (this.#sinceSyncMs >= Math.min(intervalMs, IDLE_PULL_MS_MAX)) this.#sync(next);
+    const backoffMs = Math.min(this.#failingMs / 3, BACKOFF_MS_MAX);
+    if (this.#sinceSyncMs >= Math.max(Math.min(intervalMs, IDLE_PULL_MS_MAX), backoffMs)) this.#sync(next);
     else next();
   }
 
@@ -645,7 +689,7 @@ export class Link<Op> {
       this.#works = false;
       this.#lastError = error.code;
       const [{ peer }, { code, message }] = [this, error];
-      const isLogged = this.oneWay !== 'in' && this.#failures.failed(this.#now);
+      const isLogged = this.oneWay !== 'in' && !this.#steps.isRetired(peer) && this.#failures.failed(this.#now);
       if (isLogged) this.#context.log.warn({ peer, code }, `cannot pull from replica ${peer}, retrying: ${message}`);
     }
     this.#end(fail(error));

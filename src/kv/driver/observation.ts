@@ -1,6 +1,7 @@
 import type { ErrorCode } from '../../base/errors.js';
 import { type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import { HYBRID_TICKS_PER_MS } from '../core/clock.js';
+import { retiredPeers } from '../core/membership/retired-peers.js';
 import type { ReplicaStorage } from '../core/ports.js';
 import type { Replica } from '../core/replica.js';
 import { VersionVector } from '../core/version-vector.js';
@@ -119,14 +120,20 @@ export function observe<Op>({ core, storage, links, refusal, waiting, now }: Obs
   };
 }
 
+type Members = Pick<Replica<unknown, unknown>, 'members' | 'membership'>;
+
 /** The links, except those to retired replicas that have not returned. */
 export function awaitedLinks<L extends { readonly peer: ReplicaId }>(
-  { members, membership }: Pick<Replica<unknown, unknown>, 'members' | 'membership'>,
+  { members, membership }: Members,
   links: Iterable<L>,
 ): readonly L[] {
-  const present = new Set(members.map(replicaIdOf));
-  const gone = new Set(membership.retired.map(replicaIdOf).filter((id) => !present.has(id)));
+  const gone = retiredPeers(membership.retired, members);
   return [...links].filter(({ peer }) => !gone.has(peer));
+}
+
+/** True if the replica was retired, and has not returned. */
+export function isRetiredPeer({ members, membership }: Members, peer: ReplicaId): boolean {
+  return !membership.hasMember(peer) && retiredPeers(membership.retired, members).has(peer);
 }
 
 /** The writes in `seen` that the holder of `held` lacks. Writes that have left the log are held by all. */

@@ -8,6 +8,7 @@ import type { DriverContext } from './context.js';
 interface StabilizerParts extends DriverContext {
   readonly compactor: Compactor;
   neighbours(): Iterable<ReplicaId>;
+  isRetired(peer: ReplicaId): boolean;
   pullFrom(peer: ReplicaId, done: Done<void>): void;
   /** Answers once everything received so far is durable. */
   answer(done: Done<StabilizeReply>, outcomes: readonly PullOutcome[]): void;
@@ -33,25 +34,38 @@ export class Stabilizer {
     this.#waiting += 1;
     const outcomes = new Map<ReplicaId, PullOutcome>(peers.map((peer) => [peer, { peer, done: false, error: null }]));
     if (request.compact) this.#parts.compactor.ask(outcomes.keys());
-    let left = outcomes.size;
+    // A retired neighbour is still asked, in case it has returned. Unless the caller named it, its failure is no error
+    // and nothing waits for it. This is decided late, because one of the pulls may bring the retirement.
+    const isAwaited = (peer: ReplicaId): boolean => request.peers !== null || !this.#parts.isRetired(peer);
+    const pulling = new Set(outcomes.keys());
+    let isEnded = false;
     let answered = false;
     const answer = (): void => {
       if (answered) return;
       answered = true;
       this.#waiting -= 1;
       cancel();
-      this.#parts.answer(done, [...outcomes.values()]);
+      this.#parts.answer(
+        done,
+        [...outcomes.values()].filter((outcome) => outcome.done || isAwaited(outcome.peer)),
+      );
     };
     const cancel = this.#parts.timers.after(request.budgetMs, answer);
-    const end = (): void => (request.compact ? this.#parts.compactor.run(answer) : answer());
-    if (left === 0) return end();
+    const endIfPulled = (): void => {
+      if (isEnded) return;
+      for (const peer of pulling) if (isAwaited(peer)) return;
+      isEnded = true;
+      if (request.compact) this.#parts.compactor.run(answer);
+      else answer();
+    };
     for (const peer of outcomes.keys()) {
       this.#parts.pullFrom(peer, (outcome) => {
         const error = outcome.ok ? null : { code: outcome.error.code, message: outcome.error.message };
         outcomes.set(peer, { peer, done: outcome.ok, error });
-        left -= 1;
-        if (left === 0) end();
+        pulling.delete(peer);
+        endIfPulled();
       });
     }
+    endIfPulled();
   }
 }

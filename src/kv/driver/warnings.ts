@@ -64,7 +64,7 @@ export class Notices {
     if (outdated !== '')
       add('outdated', `upgrade ${outdated}: an earlier version cannot accept writes that arrive after compaction`);
     add('namesakes', namesakesNotice(core));
-    const [failing] = [...this.#parts.links.values()].filter(({ lastError }) => lastError !== null);
+    const [failing] = awaitedLinks(core, this.#parts.links.values()).filter(({ lastError }) => lastError !== null);
     // The error is a part of the topic, so that another reason is logged too.
     add(`unsent ${failing?.lastError ?? ''}`.trim(), this.#unsent(core));
     return notices;
@@ -85,7 +85,7 @@ export class Notices {
   }
 
   #reason(core: Core, failing: Failing | undefined): string {
-    if (this.#parts.links.size === 0) return this.#unmetReason(core.membership.unmet);
+    if (awaitedLinks(core, this.#parts.links.values()).length === 0) return this.#unmetReason(core.membership.unmet);
     const ahead = core.lastOwnAheadMs(this.#parts.clock.now());
     if (ahead > 0) {
       return `the clock of this machine was ${spanOf(ahead)} ahead when they were accepted. They are restamped when a peer confirms that, unless the error is only minutes`;

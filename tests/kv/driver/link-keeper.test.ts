@@ -6,6 +6,8 @@ import { type Done, succeed } from '../../../src/base/outcome.js';
 import type { LinkRequest, UnlinkRequest } from '../../../src/kv/core/messages/admin.js';
 import type { ClusterTerms } from '../../../src/kv/core/messages/messages.js';
 import type { LinkStore, StoredLinks } from '../../../src/kv/core/ports.js';
+import { VersionVector } from '../../../src/kv/core/version-vector.js';
+import { BACKOFF_MS_MAX } from '../../../src/kv/driver/link.js';
 import { LinkKeeper, type Peer } from '../../../src/kv/driver/link-keeper.js';
 import type { DriverSettings } from '../../../src/kv/driver/settings.js';
 import { type KvOperation, kvOperationCodec } from '../../../src/kv/machine/kv.js';
@@ -343,4 +345,114 @@ test('an absent peer is logged when it leaves, when it returns, and periodically
   expect(said.at(-1)).toMatch(/^a: pulling from replica b works again/);
   expect(said.length).toBeLessThan(20);
   exchange(a, b, 'k');
+});
+
+/** Two linked replicas that have synced, of which `till` then becomes unreachable. */
+function separated(byId = true, data = new MemoryStorage<KvOperation>(kvOperationCodec)): [Kept, Kept] {
+  const till = start('till', []);
+  const office = start('office', [at(till, byId)], null, storeOf(), data);
+  world.sleep(1_000);
+  exchange(office, till, 'before');
+  till.keeper.close();
+  till.driver.close();
+  till.host.process.pause();
+  return [office, till];
+}
+
+function retire(at: Node, { id }: Node): void {
+  expect(world.answer<void>((done) => at.line.retire({ id }, 1_000, done))).toMatchObject({ ok: true });
+}
+
+/** The pulls and checks that the replicas start within so many milliseconds. */
+function attemptsWithin(ms: number, meanwhile = (): void => undefined): number {
+  const count = (): number => world.calls('pull') + world.calls('status');
+  const before = count();
+  meanwhile();
+  world.sleep(ms);
+  return count() - before;
+}
+
+describe('an unreachable peer', () => {
+  beforeEach(() => {
+    // A short timeout, so that it does not slow the attempts down by itself.
+    settings = { ...OFTEN, pullTimeoutMs: 100 };
+  });
+
+  test('is retried with backoff, up to a limit', () => {
+    const [office] = separated();
+    world.put(office, 'k');
+    world.sleep(300_000);
+    const attempts = attemptsWithin(600_000);
+    expect(attempts).toBeGreaterThanOrEqual(600_000 / BACKOFF_MS_MAX);
+    expect(attempts).toBeLessThanOrEqual(3 * (600_000 / BACKOFF_MS_MAX));
+  });
+
+  test('is retried once a second, however many callers wait for it', () => {
+    const [office] = separated();
+    world.put(office, 'k');
+    world.sleep(300_000);
+    const request = { needs: new VersionVector([[originOf('till' as never, 1), 1_000]]), budgetMs: 20 };
+    const waitOften = (): void => {
+      for (let i = 0; i < 400; i++) world.answer((done) => office.line.holds(request, 1_000, done));
+    };
+    expect(attemptsWithin(0, waitOften)).toBeLessThan(15);
+  });
+
+  test.each(['it calls', 'an operator links it', 'an operator syncs'])('is pulled from at once if %s', (event) => {
+    const [office, till] = [world.start('office', settings), world.start('till', { pullTimeoutMs: 100 })];
+    world.link(office, till);
+    till.host.process.pause();
+    world.sleep(300_000);
+    // The backoff begins now.
+    while (attemptsWithin(100) === 0);
+    world.sleep(500);
+    till.host.process.resume();
+    if (event === 'it calls') world.stabilize(till, null);
+    else if (event === 'an operator links it') world.link(office, till);
+    else world.stabilize(office, null);
+    world.sleep(event === 'it calls' ? 1_100 : 50);
+    expect(waysOf(office)).toEqual([[[null, null]]]);
+  });
+});
+
+describe('a retired peer that is still linked', () => {
+  test('is neither awaited nor reported by a sync, unless that names it', () => {
+    const [office, till] = separated();
+    retire(office, till);
+    const begun = world.scheduler.now;
+    expect(world.stabilize(office, null).outcomes).toEqual([]);
+    expect(world.scheduler.now - begun).toBeLessThan(100);
+    expect(world.stabilize(office, [till]).outcomes).toMatchObject([{ peer: 'till', done: false }]);
+  });
+
+  test('causes no log lines and no notices', () => {
+    const [office, till] = separated();
+    retire(office, till);
+    world.said.splice(0);
+    world.put(office, 'k');
+    world.sleep(3_600_000);
+    expect(world.said.filter((line) => line.startsWith('office: '))).toEqual([]);
+    expect(world.status(office).notices).toEqual([]);
+  });
+
+  test('does not count as a holder of a write', () => {
+    const [office, till] = separated();
+    const { origin, seen } = world.status(office);
+    const request = { stamp: { origin, acceptTime: seen.get(origin) }, holders: 0, stable: false, budgetMs: 0 };
+    const state = (): unknown => world.answer((done) => office.line.writeState(request, 1_000, done));
+    expect(state()).toMatchObject({ value: { holders: ['till#1', 'office#1'] } });
+    retire(office, till);
+    expect(state()).toMatchObject({ value: { holders: ['office#1'] } });
+  });
+
+  test('does not stop compaction after a restart, if it is configured only by address', () => {
+    const data = new MemoryStorage<KvOperation>(kvOperationCodec);
+    const [office, till] = separated(false, data);
+    retire(office, till);
+    office.keeper.close();
+    office.driver.close();
+    const restarted = start('office', [at(till, false)], null, office.store, data);
+    expect(world.status(restarted).unmet).toEqual([]);
+    expect(world.status(restarted).stable).toBeGreaterThan(0);
+  });
 });

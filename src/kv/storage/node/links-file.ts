@@ -37,12 +37,13 @@ export function linksFile(path: string): LinkStore {
 /** Returns null if the text is malformed. */
 function parsed(text: string): StoredLinks | null {
   try {
-    const { links, cut } = JSON.parse(text) as StoredLinks;
-    const isWhole = links.every(({ peer, address: { host, port }, by }) => {
+    const { links, cut, met } = JSON.parse(text) as StoredLinks;
+    const isWhole = [...links, ...(met ?? [])].every(({ peer, address: { host, port } }) => {
       const isAddress = typeof host === 'string' && host !== '' && Number.isInteger(port) && port > 0 && port <= 65_535;
-      return checkId(peer) === null && isAddress && (by === 'operator' || by === 'peer');
+      return checkId(peer) === null && isAddress;
     });
-    return isWhole && cut.every((id) => checkId(id) === null) ? { links, cut } : null;
+    const isAsked = links.every(({ by }) => by === 'operator' || by === 'peer');
+    return isWhole && isAsked && cut.every((id) => checkId(id) === null) ? { links, cut, ...(met && { met }) } : null;
   } catch {
     return null;
   }

@@ -234,7 +234,7 @@ export class SyncSession implements Session {
       const { number, tag, after, seen } = write;
       const parts = outbox.isRefused(number) ? [] : write.parts;
       const again = number <= meta.confirmed ? { again: true as const } : {};
-      writes.push({ number, tag, made: this.#madeOf(write), after, seen, parts, ...again });
+      writes.push({ number, tag, made: this.#madeOf(write), at: Math.max(write.at, 0), after, seen, parts, ...again });
       room -= write.length;
     }
     if (writes.length === 0) return;

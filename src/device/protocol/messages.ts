@@ -35,6 +35,8 @@ export interface PushedWrite {
   readonly tag: number;
   /** When it was made, by the server's clock as the device estimates it. */
   readonly made: number;
+  /** When it was made, by the device's own clock. Absent from a device of an earlier release. */
+  readonly at?: number;
   /** The highest accept time of the state that the device had. */
   readonly after: number;
   /**
@@ -53,6 +55,8 @@ export interface Mark {
   readonly number: number;
   readonly tag: number;
   readonly made: number;
+  /** The highest `at` of the writes up to this one; absent if an earlier release sent or accepted this one. */
+  readonly at?: number;
 }
 
 /** The code of an entry among the refusals for a write that was accepted, but perhaps before one that it had seen. */

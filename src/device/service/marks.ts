@@ -16,7 +16,10 @@ export interface StoredMark {
   readonly stamp: AcceptStamp | null;
 }
 
-/** The value of a mark's key, as JSON. */
+/**
+ * The value of a mark's key, as JSON. `Mark.at` is stored as a refusal with the number 0, which no write has, because
+ * earlier releases read every further element as a refusal.
+ */
 type MarkValue = readonly [number: number, tag: number, made: number, ...refused: Refusal[]];
 
 const NO_MARK: StoredMark = { mark: { number: 0, tag: 0, made: 0 }, refused: [], stamp: null };
@@ -26,12 +29,15 @@ export function readMark(state: Claimed, client: ClientId, now: number): StoredM
   const key = markKeyOf(client);
   const found = state.read(key, state.entryOf(key), now);
   if (found === null || isRefused(found)) return NO_MARK;
-  const [number, tag, made, ...refused] = JSON.parse(lossyTextOf(found.value)) as MarkValue;
-  return { mark: { number, tag, made }, refused, stamp: found.stamp };
+  const [number, tag, made, ...entries] = JSON.parse(lossyTextOf(found.value)) as MarkValue;
+  const at = entries.find(([of]) => of === 0)?.[1];
+  const mark = at === undefined ? { number, tag, made } : { number, tag, made, at: Number(at) };
+  return { mark, refused: entries.filter(([of]) => of !== 0), stamp: found.stamp };
 }
 
 /** The part of a device's batch that sets its mark. */
 export function markPart(client: ClientId, mark: Mark, refused: readonly Refusal[]): BatchPart<KvOperation> {
-  const value = bytesOf(JSON.stringify([mark.number, mark.tag, mark.made, ...refused] satisfies MarkValue));
+  const at: readonly Refusal[] = mark.at === undefined ? [] : [[0, String(mark.at), '']];
+  const value = bytesOf(JSON.stringify([mark.number, mark.tag, mark.made, ...at, ...refused] satisfies MarkValue));
   return { key: markKeyOf(client), operation: { kind: 'put', value, ttlMs: MARK_TTL_MS } };
 }

@@ -94,6 +94,7 @@ const WRITES = list(
     number: integer(NUMBER_MAX),
     tag: isTag,
     made: integer(),
+    at: optional(integer()),
     after: integer(),
     seen: optional(list(tuple(isOrigin, integer()), SEEN_MAX)),
     parts: list(tuple(text(), OPERATION, integer()), 2 * BATCH_PARTS_MAX),

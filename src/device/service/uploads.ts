@@ -170,12 +170,14 @@ export class Uploads<G extends Grant> {
     const madeMs = Math.min(Math.max(write.made, stored.mark.made), Math.floor(now));
     const byClock = core.terms.clock === 'hybrid' ? (madeMs + 1) * HYBRID_TICKS_PER_MS - 1 : 0;
     const { number, tag } = write;
+    // The device's clock may have been set back since an earlier write.
+    const at = write.at === undefined ? {} : { at: Math.max(write.at, stored.mark.at ?? 0) };
     const request = {
       client: this.#client,
       clientTime: number * TAGS + (tag % TAGS),
       after: Math.max(Math.min(Math.max(byClock, write.after), reading), MADE_MIN),
       needs: null,
-      parts: [...parts, markPart(this.#client, { number, tag, made: madeMs }, refused)],
+      parts: [...parts, markPart(this.#client, { number, tag, made: madeMs, ...at }, refused)],
       saw: { times: new Map(write.parts.map(([key, , saw]) => [key, saw])), seen: this.#seenBy(write) },
     };
     return host.accept(request);

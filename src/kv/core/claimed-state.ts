@@ -1,4 +1,4 @@
-import type { ClientId, Origin } from '../../base/ids.js';
+import { type ClientId, isSameReplica, type Origin } from '../../base/ids.js';
 import { type Refused, refused } from '../../base/outcome.js';
 import type { Integration } from './anti-entropy/integration.js';
 import { acceptTimeSpan, HYBRID_TICKS_PER_MS } from './clock.js';
@@ -11,8 +11,14 @@ import type { KeyEntry } from './ports.js';
 import { VersionVector } from './version-vector.js';
 import { type AcceptStamp, stampOf } from './write.js';
 
-/** The writes of a replica that no member knows count as lost once they are this much older than the stable ones. */
+/** The writes of a replica that no member knows count as lost once they have been awaited for this long. */
 const UNKNOWN_ORIGIN_MS = 86_400_000;
+/** The shorter wait if they are that old already. Their age alone proves nothing, since a clock may have jumped. */
+const OLD_ORIGIN_MS = 3_600_000;
+/** The wait if a later incarnation of that replica is a member, and knows nothing of the earlier one. */
+const SUPERSEDED_MS = 600_000;
+/** The most origins whose wait is timed. Followers are not trusted, and may name any number. */
+const AWAITED_MAX = 1_024;
 /** A longer history is not searched for one client's conflicts. They are found once they are compacted. */
 const SEARCHED_WRITES_MAX = 512;
 
@@ -35,6 +41,8 @@ export type Coverage = 'covered' | 'behind' | 'rewound';
 /** Reads the state that the claimed writes produce. It has whole batches only, and `seen` identifies it. */
 export class ClaimedState<Op, Value> {
   readonly #parts: CoreParts<Op, Value> & { readonly integration: Integration<Op, Value> };
+  /** By origin, the uptime at which a cursor first had writes of it that this replica lacks. */
+  readonly #awaited = new Map<Origin, number>();
 
   constructor(parts: CoreParts<Op, Value> & { readonly integration: Integration<Op, Value> }) {
     this.#parts = parts;
@@ -65,17 +73,39 @@ export class ClaimedState<Op, Value> {
   }
 
   coverageOf(cursor: VersionVector): Coverage {
-    const { log, members, clock } = this.#parts;
-    const missing = log.missing(cursor);
+    const missing = this.#parts.log.missing(cursor);
     if (missing === null) return 'covered';
+    // Each origin is examined, so that all waits run at the same time.
+    const awaited = [...missing.entries()].filter(([origin, time]) => !this.#isLost(origin, time));
+    return awaited.length === 0 ? 'rewound' : 'behind';
+  }
+
+  /** True if no member has the missing writes of `origin` up to `time`, and no member will get them. */
+  #isLost(origin: Origin, time: number): boolean {
+    const { self, log, members, clock } = this.#parts;
     // A replica that was restored to before its first write has no time yet.
     const stable = members.stable(Math.max(clock.latest, 1));
-    const isLost = ([origin, time]: [Origin, number]): boolean => {
-      if (members.isMember(origin) || stable === 0) return false;
-      const isKnown = log.seen.has(origin) || members.hasEnded(origin);
-      return isKnown || time + acceptTimeSpan(clock.kind, UNKNOWN_ORIGIN_MS) < stable;
-    };
-    return [...missing.entries()].every(isLost) ? 'rewound' : 'behind';
+    if (stable === 0) return false;
+    if (members.isRetired(origin) || (log.seen.has(origin) && !members.isMember(origin))) return true;
+    // A replica that was started without its data by mistake looks like one that lost it, until an operator notices.
+    if (members.hasEnded(origin)) return this.#awaitedMs(origin) >= SUPERSEDED_MS;
+    // This replica ran without its data, or its disk went back. Only it can tell that the other run is over. A peer may
+    // have the writes until it has attested a later time, which a logical clock never does while the cluster is idle.
+    if (isSameReplica(origin, self) && (clock.kind === 'logical' || stable >= time)) return true;
+    if (members.isMember(origin) && origin !== self) return false;
+    const isOld = time + acceptTimeSpan(clock.kind, UNKNOWN_ORIGIN_MS) < stable;
+    return this.#awaitedMs(origin) >= (isOld ? OLD_ORIGIN_MS : UNKNOWN_ORIGIN_MS);
+  }
+
+  /** The uptime since a cursor first had missing writes of the origin, in this run. */
+  #awaitedMs(origin: Origin): number {
+    const { uptime } = this.#parts.retention;
+    const since = this.#awaited.get(origin) ?? uptime;
+    // The origin that was named least recently is dropped first.
+    this.#awaited.delete(origin);
+    this.#awaited.set(origin, since);
+    if (this.#awaited.size > AWAITED_MAX) this.#awaited.delete(this.#awaited.keys().next().value as Origin);
+    return uptime - since;
   }
 
   entryOf(key: string): KeyEntry<Op> {

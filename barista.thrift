@@ -257,6 +257,10 @@ struct BatchRequest {
 /** ERR_DEP: the replica is missing writes that the session depends on. */
 struct MissingReply {
   1: required VersionVector missing
+  /**
+   * True if waiting is useless: the origin of a missing write was retired or superseded, and no member has the write.
+   */
+  2: optional bool lost
 }
 
 /** Exactly one field is set. */

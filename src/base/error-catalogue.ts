@@ -357,6 +357,7 @@ export const REASONS = {
   locked: '`ERR_SQL_BUSY`: a transaction of another process holds the write lock.',
   'locked-by-caller': '`ERR_SQL_BUSY`: a transaction of the calling process holds the write lock.',
   'closed-by-caller': '`ERR_CLOSED`: the program closed its own client or replica.',
+  'writes-lost': '`ERR_DEP`: the writes were lost with the replica that accepted them, so waiting does not help.',
   downloading: '`ERR_NOT_LOADED`: the device follows the keys, and waits for their first download.',
   'invalid-line': 'A line of an input file is invalid. The message starts with its number.',
   'line-too-long': '`ERR_SYNTAX`: a line of input exceeds the length limit.',

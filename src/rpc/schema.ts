@@ -8,7 +8,7 @@ import { VersionVector } from '../kv/core/version-vector.js';
 import type { AcceptStamp } from '../kv/core/write.js';
 import { FieldError, malformed } from '../net/field-error.js';
 import { LIST_SIZE_MAX } from '../net/limits.js';
-import { type Codec, list, mapped, recurring, structOf } from './codec.js';
+import { bool, type Codec, list, mapped, recurring, structOf } from './codec.js';
 import { tabular } from './table-codec.js';
 
 /*
@@ -278,11 +278,12 @@ export const versionVector: Codec<VersionVector> = tabular(wholeVector, {
   value: ({ origins, cells }) => new VersionVector(origins.map((from, row) => [from, cells[row] as number])),
 });
 
-export type Missing = { readonly kind: 'missing'; readonly missing: VersionVector };
+export type Missing = { readonly kind: 'missing'; readonly missing: VersionVector; readonly lost?: true };
 
 export const missingReply: Codec<Missing> = structOf<Missing>('MissingReply')
   .required(1, 'missing', versionVector, (reply) => reply.missing)
-  .build((missing) => ({ kind: 'missing', missing }));
+  .optional(2, 'lost', bool, (reply) => reply.lost ?? null)
+  .build((missing, lost) => (lost === true ? { kind: 'missing', missing, lost } : { kind: 'missing', missing }));
 
 /** The fields that are not null. */
 export function present({

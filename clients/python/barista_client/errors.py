@@ -25,6 +25,11 @@ REFUSALS = frozenset(
 #: After these errors the session tries the next replica. A write keeps its sequence number.
 TRY_NEXT = frozenset(["ERR_CONN", "ERR_TIMEOUT", "ERR_CLOSED", *REFUSALS])
 
+_LOST_ADVICE = (
+    "Waiting does not help, unless that replica returns with its data. Continue with the current data in a new "
+    "session, and repeat the writes that are still needed."
+)
+
 
 class BaristaError(Exception):
     """A failed call.
@@ -47,8 +52,10 @@ class BaristaError(Exception):
 class MissingError(BaristaError):
     """ERR_DEP: every replica that responded is missing writes that the session depends on. Nothing was written."""
 
-    def __init__(self, message: str, missing: Mapping[Origin, int]) -> None:
-        super().__init__("ERR_DEP", message)
+    def __init__(self, message: str, missing: Mapping[Origin, int], lost: bool = False) -> None:
+        super().__init__("ERR_DEP", message, _LOST_ADVICE if lost else None)
+        #: True if waiting is useless: no member has the writes, and the replica that accepted them is gone.
+        self.lost = lost
         #: For each origin, the timestamp that the last responding replica has not reached.
         self.missing = dict(missing)
 

@@ -46,6 +46,8 @@ def missing_of(connection: Connection, reply: ttypes.MissingReply) -> MissingErr
         raise malformed("the list of missing writes is absent")
     missing = times_of(reply.missing)
     told = ", ".join(f"{origin}:{time}" for origin, time in missing.items())
+    if reply.lost:
+        return MissingError(f"the writes {told} were lost with a replica that was retired or replaced", missing, True)
     return MissingError(f"the replica at {connection.endpoint} has not received {told}", missing)
 
 

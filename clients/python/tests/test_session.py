@@ -20,6 +20,7 @@ from barista_client import (
     connect,
 )
 from barista_client._generated.barista import KeyValue, ttypes
+from barista_client.replies import missing_of, vector_of
 from listeners import Listener, relaying, silent
 from pair import TIMEOUT, Pair
 
@@ -205,6 +206,14 @@ class BatchTest(Pair):
                 self.assertEqual(raised.exception.code, "ERR_BATCH")
 
 
+class LostWritesTest(unittest.TestCase):
+    def test_the_error_says_that_waiting_is_useless(self) -> None:
+        reply = ttypes.MissingReply(missing=vector_of({Origin("till", 1): 7}), lost=True)
+        error = missing_of(Connection(Endpoint.parse(NOBODY), TIMEOUT), reply)
+        self.assertEqual((error.code, error.lost, error.missing), ("ERR_DEP", True, {Origin("till", 1): 7}))
+        self.assertIn("Waiting does not help", error.advice)
+
+
 class SessionTest(Pair):
     def test_a_replica_that_lacks_what_the_session_wrote_says_so_until_it_has_it(self) -> None:
         with connect(self.a, timeout=TIMEOUT) as session:
@@ -214,6 +223,7 @@ class SessionTest(Pair):
                 session.get("dep")
             self.assertEqual(raised.exception.code, "ERR_DEP")
             self.assertEqual(raised.exception.missing, {stamp.origin: stamp.accept_time})
+            self.assertFalse(raised.exception.lost)
             self.assertIsNone(session.get("dep/other"), "another key needs nothing")
             self.exchange()
             self.assertEqual(session.get("dep"), b"mine")

@@ -55,8 +55,13 @@ export async function resolve(request: ClientRequest, { kind, key, stamp }: Reso
   return write;
 }
 
-function missingWritesError({ missing }: Missing): BaristaError {
+function missingWritesError({ missing, lost }: Missing): BaristaError {
   const stamps = missing.map(nameStamp).join(', ');
+  if (lost === true) {
+    const advice = 'Check the write ID. Waiting does not help, unless that replica returns with its data.';
+    const message = `no member has the write ${stamps}, and its replica was retired or replaced`;
+    return new BaristaError('ERR_DEP', message, { advice, reason: 'writes-lost' });
+  }
   return new BaristaError('ERR_DEP', `no responding replica has the write ${stamps}`);
 }
 

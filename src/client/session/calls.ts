@@ -77,6 +77,8 @@ export interface Missing {
   readonly code: 'ERR_DEP';
   /** For each replica whose writes are missing, the last one that the session needs. */
   readonly missing: readonly Stamp[];
+  /** True if waiting is useless: no member has these writes, and the replica that accepted them is gone. */
+  readonly lost?: true;
 }
 
 /** The result of a read. */

@@ -6,6 +6,7 @@ import { partsOf, type Submission } from '../../kv/core/calls.js';
 import type { ConflictsFrom, ConflictsReply, Conflict as CoreConflict } from '../../kv/core/messages/conflict.js';
 import type { Fate, HistoryReply } from '../../kv/core/messages/history.js';
 import type { ReadReply, WriteReply } from '../../kv/core/messages/messages.js';
+import type { MissingReply } from '../../kv/core/messages/missing.js';
 import {
   type FoundValue,
   READ_KEYS_MAX,
@@ -90,6 +91,7 @@ import {
   WATCH_CHANGES,
   WATCH_TIMEOUT_MS,
 } from './limits.js';
+import { missingWrites } from './missing-writes.js';
 import {
   CALL_OPTIONS,
   CONFLICTS_OPTIONS,
@@ -244,7 +246,7 @@ class ReplicaSession<V> implements Session<V> {
       this.#needs.missed(reply);
       return { kind: 'absent' };
     }
-    if (reply.kind === 'missing') return missingOf(reply.missing);
+    if (reply.kind === 'missing') return missingOf(reply);
     const value = decodeValue(this.#codec, key, reply.value);
     this.#route.hear(reply.stamp.acceptTime);
     this.#needs.found(key, reply.stamp, before, reply.basis);
@@ -264,7 +266,7 @@ class ReplicaSession<V> implements Session<V> {
     const reply = await this.#serve<ReadManyReply<Uint8Array>>('getMany', options, (connection, timeoutMs, done) =>
       connection.readMany(request, timeoutMs, done),
     );
-    if (reply.kind === 'missing') return missingOf(reply.missing);
+    if (reply.kind === 'missing') return missingOf(reply);
     this.#needs.missed(reply);
     const values = new Map<string, Found<V>>();
     for (const [i, key] of asked.entries()) {
@@ -300,7 +302,7 @@ class ReplicaSession<V> implements Session<V> {
           (connection, timeoutMs, done) => connection.scan(request, timeoutMs, done),
           hold ? { pin } : {},
         );
-        if (reply.kind === 'missing') return missingOf(reply.missing);
+        if (reply.kind === 'missing') return missingOf(reply);
         this.#needs.missed(reply);
         return reply;
       },
@@ -391,7 +393,7 @@ class ReplicaSession<V> implements Session<V> {
       connection.history(request, timeoutMs, done),
     );
     if (reply.kind === 'missing') {
-      throw new BaristaError('ERR_DEP', `no responding replica has the write ${nameStamp(stamp)}`);
+      throw missingWrites(`no responding replica has the write ${nameStamp(stamp)}`, reply);
     }
     return (reply.writes[0] ?? reply.base)?.fate ?? null;
   }
@@ -414,7 +416,7 @@ class ReplicaSession<V> implements Session<V> {
       (connection, timeoutMs, done) => connection.write(request, timeoutMs, done),
       { isWrite: true },
     );
-    if (reply.kind === 'missing') return refusedFor(missingOf(reply.missing));
+    if (reply.kind === 'missing') return refusedFor(missingOf(reply));
     this.#route.hear(reply.stamp.acceptTime);
     this.#needs.stamped(request, reply.stamp);
     for (const { key, operation, before } of parts) {
@@ -498,7 +500,7 @@ class ReplicaSession<V> implements Session<V> {
     const reply = await this.#serve<HistoryReply<KvOperation>>('history', options, (connection, timeoutMs, done) =>
       connection.history(request, timeoutMs, done),
     );
-    if (reply.kind === 'missing') return missingOf(reply.missing);
+    if (reply.kind === 'missing') return missingOf(reply);
     const history = historyOf(this.#codec, key, reply, tolerate);
     const shown = writesReadIn(reply);
     if (shown !== null) this.#needs.found(key, shown.last, ADD_TO_NEEDS, shown.all);
@@ -527,7 +529,7 @@ class ReplicaSession<V> implements Session<V> {
     const reply = await this.#serve<HistoryReply<KvOperation>>(call, options, (connection, ms, done) =>
       connection.history(request, ms, done),
     );
-    if (reply.kind === 'missing') return { ...refusedFor(missingOf(reply.missing)), key };
+    if (reply.kind === 'missing') return { ...refusedFor(missingOf(reply)), key };
     const operation = (call === 'restore' ? restoring : dismissing)(reply, key, only);
     const fate = (reply.writes[0] ?? reply.base)?.fate;
     // The session must know the winner, so that the new write is ordered after it, wherever it is accepted.
@@ -593,7 +595,7 @@ class ReplicaSession<V> implements Session<V> {
     for (;;) {
       // A watch may switch to another replica immediately.
       const reply = await this.#route.ask(ask, how.isWatch === true ? another : request);
-      if (!isMissing(reply)) return reply;
+      if (!isMissing(reply) || reply.lost === true) return reply;
       const leftMs = until - performance.now();
       if (leftMs <= 0) return reply;
       deadline.check(what);
@@ -624,13 +626,13 @@ function stampAndExpiry({
   return endsAt === undefined ? { stamp } : { stamp, expires: endsAt };
 }
 
-function isMissing(reply: { readonly kind: string }): reply is { readonly kind: 'missing'; missing: VersionVector } {
+function isMissing(reply: { readonly kind: string }): reply is MissingReply {
   return reply.kind === 'missing';
 }
 
-function missingOf(missing: VersionVector): Missing {
+function missingOf({ missing, lost }: MissingReply): Missing {
   const stamps: Stamp[] = missing.sorted().map(([origin, acceptTime]) => ({ origin, acceptTime }));
-  return { kind: 'missing', code: 'ERR_DEP', missing: stamps };
+  return { kind: 'missing', code: 'ERR_DEP', missing: stamps, ...(lost && { lost }) };
 }
 
 /**
@@ -706,7 +708,7 @@ function accepted(route: Route, stamp: Stamp): WriteProgress & { readonly kind: 
 function refusedFor(missing: Missing): Omit<RefusedWrite, 'key'> {
   const fail = async (): Promise<never> => {
     const missingStamps = missing.missing.map(nameStamp).join(', ');
-    throw new BaristaError('ERR_DEP', `the write was not made: the replica is missing ${missingStamps}`);
+    throw missingWrites(`the write was not made: the replica is missing ${missingStamps}`, missing);
   };
   return { ...missing, replicated: fail, stable: fail, state: fail, effect: fail };
 }

@@ -1,4 +1,3 @@
-import { BaristaError } from '../../base/errors.js';
 import { replicaIdOf } from '../../base/ids.js';
 import { nameStamp } from '../../kv/core/write.js';
 import type { Queries } from '../query/queries.js';
@@ -26,6 +25,7 @@ import type {
 } from './calls.js';
 import type { Collection, CollectionParts, CounterParts, Counters, FieldsOf, SetParts, Sets } from './collection.js';
 import { areOptions } from './collection-parts.js';
+import { missingWrites } from './missing-writes.js';
 import { CONFLICTS_OPTIONS, SCAN_OPTIONS, WATCH_OPTIONS } from './option-names.js';
 import { cursorWithin, encodeCursor, positionOf } from './scan-range.js';
 import type { Session } from './session.js';
@@ -203,5 +203,5 @@ export function served<T extends { readonly kind: string }>(answer: T | Missing)
   const { missing } = answer as Missing;
   const [from, stamps] = [missing.map(({ origin }) => replicaIdOf(origin)), missing.map(nameStamp)];
   const message = `the replica is missing writes from ${from.join(', ')} that this session has read or made (${stamps.join(', ')})`;
-  throw new BaristaError('ERR_DEP', message, { advice: MISSING_ADVICE });
+  throw missingWrites(message, answer as Missing, MISSING_ADVICE);
 }

@@ -10,6 +10,7 @@ import type { KvOperation } from '../../kv/machine/kv.js';
 import { allOf } from './async-loop.js';
 import type { Conflicts, Loss } from './calls.js';
 import { encodeConflictCursor } from './conflict-cursor.js';
+import { missingWrites } from './missing-writes.js';
 import type { CursorScope } from './position-bytes.js';
 
 type Reply = ConflictsReply<KvOperation>;
@@ -68,6 +69,6 @@ export class SessionConflicts<V> implements Conflicts<V> {
   async #ask(from: ConflictsFrom): Promise<Extract<Reply, { kind: 'conflicts' }>> {
     const reply = await this.#steps.ask(from);
     if (reply.kind === 'conflicts') return reply;
-    throw new BaristaError('ERR_DEP', `no responding replica has the required writes: ${reply.missing}`);
+    throw missingWrites(`no responding replica has the required writes: ${reply.missing}`, reply);
   }
 }

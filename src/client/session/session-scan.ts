@@ -3,6 +3,7 @@ import type { ScanReply, ScanRequest } from '../../kv/core/messages/read.js';
 import { nameStamp } from '../../kv/core/write.js';
 import { AsyncLoop, allOf } from './async-loop.js';
 import type { Missing, Scan, ScanEntry } from './calls.js';
+import { missingWrites } from './missing-writes.js';
 import { encodeCursor, type ScanPosition } from './scan-range.js';
 
 type Page = Extract<ScanReply<Uint8Array>, { kind: 'page' }>;
@@ -109,7 +110,7 @@ export class SessionScan<V> implements Scan<V> {
     if (page.kind === 'missing') {
       // This happens only without a snapshot, when a different replica serves this page.
       const missingStamps = page.missing.map(nameStamp).join(', ');
-      throw new BaristaError('ERR_DEP', `cannot continue the scan: the replica is missing ${missingStamps}`);
+      throw missingWrites(`cannot continue the scan: the replica is missing ${missingStamps}`, page);
     }
     this.#after = after;
     this.#page = page;

@@ -9,6 +9,7 @@ import {
 import { onAbort } from '../on-abort.js';
 import type { Change, Watch } from './calls.js';
 import { WATCH_SLICE_MS } from './limits.js';
+import { missingWrites } from './missing-writes.js';
 import { encodeWatchCursor } from './watch-cursor.js';
 
 type Reply = WatchReply<Uint8Array>;
@@ -109,7 +110,7 @@ export class SessionWatch<V> implements Watch<V> {
     try {
       const reply = await this.#steps.ask(from, budgetMs, ending.signal);
       if (reply.kind === 'changes') return reply;
-      throw new BaristaError('ERR_DEP', `cannot continue the watch: no responding replica has ${reply.missing}`);
+      throw missingWrites(`cannot continue the watch: no responding replica has ${reply.missing}`, reply);
     } finally {
       stopListening();
       if (ending.signal.aborted && budgetMs > 0) this.#steps.forget(from);

@@ -13,6 +13,7 @@ import { LogWalk } from './log/log-walk.js';
 import type { ConflictsReply, ConflictsRequest } from './messages/conflict.js';
 import type { HistoryReply, HistoryRequest, Stage } from './messages/history.js';
 import type { ReadReply, ReadRequest } from './messages/messages.js';
+import type { MissingReply } from './messages/missing.js';
 import type {
   FoundValue,
   ReadManyReply,
@@ -90,10 +91,32 @@ export class Reader<Op, Value> {
     return integration.isBehind ? needs : log.missing(needs);
   }
 
+  /** The reply to a request whose needs are not met; null if they are. */
+  unmet(needs: VersionVector | null): MissingReply | null {
+    const missing = this.missing(needs);
+    if (missing === null) return null;
+    return this.isLost(missing) ? { kind: 'missing', missing, lost: true } : { kind: 'missing', missing };
+  }
+
+  /** True if the unmet needs can never be met, unless an ended origin returns. One lost write is enough for that. */
+  isLost(missing: VersionVector): boolean {
+    const { log, members, clock, integration } = this.#parts;
+    // During a snapshot transfer, the missing writes may be in its pages.
+    if (integration.awaited !== null) return false;
+    // An origin that nobody knows may belong to a replica that is yet to be linked, so only ended ones count. Writes
+    // that were received but not claimed are not lost: compaction claims them.
+    const isGone = ([origin, time]: [Origin, number]): boolean =>
+      members.hasEnded(origin) && log.first(origin, time - 1) === undefined;
+    if (![...missing.entries()].some(isGone)) return false;
+    // A report under the current view follows the origin's end, and is adopted only with all of that member's writes.
+    // A replica that was restored to before its first write has no time yet.
+    return members.held(Math.max(clock.latest, 1)) > 0;
+  }
+
   /** Serves a client's read. Missing needs take precedence over an absent key. */
   read(request: ReadRequest, now: number): ReadReply<Value> | Refused {
-    const missing = this.missing(request.needs);
-    if (missing !== null) return { kind: 'missing', missing };
+    const unmet = this.unmet(request.needs);
+    if (unmet !== null) return unmet;
     const { log } = this.#parts;
     const asOf = this.#begin(request, now);
     const found = this.#foundOf(request.key, log.read(request.key), asOf);
@@ -108,8 +131,8 @@ export class Reader<Op, Value> {
   /** Reads several keys consistently, with all of a batch or none of it. ERR_BEHIND while that is impossible. */
   readMany(request: ReadManyRequest, now: number): ReadManyReply<Value> | Refused {
     const { keys, needs } = request;
-    const missing = this.missing(needs);
-    if (missing !== null) return { kind: 'missing', missing };
+    const unmet = this.unmet(needs);
+    if (unmet !== null) return unmet;
     const { log } = this.#parts;
     if (keys.length > 1 && this.#parts.integration.isBehind) return this.#behind();
     const asOf = this.#begin(request, now);
@@ -130,8 +153,8 @@ export class Reader<Op, Value> {
   /** Reads a page of a range from one snapshot. The session's needs are checked when the snapshot is taken. */
   scan(request: ScanRequest, now: number): ScanReply<Value> | Refused {
     if (request.snapshot !== null) return this.#scan(request, now);
-    const missing = this.missing(request.needs);
-    if (missing !== null) return { kind: 'missing', missing };
+    const unmet = this.unmet(request.needs);
+    if (unmet !== null) return unmet;
     return this.#parts.integration.isBehind ? this.#behind() : this.#scan(request, now);
   }
 
@@ -183,22 +206,20 @@ export class Reader<Op, Value> {
 
   /** Returns the next writes that lost, and the writes that they lost to. */
   conflicts(request: ConflictsRequest): ConflictsReply<Op> | Refused {
-    const missing = this.missing(request.needs);
-    return missing === null ? this.#conflicts.next(request) : { kind: 'missing', missing };
+    return this.unmet(request.needs) ?? this.#conflicts.next(request);
   }
 
   /** Returns a page of the writes on a key. `heard` is as in `stateOf`. */
   history(request: HistoryRequest, heard: Heard, now: number): HistoryReply<Op> {
-    const missing = this.missing(request.needs);
-    if (missing !== null) return { kind: 'missing', missing };
+    const unmet = this.unmet(request.needs);
+    if (unmet !== null) return unmet;
     const { log, clock } = this.#parts;
     return historyPage(log, request, (stamp) => this.#stageOf(stamp, heard), clock.reading(now));
   }
 
   /** Returns the next changes for a watch. */
   watch(request: WatchRequest, now: number): WatchReply<Value> | Refused {
-    const missing = this.missing(request.needs);
-    return missing === null ? this.watches.next(request, now) : { kind: 'missing', missing };
+    return this.unmet(request.needs) ?? this.watches.next(request, now);
   }
 
   /** Called before `key` changes, with the inserted or removed write; null for any other change. */

@@ -188,8 +188,8 @@ export class Replica<Op, Value> {
   /** Accepts a client's write or batch. */
   accept(request: Submission<Op>, now: number): WriteReply | Refused {
     if (this.#copies.copied !== null && this.#movedTo === null) return refused('ERR_COPIED', this.#copies.copied);
-    const missing = this.reader.missing(request.needs);
-    if (missing !== null) return { kind: 'missing', missing };
+    const unmet = this.reader.unmet(request.needs);
+    if (unmet !== null) return unmet;
     const saw = isBatch(request) ? request.saw : undefined;
     // A device's retries are recognized by its mark.
     const again = saw === undefined ? answerRetry(this.#log, request) : null;

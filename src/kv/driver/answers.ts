@@ -3,7 +3,7 @@ import { compareIds, type ReplicaId } from '../../base/ids.js';
 import { type Done, fail, outcomeOf, succeed } from '../../base/outcome.js';
 import type { Answering } from '../core/calls.js';
 import { PAGE_BYTES_MAX, type StoreReply } from '../core/messages/admin.js';
-import type { FoundValue } from '../core/messages/read.js';
+import type { FoundValue, HoldsReply } from '../core/messages/read.js';
 import type { Heard } from '../core/reader.js';
 import { hasSameStamp, type Write } from '../core/write.js';
 import { Feeds } from '../feed/feeds.js';
@@ -41,6 +41,8 @@ export class Answers {
   readonly #waits: Waits;
   /** The missing merge procedures that were logged. */
   readonly #lacks = new Set<string>();
+  /** For each call that waits for writes to arrive, a function that returns the writes that are still missing. */
+  readonly #needs = new Set<() => { readonly value: HoldsReply }>();
   #core: Core;
 
   constructor(core: Core, parts: AnswersParts) {
@@ -57,6 +59,16 @@ export class Answers {
   get waiting(): Omit<Waiting, 'flush'> {
     const { size: replication } = this.awaited;
     return { arrival: this.#waits.size - replication, replication, change: this.watches.size };
+  }
+
+  /** True if a call waits for writes of an ended origin. Only the members' reports can show that they are lost. */
+  get awaitsEnded(): boolean {
+    const { membership } = this.#core;
+    return [...this.#needs].some((poll) =>
+      poll()
+        .value.missing?.sorted()
+        .some(([it]) => membership.hasEnded(it)),
+    );
   }
 
   /** Continues with another core. */
@@ -112,12 +124,19 @@ export class Answers {
   };
 
   readonly holds: Calls['holds'] = ({ needs, budgetMs }, done) => {
+    // The wait ends when the writes turn out to be lost. A client that waits although they are known to be lost is of
+    // an earlier version, and would repeat an immediate answer in a busy loop.
+    const wasLost = this.#core.reader.unmet(needs)?.lost === true;
     const poll = () => {
       const missing = this.#core.reader.missing(needs);
       const value = needs.size > 0 ? { missing } : { missing, now: this.#core.reading(this.#parts.clock.now()) };
-      return { value, isEnough: missing === null };
+      return { value, isEnough: missing === null || (!wasLost && this.#core.reader.isLost(missing)) };
     };
-    this.#wait(budgetMs, poll, done);
+    if (!wasLost) this.#needs.add(poll);
+    this.#wait(budgetMs, poll, (outcome) => {
+      this.#needs.delete(poll);
+      done(outcome);
+    });
   };
 
   readonly writeState: Calls['writeState'] = (request, done) => {

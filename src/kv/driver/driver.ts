@@ -178,7 +178,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
       links: this.#links,
       heard: () => this.#surveys.heard,
       askNeighbours: () => {
-        const attest = this.#answers.awaited.nextRound();
+        const attest = this.#answers.awaited.nextRound() || this.#answers.awaitsEnded;
         if (this.#hasAntiEntropy) this.#surveys.ask();
         const hops = this.#links.size > REPORT_LINKS_MAX ? 0 : REPORT_HOPS;
         this.#askNeighbours(attest ? hops : null);

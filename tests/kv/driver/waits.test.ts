@@ -152,3 +152,53 @@ describe('the state of a write', () => {
     });
   });
 });
+
+describe('writes that were lost with their replica', () => {
+  const needs = new VersionVector([[origin('till'), 1]]);
+  const read = (node: Node): unknown => world.answer((done) => node.line.read({ key: 'k', needs }, 1_000, done));
+  const waitedMs = (node: Node): number => {
+    const before = world.scheduler.now;
+    holds(node, needs, 5_000);
+    return world.scheduler.now - before;
+  };
+
+  /** A chain of an office, a shop and a till. The till writes, and is retired at the office. */
+  function retiredTill(isReplicated: boolean): [office: Node, shop: Node] {
+    const [office, shop] = [
+      world.start('office', { antiEntropyMs: HOUR }),
+      world.start('shop', { antiEntropyMs: HOUR }),
+    ];
+    const till = world.start('till');
+    world.link(office, shop);
+    world.link(shop, till);
+    for (const node of [till, shop, office, shop]) world.stabilize(node, null);
+    world.answer((done) => office.line.unlink({ peer: shop.id }, 1_000, done));
+    world.put(till, 'k');
+    if (isReplicated) world.stabilize(shop, [till]);
+    till.host.process.pause();
+    expect(world.answer((done) => office.line.retire({ id: till.id }, 1_000, done))).toMatchObject({ ok: true });
+    return [office, shop];
+  }
+
+  test('are reported as lost once every member has reported, which ends the wait', () => {
+    const [office, shop] = retiredTill(false);
+    expect(waitedMs(office)).toBeGreaterThanOrEqual(5_000);
+    expect(read(office)).toEqual({ ok: true, value: { kind: 'missing', missing: needs } });
+    world.link(office, shop);
+    expect(waitedMs(office)).toBeLessThan(1_000);
+    expect(read(office)).toEqual({ ok: true, value: { kind: 'missing', missing: needs, lost: true } });
+    // A client that does not know the flag must not be sent into a busy loop.
+    expect(waitedMs(office)).toBeGreaterThanOrEqual(5_000);
+  });
+
+  test('are not reported as lost while a member that has them is away', () => {
+    const [office, shop] = retiredTill(true);
+    expect(read(office)).toEqual({ ok: true, value: { kind: 'missing', missing: needs } });
+    world.link(office, shop);
+    expect(holds(office, needs, 5_000)).toEqual({ ok: true, value: { missing: null } });
+  });
+
+  test('are not confused with those of a replica that is yet to be linked', () => {
+    expect(read(world.start('office'))).toEqual({ ok: true, value: { kind: 'missing', missing: needs } });
+  });
+});

@@ -433,8 +433,9 @@ declare class BatchRequest {
  */
 declare class MissingReply {
     public missing: VectorEntry[];
+    public lost?: boolean;
 
-      constructor(args?: { missing: VectorEntry[]; });
+      constructor(args?: { missing: VectorEntry[]; lost?: boolean; });
   }
 
 /**

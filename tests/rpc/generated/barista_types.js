@@ -2190,11 +2190,15 @@ const BatchRequest = module.exports.BatchRequest = class {
 const MissingReply = module.exports.MissingReply = class {
   constructor(args) {
     this.missing = null;
+    this.lost = null;
     if (args) {
       if (args.missing !== undefined && args.missing !== null) {
         this.missing = Thrift.copyList(args.missing, [ttypes.VectorEntry]);
       } else {
         throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field missing is unset!');
+      }
+      if (args.lost !== undefined && args.lost !== null) {
+        this.lost = args.lost;
       }
     }
   }
@@ -2225,9 +2229,13 @@ const MissingReply = module.exports.MissingReply = class {
           input.skip(ftype);
         }
         break;
-        case 0:
+        case 2:
+        if (ftype == Thrift.Type.BOOL) {
+          this.lost = input.readBool();
+        } else {
           input.skip(ftype);
-          break;
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -2249,6 +2257,11 @@ const MissingReply = module.exports.MissingReply = class {
         }
       }
       output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    if (this.lost !== null && this.lost !== undefined) {
+      output.writeFieldBegin('lost', Thrift.Type.BOOL, 2);
+      output.writeBool(this.lost);
       output.writeFieldEnd();
     }
     output.writeFieldStop();

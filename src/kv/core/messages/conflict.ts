@@ -1,6 +1,7 @@
 import type { VersionVector } from '../version-vector.js';
 import type { AcceptStamp } from '../write.js';
 import type { WriteName } from './history.js';
+import type { MissingReply } from './missing.js';
 
 /** The position in a listing of conflicts. The client holds it, and resumes from it. */
 export interface ConflictCursor {
@@ -62,7 +63,7 @@ export type ConflictsReply<Op> =
       /** True if more may be left. */
       readonly more: boolean;
     }
-  | { readonly kind: 'missing'; readonly missing: VersionVector };
+  | MissingReply;
 
 /** The cursor just after the conflict whose losing write is `after`, in a reply from `before` to `end`. */
 export function cursorBehindLoser(before: ConflictCursor, end: ConflictCursor, after: AcceptStamp): ConflictCursor {

@@ -1,6 +1,7 @@
 import type { ClientId } from '../../../base/ids.js';
 import type { VersionVector } from '../version-vector.js';
 import type { AcceptStamp } from '../write.js';
+import type { MissingReply } from './missing.js';
 
 /** Asks for the writes on a key that a replica still holds. */
 export interface HistoryRequest {
@@ -56,7 +57,7 @@ export type HistoryReply<Op> =
       /** True if writes are left after these. */
       readonly more: boolean;
     }
-  | { readonly kind: 'missing'; readonly missing: VersionVector };
+  | MissingReply;
 
 /** A write, and the client that wrote it. */
 export interface WriteName {

@@ -3,6 +3,7 @@ import type { ClockKind } from '../clock.js';
 import type { VersionVector } from '../version-vector.js';
 import type { AcceptStamp, TieBreak, Write } from '../write.js';
 import type { Conflict } from './conflict.js';
+import type { MissingReply } from './missing.js';
 import type { FoundValue } from './read.js';
 import type { SurveyNews } from './survey.js';
 
@@ -69,7 +70,7 @@ export interface DeviceKnowledge {
 export type WriteReply =
   | { readonly kind: 'accepted'; readonly stamp: AcceptStamp }
   /** ERR_DEP: the replica does not hold what the session needs; nothing was written. */
-  | { readonly kind: 'missing'; readonly missing: VersionVector };
+  | MissingReply;
 
 export interface ReadRequest {
   readonly key: string;
@@ -84,7 +85,7 @@ export type ReadReply<Value> =
   /** ERR_KEY. `expired` is the accept time at which the value expired, if that is why the key is absent. */
   | { readonly kind: 'absent'; readonly expired?: number }
   /** ERR_DEP, which is tested before ERR_KEY. */
-  | { readonly kind: 'missing'; readonly missing: VersionVector };
+  | MissingReply;
 
 /** The state of an interrupted transfer. `received` is meaningful only with a peer whose `seen` dominates `target`. */
 export interface Resume {

@@ -1,6 +1,7 @@
 import type { Origin } from '../../../base/ids.js';
 import type { VersionVector } from '../version-vector.js';
 import type { AcceptStamp } from '../write.js';
+import type { MissingReply } from './missing.js';
 
 /** The most keys that one request may name. */
 export const READ_KEYS_MAX = 1_024;
@@ -30,7 +31,7 @@ export interface FoundValue<Value> {
 export type ReadManyReply<Value> =
   /** The values in request order, null for absent keys. `expired` is the latest expiry among those. */
   | { readonly kind: 'values'; readonly values: readonly (FoundValue<Value> | null)[]; readonly expired?: number }
-  | { readonly kind: 'missing'; readonly missing: VersionVector };
+  | MissingReply;
 
 /** A range of keys by code point, from `from` on and before `before`; null where there is no such bound. */
 export interface KeyRange {
@@ -72,7 +73,7 @@ export type ScanReply<Value> =
       /** The highest accept time at which a value expired that the page leaves out. */
       readonly expired?: number;
     }
-  | { readonly kind: 'missing'; readonly missing: VersionVector };
+  | MissingReply;
 
 /** Waits until the replica holds some writes. */
 export interface HoldsRequest {

@@ -2,6 +2,7 @@ import type { ClientId } from '../../../base/ids.js';
 import { VersionVector } from '../version-vector.js';
 import { type AcceptStamp, hasSameStamp } from '../write.js';
 import type { SnapshotCursor } from './messages.js';
+import type { MissingReply } from './missing.js';
 
 /** The position of a watch. It is self-contained, so the client can resume after any failure, at any replica. */
 export interface WatchCursor {
@@ -78,7 +79,7 @@ export type WatchReply<Value> =
       /** True if more may be left. */
       readonly more: boolean;
     }
-  | { readonly kind: 'missing'; readonly missing: VersionVector };
+  | MissingReply;
 
 /**
  * The cursor just after one change of a reply from `before` to `after`. `next` is the following change. Within a batch

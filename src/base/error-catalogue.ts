@@ -170,7 +170,7 @@ export const CATALOGUE = {
     advice: 'The transaction was rolled back. Retry it from its first statement.',
   },
   ERR_OUTCOME: {
-    when: 'A write was sent to the group but not acknowledged, or a device cannot tell whether a server accepted it.',
+    when: 'A write to a group or with `retryAt` was not acknowledged, or a device cannot tell whether a server accepted it.',
     advice: 'Check whether it was applied before you retry it.',
   },
   ERR_RETIRED: {

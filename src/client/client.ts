@@ -14,8 +14,10 @@ import { checkOperation, type KvOperation, kvMachine } from '../kv/machine/kv.js
 import { checkParts } from '../kv/machine/kv-batch.js';
 import { describeMismatch, mayMismatch } from '../kv/machine/type-mismatch.js';
 import { startStopwatch } from './session/arguments.js';
+import type { RetryAt } from './session/calls.js';
+import { FirstReplica, type Identifiable } from './session/first-replica.js';
 
-type Connection = ClientConnection<KvOperation, Uint8Array>;
+type Connection = ClientConnection<KvOperation, Uint8Array> & Identifiable;
 
 /** Limits how long a write may be retried. `startStopwatch` measures that time in milliseconds. */
 export interface RetryLimit {
@@ -37,6 +39,7 @@ interface Endpoint {
  */
 export class Client {
   readonly session: Session<KvOperation>;
+  retryAt: RetryAt = 'any-replica';
   readonly #timeoutMs: number;
   readonly #retryLimit: RetryLimit;
   readonly #endpoints: Endpoint[] = [];
@@ -140,20 +143,35 @@ export class Client {
   }
 
   #submit(request: Submission<KvOperation>, done: Done<WriteReply>): void {
-    this.#tryEach<WriteReply>(
-      (connection, answer) => connection.write(request, this.#timeoutMs, answer),
-      (outcome) => {
-        if (outcome.ok && outcome.value.kind === 'accepted') {
-          const { stamp } = outcome.value;
-          this.session.stamped(request, stamp);
-          for (const { key, operation } of partsOf(request)) {
-            this.session.wrote(key, stamp, kvMachine.isBlind(operation));
-          }
+    this.#send(request, (outcome) => {
+      if (outcome.ok && outcome.value.kind === 'accepted') {
+        const { stamp } = outcome.value;
+        this.session.stamped(request, stamp);
+        for (const { key, operation } of partsOf(request)) {
+          this.session.wrote(key, stamp, kvMachine.isBlind(operation));
         }
-        done(outcome);
-      },
-      this.#retryLimit,
-    );
+      }
+      done(outcome);
+    });
+  }
+
+  #send(request: Submission<KvOperation>, done: Done<WriteReply>): void {
+    const write = (connection: Connection, answer: Done<WriteReply>): void =>
+      connection.write(request, this.#timeoutMs, answer);
+    if (this.retryAt === 'any-replica') return this.#tryEach(write, done, this.#retryLimit);
+    const first = new FirstReplica();
+    const round = (ended: Done<WriteReply>): void =>
+      this.#tryEach<WriteReply>(
+        (connection, answer) => first.attempt(connection, this.#timeoutMs, (sent) => write(connection, sent), answer),
+        ended,
+        this.#retryLimit,
+        ({ connection }) => first.allows(connection),
+      );
+    round((outcome) => {
+      if (!first.isInDoubt || (outcome.ok && outcome.value.kind === 'accepted')) return done(first.settle(outcome));
+      // A round asks each replica once, so the only retry that is allowed needs a second one.
+      round((again) => done(first.settle(again)));
+    });
   }
 
   read(key: string, done: Done<ReadReply<Uint8Array>>): void {
@@ -194,8 +212,9 @@ export class Client {
     call: (connection: Connection, answer: Done<T>) => void,
     done: Done<T>,
     limit?: RetryLimit,
+    isAllowed?: (endpoint: Endpoint) => boolean,
   ): void {
-    const failover = new Failover<Endpoint, T>(meetsSession, limit?.retryWindowMs);
+    const failover = new Failover<Endpoint, T>(meetsSession, limit?.retryWindowMs, isAllowed);
     const elapsedMs = limit?.startStopwatch();
     const time = (): CallTime => (elapsedMs === undefined ? UNTIMED : { ...UNTIMED, elapsedMs: elapsedMs() });
     const perform = (step: FailoverStep<Endpoint, T>): void => {

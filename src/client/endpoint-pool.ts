@@ -106,9 +106,11 @@ export class EndpointPool implements Route {
       });
     }
     this.#inFlight[kind] += 1;
-    const { what, deadline, waitsMs = 0 } = options;
+    const { what, deadline, waitsMs = 0, firstReplica } = options;
     const time = new LiveTime(deadline);
-    const routing = new Routing(this.endpoints, options, options.isWrite === true ? this.#retryWindowMs : undefined);
+    const isAllowed = firstReplica && (({ connection }: Endpoint): boolean => firstReplica.allows(connection));
+    const retryWindowMs = options.isWrite === true ? this.#retryWindowMs : undefined;
+    const routing = new Routing(this.endpoints, options, retryWindowMs, isAllowed);
     try {
       for (let step = routing.round(time); ; ) {
         if (step.kind === 'reply') return step.reply;

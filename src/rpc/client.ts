@@ -1,10 +1,11 @@
 import type { Socket } from 'node:net';
 import { type Address, formatAddress } from '../base/address.js';
 import { BaristaError, toBaristaError } from '../base/errors.js';
-import { type Done, fail, type Outcome } from '../base/outcome.js';
+import { type Done, fail, type Outcome, succeed } from '../base/outcome.js';
 import { RingMap } from '../base/ring-map.js';
 import type { GroupCallName } from '../group/host/calls.js';
 import { Caller, type CallName } from '../kv/core/calls.js';
+import type { Identity } from '../kv/core/messages/admin.js';
 import type { KvOperation } from '../kv/machine/kv.js';
 import { type DialOptions, dial } from '../net/dial.js';
 import { FieldError, malformed } from '../net/field-error.js';
@@ -62,6 +63,8 @@ export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
   readonly #header = new MessageHeader();
   readonly #pending: PendingCalls;
   #socket: ClientSocket | null = null;
+  /** The replica behind the socket, or the callers of `identify` that wait for it; null if nobody has asked. */
+  #identity: Identity | Done<Identity>[] | null = null;
   #closed = false;
   /** The id of the last call on this socket. Ids start at 1 on each socket. */
   #sequenceId = 0;
@@ -96,6 +99,23 @@ export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
   close(): void {
     this.#closed = true;
     this.#drop(this.#closedError());
+  }
+
+  /**
+   * Reports the replica at the other end. A call that `done` makes uses the same socket, and so reaches that replica.
+   * This costs one request per socket; afterwards `done` is called synchronously. Callers are answered in order.
+   */
+  identify(timeoutMs: number, done: Done<Identity>): void {
+    const known = this.#identity;
+    if (Array.isArray(known)) return void known.push(done);
+    if (known !== null) return done(succeed(known));
+    const waiting = [done];
+    this.#identity = waiting;
+    this.status(timeoutMs, (status) => {
+      const outcome = status.ok ? succeed({ origin: status.value.origin, terms: status.value.terms }) : status;
+      if (this.#identity === waiting) this.#identity = outcome.ok ? outcome.value : null;
+      for (const caller of waiting) caller(outcome);
+    });
   }
 
   call(name: CallName | GroupCallName, request: unknown, timeoutMs: number, done: Done<never>): void {
@@ -183,6 +203,7 @@ export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
   #drop(error: BaristaError): void {
     this.#socket?.destroy();
     this.#socket = null;
+    this.#identity = null;
     this.#pending.failAll(error);
   }
 

@@ -31,6 +31,7 @@ export class Failover<Endpoint, Reply> {
   refusal: BaristaError | null = null;
   readonly #isEnough: ((reply: Reply) => boolean) | undefined;
   readonly #retryWindowMs: number;
+  readonly #isAllowed: ((endpoint: Endpoint) => boolean) | undefined;
   #endpoints: readonly Endpoint[] = [];
   #position = 0;
   /** True if a failed attempt may have been accepted. */
@@ -40,9 +41,15 @@ export class Failover<Endpoint, Reply> {
 
   /**
    * `isEnough` returns false for a reply that another replica may improve on. `retryWindowMs` applies to writes: after
-   * it, replicas may have forgotten the first attempt, and a retry would be applied twice.
+   * it, replicas may have forgotten the first attempt, and a retry would be applied twice. An endpoint is skipped
+   * if `isAllowed` returns false when its turn comes.
    */
-  constructor(isEnough?: (reply: Reply) => boolean, retryWindowMs = Number.POSITIVE_INFINITY) {
+  constructor(
+    isEnough?: (reply: Reply) => boolean,
+    retryWindowMs = Number.POSITIVE_INFINITY,
+    isAllowed?: (endpoint: Endpoint) => boolean,
+  ) {
+    this.#isAllowed = isAllowed;
     this.#isEnough = isEnough;
     this.#retryWindowMs = retryWindowMs;
   }
@@ -80,7 +87,8 @@ export class Failover<Endpoint, Reply> {
   }
 
   #next(time: CallTime): FailoverStep<Endpoint, Reply> {
-    const to = this.#endpoints[this.#position];
+    let to = this.#endpoints[this.#position];
+    while (to !== undefined && this.#isAllowed?.(to) === false) to = this.#endpoints[++this.#position];
     if (to !== undefined && time.leftMs > 0 && !this.isTooLate(time)) return { kind: 'send', to };
     return this.#fallback ?? { kind: 'exhausted' };
   }

@@ -45,12 +45,20 @@ export class Routing<Endpoint extends RoutedEndpoint, Reply> {
   readonly #endpoints: readonly Endpoint[];
   readonly #rules: RoutingRules<Reply>;
   readonly #failover: Failover<Endpoint, Reply>;
+  readonly #isAllowed: ((endpoint: Endpoint) => boolean) | undefined;
   #current: Endpoint | null = null;
 
-  constructor(endpoints: readonly Endpoint[], rules: RoutingRules<Reply>, retryWindowMs?: number) {
+  /** `retryWindowMs` and `isAllowed` are as in `Failover`. */
+  constructor(
+    endpoints: readonly Endpoint[],
+    rules: RoutingRules<Reply>,
+    retryWindowMs?: number,
+    isAllowed?: (endpoint: Endpoint) => boolean,
+  ) {
+    this.#isAllowed = isAllowed;
     this.#endpoints = endpoints;
     this.#rules = rules;
-    this.#failover = new Failover(rules.isEnough, retryWindowMs);
+    this.#failover = new Failover(rules.isEnough, retryWindowMs, isAllowed);
   }
 
   round(time: RoutingTime): RoutingStep<Endpoint, Reply> {
@@ -99,7 +107,8 @@ export class Routing<Endpoint extends RoutedEndpoint, Reply> {
 
   #eligible(): readonly Endpoint[] {
     const pinned = this.#rules.pin?.to ?? null;
-    return pinned === null ? this.#endpoints : this.#endpoints.filter((endpoint) => endpoint === pinned);
+    if (pinned !== null) return this.#endpoints.filter((endpoint) => endpoint === pinned);
+    return this.#isAllowed === undefined ? this.#endpoints : this.#endpoints.filter(this.#isAllowed);
   }
 }
 

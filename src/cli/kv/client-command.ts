@@ -1,6 +1,7 @@
 import { type Command, Option } from 'commander';
 import type { Address } from '../../base/address.js';
 import { BaristaError } from '../../base/errors.js';
+import type { RetryAt } from '../../client/session/calls.js';
 import type { ClientTlsOptions, TlsOptions } from '../../net/tls/options.js';
 import { addresses, count, duration } from '../option-values.js';
 import { type TlsFlags, tlsCaOption, tlsCertOption, tlsKeyOption, tlsOf } from '../tls-options.js';
@@ -13,6 +14,7 @@ interface Options extends TlsFlags {
   readonly replicated?: number;
   readonly stable?: boolean;
   readonly replicationTimeout?: number;
+  readonly retryAt?: RetryAt;
 }
 
 export type Run = (request: ClientRequest) => Promise<void>;
@@ -90,6 +92,14 @@ export function addWriteCommand(program: Command, name: string, choice: ReplicaC
       new Option('--replication-timeout <duration>', 'how long to wait for --replicated or --stable')
         .argParser(duration)
         .default(60_000, '1m'),
+    )
+    .addOption(
+      new Option(
+        '--retry-at <where>',
+        'where to retry a write whose reply was lost; first-replica never applies it twice, but may fail with ERR_OUTCOME',
+      )
+        .choices(['any-replica', 'first-replica'])
+        .default('any-replica'),
     );
 }
 
@@ -133,6 +143,7 @@ export async function runAt<Words extends readonly unknown[] = readonly string[]
     replicated = 0,
     stable = false,
     replicationTimeout = 0,
+    retryAt,
   } = command.opts<Options>();
   if (at.length === 0) {
     const advice = 'Use --at HOST:PORT, or set BARISTA_AT. To start three local replicas, run `barista cluster`.';
@@ -151,6 +162,7 @@ export async function runAt<Words extends readonly unknown[] = readonly string[]
     timeoutMs,
     tls: await withToken(tlsOf(command.opts<Options>()), command.opts<Options>()),
     goal,
+    ...(retryAt === undefined ? {} : { retryAt }),
     task: taskOf(command.processedArgs as unknown as Words, command.opts()),
   });
 }

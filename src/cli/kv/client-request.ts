@@ -1,4 +1,5 @@
 import type { Address } from '../../base/address.js';
+import type { RetryAt } from '../../client/session/calls.js';
 import type { WriteGoal } from '../../client/wait-for-write.js';
 import type { ClientTlsOptions } from '../../net/tls/options.js';
 
@@ -33,5 +34,7 @@ export interface ClientRequest {
   readonly tls: ClientTlsOptions | null;
   /** The replication to wait for before exiting; null to wait only until the write is accepted. */
   readonly goal: WriteGoal | null;
+  /** Absent for a command that does not write. */
+  readonly retryAt?: RetryAt;
   readonly task: ClientTask;
 }

@@ -49,7 +49,12 @@ export async function* conflictLines(
 /** Restores a lost write, or dismisses its conflict. */
 export async function resolve(request: ClientRequest, { kind, key, stamp }: ResolveTask): Promise<WriteReply> {
   await using client = await libraryClient(request);
-  const session = client.session({ codec: binary, timeoutMs: callMs(request), onMissing: 'try-another' });
+  const session = client.session({
+    codec: binary,
+    timeoutMs: callMs(request),
+    onMissing: 'try-another',
+    retryAt: request.retryAt ?? 'any-replica',
+  });
   const write = await session[kind](key, stamp);
   if (write.kind === 'missing') throw missingWritesError(write);
   return write;

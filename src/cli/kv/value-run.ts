@@ -85,6 +85,7 @@ const TIME_WAIT_MS = 500;
 
 async function withClient(request: ClientRequest, work: (client: Client) => Promise<number>): Promise<number> {
   const client = new Client(new Session<KvOperation>(randomUUID() as ClientId), request.timeoutMs);
+  client.retryAt = request.retryAt ?? 'any-replica';
   // A client tries replicas in the order of their ids, so their positions serve as ids.
   const secure = secureDialer(request.tls);
   const connections = request.at.map((address) => new ReplicaConnection({ address, secure }));

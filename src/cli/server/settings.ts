@@ -23,6 +23,7 @@ const SHARED = [
   'replicated',
   'stable',
   'replication-timeout',
+  'retry-at',
   'tls-cert',
   'tls-key',
   'tls-ca',

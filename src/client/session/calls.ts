@@ -58,6 +58,14 @@ export interface ReadManyOptions extends CallOptions {
   readonly onInvalid?: OnInvalid;
 }
 
+/**
+ * Where a session retries a write that a replica may have accepted, although its reply did not arrive:
+ *
+ * - `any-replica`: at any replica. In rare cases, an operation such as an increment is then applied twice.
+ * - `first-replica`: only at that replica. If it does not confirm the write in time, the call fails with ERR_OUTCOME.
+ */
+export type RetryAt = 'any-replica' | 'first-replica';
+
 /** The options of a session. Its call options are the defaults for all its calls. */
 export interface SessionOptions<V = string> extends Omit<CallOptions, 'signal'> {
   /**
@@ -67,6 +75,8 @@ export interface SessionOptions<V = string> extends Omit<CallOptions, 'signal'> 
   readonly guarantees?: readonly (Guarantee | 'causal')[];
   /** A `session.token()` to resume from. The new session inherits everything that the old one had read and written. */
   readonly token?: string;
+  /** Default: `any-replica`. A token does not carry this option. */
+  readonly retryAt?: RetryAt;
   /** Converts values to and from bytes. Default: utf8. */
   readonly codec?: ValueCodec<V>;
 }

@@ -83,6 +83,7 @@ export type {
   ReadManyOptions,
   RefusedBatch,
   RefusedWrite,
+  RetryAt,
   Scan,
   ScanEntry,
   ScanOptions,

@@ -17,6 +17,7 @@ export const SESSION_OPTIONS: OptionNames<SessionOptions> = {
   guarantees: true,
   token: true,
   codec: true,
+  retryAt: true,
   timeoutMs: true,
   onMissing: true,
   waitMs: true,

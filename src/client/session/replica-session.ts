@@ -1,7 +1,8 @@
 import { randomBytes } from 'node:crypto';
 import { REFERENCES } from '../../attachments/reference.js';
-import { BaristaError } from '../../base/errors.js';
+import { BaristaError, toBaristaError } from '../../base/errors.js';
 import type { ClientId } from '../../base/ids.js';
+import { fail, succeed } from '../../base/outcome.js';
 import { partsOf, type Submission } from '../../kv/core/calls.js';
 import type { ConflictsFrom, ConflictsReply, Conflict as CoreConflict } from '../../kv/core/messages/conflict.js';
 import type { Fate, HistoryReply } from '../../kv/core/messages/history.js';
@@ -65,6 +66,7 @@ import type {
   ReadMany,
   ReadManyOptions,
   RefusedWrite,
+  RetryAt,
   Scan,
   ScanOptions,
   SessionOptions,
@@ -79,6 +81,7 @@ import type {
 import type { Collection, Counters, Sets } from './collection.js';
 import { SessionCounterParts, SessionParts, SessionSetParts } from './collection-parts.js';
 import { conflictsFrom } from './conflict-cursor.js';
+import { FirstReplica } from './first-replica.js';
 import { isReadable, type Tolerate, tolerating } from './invalid-values.js';
 import {
   CONFLICTS_PAGE,
@@ -129,7 +132,7 @@ const NOTHING = new VersionVector();
 /** The timeout for cancelling a watch request, in milliseconds. */
 const FORGET_MS = 1_000;
 
-type Defaults = Required<Pick<CallOptions, 'timeoutMs' | 'onMissing' | 'waitMs'>>;
+type Defaults = Required<Pick<SessionOptions, 'timeoutMs' | 'onMissing' | 'waitMs' | 'retryAt'>>;
 
 /** Opens a session over a route. Without a codec its values are strings. */
 export function openSession<V>(route: Route, options: SessionOptions<V>): Session<V> {
@@ -141,6 +144,7 @@ export function openSession<V>(route: Route, options: SessionOptions<V>): Sessio
     timeoutMs,
     onMissing: checkedOnMissing(options.onMissing ?? 'wait'),
     waitMs: checkedMs('waitMs', options.waitMs ?? Math.min(WAIT_MS, timeoutMs)),
+    retryAt: checkedRetryAt(options.retryAt ?? 'any-replica'),
   };
   return new ReplicaSession(route, openNeeds(route.cluster, options), defaults, {
     codec,
@@ -410,12 +414,10 @@ class ReplicaSession<V> implements Session<V> {
 
   async #submit(what: string, request: Submission<KvOperation>, options: CallOptions) {
     const parts = partsOf(request).map((part) => ({ before: this.#needs.needsOf(part.key), ...part }));
-    const reply = await this.#serve<WriteReply>(
-      what,
-      options,
-      (connection, timeoutMs, done) => connection.write(request, timeoutMs, done),
-      { isWrite: true },
-    );
+    const write: Ask<WriteReply> = (connection, timeoutMs, done) => connection.write(request, timeoutMs, done);
+    const reply = await (this.#defaults.retryAt === 'first-replica'
+      ? this.#serveAtFirstReplica(what, options, write)
+      : this.#serve(what, options, write, { isWrite: true }));
     if (reply.kind === 'missing') return refusedFor(missingOf(reply));
     this.#route.hear(reply.stamp.acceptTime);
     this.#needs.stamped(request, reply.stamp);
@@ -424,6 +426,18 @@ class ReplicaSession<V> implements Session<V> {
       this.#needs.restsOn(key, kvMachine.reads(operation));
     }
     return accepted(this.#route, reply.stamp);
+  }
+
+  async #serveAtFirstReplica(what: string, options: CallOptions, write: Ask<WriteReply>): Promise<WriteReply> {
+    const firstReplica = new FirstReplica();
+    const attempt: Ask<WriteReply> = (connection, timeoutMs, done) =>
+      firstReplica.attempt(connection, timeoutMs, (answer) => write(connection, timeoutMs, answer), done);
+    const served = this.#serve(what, options, attempt, { isWrite: true, firstReplica });
+    const outcome = firstReplica.settle(
+      await served.then(succeed, (thrown) => fail<WriteReply>(toBaristaError(thrown))),
+    );
+    if (outcome.ok) return outcome.value;
+    throw outcome.error;
   }
 
   watch(prefix: string, options: WatchOptions = {}): Watch<V> {
@@ -669,6 +683,11 @@ function checkedOnMissing(onMissing: OnMissing): OnMissing {
   throw new BaristaError('ERR_OPTION', `onMissing must be one of ${ON_MISSING.join(', ')}, not ${onMissing}`);
 }
 
+function checkedRetryAt(retryAt: RetryAt): RetryAt {
+  if (retryAt === 'any-replica' || retryAt === 'first-replica') return retryAt;
+  throw new BaristaError('ERR_OPTION', `retryAt must be any-replica or first-replica, not ${retryAt}`);
+}
+
 const STATE_OPTIONS: OptionNames<StateOptions> = { timeoutMs: true, signal: true };
 
 /** The state that a write must reach: on how many replicas, and whether stable. */
@@ -706,11 +725,11 @@ function accepted(route: Route, stamp: Stamp): WriteProgress & { readonly kind: 
 }
 
 function refusedFor(missing: Missing): Omit<RefusedWrite, 'key'> {
-  const fail = async (): Promise<never> => {
+  const reject = async (): Promise<never> => {
     const missingStamps = missing.missing.map(nameStamp).join(', ');
     throw missingWrites(`the write was not made: the replica is missing ${missingStamps}`, missing);
   };
-  return { ...missing, replicated: fail, stable: fail, state: fail, effect: fail };
+  return { ...missing, replicated: reject, stable: reject, state: reject, effect: reject };
 }
 
 /** Waits until a write is known to have reached a state. Rejects with ERR_TIMEOUT, which reports its progress. */

@@ -5,13 +5,17 @@ import type { BundleConnection, SessionConnection } from '../../kv/core/ports.js
 import type { KvOperation } from '../../kv/machine/kv.js';
 import type { Queries } from '../query/queries.js';
 import type { Deadline } from './arguments.js';
+import type { FirstReplica, Identifiable } from './first-replica.js';
 
 /** Makes group calls. `done` receives the reply type that `GroupCalls` gives for the name. */
 interface GroupConnection {
   call(name: GroupCallName, request: unknown, timeoutMs: number, done: Done<never>): void;
 }
 
-export type Connection = SessionConnection<KvOperation, Uint8Array> & BundleConnection<KvOperation> & GroupConnection;
+export type Connection = SessionConnection<KvOperation, Uint8Array> &
+  BundleConnection<KvOperation> &
+  GroupConnection &
+  Identifiable;
 
 /** Sends one request to the given replica, and calls `done` within `timeoutMs`. */
 export type Ask<T> = (connection: Connection, timeoutMs: number, done: Done<T>) => void;
@@ -27,6 +31,8 @@ export interface AskOptions<T> extends RoutingRules<T> {
   readonly waitsMs?: number;
   /** True for a write, which is not retried after the cluster's retry window. */
   readonly isWrite?: boolean;
+  /** Set for a write that is retried only at the first replica that may have accepted it. */
+  readonly firstReplica?: FirstReplica | undefined;
   /** True for a watch. Watches are long-lived, so they have a separate concurrency limit. */
   readonly isWatch?: boolean;
   /** True for the content of an attachment, which has a connection of its own so that other requests overtake it. */

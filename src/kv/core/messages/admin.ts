@@ -84,6 +84,9 @@ export interface Status {
   readonly devices?: number;
 }
 
+/** The part of a status that says which replica responded. */
+export type Identity = Pick<Status, 'origin' | 'terms'>;
+
 export interface StabilizeRequest {
   /** The neighbours to pull from; null for all that are linked. */
   readonly peers: readonly ReplicaId[] | null;

@@ -14,6 +14,7 @@ import { describeFailure } from '../failure.js';
 import { withNearestFile } from '../nearest-file.js';
 import { printableLines } from '../printable-lines.js';
 import type { CheckRequest } from './check-command.js';
+import { formatExcused } from './sim-format.js';
 
 const SOUND = 0;
 const VIOLATED = 1;
@@ -73,7 +74,10 @@ function formatReport({ reads, writes, states, checks, violations }: CheckReport
     ...violations.map(({ check, message }) => printable(`violation ${check}: ${message}`)),
     `history ${formatCount(reads)} reads, ${formatCount(writes)} writes, ${formatCount(states)} states`,
     row('check', 'looked at', 'violations'),
-    ...checks.map(({ check, looked, violations: found }) => row(check, formatCount(looked), formatCount(found))),
+    ...checks.map(
+      ({ check, looked, violations: found, excused }) =>
+        row(check, formatCount(looked), formatCount(found)) + formatExcused(excused),
+    ),
   ];
 }
 

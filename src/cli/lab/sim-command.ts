@@ -194,8 +194,9 @@ Prints one fact per line:
   operations COUNT, ...         client operations by outcome; for a search, also
                                 the rate per minute of total CPU time
   faults COUNT: ...             injected faults by kind
-  checked ...                   how much each check examined; see
-                                docs/reference/guarantees.md
+  checked ...                   how much each check examined, and how much of
+                                that it excused; see docs/reference/guarantees.md
+  excused COUNT: ...            the excused cases by cause, if there are any
   agreement after COUNT rounds  anti-entropy rounds until convergence, after the
                                 last fault
   violation CHECK: WHAT         one line per violation

@@ -10,7 +10,7 @@ const YEAR_MS = 365 * 24 * HOUR_MS;
  * is the total CPU time; null if unknown.
  */
 export function formatSummary(
-  { virtualMs, operations, faults, checked }: Totals,
+  { virtualMs, operations, faults, checked, excused, excuses }: Totals,
   realMs: number,
   checkMs: number,
   processorMs: number | null,
@@ -21,11 +21,12 @@ export function formatSummary(
     `time ${formatDuration(virtualMs)} in ${formatDuration(realMs)}, ${formatCount(virtualMs / realMs)} times real time; checks took ${formatDuration(checkMs)}`,
     `operations ${formatCount(done)}, ${formatCount((done / realMs) * MINUTE_MS)} a minute${perCore}: ${formatCounts(operations)}`,
     `faults ${formatCount(sum(faults))}: ${formatCounts(mostFirst(faults))}`,
-    `checked ${formatCounts(checked)}`,
+    `checked ${formatCounts(checked, excused)}`,
+    ...(sum(excuses) === 0 ? [] : [`excused ${formatCount(sum(excuses))}: ${formatCounts(mostFirst(excuses))}`]),
   ];
 }
 
-export type Totals = Pick<Verdict, 'virtualMs' | 'operations' | 'faults' | 'checked'>;
+export type Totals = Pick<Verdict, 'virtualMs' | 'operations' | 'faults' | 'checked' | 'excused' | 'excuses'>;
 
 export function addTotals(a: Totals, b: Totals): Totals {
   return {
@@ -33,10 +34,12 @@ export function addTotals(a: Totals, b: Totals): Totals {
     operations: addCounts(a.operations, b.operations),
     faults: addCounts(a.faults, b.faults),
     checked: addCounts(a.checked, b.checked),
+    excused: addCounts(a.excused, b.excused),
+    excuses: addCounts(a.excuses, b.excuses),
   };
 }
 
-export const NO_TOTALS: Totals = { virtualMs: 0, operations: {}, faults: {}, checked: {} };
+export const NO_TOTALS: Totals = { virtualMs: 0, operations: {}, faults: {}, checked: {}, excused: {}, excuses: {} };
 
 function addCounts(a: Counts, b: Counts): Counts {
   const sums: Record<string, number> = { ...a };
@@ -53,10 +56,17 @@ function mostFirst(counts: Counts): Counts {
   return Object.fromEntries(Object.entries(counts).sort(([a, m], [b, n]) => n - m || (a < b ? -1 : 1)));
 }
 
-/** Formats counts like `put 1,200, get 800`; `none` if there are none. */
-function formatCounts(counts: Counts): string {
+/** Formats counts like `prefix 1,200 (2 excused), store 800`; `none` if there are none. */
+function formatCounts(counts: Counts, excused: Counts = {}): string {
+  const format = ([name, count]: [string, number]): string =>
+    `${name} ${formatCount(count)}${formatExcused(excused[name] ?? 0)}`;
   const some = Object.entries(counts).filter(([, count]) => count > 0);
-  return some.length === 0 ? 'none' : some.map(([name, count]) => `${name} ${formatCount(count)}`).join(', ');
+  return some.length === 0 ? 'none' : some.map(format).join(', ');
+}
+
+/** Formats the number of excused cases, to follow the number of checked ones. */
+export function formatExcused(count: number): string {
+  return count === 0 ? '' : ` (${formatCount(count)} excused)`;
 }
 
 /** Formats a duration like `1.5 s`, `12 min`, `3 h` or `2.1 years`. */

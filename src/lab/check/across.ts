@@ -1,4 +1,5 @@
 import { quoted } from './describe.js';
+import type { Excuses } from './excuses.js';
 import { effective, foldTogether, mayShow, readsOf } from './fold.js';
 import { covers, type StampedWrite } from './operation.js';
 import type { Recording } from './recording.js';
@@ -43,10 +44,12 @@ export function checkTogether(
   { header, merges }: Recording,
   state: State,
   values: ReadonlyMap<string, string | null>,
+  excuses: Excuses,
   findings: Findings,
 ): void {
   const log = new Set(state.log);
-  const held = stampedWrites.filter((stamped) => covers(state.seen, stamped) || log.has(stamped));
+  const holds = (stamped: StampedWrite): boolean => covers(state.seen, stamped) || log.has(stamped);
+  const held = stampedWrites.filter(holds);
   const taken = new Set<StampedWrite>();
   for (const key of keys) {
     const own = held.filter((stamped) => stamped.key === key);
@@ -60,7 +63,7 @@ export function checkTogether(
     findings.looked('changes');
     const shown = values.get(key) ?? null;
     if (mayShow(folded, shown, state.asOf)) continue;
-    findings.violated('changes', () => {
+    findings.judge('changes', excuses.ofGroup(keys, holds, state.at), () => {
       const comesTo = folded.value === null ? 'nothing' : quoted(folded.value);
       return `${describeState(state)} shows ${key} = ${quoted(shown)}, but its writes on that key and the keys that they read yield ${comesTo}`;
     });

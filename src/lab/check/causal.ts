@@ -1,5 +1,6 @@
 import { countBefore } from '../../base/maps.js';
 import { describeOperation, describeRead } from './describe.js';
+import type { Excuses } from './excuses.js';
 import { momentOf } from './expiry.js';
 import type { Client, Operation, ReadStep, StampedWrite, Step } from './operation.js';
 import type { PossibleStamps } from './possible-stamps.js';
@@ -15,9 +16,14 @@ type Past = readonly number[];
  * session wrote or read it before, or if it is in the past of such a write. So the past spans sessions and keys. A read
  * returns nothing that is ordered before a write of its key in its past.
  */
-export function checkCausal({ clients }: Recording, stamps: PossibleStamps, findings: Findings): void {
+export function checkCausal(
+  { clients }: Recording,
+  stamps: PossibleStamps,
+  excuses: Excuses,
+  findings: Findings,
+): void {
   const sessions = [...clients.values()].filter(({ guarantees }) => guarantees.size === 4);
-  if (sessions.length > 0) new CausalCheck(sessions, stamps, findings).run();
+  if (sessions.length > 0) new CausalCheck(sessions, stamps, excuses, findings).run();
 }
 
 /** The writes of one session on one key, by client time. */
@@ -30,6 +36,7 @@ class CausalCheck {
   readonly #sessions: readonly Client[];
   readonly #indexes: ReadonlyMap<Client, number>;
   readonly #stamps: PossibleStamps;
+  readonly #excuses: Excuses;
   readonly #findings: Findings;
   readonly #pasts: number[][];
   /** The past of each write when it was sent. */
@@ -37,7 +44,8 @@ class CausalCheck {
   /** The acknowledged writes on each key, grouped by session. */
   readonly #acknowledged = new Map<string, Writes[]>();
 
-  constructor(sessions: readonly Client[], stamps: PossibleStamps, findings: Findings) {
+  constructor(sessions: readonly Client[], stamps: PossibleStamps, excuses: Excuses, findings: Findings) {
+    this.#excuses = excuses;
     this.#sessions = sessions;
     this.#indexes = new Map(sessions.map((client, index) => [client, index]));
     this.#stamps = stamps;
@@ -107,7 +115,8 @@ class CausalCheck {
       if (last === undefined || last.change !== null) continue;
       this.#findings.looked('causal');
       if (!this.#isOlder(read, last)) continue;
-      this.#findings.violated('causal', () => `${describeRead(read)}: in its past is ${describeOperation(last)}`);
+      const excuse = this.#excuses.ofStale(last.stampedWrites, read.seen);
+      this.#findings.judge('causal', excuse, () => `${describeRead(read)}: in its past is ${describeOperation(last)}`);
     }
   }
 

@@ -1,43 +1,41 @@
 import { countBefore } from '../../base/maps.js';
 import { checkTogether, groupsOf } from './across.js';
 import { describeRead, quoted } from './describe.js';
+import type { Excuses } from './excuses.js';
 import { effective, fold, isUnknown, mayShow, membersOf, readsOf } from './fold.js';
-import type { LateWrites } from './late-writes.js';
 import type { Merges } from './merge.js';
 import { type Claims, covers, mayBeWritten, type Operation, type ReadStep, type StampedWrite } from './operation.js';
 import type { PossibleStamps } from './possible-stamps.js';
+import { PresumedExcuses } from './presumed-excuses.js';
 import type { KeyRecord, Recording } from './recording.js';
-import type { Findings } from './report.js';
+import type { Excuse, Findings } from './report.js';
 import { describeState, type State } from './state.js';
 
 /**
  * Checks that each read-modify-write operation is applied once, at its position (invariants 6 and 7): a state shows for
- * each key the result of all writes that it holds. If every write's outcome and stamp are known, exactly one value is
- * correct. Otherwise a counter or a grow-only set still has bounds. A late write excuses only keys whose operations do
- * not commute.
+ * each key the result of all writes that it holds. If every stamp is known, as in a complete history, exactly one value
+ * is correct. Otherwise a counter or a grow-only set still has bounds.
  */
-export function checkChanges(recording: Recording, stamps: PossibleStamps, late: LateWrites, findings: Findings): void {
+export function checkChanges(recording: Recording, stamps: PossibleStamps, excuses: Excuses, findings: Findings): void {
   const checks = new Map<string, KeyCheck>();
   for (const [key, record] of recording.keys) {
-    if (record.isChanged) checks.set(key, new KeyCheck(key, record, recording, stamps, late, findings));
+    if (record.isChanged) checks.set(key, new KeyCheck(key, record, recording, stamps, excuses, findings));
   }
   if (checks.size === 0) return;
-  const groups = groupsOf(recording, (key) => {
-    const record = recording.keys.get(key);
-    // A late put, too, changes the value that a compacted merge should have read.
-    return record?.operations.some((it) => late.mayBeLate(it)) === true ? null : knownWrites(record, recording, stamps);
-  });
+  const groups = groupsOf(recording, (key) => knownWrites(recording.keys.get(key), recording, stamps));
   for (const state of recording.states) {
     const values = new Map(state.store.map(({ key }, i) => [key, state.values[i] ?? null]));
     // A pruned write counts only if the vector covers it: its replacement is then covered too.
     const log = new Set(state.log.filter((stamped) => !state.names.has(stamped)));
     for (const [key, check] of checks) check.checkState(state, values.get(key) ?? null, log);
-    for (const group of groups) checkTogether(group, recording, state, values, findings);
+    for (const group of groups) checkTogether(group, recording, state, values, excuses, findings);
   }
   for (const { steps } of recording.clients.values()) {
     for (const step of steps) if (step.kind === 'read') checks.get(step.key)?.checkRead(step);
   }
 }
+
+type Holds = (stamped: StampedWrite) => boolean;
 
 interface Bounds {
   readonly least: number;
@@ -50,10 +48,11 @@ class KeyCheck {
   readonly #retryWindow: number;
   readonly #merges: Merges;
   readonly #stamps: PossibleStamps;
-  readonly #late: LateWrites;
+  readonly #excuses: Excuses;
   readonly #findings: Findings;
   /** The writes on the key, in total order; null if some operation's position is unknown. */
   readonly #writes: readonly StampedWrite[] | null;
+  readonly #isAlone: boolean;
   /** True if all operations on the key are increments above 0. */
   readonly #isCounter: boolean;
   #least: LeastSums | null = null;
@@ -63,7 +62,7 @@ class KeyCheck {
     record: KeyRecord,
     recording: Recording,
     stamps: PossibleStamps,
-    late: LateWrites,
+    excuses: Excuses,
     findings: Findings,
   ) {
     this.#key = key;
@@ -71,12 +70,12 @@ class KeyCheck {
     this.#retryWindow = recording.header.retryWindow;
     this.#merges = recording.merges;
     this.#stamps = stamps;
-    this.#late = late;
+    this.#excuses = excuses;
     this.#findings = findings;
     const { operations, stampedWrites } = record;
     // A key whose merges read other keys is checked together with these.
-    const isAlone = stampedWrites.every((stamped) => readsOf(stamped).length === 0);
-    this.#writes = isAlone && !late.mayBeInexact(key) ? knownWrites(record, recording, stamps) : null;
+    this.#isAlone = stampedWrites.every((stamped) => readsOf(stamped).length === 0);
+    this.#writes = this.#isAlone ? knownWrites(record, recording, stamps) : null;
     this.#isCounter =
       stampedWrites.every(({ change }) => change !== 'total') &&
       operations.every(({ change, value }) => change === 'increment' && Number(value) > 0);
@@ -91,13 +90,31 @@ class KeyCheck {
       this.#findings.looked('changes');
       const folded = fold(effective(this.#writes.filter(holds), this.#retryWindow), this.#merges);
       const { value } = folded;
-      if (!mayShow(folded, shown, state.asOf))
-        this.#report(describe, shown, value === null ? 'nothing' : quoted(value));
+      if (mayShow(folded, shown, state.asOf)) return;
+      const excuse = this.#excuses.ofValue(this.#key, holds, state.at);
+      const isExcused =
+        excuse !== 'late-retry' || !this.#isCounter || this.#isSumWithRetries(shown, value, holds, state.at);
+      this.#report(describe, shown, value === null ? 'nothing' : quoted(value), isExcused ? excuse : null);
     } else if (this.#isCounter) {
       this.#checkBounds(shown, this.#bounds(holds), describe);
     } else if (this.#record.operations.every(({ change }) => change === 'setAdd')) {
       this.#checkMembers(shown, holds, describe);
+    } else if (this.#isAlone) {
+      this.#findings.excused('changes', 'presumed');
     }
+  }
+
+  /** True if the counter exceeds the replay of its writes by exactly some of the retries that have an excuse. */
+  #isSumWithRetries(shown: string | null, replayed: string | null, holds: Holds, at: number): boolean {
+    let surpluses = new Set([0]);
+    for (const { stampedWrites, value } of this.#record.operations) {
+      const held = stampedWrites.filter(holds).sort(this.#stamps.order);
+      for (const [i, again] of held.entries()) {
+        if (held.slice(0, i).every((first) => this.#excuses.ofRetry(first, again, at) === null)) continue;
+        surpluses = new Set([...surpluses].flatMap((sum) => [sum, sum + Number(value)]));
+      }
+    }
+    return surpluses.has(Number(shown ?? 0) - Number(replayed ?? 0));
   }
 
   /** Checks only a lower bound, since the replica may hold writes beyond the vector that comes with a read. */
@@ -125,7 +142,7 @@ class KeyCheck {
         most += by * (this.#isOnce(operation) ? 1 : stampedWrites.length + Number(repeated));
       } else if (mayBeWritten(operation.outcome) && !isSure(operation, this.#stamps)) {
         // A replica may have accepted it under a stamp that the history does not show.
-        most += by * (repeated && this.#late.mayBeLate(operation) ? 2 : 1);
+        most += by * (this.#mayBeCompactedTwice(operation) ? 2 : 1);
       }
     }
     return { least, most };
@@ -150,15 +167,19 @@ class KeyCheck {
   #isOnce(operation: Operation): boolean {
     const { stampedWrites, repeated, after } = operation;
     if (!repeated && stampedWrites.some((stamped) => this.#stamps.mayBeMoved(stamped.origin))) return true;
-    // Two replicas may each have compacted a retry.
-    if (repeated && this.#late.mayBeLate(operation)) return false;
+    if (this.#mayBeCompactedTwice(operation)) return false;
     const times = stampedWrites.map(({ time }) => time);
     const earliest = repeated ? Math.min(...times, after?.time ?? 0) : Math.min(...times);
     return Math.max(...times) - earliest < this.#retryWindow;
   }
 
-  #report(describe: () => string, shown: string | null, expected: string): void {
-    this.#findings.violated('changes', () => {
+  /** True if two replicas may each have compacted a retry, under stamps that the history need not show. */
+  #mayBeCompactedTwice(operation: Operation): boolean {
+    return operation.repeated && this.#excuses instanceof PresumedExcuses && this.#excuses.mayBeLate(operation);
+  }
+
+  #report(describe: () => string, shown: string | null, expected: string, excuse: Excuse | null = null): void {
+    this.#findings.judge('changes', excuse, () => {
       const has = shown === null ? `no ${this.#key}` : `${this.#key} = ${quoted(shown)}`;
       return `${describe()} shows ${has}, but its writes yield ${expected}`;
     });
@@ -168,14 +189,14 @@ class KeyCheck {
 /** Returns the writes on a key in total order; null if the stamp or the effect of some operation on it is not known. */
 function knownWrites(
   record: KeyRecord | undefined,
-  { merges, order }: Recording,
+  { merges, order, isComplete }: Recording,
   stamps: PossibleStamps,
 ): readonly StampedWrite[] | null {
   if (record === undefined) return [];
   const { operations, stampedWrites } = record;
   if (stampedWrites.some(({ operation }) => operation === null) || isUnknown(operations, merges)) return null;
   const sent = operations.filter(({ outcome }) => mayBeWritten(outcome));
-  return sent.every((operation) => isSure(operation, stamps)) ? [...stampedWrites].sort(order) : null;
+  return isComplete || sent.every((operation) => isSure(operation, stamps)) ? [...stampedWrites].sort(order) : null;
 }
 
 /** True if it was accepted under exactly one stamp, and will never have another. */

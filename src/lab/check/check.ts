@@ -8,14 +8,15 @@ import { checkDurability } from './durability.js';
 import { checkExpiry } from './expiry.js';
 import { checkGroup } from './group/check.js';
 import type { Header, History, HistoryEvent } from './history.js';
-import { LateWrites } from './late-writes.js';
 import type { Merges } from './merge.js';
 import { checkOperations } from './operations.js';
 import { checkOracle, checkTombstones } from './oracle.js';
 import { checkOrder } from './order.js';
 import { PossibleStamps } from './possible-stamps.js';
 import { checkPrefix } from './prefix.js';
+import { PresumedExcuses } from './presumed-excuses.js';
 import { checkReadGuarantees } from './read-guarantees.js';
+import { RecordedExcuses } from './recorded-excuses.js';
 import { Recording } from './recording.js';
 import { type CheckReport, Findings } from './report.js';
 import { checkStore } from './store.js';
@@ -58,26 +59,26 @@ export class HistoryChecker {
     const recording = this.#recording;
     recording.end();
     const stamps = new PossibleStamps(recording);
-    const late = new LateWrites(recording);
+    const excuses = recording.isComplete ? new RecordedExcuses(recording) : new PresumedExcuses(recording, stamps);
     checkOperations(recording, findings);
-    checkOrder(recording, stamps, findings);
-    checkVectors(recording, stamps, findings);
-    checkPrefix(recording, stamps, late, findings);
+    checkOrder(recording, excuses, findings);
+    checkVectors(recording, excuses, findings);
+    checkPrefix(recording, stamps, excuses, findings);
     checkStore(recording, findings);
-    checkOracle(recording, stamps, late, findings);
-    checkChanges(recording, stamps, late, findings);
-    checkAtMostOnce(recording, late, findings);
+    checkOracle(recording, stamps, excuses, findings);
+    checkChanges(recording, stamps, excuses, findings);
+    checkAtMostOnce(recording, excuses, findings);
     checkTombstones(recording, findings);
     checkExpiry(recording, findings);
     checkDurability(recording, stamps, findings);
-    checkConvergence(recording, late, findings);
-    checkReadGuarantees(recording, stamps, findings);
-    checkWriteGuarantees(recording, stamps, findings);
-    checkCausal(recording, stamps, findings);
+    checkConvergence(recording, excuses, findings);
+    checkReadGuarantees(recording, stamps, excuses, findings);
+    checkWriteGuarantees(recording, stamps, excuses, findings);
+    checkCausal(recording, stamps, excuses, findings);
     checkAtomicity(recording, stamps, findings);
     checkGroup(recording.ofGroup, findings);
     checkTransactions(recording.transactions, findings);
-    checkDevices(recording.ofDevices, recording.lifecycle, recording.header, findings);
+    checkDevices(recording, findings);
     const { reads, writes, states } = recording;
     const checks = findings.summaries;
     const ok = checks.every(({ violations }) => violations === 0);
@@ -85,6 +86,7 @@ export class HistoryChecker {
     const withoutSession = clients
       .filter(({ hasSession, steps }) => !hasSession && steps.length > 0)
       .map(({ id }) => id);
-    return { ok, reads, writes, states: states.length, checks, violations: findings.violations, withoutSession };
+    const counts = { reads, writes, states: states.length };
+    return { ok, ...counts, checks, violations: findings.violations, excuses: findings.excuses, withoutSession };
   }
 }

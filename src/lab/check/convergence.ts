@@ -1,15 +1,15 @@
 import { quoted } from './describe.js';
-import type { LateWrites } from './late-writes.js';
+import type { Excuses } from './excuses.js';
 import { type Claims, covers, nameStamp, type StampedWrite } from './operation.js';
 import type { Recording } from './recording.js';
-import type { Findings } from './report.js';
+import type { Excuse, Findings } from './report.js';
 import { describeState, type State } from './state.js';
 
 /**
  * Checks that the same writes give the same store (invariant 3). States with equal vectors that hold no writes beyond
  * them show the same values, and final states have equal vectors. An inexact value may differ until the final states.
  */
-export function checkConvergence({ states }: Recording, late: LateWrites, findings: Findings): void {
+export function checkConvergence({ states }: Recording, excuses: Excuses, findings: Findings): void {
   const bySeen = new Map<string, State>();
   let final: State | null = null;
   for (const state of states) {
@@ -31,9 +31,14 @@ export function checkConvergence({ states }: Recording, late: LateWrites, findin
     if (same === undefined || (state.final && !same.final)) bySeen.set(name, state);
     if (same === undefined) continue;
     findings.looked('convergence');
-    const difference = differenceOf(same, state, (key) => (same.final && state.final) || !late.mayBeInexact(key));
-    if (difference === null) continue;
-    findings.violated('convergence', () => {
+    const excuseOf = (key: string): Excuse | null => {
+      if (same.final && state.final) return null;
+      return excuses.ofValue(key, (stamped) => covers(state.seen, stamped), Math.max(same.at, state.at));
+    };
+    const differences = differencesOf(same, state);
+    const [key, difference] = differences.find(([it]) => excuseOf(it) === null) ?? differences[0] ?? [];
+    if (key === undefined) continue;
+    findings.judge('convergence', excuseOf(key), () => {
       return `${describeState(same)} and ${describeState(state)} hold the same writes, and differ: ${difference}`;
     });
   }
@@ -44,20 +49,17 @@ function nameClaims(claims: Claims): string {
 }
 
 /**
- * Describes the first difference between two stores; null if there is none. Ignores values that have expired by the
- * later of the two states.
+ * Describes the differences between two stores, by key. Ignores values that have expired by the later of the two
+ * states.
  */
-function differenceOf(a: State, b: State, isCompared: (key: string) => boolean): string | null {
+function differencesOf(a: State, b: State): readonly (readonly [key: string, difference: string])[] {
   const asOf = Math.max(a.asOf[1], b.asOf[1]);
-  const [ours, theirs] = [a, b].map((state) =>
-    entriesAt(state, asOf).filter(({ stamped }) => isCompared(stamped.key)),
-  ) as [Entry[], Entry[]];
-  for (let i = 0; i < Math.max(ours.length, theirs.length); i++) {
-    const [one, other] = [ours[i], theirs[i]];
+  const [ours, theirs] = [entriesAt(a, asOf), entriesAt(b, asOf)];
+  return [...new Set([...ours.keys(), ...theirs.keys()])].flatMap((key) => {
+    const [one, other] = [ours.get(key), theirs.get(key)];
     const isSame = one?.stamped === other?.stamped && one?.value === other?.value && one?.expires === other?.expires;
-    if (!isSame) return `${nameEntry(one)}, and ${nameEntry(other)}`;
-  }
-  return null;
+    return isSame ? [] : [[key, `${nameEntry(one)}, and ${nameEntry(other)}`] as const];
+  });
 }
 
 interface Entry {
@@ -66,13 +68,14 @@ interface Entry {
   readonly expires: number | null;
 }
 
-function entriesAt({ store, values, ends }: State, asOf: number): readonly Entry[] {
+function entriesAt({ store, values, ends }: State, asOf: number): ReadonlyMap<string, Entry> {
   const entries = store.map((stamped, i): Entry => ({ stamped, value: values[i], expires: ends[i] ?? null }));
-  return entries.filter(({ expires }) => expires === null || expires > asOf);
+  const live = entries.filter(({ expires }) => expires === null || expires > asOf);
+  return new Map(live.map((entry) => [entry.stamped.key, entry]));
 }
 
 function nameEntry(entry: Entry | undefined): string {
-  if (entry === undefined) return 'nothing more';
+  if (entry === undefined) return 'nothing';
   const { stamped, value, expires } = entry;
   const until = expires === null ? '' : ` until ${expires}`;
   return `${stamped.key} = ${quoted(value ?? null)} of ${nameStamp(stamped)}${until}`;

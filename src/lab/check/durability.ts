@@ -54,8 +54,8 @@ class FinalCheck {
         this.#findings.looked('durability');
         // An operation that reads its key is never replaced by another.
         const isThere = operation.change === null ? (there.get(client.id) ?? -1) >= clientTime : false;
-        if (isThere || this.#isPresent(operation.stampedWrites) || this.#mayBeGone(operation, accepted)) continue;
-        this.#findings.violated('durability', () => {
+        if (isThere || this.#isPresent(operation.stampedWrites)) continue;
+        this.#findings.judge('durability', this.#mayBeGone(operation, accepted) ? 'lost-disk' : null, () => {
           return `${describeOperation(operation)} was acknowledged at ${operation.acceptedAt} ms, and ${describeState(this.#state)} lacks it`;
         });
       }
@@ -73,7 +73,10 @@ class FinalCheck {
   /** True if every disk that is known to have held it was lost, or has no final state. */
   #mayBeGone(operation: Operation, accepted: StampedWrite): boolean {
     // The disk may be lost while the acknowledgement is in transit.
-    if (this.#diskSurvives(accepted.origin, operation.begin)) return false;
+    const { origins, incidents, isComplete } = this.#recording;
+    const { replica, incarnation } = accepted.origin;
+    if (this.#diskSurvives(origins.at(replica, incarnation), operation.begin)) return false;
+    if (isComplete && !incidents.wasOnlyOnLostDisk(operation.stampedWrites, operation.begin)) return false;
     return !this.#recording.states.some(
       ({ origin, seen, at }) => covers(seen, accepted) && this.#diskSurvives(origin, at),
     );

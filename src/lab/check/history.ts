@@ -20,6 +20,8 @@ export type Reading = readonly [least: number, most: number];
 export interface Header {
   readonly type: 'history';
   readonly version: 1;
+  /** Set if the observer saw inside the replicas, and recorded every `InnerEvent`. */
+  readonly complete?: true;
   readonly tieBreak: 'higher' | 'lower';
   /** The retry window, in accept time. */
   readonly retryWindow: number;
@@ -27,6 +29,8 @@ export interface Header {
   readonly tombstonesMax?: number;
   /** The number of writes that a replica keeps uncompacted while it has never had a peer. Default: 65,536. */
   readonly aloneWritesMax?: number;
+  /** The bytes of compacted operations that a replica can replay on one key. Default: no limit. */
+  readonly trailBytesMax?: number;
 }
 
 export type GuaranteeName = 'read-your-writes' | 'monotonic-reads' | 'writes-follow-reads' | 'monotonic-writes';
@@ -172,13 +176,86 @@ export interface LifeEvent {
   /**
    * `lost`: the replica's disk was wiped, or restored to an earlier state. Writes that only it held may be gone.
    * `absent`: others may compact without it, since they do not know it yet or it may stay away beyond the horizon.
+   * A complete history does not need it.
    */
   readonly event: 'start' | 'end' | 'retired' | 'lost' | 'absent';
   /** Names the disk, if the replica ran on several; absent: its usual disk. */
   readonly disk?: string;
 }
 
+/** A replica has accepted a write or batch, and a crash no longer undoes that. */
+export interface AcceptEvent {
+  readonly type: 'accept';
+  readonly at: number;
+  readonly stamp: Stamp;
+  /** The parts on the keys of `write` and `read` lines. */
+  readonly writes: readonly LoggedWrite[];
+  /** The name of the `deviceWrite` that it is a copy of. */
+  readonly write?: string;
+}
+
+/** A replica has compacted the writes up to the accept time `base` that `seen` covers. */
+export interface CompactionEvent {
+  readonly type: 'compaction';
+  readonly at: number;
+  readonly replica: string;
+  readonly base: number;
+  /** As in `StateEvent`. The replica expects no further write up to it. */
+  readonly stable: number;
+  readonly seen: Vector;
+}
+
+/** A replica has claimed the writes of an origin after `after`, although their transfer was never completed. */
+export interface GapEvent {
+  readonly type: 'gap';
+  readonly at: number;
+  readonly replica: string;
+  readonly after: number;
+  readonly upTo: Stamp;
+}
+
+/** A replica has withdrawn the stamps of one of its origins after `after`, and has given the writes new ones. */
+export interface MoveEvent {
+  readonly type: 'move';
+  readonly at: number;
+  readonly after: number;
+  readonly upTo: Stamp;
+  /** The writes under their new stamps. A pruned write gets none. */
+  readonly writes: readonly LoggedWrite[];
+}
+
+/** A replica runs on a disk that went back in place, and keeps its origin. `last` is its last write on that disk. */
+export interface RevertEvent {
+  readonly type: 'revert';
+  readonly at: number;
+  readonly last: Stamp;
+}
+
+/** Replicas have renamed the branch of an origin that begins with the stamp `from`. That write now has the stamp `to`. */
+export interface ForkEvent {
+  readonly type: 'fork';
+  readonly at: number;
+  readonly from: Stamp;
+  readonly to: Stamp;
+}
+
+/** The cluster must do without the data of a replica, for good or for a while. */
+export interface LossEvent {
+  readonly type: 'loss';
+  readonly at: number;
+  readonly replica: string;
+  readonly incarnation: number;
+  /** As in `LifeEvent`, or `superseded`: a later incarnation of its ID runs without its data. */
+  readonly cause: 'lost' | 'retired' | 'superseded';
+  /** The durable vectors of the other replicas. */
+  readonly kept: readonly Vector[];
+}
+
+/** The events that only a complete history has. */
+export type InnerEvent = AcceptEvent | CompactionEvent | GapEvent | MoveEvent | LossEvent | RevertEvent | ForkEvent;
+
 export type HistoryEvent =
+  | InnerEvent
   | SessionEvent
   | WriteEvent
   | ReadEvent

@@ -16,6 +16,8 @@ const RECORD =
   '`barista sim --record FILE` records one; docs/reference/formats/recorded-history.md says how to record your own.';
 
 const OF_GROUP: ReadonlySet<string> = new Set(['groupChange', 'groupRead', 'transaction']);
+/** The lines that only a complete history has. */
+const INNER: ReadonlySet<string> = new Set(['accept', 'compaction', 'gap', 'move', 'loss', 'revert', 'fork']);
 
 /** Reads a history line by line. */
 export class HistoryReader {
@@ -32,19 +34,16 @@ export class HistoryReader {
     const { type } = object;
     if (this.#header === null) {
       if (type !== 'history') throw this.#error('is not the header: the first line says {"type":"history", …}');
-      const { tieBreak, retryWindow, tombstonesMax, aloneWritesMax } = this.#checked<Partial<Header>>(
-        object,
-        'history',
-      );
+      const { tieBreak, retryWindow, ...limits } = this.#checked<Partial<Header>>(object, 'history');
       this.#isOfGroup = tieBreak === undefined || retryWindow === undefined;
-      this.#header = { type: 'history', version: 1, tieBreak: tieBreak ?? 'higher', retryWindow: retryWindow ?? 0 };
-      if (tombstonesMax !== undefined) this.#header = { ...this.#header, tombstonesMax };
-      if (aloneWritesMax !== undefined) this.#header = { ...this.#header, aloneWritesMax };
+      const ofStore = { tieBreak: tieBreak ?? 'higher', retryWindow: retryWindow ?? 0 };
+      this.#header = { type: 'history', version: 1, ...ofStore, ...limits };
       return null;
     }
     if (type === 'history') throw this.#error('is a second header: a file holds one history');
+    const isAllowed = (known: string): boolean => this.#header?.complete === true || !INNER.has(known);
     if (typeof type !== 'string' || !isLineType(type)) {
-      const types = Object.keys(LINES).filter((known) => known !== 'history');
+      const types = Object.keys(LINES).filter((known) => known !== 'history' && isAllowed(known));
       throw this.#error(`has the unknown type ${JSON.stringify(type)}; the types are ${types.join(', ')}`);
     }
     if (this.#isOfGroup && !OF_GROUP.has(type)) {
@@ -52,6 +51,7 @@ export class HistoryReader {
         `(${type}) needs tieBreak and retryWindow in the header: only histories of a group may omit them`,
       );
     }
+    if (!isAllowed(type)) throw this.#error(`(${type}) needs "complete":true in the header`);
     return this.#checked<HistoryEvent>(object, type);
   }
 

@@ -1,5 +1,6 @@
 import { TIME_MAX } from '../../base/limits.js';
 import type { DeviceEvent } from './device/events.js';
+import type { InnerEvent } from './history.js';
 import { carriedByMerge } from './merge.js';
 
 /** A condition that a field must meet. `what` describes it in error messages. */
@@ -28,6 +29,7 @@ export type LineType =
   | 'groupChange'
   | 'groupRead'
   | 'transaction'
+  | InnerEvent['type']
   | DeviceEvent['type'];
 
 const GUARANTEES = ['read-your-writes', 'monotonic-reads', 'writes-follow-reads', 'monotonic-writes'];
@@ -60,10 +62,12 @@ export const LINES: Readonly<Record<LineType, Fields>> = {
   history: {
     fields: {
       version: { is: (value) => value === 1, what: '1' },
+      complete: marked,
       tieBreak: optional(oneOf('higher', 'lower')),
       retryWindow: optional(time),
       tombstonesMax: optional(time),
       aloneWritesMax: optional(time),
+      trailBytesMax: optional(time),
     },
   },
   session: {
@@ -134,6 +138,21 @@ export const LINES: Readonly<Record<LineType, Fields>> = {
       disk: optional(name),
     },
   },
+  accept: { fields: { at: moment, stamp, writes: listOf(isLogged, 'writes'), write: optional(name) } },
+  compaction: { fields: { at: moment, replica: name, base: time, stable: time, seen: vector } },
+  gap: { fields: { at: moment, replica: name, after: time, upTo: stamp } },
+  move: { fields: { at: moment, after: time, upTo: stamp, writes: listOf(isLogged, 'writes') } },
+  loss: {
+    fields: {
+      at: moment,
+      replica: name,
+      incarnation: time,
+      cause: oneOf('lost', 'retired', 'superseded'),
+      kept: listOf(isVector, 'vectors'),
+    },
+  },
+  revert: { fields: { at: moment, last: stamp } },
+  fork: { fields: { at: moment, from: stamp, to: stamp } },
   groupChange: {
     fields: {
       ...ofGroup,

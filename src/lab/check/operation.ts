@@ -32,7 +32,7 @@ export interface Operation {
   acceptedAt: number;
   /** The stamp in the acknowledgement. */
   accepted: StampedWrite | null;
-  /** True if more than one replica may have accepted it. */
+  /** True if replicas may have accepted it under stamps that the history does not show. */
   repeated: boolean;
   /** The latest write, in total order, that its client had read or written before. */
   after: StampedWrite | null;
@@ -93,18 +93,25 @@ export interface ReadStep {
 
 export type Step = WriteStep | ReadStep;
 
-/** One incarnation of a replica, which assigns stamps. */
+/** One incarnation of a replica, which assigns stamps. After its disk was reverted, each branch is an origin of its own. */
 export interface Origin {
   readonly replica: string;
   readonly incarnation: number;
   /** The index of its entry in `Claims`. */
   readonly index: number;
+  /** Set for a branch: the last write that the reverted disk still had. */
+  readonly root?: Position;
+}
+
+/** A stamp. */
+export interface Position {
+  readonly origin: Origin;
+  readonly time: number;
+  readonly copies?: readonly Position[];
 }
 
 /** A write on one key under one stamp, which fixes its position in the total order. */
-export interface StampedWrite {
-  readonly origin: Origin;
-  readonly time: number;
+export interface StampedWrite extends Position {
   readonly key: string;
   /**
    * The value of the write; null: a delete. Until a log or a client identifies the write, this is the value that reads
@@ -144,8 +151,9 @@ export function compareOrigins(a: Origin, b: Origin): number {
 /** A version vector: for each origin, by its index, its highest accept time; 0 or missing if there is none. */
 export type Claims = readonly number[];
 
-export function covers(claims: Claims, { origin, time, copies }: StampedWrite): boolean {
-  return (claims[origin.index] ?? 0) >= time || (copies.length > 0 && copies.some((copy) => covers(claims, copy)));
+export function covers(claims: Claims, { origin, time, copies }: Position): boolean {
+  if ((claims[origin.index] ?? 0) >= time) return true;
+  return copies !== undefined && copies.length > 0 && copies.some((copy) => covers(claims, copy));
 }
 
 /** True for an origin `ID~0`, to which the replica `ID` moves its writes after its disk was copied or its clock corrected. */
@@ -157,6 +165,6 @@ export function nameOrigin({ replica, incarnation }: Pick<Origin, 'replica' | 'i
   return `${replica}#${incarnation}`;
 }
 
-export function nameStamp(stamped: StampedWrite): string {
+export function nameStamp(stamped: Position): string {
   return `${stamped.time}@${nameOrigin(stamped.origin)}`;
 }

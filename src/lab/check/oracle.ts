@@ -1,12 +1,12 @@
 import { countBefore } from '../../base/maps.js';
 import { describeRead, describeWrite } from './describe.js';
+import type { Excuses } from './excuses.js';
 import { type Moment, momentOf } from './expiry.js';
-import type { LateWrites } from './late-writes.js';
 import type { ReadStep } from './operation.js';
 import { type Claims, nameStamp, type Origin, type StampedWrite } from './operation.js';
 import type { PossibleStamps } from './possible-stamps.js';
 import type { Recording } from './recording.js';
-import type { Findings } from './report.js';
+import type { Excuse, Findings } from './report.js';
 import { describeState, type State } from './state.js';
 
 /** The value that a replica showed for a key, and the vector that it claimed then. */
@@ -24,8 +24,8 @@ interface Shown {
  * truncation, resumed transfers and restarts. So it claims no write that is ordered after the one that it shows. If it
  * claims such a delete, a deleted value has been resurrected (invariant 8).
  */
-export function checkOracle(recording: Recording, stamps: PossibleStamps, late: LateWrites, findings: Findings): void {
-  const oracle = new Oracle(recording, stamps, late, findings);
+export function checkOracle(recording: Recording, stamps: PossibleStamps, excuses: Excuses, findings: Findings): void {
+  const oracle = new Oracle(recording, stamps, excuses, findings);
   for (const state of recording.states) oracle.checkState(state);
   for (const { steps } of recording.clients.values()) {
     for (const step of steps) if (step.kind === 'read') oracle.checkRead(step);
@@ -36,22 +36,24 @@ export function checkOracle(recording: Recording, stamps: PossibleStamps, late: 
 interface Wrong {
   put: StampedWrite | null;
   deleted: StampedWrite | null;
+  /** Set if a further such write is excused. */
+  excuse: Excuse | null;
 }
 
 class Oracle {
   readonly #recording: Recording;
   readonly #stamps: PossibleStamps;
-  readonly #late: LateWrites;
+  readonly #excuses: Excuses;
   readonly #findings: Findings;
   /** The writes on each key, grouped by origin and sorted by accept time. */
   readonly #runs = new Map<string, readonly (readonly StampedWrite[])[]>();
   /** The keys that were ever deleted. */
   readonly #deleted = new Set<string>();
 
-  constructor(recording: Recording, stamps: PossibleStamps, late: LateWrites, findings: Findings) {
+  constructor(recording: Recording, stamps: PossibleStamps, excuses: Excuses, findings: Findings) {
     this.#recording = recording;
     this.#stamps = stamps;
-    this.#late = late;
+    this.#excuses = excuses;
     this.#findings = findings;
     for (const [key, { stampedWrites }] of recording.keys) {
       const runs = new Map<number, StampedWrite[]>();
@@ -90,18 +92,19 @@ class Oracle {
     if (this.#recording.keys.get(shown.key)?.isChanged === true) return;
     this.#findings.looked('oracle');
     if (this.#deleted.has(shown.key)) this.#findings.looked('deletes');
-    const wrong: Wrong = { put: null, deleted: null };
+    const wrong: Wrong = { put: null, deleted: null, excuse: null };
     for (const run of this.#runs.get(shown.key) ?? []) {
       const index = run[0]?.origin.index ?? 0;
       const claimed = shown.seen[index] ?? 0;
       const count = countBefore(run.length, (at) => (run[at] as StampedWrite).time <= claimed);
-      if (shown.stamped === null) wrong.put ??= this.#notDeleted(run, count, shown);
+      if (shown.stamped === null) this.#findNotDeleted(run, count, shown, wrong);
       else this.#findAfter(run, count, shown.stamped, shown, wrong);
     }
     const messageFor = (stamped: StampedWrite) => (): string => {
       const what = shown.stamped === null ? `no ${shown.key}` : describeWrite(shown.stamped);
       return `${shown.describe()} shows ${what}, but claims to hold ${describeWrite(stamped)}`;
     };
+    if (wrong.excuse !== null) this.#findings.excused('oracle', wrong.excuse);
     if (wrong.put !== null) this.#findings.violated('oracle', messageFor(wrong.put));
     if (wrong.deleted !== null) this.#findings.violated('deletes', messageFor(wrong.deleted));
   }
@@ -122,23 +125,24 @@ class Oracle {
       if (this.#stamps.order(stamped, shown) <= 0) return;
       const { operation } = stamped;
       if (operation === null || !this.#stamps.isSure(operation) || !this.#stamps.isBefore(shown, operation)) continue;
-      if (this.#late.mayOutlive(shown, operation) && this.#mayHaveEnded(shown)) continue;
-      if (this.#late.mayBeSkipped(stamped, seen, when.by)) continue;
-      if (operation.value !== null) wrong.put ??= stamped;
+      const outliving = this.#mayHaveEnded(shown) ? this.#excuses.ofOutliving(shown, operation) : null;
+      const excuse = outliving ?? this.#excuses.ofMissing(stamped, seen, when.by);
+      if (excuse !== null) wrong.excuse = excuse;
+      else if (operation.value !== null) wrong.put ??= stamped;
       else wrong.deleted ??= stamped;
       if (wrong.put !== null && wrong.deleted !== null) return;
     }
   }
 
-  /**
-   * Returns the last of the first `count` writes of the run, if it is a put whose value must still be there; else null.
-   */
-  #notDeleted(run: readonly StampedWrite[], count: number, { seen, when }: Shown): StampedWrite | null {
+  /** Examines the last of the first `count` writes of the run: a put whose value must still be there is wrong. */
+  #findNotDeleted(run: readonly StampedWrite[], count: number, { seen, when }: Shown, wrong: Wrong): void {
     const stamped = run[count - 1];
     const operation = stamped?.operation ?? null;
-    if (stamped === undefined || operation === null || operation.value === null || !this.#stamps.isSure(operation))
-      return null;
-    return this.#stamps.mayBeGone(operation, when) || this.#late.mayBeSkipped(stamped, seen, when.by) ? null : stamped;
+    if (stamped === undefined || operation === null || operation.value === null) return;
+    if (!this.#stamps.isSure(operation) || this.#stamps.mayBeGone(operation, when)) return;
+    const excuse = this.#excuses.ofMissing(stamped, seen, when.by);
+    if (excuse === null) wrong.put ??= stamped;
+    else wrong.excuse = excuse;
   }
 
   /** True if a delete or an expiry may have removed the key after this write. */

@@ -1,6 +1,6 @@
 import { describeOperation, describeWrite } from './describe.js';
+import type { Excuses } from './excuses.js';
 import { areOneBatch, isSetApart, nameStamp, type StampedWrite } from './operation.js';
-import type { PossibleStamps } from './possible-stamps.js';
 import type { Recording } from './recording.js';
 import type { Findings } from './report.js';
 import { describeState } from './state.js';
@@ -9,7 +9,8 @@ import { describeState } from './state.js';
  * Checks that each write has a higher stamp than everything that its client had read or written before (invariant 4),
  * and that logs are in stamp order.
  */
-export function checkOrder({ operations, states, order }: Recording, stamps: PossibleStamps, findings: Findings): void {
+export function checkOrder(recording: Recording, excuses: Excuses, findings: Findings): void {
+  const { operations, states, order, origins } = recording;
   for (const operation of operations) {
     const { after, stampedWrites } = operation;
     if (after === null) continue;
@@ -17,8 +18,8 @@ export function checkOrder({ operations, states, order }: Recording, stamps: Pos
       // A write that was moved may have been shifted back.
       if (stamped !== operation.accepted && isSetApart(stamped.origin)) continue;
       findings.looked('order');
-      if (order(after, stamped) < 0 || stamps.mayBeCorrected(after, stamped)) continue;
-      findings.violated('order', () => {
+      if (order(after, stamped) < 0) continue;
+      findings.judge('order', excuses.ofUnordered(after, stamped), () => {
         return `${describeOperation(operation)} is not ordered after a write that its client knew: ${describeWrite(after)}`;
       });
     }
@@ -28,6 +29,8 @@ export function checkOrder({ operations, states, order }: Recording, stamps: Pos
     for (let i = 1; i < state.log.length; i++) {
       const [before, stamped] = [state.log[i - 1] as StampedWrite, state.log[i] as StampedWrite];
       if (order(before, stamped) < 0 || areParts(before, stamped)) continue;
+      // A renamed branch breaks ties by its new name.
+      if (before.time === stamped.time && [before, stamped].some((it) => origins.rivalsOf(it).length > 0)) continue;
       findings.violated('order', () => `${describeState(state)} has ${nameStamp(before)} before ${nameStamp(stamped)}`);
     }
   }

@@ -1,11 +1,22 @@
-import type { Vector } from './history.js';
-import type { Claims, Origin, StampedWrite } from './operation.js';
+import type { Stamp, Vector } from './history.js';
+import type { Claims, Origin, Position, StampedWrite } from './operation.js';
 
-/** The distinct origins in the history, with the stamps that each assigned. */
+/**
+ * The distinct origins in the history, with the stamps that each assigned.
+ *
+ * A disk that goes back in place gives its origin two sequences of writes, and a vector entry then covers only one of
+ * them. Each is therefore a branch with an entry of its own. An accept time identifies the branch that issued it.
+ */
 export class Origins {
   readonly all: Origin[] = [];
   readonly #byReplica = new Map<string, Map<number, Origin>>();
   readonly #writes: Map<number, StampedWrite[]>[] = [];
+  /** For an origin whose disk was reverted, all its branches in the order of their creation, itself first. */
+  readonly #branches = new Map<Origin, Origin[]>();
+  /** The accept times that each origin or branch issued, as far as the history records acceptances. */
+  readonly #issued: Set<number>[] = [];
+  /** For the name that replicas gave to a branch, the origin that it came from. */
+  readonly #renamed = new Map<string, Origin>();
   /** Caches the last result of `claims`, since successive events often have the same vector. */
   #last: Claims = [];
   #lastVector: Vector = [];
@@ -18,11 +29,65 @@ export class Origins {
     }
     let origin = incarnations.get(incarnation);
     if (origin === undefined) {
-      origin = { replica, incarnation, index: this.all.length };
+      origin = this.#add({ replica, incarnation, index: this.all.length });
       incarnations.set(incarnation, origin);
-      this.all.push(origin);
-      this.#writes.push(new Map());
     }
+    return origin;
+  }
+
+  /** Returns the origin, or its branch, that issued the stamp. */
+  issuerOf([time, replica, incarnation]: Stamp): Origin {
+    const first = this.#trunkOf(replica, incarnation);
+    const branches = this.#branches.get(first);
+    if (branches === undefined) return first;
+    const issuer = branches.findLast(({ index }) => this.#issued[index]?.has(time));
+    if (issuer !== undefined) return issuer;
+    // Acceptances are recorded before a revert, so an unknown time belongs to the disk that runs now.
+    let branch = branches.at(-1) as Origin;
+    while (branch.root !== undefined && time <= branch.root.time) branch = branch.root.origin;
+    return branch;
+  }
+
+  /** Records an acceptance. */
+  issue(stamp: Stamp): Position {
+    const [time, replica, incarnation] = stamp;
+    const first = this.#trunkOf(replica, incarnation);
+    const latest = this.#branches.get(first)?.at(-1) ?? first;
+    const origin = time > (latest.root?.time ?? 0) ? latest : this.issuerOf(stamp);
+    this.#issued[origin.index]?.add(time);
+    return { origin, time };
+  }
+
+  /** Begins a branch after the write with this stamp. */
+  revert(last: Stamp): void {
+    const [time, replica, incarnation] = last;
+    const first = this.#trunkOf(replica, incarnation);
+    const root = { origin: this.issuerOf(last), time };
+    const branch = this.#add({ replica, incarnation, index: this.all.length, root });
+    this.#branches.set(first, [...(this.#branches.get(first) ?? [first]), branch]);
+  }
+
+  /** Records that replicas have renamed a branch. Its writes keep their accept times, so both names denote one origin. */
+  rename([, replica, incarnation]: Stamp, [, newReplica, newIncarnation]: Stamp): void {
+    this.#renamed.set(`${newReplica}#${newIncarnation}`, this.#trunkOf(replica, incarnation));
+  }
+
+  /** Returns the other branches of the write's origin, if it is not on all of them. */
+  rivalsOf({ origin, time }: Position): readonly Origin[] {
+    const branches = this.#branches.get(this.at(origin.replica, origin.incarnation)) ?? [];
+    const isShared = branches.every(({ root }) => root === undefined || time <= root.time);
+    return isShared ? [] : branches.filter((it) => it !== origin);
+  }
+
+  #trunkOf(replica: string, incarnation: number): Origin {
+    const renamed = this.#renamed.size === 0 ? undefined : this.#renamed.get(`${replica}#${incarnation}`);
+    return renamed ?? this.at(replica, incarnation);
+  }
+
+  #add(origin: Origin): Origin {
+    this.all.push(origin);
+    this.#writes.push(new Map());
+    this.#issued.push(new Set());
     return origin;
   }
 
@@ -35,10 +100,13 @@ export class Origins {
     if (vector === this.#lastVector) return this.#last;
     this.#lastVector = vector;
     const claims: number[] = [];
-    for (const [time, replica, incarnation] of vector) {
-      const { index } = this.at(replica, incarnation);
-      while (claims.length <= index) claims.push(0);
-      claims[index] = Math.max(claims[index] as number, time);
+    for (const stamp of vector) {
+      let last: Position | undefined = { origin: this.issuerOf(stamp), time: stamp[0] };
+      for (; last !== undefined; last = last.origin.root) {
+        const { index } = last.origin;
+        while (claims.length <= index) claims.push(0);
+        claims[index] = Math.max(claims[index] as number, last.time);
+      }
     }
     while (claims.at(-1) === 0) claims.pop();
     const isSame = claims.length === this.#last.length && claims.every((time, i) => time === this.#last[i]);

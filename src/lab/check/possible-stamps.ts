@@ -54,7 +54,8 @@ export class PossibleStamps {
     this.order = recording.order;
     this.#recording = recording;
     const { origins, states, lifecycle } = recording;
-    const apart = new Set(origins.all.filter(isSetApart).map(({ replica }) => replica));
+    // A complete history shows the stamps of moved writes, so nothing has to be presumed about them.
+    const apart = new Set(recording.isComplete ? [] : origins.all.filter(isSetApart).map(({ replica }) => replica));
     this.#moving = new Set(origins.all.filter(({ replica }) => apart.has(quarantineIdOf(replica as ReplicaId))));
     this.#finals = states.filter(({ final }) => final);
     this.#intact = new Set(this.#finals.map(({ origin }) => origin.replica));

@@ -1,6 +1,6 @@
 import { countBefore } from '../../base/maps.js';
 import { describeWrite } from './describe.js';
-import type { LateWrites } from './late-writes.js';
+import type { Excuses } from './excuses.js';
 import { covers, type Origin, type StampedWrite } from './operation.js';
 import type { PossibleStamps } from './possible-stamps.js';
 import type { Recording } from './recording.js';
@@ -15,7 +15,7 @@ import { describeState, type State } from './state.js';
  * The check is incremental: it examines only writes that the incarnation's previous state did not cover, and writes
  * that have left the log since.
  */
-export function checkPrefix(recording: Recording, stamps: PossibleStamps, late: LateWrites, findings: Findings): void {
+export function checkPrefix(recording: Recording, stamps: PossibleStamps, excuses: Excuses, findings: Findings): void {
   const { origins, states } = recording;
   const runs = origins.all.map((origin) => {
     const stampedWrites = [...origins.writesOf(origin).values()].flat().filter(({ operation }) => operation !== null);
@@ -23,7 +23,7 @@ export function checkPrefix(recording: Recording, stamps: PossibleStamps, late: 
   });
   const previous = new Map<Origin, State>();
   for (const state of states) {
-    const check = new StateCheck(state, recording, stamps, late, findings);
+    const check = new StateCheck(state, recording, stamps, excuses, findings);
     const before = previous.get(state.origin) ?? null;
     for (const [index, run] of runs.entries()) {
       const known = before?.seen[index] ?? 0;
@@ -43,17 +43,17 @@ class StateCheck {
   readonly #state: State;
   readonly #recording: Recording;
   readonly #stamps: PossibleStamps;
-  readonly #late: LateWrites;
+  readonly #excuses: Excuses;
   readonly #findings: Findings;
   readonly #log: ReadonlySet<StampedWrite>;
   /** The log by key, built on first use. */
   #byKey: Map<string, StampedWrite[]> | null = null;
 
-  constructor(state: State, recording: Recording, stamps: PossibleStamps, late: LateWrites, findings: Findings) {
+  constructor(state: State, recording: Recording, stamps: PossibleStamps, excuses: Excuses, findings: Findings) {
     this.#state = state;
     this.#recording = recording;
     this.#stamps = stamps;
-    this.#late = late;
+    this.#excuses = excuses;
     this.#findings = findings;
     this.#log = new Set(state.log);
   }
@@ -63,8 +63,8 @@ class StateCheck {
     const { base, seen, at } = this.#state;
     if (stamped.time <= base || this.#log.has(stamped) || this.#isReplaced(stamped) || this.#mayHaveYielded(stamped))
       return;
-    if (this.#isReplacedByMoved(stamped) || this.#late.mayBeSkipped(stamped, seen, at)) return;
-    this.#findings.violated('prefix', () => {
+    const excuse = this.#isReplacedByMoved(stamped) ? 'presumed' : this.#excuses.ofMissing(stamped, seen, at);
+    this.#findings.judge('prefix', excuse, () => {
       return `${describeState(this.#state)} covers ${describeWrite(stamped)}, but holds neither it nor its replacement`;
     });
   }
@@ -110,7 +110,9 @@ class StateCheck {
     const { base } = this.#state;
     const { operation } = stamped;
     if (base === 0 || stamped.time - this.#recording.header.retryWindow >= base) return false;
-    return operation === null || operation.repeated || operation.accepted !== stamped;
+    return (
+      operation === null || operation.repeated || operation.accepted !== stamped || operation.stampedWrites.length > 1
+    );
   }
 
   #onKey(key: string): readonly StampedWrite[] {

@@ -1,11 +1,12 @@
 import { describeOperation, describeRead, describeWrite } from './describe.js';
+import type { Excuses } from './excuses.js';
 import { momentOf } from './expiry.js';
 import type { GuaranteeName } from './history.js';
-import type { Client, Operation, ReadStep } from './operation.js';
+import type { Claims, Client, Operation, ReadStep } from './operation.js';
 import { covers, type StampedWrite } from './operation.js';
 import type { PossibleStamps } from './possible-stamps.js';
 import type { Recording } from './recording.js';
-import type { Findings } from './report.js';
+import type { CheckName, Findings } from './report.js';
 
 /** The writes that a session's reads of one key must reflect. */
 interface Needs {
@@ -28,23 +29,30 @@ interface Needs {
  * value of it that the session read last. In the set form the read also comes from a replica that claims to hold that
  * write.
  */
-export function checkReadGuarantees({ clients }: Recording, stamps: PossibleStamps, findings: Findings): void {
+export function checkReadGuarantees(
+  { clients }: Recording,
+  stamps: PossibleStamps,
+  excuses: Excuses,
+  findings: Findings,
+): void {
   for (const client of clients.values()) {
     const { guarantees } = client;
     if (!guarantees.has('read-your-writes') && !guarantees.has('monotonic-reads')) continue;
-    new SessionCheck(client, stamps, findings).run();
+    new SessionCheck(client, stamps, excuses, findings).run();
   }
 }
 
 class SessionCheck {
   readonly #client: Client;
   readonly #stamps: PossibleStamps;
+  readonly #excuses: Excuses;
   readonly #findings: Findings;
   readonly #needs = new Map<string, Needs>();
   /** The latest expiry that was reported to the client. */
   #expired = 0;
 
-  constructor(client: Client, stamps: PossibleStamps, findings: Findings) {
+  constructor(client: Client, stamps: PossibleStamps, excuses: Excuses, findings: Findings) {
+    this.#excuses = excuses;
     this.#client = client;
     this.#stamps = stamps;
     this.#findings = findings;
@@ -65,7 +73,7 @@ class SessionCheck {
     const { after, accepted } = operation;
     // The first write after a corrected clock need not follow the session's reads.
     const isUnordered = after !== null && accepted !== null && this.#stamps.order(accepted, after) < 0;
-    if (isUnordered && this.#stamps.mayBeCorrected(after, accepted)) [needs.found, needs.sure] = [null, null];
+    if (isUnordered && this.#excuses.ofUnordered(after, accepted) !== null) [needs.found, needs.sure] = [null, null];
     if (operation.change !== null) {
       needs.changes.push(operation);
       return;
@@ -104,7 +112,8 @@ class SessionCheck {
       this.#findings.looked('read-your-writes');
       if (this.#isOlderThan(read, own)) {
         const wrote = `its client had written ${describeOperation(own)}`;
-        this.#findings.violated('read-your-writes', () => `${describeRead(read)}: ${wrote}`);
+        const excuse = this.#excuses.ofStale(own.stampedWrites, read.seen);
+        this.#findings.judge('read-your-writes', excuse, () => `${describeRead(read)}: ${wrote}`);
       }
       if (!isOwnReplaced) this.#checkHeld(read, own);
     }
@@ -112,15 +121,14 @@ class SessionCheck {
     this.#findings.looked('monotonic-reads');
     // A read-modify-write operation may lose its effect when a write arrives that is ordered before it.
     if (sure !== null && !isChange(sure) && this.#isOlderThanRead(read, sure)) {
-      this.#findings.violated('monotonic-reads', () => {
+      this.#findings.judge('monotonic-reads', this.#excuses.ofStale(stampsOf(sure), read.seen), () => {
         return `${describeRead(read)}: its client had read ${describeWrite(sure)}`;
       });
     }
     if (read.seen === null || isFoundReplaced) return;
     this.#findings.looked('monotonic-reads-set');
-    const isHeld = this.#holds(read.seen, found.operation ?? { stampedWrites: [found] });
-    if (isHeld || found.candidates.length > 0) return;
-    this.#findings.violated('monotonic-reads-set', () => {
+    if (found.candidates.length > 0) return;
+    this.#checkCovered('monotonic-reads-set', read.seen, stampsOf(found), () => {
       return `${describeRead(read)}: the replica does not claim ${describeWrite(found)}, which its client had read`;
     });
   }
@@ -141,9 +149,9 @@ class SessionCheck {
   #checkHeld(read: ReadStep, own: Operation): void {
     if (read.seen === null) return;
     this.#findings.looked('read-your-writes-set');
-    if (this.#holds(read.seen, own)) return;
-    const lacks = `the replica does not claim ${describeOperation(own)}, which its client had written`;
-    this.#findings.violated('read-your-writes-set', () => `${describeRead(read)}: ${lacks}`);
+    this.#checkCovered('read-your-writes-set', read.seen, own.stampedWrites, () => {
+      return `${describeRead(read)}: the replica does not claim ${describeOperation(own)}, which its client had written`;
+    });
   }
 
   #isOlderThan(read: ReadStep, own: Operation): boolean {
@@ -156,8 +164,10 @@ class SessionCheck {
     return !this.#stamps.mayWriteBeGone(found, momentOf(read));
   }
 
-  #holds(seen: readonly number[], { stampedWrites }: Pick<Operation, 'stampedWrites'>): boolean {
-    return stampedWrites.some((stamped) => covers(seen, stamped) || this.#stamps.mayBeMoved(stamped.origin));
+  #checkCovered(check: CheckName, seen: Claims, stamps: readonly StampedWrite[], message: () => string): void {
+    if (stamps.some((stamped) => covers(seen, stamped))) return;
+    const excuse = stamps.map((stamped) => this.#excuses.ofUncovered(stamped, seen)).find((it) => it !== null);
+    this.#findings.judge(check, excuse ?? null, message);
   }
 
   #asks(guarantee: GuaranteeName): boolean {
@@ -172,6 +182,10 @@ class SessionCheck {
     }
     return needs;
   }
+}
+
+function stampsOf(stamped: StampedWrite): readonly StampedWrite[] {
+  return stamped.operation?.stampedWrites ?? [stamped];
 }
 
 /** True if a single write may have set the value, whatever the key held before. */

@@ -3,6 +3,7 @@ import type { DeviceEvent } from './device/events.js';
 import { restoreGivenStamps } from './given-stamps.js';
 import type { GroupHistoryEvent } from './group/events.js';
 import type {
+  AcceptEvent,
   Header,
   HistoryEvent,
   LifeEvent,
@@ -13,6 +14,7 @@ import type {
   StateEvent,
   WriteEvent,
 } from './history.js';
+import { Incidents } from './incidents.js';
 import type { Merges } from './merge.js';
 import {
   areOneBatch,
@@ -21,6 +23,7 @@ import {
   mayBeWritten,
   nameStamp,
   type Operation,
+  type Position,
   type StampedWrite,
   type WriteOrder,
   writeOrder,
@@ -52,6 +55,7 @@ export class Recording {
   readonly merges: Merges;
   readonly order: WriteOrder;
   readonly origins = new Origins();
+  readonly incidents = new Incidents(this.origins);
   readonly clients = new Map<string, Client>();
   readonly keys = new Map<string, KeyRecord>();
   readonly operations: Operation[] = [];
@@ -61,6 +65,8 @@ export class Recording {
   /** The operations on the tree and the keys of a group. */
   readonly ofGroup: GroupHistoryEvent[] = [];
   readonly ofDevices: DeviceEvent[] = [];
+  /** By the name of a device's write, its stamps and the times of their acceptance. */
+  readonly acceptances = new Map<string, (Position & { readonly at: number })[]>();
   reads = 0;
   writes = 0;
   readonly #findings: Findings;
@@ -86,6 +92,11 @@ export class Recording {
     this.#findings = findings;
   }
 
+  /** True if the history shows every stamp of every operation, and every event that may excuse a violation. */
+  get isComplete(): boolean {
+    return this.header.complete === true;
+  }
+
   /** Adds the next event, in the order of the history. */
   take(event: HistoryEvent): void {
     switch (event.type) {
@@ -108,6 +119,24 @@ export class Recording {
         this.origins.at(event.replica, event.incarnation);
         this.lifecycle.push(event);
         break;
+      case 'accept':
+        this.#takeAcceptance(event);
+        break;
+      case 'move':
+        for (const write of event.writes) this.#logged(write);
+        this.incidents.take(event);
+        break;
+      case 'compaction':
+      case 'gap':
+      case 'loss':
+        this.incidents.take(event);
+        break;
+      case 'revert':
+        this.origins.revert(event.last);
+        break;
+      case 'fork':
+        this.origins.rename(event.from, event.to);
+        break;
       case 'groupChange':
       case 'groupRead':
         if (event.type === 'groupChange') this.writes += 1;
@@ -124,6 +153,12 @@ export class Recording {
         if (event.type === 'deviceView') this.reads += 1;
         this.ofDevices.push(event);
     }
+  }
+
+  #takeAcceptance({ at, stamp, writes, write }: AcceptEvent): void {
+    const position = this.origins.issue(stamp);
+    for (const part of writes) this.#logged(part);
+    if (write !== undefined) this.acceptances.set(write, [...(this.acceptances.get(write) ?? []), { ...position, at }]);
   }
 
   #takeWrite(event: WriteEvent): void {
@@ -148,7 +183,7 @@ export class Recording {
       }
     } else if (mayBeWritten(event.outcome) && operation.outcome !== 'accepted') operation.outcome = event.outcome;
     this.#lastTimes.set(client, Math.max(last, clientTime));
-    operation.repeated ||= !isFirst || event.repeated === true;
+    operation.repeated ||= !this.isComplete && (!isFirst || event.repeated === true);
     let accepted: StampedWrite | null = null;
     if (event.outcome === 'accepted' && event.stamp !== undefined) {
       accepted = this.#recordWrite(event.stamp, { key, value, change });
@@ -358,9 +393,10 @@ export class Recording {
   }
 
   /** Returns the write with a stamp, creating it if necessary. `value` is undefined if it is not known. */
-  #at([time, replica, incarnation]: Stamp, key: string, value: string | null | undefined): StampedWrite {
+  #at(stamp: Stamp, key: string, value: string | null | undefined): StampedWrite {
     this.#findings.looked('stamps');
-    const origin = this.origins.at(replica, incarnation);
+    const [time] = stamp;
+    const origin = this.origins.issuerOf(stamp);
     const stampedWrites = this.origins.writesOf(origin);
     const same = stampedWrites.get(time) ?? [];
     let stamped = same.find((other) => other.key === key);
@@ -449,7 +485,7 @@ export class Recording {
       for (const stampedWrites of this.origins.writesOf(origin).values())
         if (stampedWrites.length > 1) this.#areOneBatch(stampedWrites);
     }
-    restoreGivenStamps(this, this.#resubmitted);
+    if (!this.isComplete) restoreGivenStamps(this, this.#resubmitted);
   }
 
   /** Checks that several keys under one stamp belong to one batch, as far as their operations are known. */

@@ -40,6 +40,19 @@ export const DEVICE_CHECKS = [
 
 export type CheckName = (typeof CHECKS | typeof DEVICE_CHECKS)[number];
 
+/** The documented limits that can excuse a violation. docs/reference/guarantees.md names the writes that each touches. */
+export type Excuse =
+  | 'late-write'
+  | 'late-retry'
+  | 'dropped-tombstone'
+  | 'gap'
+  | 'moved'
+  | 'lost-disk'
+  | 'reverted-disk'
+  | 'given-up'
+  | 'copied-device'
+  | 'presumed';
+
 export interface Violation {
   readonly check: CheckName;
   /** Describes the violation, with the events concerned. */
@@ -51,6 +64,8 @@ export interface CheckSummary {
   /** The number of operations, pairs or states that were checked. If it is 0, the check proves nothing. */
   readonly looked: number;
   readonly violations: number;
+  /** The number of further cases that a documented limit excused. */
+  readonly excused: number;
 }
 
 export interface CheckReport {
@@ -62,6 +77,8 @@ export interface CheckReport {
   readonly checks: readonly CheckSummary[];
   /** The first violations of each check, up to `VIOLATIONS_KEPT`. */
   readonly violations: readonly Violation[];
+  /** The excused cases of all checks, counted by cause. */
+  readonly excuses: Readonly<Partial<Record<Excuse, number>>>;
   /** The clients without a session line. No session guarantee was checked for them. */
   readonly withoutSession: readonly string[];
 }
@@ -73,7 +90,9 @@ export const VIOLATIONS_KEPT = 20;
 export class Findings {
   readonly #checked = new Map<CheckName, number>();
   readonly #found = new Map<CheckName, number>();
+  readonly #excused = new Map<CheckName, number>();
   readonly #violations: Violation[] = [];
+  readonly excuses: Partial<Record<Excuse, number>> = {};
 
   looked(check: CheckName, count = 1): void {
     this.#checked.set(check, (this.#checked.get(check) ?? 0) + count);
@@ -83,6 +102,17 @@ export class Findings {
     const found = (this.#found.get(check) ?? 0) + 1;
     this.#found.set(check, found);
     if (found <= VIOLATIONS_KEPT) this.#violations.push({ check, message: message() });
+  }
+
+  /** Counts a case as excused, or as a violation if it has no excuse. */
+  judge(check: CheckName, excuse: Excuse | null, message: () => string): void {
+    if (excuse === null) this.violated(check, message);
+    else this.excused(check, excuse);
+  }
+
+  excused(check: CheckName, excuse: Excuse): void {
+    this.#excused.set(check, (this.#excused.get(check) ?? 0) + 1);
+    this.excuses[excuse] = (this.excuses[excuse] ?? 0) + 1;
   }
 
   get violations(): readonly Violation[] {
@@ -95,6 +125,7 @@ export class Findings {
       check,
       looked: this.#checked.get(check) ?? 0,
       violations: this.#found.get(check) ?? 0,
+      excused: this.#excused.get(check) ?? 0,
     }));
   }
 }

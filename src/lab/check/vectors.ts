@@ -1,8 +1,8 @@
 import { countBefore } from '../../base/maps.js';
 import { describeRead } from './describe.js';
+import type { Excuses } from './excuses.js';
 import type { ReadStep } from './operation.js';
 import { type Claims, nameOrigin, type Origin } from './operation.js';
-import type { PossibleStamps } from './possible-stamps.js';
 import type { Recording } from './recording.js';
 import type { Findings } from './report.js';
 import { describeState, type State } from './state.js';
@@ -18,13 +18,13 @@ interface Acknowledged {
  * below a write that it acknowledged to a client, and not in the vector that comes with a read. Writes that a lost disk
  * held are excepted, and so are writes that were moved to another origin.
  */
-export function checkVectors(recording: Recording, stamps: PossibleStamps, findings: Findings): void {
-  new VectorCheck(recording, stamps, findings).run();
+export function checkVectors(recording: Recording, excuses: Excuses, findings: Findings): void {
+  new VectorCheck(recording, excuses, findings).run();
 }
 
 class VectorCheck {
   readonly #recording: Recording;
-  readonly #stamps: PossibleStamps;
+  readonly #excuses: Excuses;
   readonly #findings: Findings;
   /** The states of each replica, by time. */
   readonly #states = new Map<string, State[]>();
@@ -33,8 +33,8 @@ class VectorCheck {
   /** The starts of each replica's process, and the incarnation of each. */
   readonly #starts = new Map<string, { readonly at: number; readonly origin: Origin }[]>();
 
-  constructor(recording: Recording, stamps: PossibleStamps, findings: Findings) {
-    this.#stamps = stamps;
+  constructor(recording: Recording, excuses: Excuses, findings: Findings) {
+    this.#excuses = excuses;
     this.#recording = recording;
     this.#findings = findings;
     for (const state of recording.states) push(this.#states, state.origin.replica, state);
@@ -73,8 +73,8 @@ class VectorCheck {
     if (last === undefined || this.#isLost(origin, Number.NEGATIVE_INFINITY, at)) return;
     this.#findings.looked('vectors');
     const claimed = seen[origin.index] ?? 0;
-    if (claimed >= last.time || this.#stamps.mayBeMoved(origin)) return;
-    this.#findings.violated('vectors', () => {
+    if (claimed >= last.time) return;
+    this.#findings.judge('vectors', this.#excuses.ofShrinking(origin.index, claimed), () => {
       return `${describeState(state)} claims its own writes up to ${claimed}, and it had acknowledged one at ${last.time}`;
     });
   }
@@ -100,10 +100,11 @@ class VectorCheck {
 
   #compare(seen: Claims, before: State, describe: () => string): void {
     this.#findings.looked('vectors');
-    const mayShrink = (at: number): boolean => this.#stamps.mayBeMoved(this.#recording.origins.all[at] as Origin);
-    const index = before.seen.findIndex((time, at) => time > (seen[at] ?? 0) && !mayShrink(at));
-    if (index < 0) return;
-    this.#findings.violated('vectors', () => {
+    const shrunk = [...before.seen.keys()].filter((at) => (before.seen[at] as number) > (seen[at] ?? 0));
+    const excuseOf = (at: number) => this.#excuses.ofShrinking(at, seen[at] ?? 0);
+    const index = shrunk.find((at) => excuseOf(at) === null) ?? shrunk[0];
+    if (index === undefined) return;
+    this.#findings.judge('vectors', excuseOf(index), () => {
       const name = nameOrigin(this.#recording.origins.all[index] as Origin);
       const [was, is] = [before.seen[index], seen[index] ?? 0];
       return `${describe()} claims ${name} up to ${is}, and ${describeState(before)} up to ${was}`;

@@ -1,5 +1,6 @@
 import { countBefore } from '../../base/maps.js';
 import { describeWrite } from './describe.js';
+import type { Excuses } from './excuses.js';
 import {
   areOneBatch,
   type Client,
@@ -31,20 +32,26 @@ interface Need {
  * asked for them. A write is ordered after everything that its session had read (written) before. In the set form, a
  * replica that claims the write also claims those earlier writes.
  */
-export function checkWriteGuarantees(recording: Recording, stamps: PossibleStamps, findings: Findings): void {
-  checkGuarantee('writes-follow-reads', recording, stamps, findings);
-  checkGuarantee('monotonic-writes', recording, stamps, findings);
+export function checkWriteGuarantees(
+  recording: Recording,
+  stamps: PossibleStamps,
+  excuses: Excuses,
+  findings: Findings,
+): void {
+  checkGuarantee('writes-follow-reads', recording, stamps, excuses, findings);
+  checkGuarantee('monotonic-writes', recording, stamps, excuses, findings);
 }
 
 function checkGuarantee(
   guarantee: WriteGuarantee,
   recording: Recording,
   stamps: PossibleStamps,
+  excuses: Excuses,
   findings: Findings,
 ): void {
   const needs = new Map<number, Map<number, Need[]>>();
   const sessions = [...recording.clients.values()].filter(({ guarantees }) => guarantees.has(guarantee));
-  for (const client of sessions) collect(client, guarantee, stamps, findings, needs);
+  for (const client of sessions) collect(client, guarantee, stamps, excuses, findings, needs);
   for (const byNeeded of needs.values()) for (const list of byNeeded.values()) keepHighest(list);
   const check: CheckName = `${guarantee}-set`;
   for (const state of recording.states) {
@@ -54,8 +61,8 @@ function checkGuarantee(
         const last = list[countBefore(list.length, (at) => (list[at] as Need).time <= claimed) - 1];
         if (last === undefined) continue;
         findings.looked(check);
-        if (covers(state.seen, last.needed) || stamps.mayBeMoved(last.needed.origin)) continue;
-        findings.violated(check, () => {
+        if (covers(state.seen, last.needed)) continue;
+        findings.judge(check, excuses.ofUncovered(last.needed, null), () => {
           const knew = `its session had ${guarantee === 'monotonic-writes' ? 'written' : 'read'} ${describeWrite(last.needed)}`;
           return `${describeState(state)} claims ${describeWrite(last.write)}, and not what ${knew}`;
         });
@@ -69,6 +76,7 @@ function collect(
   client: Client,
   guarantee: WriteGuarantee,
   stamps: PossibleStamps,
+  excuses: Excuses,
   findings: Findings,
   needs: Map<number, Map<number, Need[]>>,
 ): void {
@@ -96,7 +104,7 @@ function collect(
     }
     if (step.isFirst) {
       for (const write of firstPlaces(step.operation)) {
-        if (last !== null && !stamps.mayBeCorrected(last, write)) compare(write, last, guarantee, order, findings);
+        if (last !== null) compare(write, last, guarantee, order, excuses, findings);
         const before = noted.get(write.origin.index) ?? new Map<number, Need>();
         noted.set(write.origin.index, before);
         for (const [index, needed] of known) {
@@ -122,11 +130,12 @@ function compare(
   last: StampedWrite,
   guarantee: WriteGuarantee,
   order: WriteOrder,
+  excuses: Excuses,
   findings: Findings,
 ): void {
   findings.looked(guarantee);
   if (order(last, write) < 0) return;
-  findings.violated(guarantee, () => {
+  findings.judge(guarantee, excuses.ofUnordered(last, write), () => {
     const knew = guarantee === 'monotonic-writes' ? 'written' : 'read';
     return `${describeWrite(write)} is not ordered after what its session had ${knew}: ${describeWrite(last)}`;
   });

@@ -1,9 +1,8 @@
-import { MARK_KEYS } from '../../base/device-id.js';
 import { assert } from '../../base/outcome.js';
 import type { StateEvent } from '../check/history.js';
-import { DEVICE_KEYS } from './device/actions.js';
 import { loggedOf, shownOf, stampOf, vectorOf } from './observe.js';
 import type { SimMachine } from './sim-machine.js';
+import { isDeviceKey } from './witness.js';
 
 /**
  * Returns everything that the machine's replica shows. Null if the replica does not run, if it shows compacted writes
@@ -14,8 +13,7 @@ export function stateOf(machine: SimMachine, at: number, final: boolean, hasDevi
   if (replica === null || replica.isBehind || replica.isJoining || !machine.isSettled) return null;
   const asOf = replica.reading(wallMs);
   // The checks of devices judge their keys.
-  const isShown = ({ key }: { readonly key: string }): boolean =>
-    !hasDevices || !(key.startsWith(DEVICE_KEYS) || key.startsWith(MARK_KEYS));
+  const isShown = ({ key }: { readonly key: string }): boolean => !hasDevices || !isDeviceKey(key);
   const store = [...replica.reader.entries(null, wallMs)].filter(isShown).map(({ key, value }) => {
     const reply = replica.read({ key, needs: null }, wallMs);
     assert(reply.kind === 'found', 'a listed key can be read');

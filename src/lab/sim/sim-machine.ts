@@ -30,6 +30,7 @@ import { type SimProcess, wallClockAt } from './process.js';
 import type { ReplicaHost, ReplicaNetwork, ReplicaService, SimConnection } from './replica-calls.js';
 import type { SimLimits } from './small-limits.js';
 import type { SimDatabases } from './sqlite/sim-databases.js';
+import { Witness, type WitnessParts } from './witness.js';
 
 export const GROUP_NAME = 'simulated';
 
@@ -50,6 +51,7 @@ export interface SimMachineParts {
   readonly maxDriftMs: number | null;
   readonly limits: SimLimits;
   readonly checksum: (bytes: Uint8Array) => number;
+  readonly witness: WitnessParts;
   /** The falsified batches, each with a description. */
   readonly lies: WeakMap<object, string>;
   /** Returns the machines to which this one must be linked. */
@@ -75,6 +77,7 @@ export interface SimMachineParts {
 /** The content of a data directory. */
 interface OwnData {
   readonly disk: SimDisk;
+  readonly witness: Witness;
   readonly groupDisk: SimGroupDisk;
   readonly incarnation: number;
   readonly lastLife: number;
@@ -117,11 +120,13 @@ export class SimMachine {
   /** Its own data directory, while it runs on another one; else null. */
   #aside: OwnData | null = null;
   /** The copy of the data directory that `keepBackup` made; null if there is none. */
-  backup: { readonly disk: SimDisk; readonly groupDisk: SimGroupDisk; readonly incarnation: number } | null = null;
+  backup: Pick<OwnData, 'disk' | 'witness' | 'groupDisk' | 'incarnation' | 'lastLife'> | null = null;
   readonly #parts: SimMachineParts;
   readonly #isClone: boolean;
   #isTwin = false;
   #disk: SimDisk;
+  /** The witness of that disk. */
+  witness: Witness;
   /** The group's part of the data directory. */
   #groupDisk: SimGroupDisk;
   /** True if that part is a copy of an earlier state. */
@@ -148,6 +153,7 @@ export class SimMachine {
     host.skewMs = original?.host.skewMs ?? 0;
     this.#lastLife = original === undefined ? 0 : original.#lastLife;
     this.#disk = original === undefined ? this.#newDisk() : original.#disk.copy(parts.seed);
+    this.witness = original?.witness.copy() ?? new Witness(parts.witness);
     this.#groupDisk = this.#newGroupDisk();
   }
 
@@ -313,6 +319,7 @@ export class SimMachine {
   wipe(): void {
     if (this.#parts.mayLoseGroup(this)) this.#groupDisk = this.#newGroupDisk();
     this.#disk = this.#newDisk();
+    this.witness = new Witness(this.#parts.witness);
     this.#links = NO_LINKS;
     this.takeIncarnation();
     this.isCopied = false;
@@ -320,7 +327,8 @@ export class SimMachine {
 
   keepBackup(): void {
     const groupDisk = this.#newGroupDisk(this.#groupDisk);
-    this.backup = { disk: this.#disk.copy(this.#diskSeed()), groupDisk, incarnation: this.incarnation };
+    const [disk, witness] = [this.#disk.copy(this.#diskSeed()), this.witness.copy()];
+    this.backup = { disk, witness, groupDisk, incarnation: this.incarnation, lastLife: this.#lastLife };
   }
 
   /**
@@ -329,6 +337,7 @@ export class SimMachine {
   restore(): boolean {
     if (this.backup === null) return false;
     this.#disk = this.backup.disk.copy(this.#diskSeed());
+    this.witness = this.backup.witness.copy();
     if (this.#parts.mayLoseGroup(this)) {
       this.#groupDisk = this.#newGroupDisk(this.backup.groupDisk);
       this.#isGroupCopied = true;
@@ -356,6 +365,7 @@ export class SimMachine {
     const { isCopied, incarnation } = this;
     this.#aside = {
       disk: this.#disk,
+      witness: this.witness,
       groupDisk: this.#groupDisk,
       incarnation,
       lastLife: this.#lastLife,
@@ -363,6 +373,7 @@ export class SimMachine {
       links: this.#links,
     };
     this.#disk = this.#newDisk();
+    this.witness = new Witness(this.#parts.witness);
     this.#groupDisk = this.#newGroupDisk();
     this.#links = NO_LINKS;
     this.#lastLife = 0;
@@ -385,7 +396,8 @@ export class SimMachine {
   /** Restores the machine's own data directory. Call it only while the process is down. */
   putBack(): void {
     if (this.#aside === null) return;
-    const { disk, groupDisk, incarnation, lastLife, isCopied, links } = this.#aside;
+    const { disk, witness, groupDisk, incarnation, lastLife, isCopied, links } = this.#aside;
+    this.witness = witness;
     this.#groupDisk = groupDisk;
     this.#aside = null;
     this.#disk = disk;
@@ -449,7 +461,10 @@ export class SimMachine {
         return;
       }
     }
-    if (!this.#disk.isDown && !this.#groupDisk.directory.isDown) return;
+    if (!this.#disk.isDown && !this.#groupDisk.directory.isDown) {
+      if (this.#replica !== null && this.isSettled) this.witness.flushed(this.#replica);
+      return;
+    }
     this.end('power');
     this.#parts.onDeath(this);
   }
@@ -526,7 +541,9 @@ export class SimMachine {
     return group;
   }
 
-  #openReplica(config: Pick<ReplicaConfig<KvOperation, Uint8Array>, 'terms' | 'storage' | 'life' | 'peers'>): Core {
+  #openReplica(
+    config: Pick<ReplicaConfig<KvOperation, Uint8Array>, 'terms' | 'life' | 'peers'> & Pick<RunningParts, 'storage'>,
+  ): Core {
     const { maxDriftMs, stateMachine: machine, limits } = this.#parts;
     const replica: Core = new Replica({
       ...config,
@@ -536,6 +553,7 @@ export class SimMachine {
       limits: limits.core,
       steady: () => this.#parts.network.scheduler.now,
     });
+    this.witness.watch(replica, config.storage);
     this.#checkByzantineBatches(replica);
     this.#replica = replica;
     this.#shown = null;

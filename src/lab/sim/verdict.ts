@@ -34,6 +34,9 @@ export interface Verdict {
   readonly faults: Counts;
   /** The number of items that each check examined. */
   readonly checked: Counts;
+  /** The number of these that a documented limit excused, by check and by cause. */
+  readonly excused: Counts;
+  readonly excuses: Counts;
   /** One for each check that found any. */
   readonly violations: readonly Violation[];
 }
@@ -53,7 +56,16 @@ export interface CheckPorts {
 /** Runs a plan to its end and checks the result. */
 export type PlanChecker = (plan: Plan, ports: CheckPorts) => Verdict;
 
-const CRASHED = { hash: '-', virtualMs: 0, rounds: null, operations: {}, faults: {}, checked: {} };
+const CRASHED = {
+  hash: '-',
+  virtualMs: 0,
+  rounds: null,
+  operations: {},
+  faults: {},
+  checked: {},
+  excused: {},
+  excuses: {},
+};
 
 export const checkPlan: PlanChecker = (plan, ports) => {
   const { checksum, procedures = new DeterminismChecker(), onHistory, onMinute, onRan, makeDatabases } = ports;
@@ -61,6 +73,8 @@ export const checkPlan: PlanChecker = (plan, ports) => {
   const header: Header = {
     type: 'history',
     version: 1,
+    complete: true,
+    trailBytesMax: 0,
     tieBreak: plan.tieBreak,
     retryWindow: acceptTimeSpan(plan.clock, plan.retryWindowMs),
     ...(tombstonesMax === undefined ? {} : { tombstonesMax }),
@@ -92,6 +106,8 @@ export const checkPlan: PlanChecker = (plan, ports) => {
     operations: { ...run.operations },
     faults: Object.fromEntries(run.faults),
     checked: Object.fromEntries(report.checks.map(({ check, looked }) => [check, looked])),
+    excused: Object.fromEntries(report.checks.map(({ check, excused }) => [check, excused])),
+    excuses: report.excuses,
     violations: violationsIn(run, report),
   };
 };

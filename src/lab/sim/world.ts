@@ -5,7 +5,7 @@ import { type ClusterTerms, PROTOCOL_VERSION } from '../../kv/core/messages/mess
 import { DEFAULT_SETTINGS, type DriverSettings } from '../../kv/driver/settings.js';
 import { kvMachineWith } from '../../kv/machine/kv.js';
 import type { Procedures } from '../../kv/machine/procedures.js';
-import type { HistoryEvent, LifeEvent } from '../check/history.js';
+import type { HistoryEvent, LifeEvent, LossEvent } from '../check/history.js';
 import type { Action } from './actions.js';
 import { isDeviceAction } from './device/actions.js';
 import { Fleet } from './device/fleet.js';
@@ -138,7 +138,7 @@ export class World {
       case 'join':
         if (this.machines.has(action.replica)) return;
         this.recorder.fault('join');
-        this.#recordLifecycle(this.#join(action.replica), 'absent');
+        this.#join(action.replica);
         for (const client of this.clients.values()) client.relink();
         break;
       case 'meet':
@@ -176,6 +176,7 @@ export class World {
   /** Records that the machine's data is lost, or is about to be. */
   lose(machine: SimMachine): void {
     this.losers.add(machine.id);
+    machine.witness.release();
     this.#recordLifecycle(machine, 'lost');
   }
 
@@ -199,6 +200,7 @@ export class World {
     this.#groupObserver.end();
     for (const machine of this.machines.values()) {
       for (let left = 1_000; left > 0 && !machine.isSettled; left--) this.scheduler.runUntil(this.scheduler.now + 1);
+      machine.witness.release();
       const state = stateOf(machine, this.scheduler.now, true, this.fleet !== null);
       if (state !== null) this.recorder.history(state);
     }
@@ -225,12 +227,6 @@ export class World {
     this.recorder.fault('meet');
     this.machines.get(a)?.linkTo(this.network.host(b));
     this.machines.get(b)?.linkTo(this.network.host(a));
-    this.#noteAbsences();
-  }
-
-  /** Records that any replica may compact without any other. */
-  #noteAbsences(): void {
-    for (const machine of this.machines.values()) this.#recordLifecycle(machine, 'absent');
   }
 
   #isLinked(a: string, b: string): boolean {
@@ -239,6 +235,7 @@ export class World {
   }
 
   #partsOf(id: string): SimMachineParts {
+    const hasDevices = (this.#plan.devices ?? []).length > 0;
     return {
       id: id as ReplicaId,
       seed: this.#random.below(1_000_000_000),
@@ -250,6 +247,7 @@ export class World {
       limits: SIM_LIMITS[this.#plan.limits],
       checksum: this.#ports.checksum,
       stateMachine: kvMachineWith(this.#ports.procedures),
+      witness: { recorder: this.recorder, nameOf: hasDevices ? (batch) => this.fleet?.nameOf(batch) : null },
       lies: this.#lies,
       peers: () => this.peersOf(id),
       links: () => this.#linksOf(id),
@@ -364,7 +362,6 @@ export class World {
         return;
       case 'horizon':
         recorder.fault('horizon');
-        this.#noteAbsences();
         return machine.ask(() => machine.replica?.setHorizon(action.ms, machine.wallMs));
       case 'version':
         machine.protocol = action.protocol;
@@ -378,6 +375,7 @@ export class World {
   #misstart(machine: SimMachine, forMs: number): void {
     this.recorder.fault('misstart');
     this.end(machine, 'kill');
+    this.#recordLoss(machine, 'superseded');
     machine.setAside();
     this.start(machine);
     this.scheduler.after(forMs, () => this.startOnOwn(machine));
@@ -388,6 +386,7 @@ export class World {
     if (!machine.isAside) return;
     this.end(machine, 'kill');
     this.losers.add(machine.origin);
+    machine.witness.release();
     this.#recordLifecycle(machine, 'lost');
     machine.putBack();
     this.start(machine);
@@ -411,6 +410,7 @@ export class World {
         this.recorder.fault('retire');
         const { now } = this.scheduler;
         this.recorder.history({ type: 'life', at: now, replica: id, incarnation, event: 'retired' });
+        this.#recordLoss(retired, 'retired', incarnation);
       }),
     );
   }
@@ -430,6 +430,7 @@ export class World {
     if (kind === 'twin') double.becomeTwin();
     if (double.start() !== null) return;
     this.recorder.fault(kind);
+    if (kind === 'twin') this.#recordLoss(original, 'superseded');
     this.#doubles.add(double);
     this.scheduler.after(forMs, () => {
       if (this.#doubles.delete(double)) double.end('kill');
@@ -497,11 +498,17 @@ export class World {
     });
   }
 
-  #recordLifecycle({ id, incarnation, diskName }: SimMachine, event: LifeEvent['event']): void {
-    const { now } = this.scheduler;
+  #recordLifecycle(machine: SimMachine, event: LifeEvent['event']): void {
+    const [{ id, incarnation, diskName }, { now }] = [machine, this.scheduler];
     this.recorder.event(200, 0, now);
     const disk = diskName === null ? {} : { disk: diskName };
     this.recorder.history({ type: 'life', at: now, replica: id, incarnation, event, ...disk });
+    if (event === 'lost') this.#recordLoss(machine, event);
+  }
+
+  #recordLoss(machine: SimMachine, cause: LossEvent['cause'], incarnation = machine.incarnation): void {
+    const kept = [...this.machines.values()].filter((it) => it !== machine).map(({ witness }) => witness.durable);
+    this.recorder.history({ type: 'loss', at: this.scheduler.now, replica: machine.id, incarnation, cause, kept });
   }
 }
 

@@ -1,9 +1,12 @@
 import { expect } from 'vitest';
 import { Procedures } from '../../../src/kv/machine/procedures.js';
 import { checkHistory } from '../../../src/lab/check/check.js';
+import type { DeviceEvent } from '../../../src/lab/check/device/events.js';
 import type {
   GuaranteeName,
+  Header,
   HistoryEvent,
+  InnerEvent,
   LoggedWrite,
   ReadEvent,
   Stamp,
@@ -11,6 +14,7 @@ import type {
   Vector,
   WriteEvent,
 } from '../../../src/lab/check/history.js';
+import { formatLine, parseHistory } from '../../../src/lab/check/json-lines.js';
 import type { CheckName } from '../../../src/lab/check/report.js';
 import { mergesOf } from '../../../src/lab/sim/merging.js';
 
@@ -22,6 +26,10 @@ export const ALL: readonly GuaranteeName[] = [
 ];
 
 export const MERGES = mergesOf(new Procedures());
+
+const INNER = ['accept', 'compaction', 'gap', 'move', 'loss', 'revert', 'fork'];
+
+type Timeless<Event> = Event extends unknown ? Omit<Event, 'at'> : never;
 
 /** Small explicit histories: each call is the next event, a millisecond later. */
 export class Story {
@@ -101,10 +109,31 @@ export class Story {
     return this;
   }
 
-  /** The checks that it breaks. */
+  /** Adds an event, or several, that only a complete history has. */
+  inner(...events: readonly Timeless<InnerEvent>[]): this {
+    for (const event of events) this.events.push({ ...event, at: this.#span().begin } as InnerEvent);
+    return this;
+  }
+
+  device(...events: readonly Timeless<DeviceEvent>[]): this {
+    for (const event of events) this.events.push({ ...event, at: this.#span().begin } as DeviceEvent);
+    return this;
+  }
+
+  /** The checks that it breaks as a complete history, followed by the causes that excuse something in it. */
+  judged(limits: Partial<Header> = {}): string[] {
+    const header = { type: 'history', version: 1, complete: true, tieBreak: 'higher', retryWindow: 1_000 } as const;
+    const lines = [{ ...header, ...limits }, ...this.events].map(formatLine);
+    const { checks, excuses } = checkHistory(parseHistory(lines), MERGES);
+    const broken = checks.filter(({ violations }) => violations > 0).map(({ check }) => check);
+    return [...broken, ...Object.keys(excuses).map((cause) => `excused: ${cause}`)];
+  }
+
+  /** The checks that it breaks if its observer saw nothing inside the replicas. */
   broken(retryWindow = 1_000, tieBreak: 'higher' | 'lower' = 'higher'): CheckName[] {
     const header = { type: 'history', version: 1, tieBreak, retryWindow } as const;
-    const report = checkHistory({ header, events: this.events }, MERGES);
+    const events = this.events.filter(({ type }) => !INNER.includes(type));
+    const report = checkHistory({ header, events }, MERGES);
     expect(new Set(report.violations.map(({ check }) => check)).size).toBe(
       report.checks.filter(({ violations }) => violations > 0).length,
     );

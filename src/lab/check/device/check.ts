@@ -1,18 +1,13 @@
-import type { Header, LifeEvent } from '../history.js';
+import type { Recording } from '../recording.js';
 import type { Findings } from '../report.js';
-import type { DeviceEvent } from './events.js';
+import { PresumedDeviceExcuses, RecordedDeviceExcuses } from './excuses.js';
 import { checkOutcomes } from './outcomes.js';
 import { DeviceRecord, isUnder } from './record.js';
 import { checkViews } from './views.js';
 
 /** Checks what devices were sent, what they showed, and what became of their writes. It judges by values alone. */
-export function checkDevices(
-  events: readonly DeviceEvent[],
-  lifecycle: readonly LifeEvent[],
-  { tombstonesMax }: Header,
-  findings: Findings,
-): void {
-  for (const event of events) {
+export function checkDevices(recording: Recording, findings: Findings): void {
+  for (const event of recording.ofDevices) {
     if (event.type !== 'deviceMessage' || event.keys === undefined) continue;
     const { at, device, replica, allowed, keys } = event;
     findings.looked('device-permissions', keys.length);
@@ -23,7 +18,10 @@ export function checkDevices(
       () => `${replica} sent ${key} to ${device} at ${at} ms, which may not read it`,
     );
   }
-  const record = new DeviceRecord(events, lifecycle, tombstonesMax);
-  checkViews(record, findings);
-  checkOutcomes(record, findings);
+  const record = new DeviceRecord(recording.ofDevices);
+  const excuses = recording.isComplete
+    ? new RecordedDeviceExcuses(recording, record)
+    : new PresumedDeviceExcuses(recording);
+  checkViews(record, excuses, findings);
+  checkOutcomes(record, excuses, findings);
 }

@@ -1,16 +1,17 @@
-import type { Findings } from '../report.js';
+import type { Excuse, Findings } from '../report.js';
 import type { DeviceStoreEvent } from './events.js';
+import type { DeviceExcuses } from './excuses.js';
 import { type DeviceRecord, describeWrite, isUnder, type RecordedWrite } from './record.js';
 
 /** The error of a device's estimate of the server's clock: half of the longest round trip, with a margin. */
 const ESTIMATE_ERROR_MS = 30_000;
 
 /** Checks the final values against the fate that each write was promised. */
-export function checkOutcomes(record: DeviceRecord, findings: Findings): void {
+export function checkOutcomes(record: DeviceRecord, excuses: DeviceExcuses, findings: Findings): void {
   // The check of convergence compares the replicas.
   const [store] = record.stores;
   if (store === undefined) return;
-  const check = new OutcomeCheck(record, findings, store);
+  const check = new OutcomeCheck(record, excuses, findings, store);
   const values = new Map(store.entries);
   for (const key of record.keys.keys()) {
     if (record.kindOf(key) === 'register') check.register(key, values.get(key));
@@ -20,10 +21,12 @@ export function checkOutcomes(record: DeviceRecord, findings: Findings): void {
 
 class OutcomeCheck {
   readonly #record: DeviceRecord;
+  readonly #excuses: DeviceExcuses;
   readonly #findings: Findings;
   readonly #store: DeviceStoreEvent;
 
-  constructor(record: DeviceRecord, findings: Findings, store: DeviceStoreEvent) {
+  constructor(record: DeviceRecord, excuses: DeviceExcuses, findings: Findings, store: DeviceStoreEvent) {
+    this.#excuses = excuses;
     this.#record = record;
     this.#findings = findings;
     this.#store = store;
@@ -33,14 +36,15 @@ class OutcomeCheck {
     const [record, findings] = [this.#record, this.#findings];
     const counts = record.countsIn(key, value);
     if (counts === null) return findings.violated('device-once', () => `no writes explain ${key} = ${value}`);
-    const isExact = record.kindOf(key) === 'counter' || !record.mayBeLate;
     for (const [write] of record.keys.get(key) ?? []) {
       const count = counts.get(write) ?? 0;
       findings.looked('device-once');
       if (count > 0) this.#checkAllowed(write);
-      if (count === 1 || (count === 0 ? !isExact || !this.#isOwed(write) : record.mayCountTwice(write))) continue;
+      if (count === 1 || (count === 0 && !this.#isOwed(write))) continue;
+      const ofAppend = record.kindOf(key) === 'list' ? this.#excuses.ofAppend(write, key, this.#store.at) : null;
+      const excuse = count === 0 ? (this.#ofAbsence(write) ?? ofAppend) : this.#excuses.ofRepeat(write, count);
       const reported = count === 0 ? ', and no device reports it' : '';
-      findings.violated('device-once', () => `${describeWrite(write)} counts ${count} times in ${key}${reported}`);
+      findings.judge('device-once', excuse, () => `${describeWrite(write)} counts ${count} times in ${key}${reported}`);
     }
   }
 
@@ -54,32 +58,38 @@ class OutcomeCheck {
     const winners = winner === undefined ? deletes : [winner];
     for (const [write, [, kind, put]] of parts) {
       if (write === winner || !this.#isOwed(write) || (kind === 'delete' && winner === undefined)) continue;
-      if (record.hasRival(write, key)) continue;
+      const excuse = record.hasRival(write, key) ? 'copied-device' : this.#ofAbsence(write);
       findings.looked('device-later-wins');
-      if (winners.every((other) => this.#isBefore(other, write)) && (winner !== undefined || !record.mayForget)) {
+      if (winners.every((other) => this.#isBefore(other, write))) {
         const what = winner === undefined ? 'is absent' : `has the earlier ${describeWrite(winner)}`;
-        findings.violated('device-later-wins', () => `${key} ${what}, in spite of ${describeWrite(write)}`);
+        const ofAbsent = winner === undefined ? this.#excuses.ofForgotten(write, deletes) : null;
+        findings.judge(
+          'device-later-wins',
+          excuse ?? ofAbsent,
+          () => `${key} ${what}, in spite of ${describeWrite(write)}`,
+        );
       }
       if (kind === 'put' && !parts.some(([other]) => other !== write && mayKnow(other, write)))
-        this.#checkListed(write, key, put);
+        this.#checkListed(write, key, put, excuse);
     }
   }
 
   /** Checks a put that lost to writes whose authors cannot have seen it. */
-  #checkListed(write: RecordedWrite, key: string, put: string): void {
+  #checkListed(write: RecordedWrite, key: string, put: string, excuse: Excuse | null): void {
     const [record, findings] = [this.#record, this.#findings];
     const { conflicts, replica } = this.#store;
     if (conflicts === null) return;
     findings.looked('device-conflicts');
     if (!conflicts.some(([of, value]) => of === key && value === put)) {
-      findings.violated('device-conflicts', () => `${replica} does not list that ${describeWrite(write)} lost ${key}`);
-    } else if (
-      this.#holdersOf(write).length > 0 &&
-      !record.reportsOf(write).includes('lost') &&
-      !record.wasCopied(write.by)
-    ) {
-      findings.violated(
+      findings.judge(
         'device-conflicts',
+        excuse,
+        () => `${replica} does not list that ${describeWrite(write)} lost ${key}`,
+      );
+    } else if (this.#holdersOf(write).length > 0 && !record.reportsOf(write).includes('lost')) {
+      findings.judge(
+        'device-conflicts',
+        record.wasCopied(write.by) ? 'copied-device' : excuse,
         () => `${write.by} does not report that ${describeWrite(write)} lost ${key}`,
       );
     }
@@ -101,19 +111,25 @@ class OutcomeCheck {
     }
   }
 
-  /** True if the write must have reached the replicas, and have stayed there. */
+  /** True if the write was promised to reach the replicas: it resolved, and a device still answers for it. */
   #isOwed(write: RecordedWrite): boolean {
-    const record = this.#record;
     if (write.outcome !== 'resolved') return false;
-    const mayBeLost = record.happened(['lost'], write.at);
-    if (write.tab === undefined) return !mayBeLost;
-    if (record.reportsOf(write).some((kind) => kind !== 'lost')) return false;
+    if (write.tab === undefined) return true;
+    return this.#record.reportsOf(write).every((kind) => kind === 'lost') && this.#holdersOf(write).length > 0;
+  }
+
+  /** The excuse for a write that is owed, and that the replicas lack. */
+  #ofAbsence(write: RecordedWrite): Excuse | null {
+    const record = this.#record;
+    const ofLoss = this.#excuses.ofLost(write);
+    if (write.tab === undefined) return ofLoss;
     // A backup of a device lacks later refusals, and a device does not send the writes of its former ID again.
-    if (record.wasCopied(write.by) && (mayBeLost || allowedSends(write) < write.sends.length)) return false;
+    if (record.wasCopied(write.by) && (ofLoss !== null || allowedSends(write) < write.sends.length))
+      return 'copied-device';
+    // Otherwise a device sends a lost write again, or reports that it no longer has it.
     const hasReportedLoss = (device: string): boolean =>
       record.problems.get(device)?.some(([of]) => of === null) === true;
-    const holders = this.#holdersOf(write);
-    return holders.length > 0 && !(mayBeLost && holders.some(hasReportedLoss));
+    return this.#holdersOf(write).some(hasReportedLoss) ? ofLoss : null;
   }
 
   #holdersOf(write: RecordedWrite): readonly string[] {

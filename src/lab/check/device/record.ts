@@ -1,4 +1,3 @@
-import type { LifeEvent } from '../history.js';
 import type {
   DeviceEvent,
   DeviceLifeEvent,
@@ -44,19 +43,10 @@ export class DeviceRecord {
   readonly held = new Map<string, Set<RecordedWrite>>();
   /** By device, the problems of its final view. */
   readonly problems = new Map<string, readonly ReportedProblem[]>();
-  /** True if replicas may have dropped tombstones. A key that was deleted without a trace stays deleted. */
-  readonly mayForget: boolean;
-  readonly #hasSmallLimits: boolean;
-  readonly #lifecycle: readonly LifeEvent[];
   readonly #kinds = new Map<string, 'register' | 'counter' | 'list' | null>();
 
-  constructor(
-    events: readonly DeviceEvent[],
-    lifecycle: readonly LifeEvent[],
-    tombstonesMax = Number.POSITIVE_INFINITY,
-  ) {
+  constructor(events: readonly DeviceEvent[]) {
     this.events = events;
-    this.#lifecycle = lifecycle;
     const informed = new Map<string, number>();
     const backups = new Map<string, Set<RecordedWrite>>();
     const shown = new Map<string, DeviceViewEvent['problems']>();
@@ -81,9 +71,6 @@ export class DeviceRecord {
         informed.set(device, event.at);
       }
     }
-    const deleted = [...this.keys.values()].filter((parts) => parts.some(([, [, kind]]) => kind === 'delete'));
-    this.#hasSmallLimits = Number.isFinite(tombstonesMax);
-    this.mayForget = deleted.length > 0 && this.#hasSmallLimits;
   }
 
   /** How the value of a key identifies its writes; null if it does not, because they are of different kinds. */
@@ -120,16 +107,6 @@ export class DeviceRecord {
     return [...this.problems.values()].flatMap((all) => all.filter(([of]) => of === write).map(([, kind]) => kind));
   }
 
-  /** True if one of these things happened to a replica between the two times. */
-  happened(kinds: readonly LifeEvent['event'][], from = 0, to = Number.POSITIVE_INFINITY): boolean {
-    return this.#lifecycle.some(({ event, at }) => kinds.includes(event) && at >= from && at <= to);
-  }
-
-  /** True if writes may have arrived after later ones were compacted. Lists are then no exact replay. */
-  get mayBeLate(): boolean {
-    return this.happened(['retired', 'absent', 'lost']);
-  }
-
   /** True if the device's storage was copied or restored, so that it may have changed its ID. */
   wasCopied(name: string): boolean {
     return this.lives.some(
@@ -151,16 +128,6 @@ export class DeviceRecord {
       !this.#follows(other, write) &&
       !this.#follows(write, other);
     return this.keys.get(key)?.some(([other]) => isRival(other)) === true;
-  }
-
-  /**
-   * True if two sides of a partition may each have compacted its own copy of the write: they retired each other, or one
-   * was beyond the horizon with a log over its small limit.
-   */
-  mayCountTwice({ sends }: RecordedWrite): boolean {
-    const retired = new Set(this.#lifecycle.filter(({ event }) => event === 'retired').map(({ replica }) => replica));
-    const isApart = retired.size > 1 || (this.#hasSmallLimits && this.happened(['absent']));
-    return isApart && new Set(sends.map(({ replica }) => replica)).size > 1;
   }
 
   /** True if `later` was appended to the same storage as `earlier`, which was not replaced in between. */

@@ -1,5 +1,6 @@
-import type { Findings } from '../report.js';
+import type { Excuse, Findings } from '../report.js';
 import type { DeviceViewEvent, ReportedProblem } from './events.js';
+import type { DeviceExcuses } from './excuses.js';
 import { type DeviceRecord, describeWrite, isUnder, type RecordedWrite } from './record.js';
 
 /** What one tab shows, and has shown. */
@@ -15,7 +16,7 @@ interface Tab {
 }
 
 /** Checks each view of each tab: whole batches, no write twice, no step back, and at the end the replicas' values. */
-export function checkViews(record: DeviceRecord, findings: Findings): void {
+export function checkViews(record: DeviceRecord, excuses: DeviceExcuses, findings: Findings): void {
   const tabs = new Map<string, Tab>();
   for (const event of record.events) {
     if (event.type === 'deviceLife' && event.event === 'erase') {
@@ -33,18 +34,20 @@ export function checkViews(record: DeviceRecord, findings: Findings): void {
       at: 0,
     };
     tabs.set(event.tab, tab);
-    new ViewCheck(record, findings, tab, event).run();
+    new ViewCheck(record, excuses, findings, tab, event).run();
   }
 }
 
 class ViewCheck {
   readonly #record: DeviceRecord;
+  readonly #excuses: DeviceExcuses;
   readonly #findings: Findings;
   readonly #tab: Tab;
   readonly #view: DeviceViewEvent;
   readonly #name: string;
 
-  constructor(record: DeviceRecord, findings: Findings, tab: Tab, view: DeviceViewEvent) {
+  constructor(record: DeviceRecord, excuses: DeviceExcuses, findings: Findings, tab: Tab, view: DeviceViewEvent) {
+    this.#excuses = excuses;
     this.#record = record;
     this.#findings = findings;
     this.#tab = tab;
@@ -80,11 +83,13 @@ class ViewCheck {
     const last = earlier.at(-1);
     if (isPending || last === write) return;
     this.#findings.looked('device-monotonic');
-    // A device may send a lost write again.
-    const isBack = earlier.includes(write) && !this.#record.happened(['lost'], write.at, this.#view.at);
-    if (last !== undefined && isBack && !this.#mayVanish(last) && !this.#record.hasRival(last, key)) {
+    if (last !== undefined && earlier.includes(write) && !this.#isExplained(last)) {
+      const [excuses, { at }] = [this.#excuses, this.#view];
+      // A device may send a lost write again, which then follows the writes that had replaced it.
+      const ofLoss = excuses.ofVanished(last, at) ?? excuses.ofVanished(write, at) ?? excuses.ofReordered(last, at);
+      const excuse = ofLoss ?? (this.#record.hasRival(last, key) ? 'copied-device' : null);
       const message = `${this.#name} shows ${describeWrite(write)} again, after ${describeWrite(last)}`;
-      this.#findings.violated('device-monotonic', () => message);
+      this.#findings.judge('device-monotonic', excuse, () => message);
     }
     this.#tab.puts.set(key, [...earlier, write]);
   }
@@ -100,22 +105,33 @@ class ViewCheck {
       if (before?.get(write) === count) continue;
       touched.add(write);
       findings.looked('device-once');
-      if (count === 1 || record.mayCountTwice(write)) continue;
-      findings.violated('device-once', () => `${this.#name} shows ${describeWrite(write)} ${count} times in ${key}`);
+      if (count === 1) continue;
+      findings.judge(
+        'device-once',
+        this.#excuses.ofRepeat(write, count),
+        () => `${this.#name} shows ${describeWrite(write)} ${count} times in ${key}`,
+      );
     }
     for (const write of before?.keys() ?? []) {
       if (counts.has(write)) continue;
       touched.add(write);
-      if (this.#mayVanish(write) || (record.kindOf(key) === 'list' && record.mayBeLate)) continue;
-      findings.violated('device-monotonic', () => `${this.#name} no longer shows ${describeWrite(write)} in ${key}`);
+      if (this.#isExplained(write)) continue;
+      const excuse = this.#excuses.ofVanished(write, this.#view.at) ?? this.#ofAppend(write, key);
+      findings.judge(
+        'device-monotonic',
+        excuse,
+        () => `${this.#name} no longer shows ${describeWrite(write)} in ${key}`,
+      );
     }
   }
 
-  /** True if the write was reported, or all replicas that the device can rely on may have lost it. */
-  #mayVanish(write: RecordedWrite): boolean {
-    const { at } = this.#view;
-    if (this.#tab.at > at || this.#tab.problems.some(([of]) => of === write.write)) return true;
-    return this.#record.happened(['lost'], write.at, at) || this.#record.happened(['retired', 'absent'], 0, at);
+  /** True if the write need not be shown: it was reported, or the device's storage was erased. */
+  #isExplained(write: RecordedWrite): boolean {
+    return this.#tab.at > this.#view.at || this.#tab.problems.some(([of]) => of === write.write);
+  }
+
+  #ofAppend(write: RecordedWrite, key: string): Excuse | null {
+    return this.#record.kindOf(key) === 'list' ? this.#excuses.ofAppend(write, key, this.#view.at) : null;
   }
 
   #checkBatch(write: RecordedWrite): void {
@@ -134,12 +150,13 @@ class ViewCheck {
         true;
     const isNeeded = (key: string): boolean => {
       const kind = record.kindOf(key);
-      return kind === 'register' ? isPaired(key) : kind === 'counter' || (kind === 'list' && !record.mayBeLate);
+      return kind === 'register' ? isPaired(key) : kind !== null;
     };
-    const missing = parts.find(([key]) => !isShown(key) && isNeeded(key))?.[0];
+    const lacking = parts.map(([key]) => key).filter((key) => !isShown(key) && isNeeded(key));
+    const missing = lacking.find((key) => this.#ofAppend(write, key) === null) ?? lacking[0];
     if (missing === undefined) return;
     const message = `${this.#name} shows ${describeWrite(write)} in ${shown}, but not in ${missing}`;
-    this.#findings.violated('device-batches', () => message);
+    this.#findings.judge('device-batches', this.#ofAppend(write, missing), () => message);
   }
 
   #checkFinal(prefixes: readonly string[]): void {

@@ -1,3 +1,4 @@
+import { MARK_KEYS } from '../../../base/device-id.js';
 import type { ClientId } from '../../../base/ids.js';
 import { type Log, SILENT_LOG } from '../../../base/log.js';
 import { type Refused, succeed } from '../../../base/outcome.js';
@@ -7,8 +8,10 @@ import { fromWire } from '../../../device/protocol/values.js';
 import type { Grant } from '../../../device/service/ports.js';
 import { DeviceService } from '../../../device/service/service.js';
 import type { ConflictsFrom, ConflictsReply } from '../../../kv/core/messages/conflict.js';
+import type { Write } from '../../../kv/core/write.js';
 import type { Driver } from '../../../kv/driver/driver.js';
 import type { KvOperation } from '../../../kv/machine/kv.js';
+import { shownOf } from '../observe.js';
 import type { Plan } from '../plan.js';
 import { replicasOf } from '../plan-names.js';
 import type { ReplicaNetwork } from '../replica-calls.js';
@@ -32,7 +35,8 @@ export class Fleet {
   readonly #machines: ReadonlyMap<string, SimMachine>;
   readonly #services = new WeakMap<Driver, DeviceService>();
   readonly #names = new Map<number | string, string>();
-  #clientTime = 0;
+  /** The names of the writes of ordinary clients, in the order of their client times. */
+  readonly #direct: string[] = [];
 
   constructor(plan: Plan, network: ReplicaNetwork, machines: ReadonlyMap<string, SimMachine>) {
     this.#plan = plan;
@@ -56,6 +60,15 @@ export class Fleet {
     if (action.kind !== 'deviceCopy') return device?.do(action);
     const original = this.devices.get(action.from);
     if (original !== undefined && original !== device) device?.copyFrom(original);
+  }
+
+  /** The name of the write that a replica has accepted as this batch; undefined if it has no part on a device's key. */
+  nameOf(batch: readonly Write<KvOperation>[]): string | undefined {
+    const part = batch.find(({ key }) => key.startsWith(DEVICE_KEYS));
+    const mark = batch.find(({ key }) => key.startsWith(MARK_KEYS))?.operation;
+    if (part === undefined || mark?.kind !== 'put') return part && this.#direct[part.clientTime - 1];
+    const [, tag] = JSON.parse(shownOf(mark.value)) as [number, number];
+    return this.#names.get(tag);
   }
 
   /** Records the final state of the devices, and of their keys at the replicas. */
@@ -88,7 +101,7 @@ export class Fleet {
     const operations = operationsOf(action);
     const parts = operations.map(([key, operation]) => ({ key, operation: fromWire(operation) }));
     this.#machines.get(by)?.ask((driver) => {
-      const head = { client: `at-${by}` as ClientId, clientTime: ++this.#clientTime, after: 0, needs: null };
+      const head = { client: `at-${by}` as ClientId, clientTime: this.#direct.push(write), after: 0, needs: null };
       recorder.history({ type: 'deviceWrite', at: recorder.now, write, by, parts: operations.map(recordedPart) });
       driver.write(parts.length === 1 && parts[0] ? { ...head, ...parts[0] } : { ...head, parts }, (outcome) => {
         const isAccepted = outcome.ok && outcome.value.kind === 'accepted';

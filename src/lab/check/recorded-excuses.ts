@@ -1,0 +1,182 @@
+import { type Excuses, lacksReplacement, leavesTombstone, TOMBSTONES_MAX } from './excuses.js';
+import { effective, readsOf } from './fold.js';
+import type { Compaction } from './incidents.js';
+import { carriedByMerge } from './merge.js';
+import { type Claims, CORRECTION_MIN, covers, type Operation, type Origin, type StampedWrite } from './operation.js';
+import type { Recording } from './recording.js';
+import type { Excuse } from './report.js';
+
+/** The size that an operation has in a trail besides its value, at most. */
+const TRAIL_ENTRY_BYTES = 128;
+
+type Holds = (stamped: StampedWrite) => boolean;
+
+/** The excuses of a complete history. Each rests on a recorded event that touched the very writes in question. */
+export class RecordedExcuses implements Excuses {
+  readonly #recording: Recording;
+  readonly #mayDropTombstones: boolean;
+  /** For each write that was asked about, the compactions that passed its accept time without it. */
+  readonly #missed = new Map<StampedWrite, readonly Compaction[]>();
+  readonly #trailBytes = new Map<string, number>();
+
+  constructor(recording: Recording) {
+    this.#recording = recording;
+    const { keys, header, ofDevices } = recording;
+    const ended = [...keys.values()].filter(({ operations }) => operations.some(leavesTombstone));
+    const ofDevice = ofDevices.flatMap((it) => (it.type === 'deviceWrite' ? it.parts : []));
+    const deleted = new Set(ofDevice.filter(([, kind]) => kind === 'delete').map(([key]) => key));
+    this.#mayDropTombstones = ended.length + deleted.size > (header.tombstonesMax ?? TOMBSTONES_MAX);
+  }
+
+  ofMissing(stamped: StampedWrite, seen: Claims, at: number): Excuse | null {
+    return this.#ofSkipped(stamped, (it) => covers(seen, it), at);
+  }
+
+  ofValue(key: string, holds: Holds, at: number): Excuse | null {
+    const { header, order } = this.#recording;
+    const held = this.#on(key).filter(holds).sort(order);
+    // A put or delete replaces whatever went wrong before it.
+    const anchor = effective(held, header.retryWindow).findLast(({ change }) => change === null);
+    const relevant = anchor === undefined ? held : held.slice(held.indexOf(anchor));
+    const isOnly = (kind: Operation['change']): boolean => this.#on(key).every(({ change }) => change === kind);
+    const commutes = isOnly('increment') || isOnly('setAdd');
+    const isLate = (late: StampedWrite, i: number): boolean =>
+      this.#missedBy(late).length > 0 &&
+      relevant.slice(i + 1).some((it) => it.change !== null && this.#wasFoldedWithout(it, late, at));
+    if (!commutes && relevant.some(isLate)) return 'late-write';
+    for (const stamped of held) {
+      const copies = stamped.operation?.stampedWrites ?? [];
+      const excuse =
+        this.#ofSkipped(stamped, holds, at) ??
+        firstOf(copies, (again) =>
+          order(stamped, again) < 0 && holds(again) ? this.ofRetry(stamped, again, at) : null,
+        );
+      if (excuse !== null) return excuse;
+    }
+    const removals = held.flatMap(({ operation }) => (operation && leavesTombstone(operation) ? [operation] : []));
+    return firstOf(held, (stamped) => firstOf(removals, (later) => this.ofOutliving(stamped, later)));
+  }
+
+  ofGroup(keys: ReadonlySet<string>, holds: Holds, at: number): Excuse | null {
+    const held = [...keys].flatMap((key) => this.#on(key).filter(holds));
+    // The values that a merge has read under other keys are in no trail.
+    const merges = held.filter((stamped) => readsOf(stamped).length > 0);
+    const isLate = (late: StampedWrite): boolean =>
+      this.#missedBy(late).length > 0 &&
+      held.some((it) => (merges.includes(it) || merges.includes(late)) && this.#wasCompactedWithout(it, late, at));
+    return held.some(isLate) ? 'late-write' : firstOf([...keys], (key) => this.ofValue(key, holds, at));
+  }
+
+  ofRetry(first: StampedWrite, again: StampedWrite, at: number): Excuse | null {
+    const isApart = (a: StampedWrite, b: StampedWrite): boolean => this.#wasFoldedWithout(a, b, at);
+    return isApart(again, first) || isApart(first, again) ? 'late-retry' : null;
+  }
+
+  ofOutliving(stamped: StampedWrite, later: Operation): Excuse | null {
+    if (!this.#mayDropTombstones || stamped.operation === later) return null;
+    const ever = Number.POSITIVE_INFINITY;
+    // A later put protects the key only until it is deleted or expires itself.
+    const removals = this.#on(stamped.key).filter(({ operation }) => operation !== null && leavesTombstone(operation));
+    const isDropped = removals.some(
+      (it) => this.#recording.order(stamped, it) < 0 && this.#wasCompactedWithout(it, stamped, ever),
+    );
+    return isDropped ? 'dropped-tombstone' : null;
+  }
+
+  ofShrinking(index: number, time: number): Excuse | null {
+    const { origins, incidents } = this.#recording;
+    return incidents.isMoved({ origin: origins.all[index] as Origin, time: time + 1 }) ? 'moved' : null;
+  }
+
+  ofUncovered(needed: StampedWrite, seen: Claims | null): Excuse | null {
+    return this.#recording.incidents.isMoved(needed) ? 'moved' : this.#ofForked(needed, seen);
+  }
+
+  ofStale(needed: readonly StampedWrite[], seen: Claims | null): Excuse | null {
+    return firstOf(needed, (stamped) => this.ofUncovered(stamped, seen));
+  }
+
+  ofUnordered(known: StampedWrite, next: StampedWrite): Excuse | null {
+    const { incidents } = this.#recording;
+    if (incidents.isMoved(known)) return 'moved';
+    // A replica ignores any time of a session that a correction covers, also that of a write which is lost.
+    const isIgnored = known.time - next.time > CORRECTION_MIN && incidents.hasMoves;
+    return isIgnored && incidents.wasOnlyOnLostDisk([known], known.operation?.begin ?? 0) ? 'lost-disk' : null;
+  }
+
+  /** A session names a write by its origin and accept time, which the other branch of a reverted disk may reach too. */
+  #ofForked(needed: StampedWrite, seen: Claims | null): Excuse | null {
+    const others = this.#recording.origins.rivalsOf(needed);
+    return others.some(({ index }) => seen === null || (seen[index] ?? 0) >= needed.time) ? 'reverted-disk' : null;
+  }
+
+  /** A put or delete may be missing in a recorded gap, or while the write that replaced it is being moved. */
+  #ofSkipped(stamped: StampedWrite, isCovered: Holds, at: number): Excuse | null {
+    const { incidents, keys } = this.#recording;
+    const isInGap = incidents.isInGap(stamped, at);
+    if (!isInGap && !incidents.hasMoves) return null;
+    const operations = keys.get(stamped.key)?.operations ?? [];
+    if (isInGap && lacksReplacement(stamped, operations, isCovered, at)) return 'gap';
+    const moved = operations.filter(({ stampedWrites }) => stampedWrites.some((it) => incidents.isMoved(it)));
+    return lacksReplacement(stamped, moved, isCovered, at) ? 'moved' : null;
+  }
+
+  /** True if a replica compacted `stamped` by the time `at`, so that it could not replay it, while it lacked `late`. */
+  #wasFoldedWithout(stamped: StampedWrite, late: StampedWrite, at: number): boolean {
+    const isFolded = ({ stable }: Compaction): boolean =>
+      stamped.change === null ||
+      this.#mayExceedTrail(stamped.key) ||
+      (stamped.time <= stable && !staysInTrail(stamped));
+    return this.#wasCompactedWithout(stamped, late, at, isFolded);
+  }
+
+  #wasCompactedWithout(
+    stamped: StampedWrite,
+    late: StampedWrite,
+    at: number,
+    isFinal: (compaction: Compaction) => boolean = () => true,
+  ): boolean {
+    const isAmong = (it: Compaction): boolean =>
+      it.at <= at && stamped.time <= it.base && covers(it.seen, stamped) && isFinal(it);
+    if (late.time <= stamped.time) return this.#missedBy(late).some(isAmong);
+    return this.#recording.incidents.compactions.some((it) => !covers(it.seen, late) && isAmong(it));
+  }
+
+  #missedBy(late: StampedWrite): readonly Compaction[] {
+    let missed = this.#missed.get(late);
+    if (missed === undefined) {
+      missed = this.#recording.incidents.compactions.filter(
+        ({ base, seen }) => late.time <= base && !covers(seen, late),
+      );
+      this.#missed.set(late, missed);
+    }
+    return missed;
+  }
+
+  #mayExceedTrail(key: string): boolean {
+    let bytes = this.#trailBytes.get(key);
+    if (bytes === undefined) {
+      bytes = this.#on(key).reduce((sum, { value }) => sum + TRAIL_ENTRY_BYTES + (value?.length ?? 0), 0);
+      this.#trailBytes.set(key, bytes);
+    }
+    return bytes > (this.#recording.header.trailBytesMax ?? Number.POSITIVE_INFINITY);
+  }
+
+  #on(key: string): readonly StampedWrite[] {
+    return this.#recording.keys.get(key)?.stampedWrites ?? [];
+  }
+}
+
+/** True for an operation that a base can replay even after it is stable. */
+function staysInTrail({ change, value }: StampedWrite): boolean {
+  if (change === 'merge') return carriedByMerge(value ?? '')?.procedure.startsWith('json-merge-patch') === true;
+  return change === 'setAdd' || change === 'setRemove' || change === 'putIfAbsent';
+}
+
+function firstOf<T>(items: readonly T[], excuseOf: (item: T) => Excuse | null): Excuse | null {
+  for (const item of items) {
+    const excuse = excuseOf(item);
+    if (excuse !== null) return excuse;
+  }
+  return null;
+}

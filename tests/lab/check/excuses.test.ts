@@ -1,0 +1,254 @@
+import { describe, expect, test } from 'vitest';
+import type { DevicePart } from '../../../src/lab/check/device/events.js';
+import type { ChangeName, Stamp, StateEvent, Vector } from '../../../src/lab/check/history.js';
+import { A1, A2, A3, B2, B3, logged, type Story, story } from './story.js';
+
+/*
+ * Each wrong history here passes if its observer saw nothing inside the replicas (`broken`), because one retirement,
+ * absence or move then excuses it. As a complete history (`judged`) it passes only with an event that touched its writes.
+ */
+
+function compacted(seen: Vector, ...store: StateEvent['store']) {
+  return { seen, store, base: Math.max(...seen.map(([time]) => time)), final: true };
+}
+
+function compaction(seen: Vector, base: number, stable: number) {
+  return { type: 'compaction', replica: 'a', seen, base, stable } as const;
+}
+
+function accepted(stamp: Stamp, name: string, key: string, value: string, change?: ChangeName) {
+  const write = logged(stamp, name, key, value);
+  return { type: 'accept', stamp, writes: [change === undefined ? write : { ...write, change }] } as const;
+}
+
+function loss(replica: string, cause: 'lost' | 'retired', ...kept: readonly Vector[]) {
+  return { type: 'loss', replica, incarnation: 1, cause, kept } as const;
+}
+
+describe('an operation that is applied out of order', () => {
+  const written = (first: ChangeName = 'append', second = first): Story =>
+    story()
+      .write('c', 'k', '1', B2, { change: first })
+      .life('absent', 'b')
+      .write('d', 'k', '2', A3, { change: second });
+  const wrong = compacted([A3, B2], ['k', '21', A3]);
+
+  test('is not excused by an absence alone', () => {
+    const history = written().state(wrong);
+    expect([history.broken(), history.judged()]).toEqual([[], ['changes']]);
+  });
+
+  test('is excused if a replica took the later one for stable without it', () => {
+    const history = written().inner(compaction([A3], 3, 3));
+    expect(history.state(wrong).judged()).toEqual(['excused: late-write']);
+  });
+
+  test('is not excused by a compaction that included it, or that stopped before the later one', () => {
+    for (const event of [compaction([A3, B2], 3, 3), compaction([A3], 2, 3)])
+      expect(written().inner(event).state(wrong).judged()).toEqual(['changes']);
+  });
+
+  test('is excused by a compaction at the horizon only if the trail is too short', () => {
+    const history = written().inner(compaction([A3], 3, 0));
+    history.state(wrong);
+    expect([history.judged(), history.judged({ trailBytesMax: 1 })]).toEqual([['changes'], ['excused: late-write']]);
+  });
+
+  test('is not excused among set operations', () => {
+    const history = story()
+      .write('c', 'k', 'card', B2, { change: 'setRemove' })
+      .life('retired', 'b')
+      .write('d', 'k', 'card', A3, { change: 'setAdd' })
+      .inner(compaction([A3], 3, 3))
+      .state(compacted([A3, B2], ['k', '[]', A3]));
+    expect([history.broken(), history.judged()]).toEqual([[], ['changes']]);
+  });
+
+  test('excuses nothing once a put has replaced the value', () => {
+    const put: Stamp = [4, 'a', 1];
+    const append: Stamp = [5, 'a', 1];
+    const history = written()
+      .inner(compaction([A3], 3, 3))
+      .write('d', 'k', 'x', put)
+      .write('d', 'k', 'y', append, { change: 'append' })
+      .state(compacted([append, B2], ['k', 'xyy', append]));
+    expect([history.broken(), history.judged()]).toEqual([[], ['changes']]);
+  });
+});
+
+describe('a retried operation', () => {
+  const retried = (change: ChangeName): Story =>
+    story()
+      .life('absent', 'b')
+      .inner(accepted(B2, 'c:1', 'k', '5', change))
+      .write('c', 'k', '5', A3, { change, repeated: true });
+  const shows = (value: string) => compacted([A3, B2], ['k', value, B2]);
+
+  test.each([
+    ['append', '5', '55'],
+    ['increment', '5', '10'],
+  ] as const)('is applied once: %s', (change, once, twice) => {
+    const history = retried(change).state(shows(twice));
+    expect([history.broken(), history.judged()]).toEqual([[], ['changes']]);
+    expect(retried(change).state(shows(once)).judged()).toEqual([]);
+  });
+
+  test('excuses its own amount if one copy was folded without the other, and no other', () => {
+    const judged = (sum: string) =>
+      retried('increment')
+        .inner(compaction([A3], 3, 3))
+        .state(shows(sum))
+        .judged();
+    expect(['10', '7', '0'].map(judged)).toEqual([['excused: late-retry'], ['changes'], ['changes']]);
+  });
+
+  test('is a put that no older value may hide', () => {
+    const history = story()
+      .write('d', 'k', 'old', A1)
+      .write('c', 'k', 'new', A3, { repeated: true })
+      .state(compacted([A3], ['k', 'old', A1]));
+    expect([history.broken(), history.judged()]).toEqual([[], ['oracle']]);
+  });
+});
+
+describe('a covered put that is missing', () => {
+  const pruned = (): Story => story().life('absent', 'b').write('c', 'k', 'x', B2).write('c', 'k', 'y', B3);
+  const gap = (after: number, upTo: Stamp) => ({ type: 'gap', replica: 'a', after, upTo }) as const;
+
+  test('is excused only within a recorded gap', () => {
+    const history = pruned().state({ seen: [B2] });
+    expect([history.broken(), history.judged()]).toEqual([[], ['prefix', 'oracle']]);
+    const judged = (event: ReturnType<typeof gap>) =>
+      pruned()
+        .inner(event)
+        .state({ seen: [B2] })
+        .judged();
+    expect([gap(0, B2), gap(2, B3)].map(judged)).toEqual([['excused: gap'], ['prefix', 'oracle']]);
+  });
+
+  test('does not excuse a session that reads an older value', () => {
+    const history = story('monotonic-reads')
+      .write('c', 'k', 'old', A1)
+      .write('c', 'k', 'x', B2)
+      .read('d', 'k', 'x', B2)
+      .write('c', 'k', 'y', B3)
+      .inner(gap(0, B2))
+      .read('d', 'k', 'old', A1, [A1, B2]);
+    expect(history.judged()).toEqual(['monotonic-reads', 'excused: gap']);
+  });
+});
+
+describe('a replica that has moved writes', () => {
+  const APART: Stamp = [3, 'b~0', 77];
+  const moved = (): Story => story().write('c', 'j', 'x', B2).write('c', 'k', 'y', B3);
+  const move = { type: 'move', after: 2, upTo: B3, writes: [logged(APART, 'c:2', 'k', 'y')] } as const;
+
+  test('excuses a smaller vector only within the moved range', () => {
+    const shrunk = (to: Vector): Story =>
+      moved()
+        .state({
+          seen: [B3],
+          base: 3,
+          store: [
+            ['j', 'x', B2],
+            ['k', 'y', B3],
+          ],
+        })
+        .inner(move)
+        .state({
+          seen: [...to, APART],
+          base: 3,
+          store: [
+            ['j', 'x', B2],
+            ['k', 'y', APART],
+          ],
+        });
+    expect(shrunk([B2]).judged()).toEqual(['excused: moved']);
+    expect([shrunk([]).broken(), shrunk([]).judged()]).toEqual([[], ['vectors']]);
+  });
+
+  test('must not lose one while another disk had it', () => {
+    const lost = (...kept: readonly Vector[]): Story =>
+      moved()
+        .inner(move)
+        .life('lost', 'b')
+        .inner(loss('b', 'lost', ...kept))
+        .state(compacted([B2, [0, 'b~0', 77]], ['j', 'x', B2]));
+    expect([lost([APART]).broken(), lost([APART]).judged()]).toEqual([[], ['durability']]);
+    expect(lost([B2]).judged()).toEqual(['excused: lost-disk']);
+  });
+});
+
+describe('a disk that goes back in place', () => {
+  const add = { change: 'increment' } as const;
+  const BRANCH: Stamp = [3, 'a~0', 77];
+  /** Replica `a` accepts 1 and 2, forgets the second, and accepts 4. */
+  const reverted = (...kept: readonly Vector[]): Story =>
+    story()
+      .write('c', 'n', '1', A1, add)
+      .write('c', 'n', '2', A2, add)
+      .inner(accepted(A1, 'c:1', 'n', '1', 'increment'), accepted(A2, 'c:2', 'n', '2', 'increment'))
+      .life('lost', 'a')
+      .inner(loss('a', 'lost', ...kept), { type: 'revert', last: A1 }, accepted(A3, 'd:1', 'n', '4', 'increment'))
+      .write('d', 'n', '4', A3, add);
+
+  test('covers only the writes of its own branch', () => {
+    const judged = (sum: string) =>
+      reverted([A1])
+        .state(compacted([A3], ['n', sum, A3]))
+        .judged();
+    expect(['5', '7'].map(judged)).toEqual([['excused: lost-disk'], ['changes', 'excused: lost-disk']]);
+  });
+
+  test('must not erase a write that a peer had', () => {
+    expect(
+      reverted([A2])
+        .state(compacted([A3], ['n', '5', A3]))
+        .judged(),
+    ).toEqual(['durability']);
+  });
+
+  test('ends with both branches once, after the later one is renamed', () => {
+    const judged = (sum: string) =>
+      reverted([A2])
+        .inner({ type: 'fork', from: A3, to: BRANCH })
+        .state(compacted([A2, BRANCH], ['n', sum, BRANCH]))
+        .judged();
+    expect(['5', '7', '11'].map(judged)).toEqual([['changes'], [], ['changes']]);
+  });
+});
+
+describe('a device', () => {
+  const view = (...changes: readonly (readonly [string, string | null, boolean])[]) =>
+    ({ type: 'deviceView', device: 'd1', tab: 'd1.1', loaded: ['d/'], changes }) as const;
+  const written = (...parts: readonly DevicePart[]): Story =>
+    story()
+      .life('absent', 'b')
+      .device({ type: 'deviceWrite', write: 'w1', by: 'b', parts })
+      .inner({ type: 'accept', stamp: B2, writes: [], write: 'w1' })
+      .device({ type: 'deviceResult', write: 'w1', outcome: 'resolved' });
+  const counted = (): Story => written(['d/n', 'increment', '1']).device(view(['d/n', '1', false]));
+
+  test('goes back only by writes that no remaining replica had', () => {
+    const gone = view(['d/n', null, false]);
+    const history = counted().device(gone);
+    expect([history.broken(), history.judged()]).toEqual([[], ['device-monotonic']]);
+    const events = [loss('b', 'lost', [B2]), loss('b', 'lost', []), loss('b', 'retired', [])];
+    expect(events.map((event) => counted().inner(event).device(gone).judged())).toEqual([
+      ['device-monotonic'],
+      ['excused: lost-disk'],
+      ['excused: given-up'],
+    ]);
+  });
+
+  test('shows no batch without its append, despite an absence', () => {
+    const history = written(['d/n', 'increment', '1'], ['d/l', 'append', 'w1;']).device(view(['d/n', '1', false]));
+    expect([history.broken(), history.judged()]).toEqual([[], ['device-batches']]);
+  });
+
+  test('loses no append, despite an absence', () => {
+    const store = { type: 'deviceStore', replica: 'a', entries: [], conflicts: null, clockErrorMs: 0 } as const;
+    const history = written(['d/l', 'append', 'w1;']).device(store);
+    expect([history.broken(), history.judged()]).toEqual([[], ['device-once']]);
+  });
+});

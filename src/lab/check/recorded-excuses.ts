@@ -100,7 +100,7 @@ export class RecordedExcuses implements Excuses {
     const { incidents } = this.#recording;
     if (incidents.isMoved(known)) return 'moved';
     // A replica ignores any time of a session that a correction covers, also that of a write which is lost.
-    const isIgnored = known.time - next.time > CORRECTION_MIN && incidents.hasMoves;
+    const isIgnored = known.time - next.time > CORRECTION_MIN;
     return isIgnored && incidents.wasOnlyOnLostDisk([known], known.operation?.begin ?? 0) ? 'lost-disk' : null;
   }
 

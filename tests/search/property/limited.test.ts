@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { searchLength } from '../../support/length.js';
-import { playLimited } from './limited.js';
+import { playLimited, type Tally } from './limited.js';
 
 const HISTORIES = searchLength('BARISTA_LIMITED', 10, 1_000);
 const FIRST = Number(process.env['BARISTA_FIRST_SEED'] ?? 1);
@@ -12,10 +12,12 @@ test('replicas converge alongside restricted replicas and a Byzantine one', { ti
 });
 
 test('replicas converge when one learns late that its writes were forbidden', { timeout: 3_600_000 }, () => {
+  const tally: Tally = { checks: 0, excuses: 0 };
   for (let seed = FIRST; seed < FIRST + HISTORIES; seed++) {
-    const wrong = playLimited(seed, true);
+    const wrong = playLimited(seed, true, tally);
     if (wrong !== null) expect.fail(`seed ${seed}: ${wrong}`);
   }
+  console.log(`${tally.checks} reads and final values, of which ${tally.excuses} needed an excused write`);
 });
 
 test.each([466, 573])(

@@ -12,7 +12,7 @@ import type { ReplicaRestrictions, Trust } from '../../../src/kv/core/anti-entro
 import type { PullBatch } from '../../../src/kv/core/messages/messages.js';
 import { Replica } from '../../../src/kv/core/replica.js';
 import { VersionVector } from '../../../src/kv/core/version-vector.js';
-import { type AcceptStamp, stampOrder } from '../../../src/kv/core/write.js';
+import { type AcceptStamp, nameStamp, stampOrder } from '../../../src/kv/core/write.js';
 import { type KvOperation, kvMachine, kvOperationCodec } from '../../../src/kv/machine/kv.js';
 import { MemoryStorage } from '../../../src/kv/storage/memory.js';
 
@@ -87,6 +87,17 @@ function limitsOf(view: View, name: string): ReplicaRestrictions {
   };
 }
 
+interface Written extends AcceptStamp {
+  readonly key: string;
+  readonly value: string;
+}
+
+/** How many reads and final values were checked, and how many of them needed a write that was excused. */
+export interface Tally {
+  checks: number;
+  excuses: number;
+}
+
 interface Client {
   readonly id: ClientId;
   time: number;
@@ -96,9 +107,14 @@ interface Client {
 /**
  * Plays a cluster in which some replicas may write under only one prefix, and one of them is Byzantine. The others must
  * converge, lose none of their writes, and keep the sessions' guarantees. With `areChanged` a replica gets limits
- * meanwhile. Returns the error; null if there is none.
+ * meanwhile. The only writes that may be lost are those that its new limits forbid, and that never reached the shore, which
+ * is then the only unrestricted replica. Returns the error; null if there is none.
  */
-export function playLimited(seed: number, areChanged: boolean): string | null {
+export function playLimited(
+  seed: number,
+  areChanged: boolean,
+  tally: Tally = { checks: 0, excuses: 0 },
+): string | null {
   const random = seededRandom(seed);
   let isHonest = true;
   /** The thief turns Byzantine before this step, after all replicas have compacted. */
@@ -110,7 +126,26 @@ export function playLimited(seed: number, areChanged: boolean): string | null {
   const viewOf = (id: string) => (): View => views.get(id) as View;
   const cores = new Map([...storages].map(([id, storage]) => [id, open(id, 1, storage, viewOf(id))]));
   const clients = [1, 2].map((number): Client => ({ id: `c${number}` as ClientId, time: 0, writes: [] }));
-  const latest = new Map<string, AcceptStamp & { readonly value: string }>();
+  const written: Written[] = [];
+  /** The writes that the shore was sent and did not deny, by stamp. */
+  const delivered = new Set<string>();
+  const isExcused = (key: string, stamp: AcceptStamp): boolean =>
+    [...views.values()].includes(LATER) &&
+    replicaIdOf(stamp.origin) === 'office' &&
+    !limitsOf(LATER, 'office').mayWrite(key) &&
+    !delivered.has(nameStamp(stamp));
+  /** The writes that the office claimed when it last believed that it was unrestricted, and so pruned. */
+  let pruning = new VersionVector();
+  /**
+   * True if a replica may claim the write without having it, until its next pulls from the shore. That needs a write of
+   * the office which it may have discarded, or has pruned for a write that others no longer accept from it.
+   */
+  const mayBeHidden = ({ writes }: Client, key: string, stamp: AcceptStamp): boolean => {
+    if (![...views.values()].includes(LATER) || replicaIdOf(stamp.origin) !== 'office') return false;
+    const isAtShore = delivered.has(nameStamp(stamp)) && core('shore').seen().includes(stamp);
+    if (!isAtShore && !limitsOf(LATER, 'office').mayWrite(key)) return true;
+    return writes.some((it) => it.key === key && ORDER(stamp, it.stamp) < 0 && pruning.includes(it.stamp));
+  };
   const core = (id: string): Core => cores.get(id) as Core;
   let now = 1_000;
   /** Acts like the driver, which ignores restricted peers here. */
@@ -138,6 +173,8 @@ export function playLimited(seed: number, areChanged: boolean): string | null {
       if ('kind' in answer) return `${to} is refused by ${from}: ${answer.code} ${answer.message}`;
       const said = from === 'thief' && !isHonest ? lie(answer, random) : answer;
       const outcome = core(to).integrate(from as ReplicaId, request, said, now);
+      if (to === 'shore' && from === 'office' && viewOf(to)() === LIMITS && outcome.kind === 'integrated')
+        for (const write of said.writes) delivered.add(nameStamp(write));
       if (outcome.kind === 'renew') return renew(to, from);
       if (outcome.kind === 'refused' && outcome.code === 'ERR_BEHIND') return null;
       if (outcome.kind === 'refused' && outcome.code === 'ERR_DENIED' && from === 'office') {
@@ -167,16 +204,17 @@ export function playLimited(seed: number, areChanged: boolean): string | null {
   };
 
   /** Describes how the replicas diverge, or what one has lost; null if nothing is wrong. */
-  const disagreement = (isChanged: boolean): string | null => {
-    // The cabin gets everything through the ship, and may have compacted what the ship later discards.
-    const others = [...cores].filter(([id]) => (isHonest || id !== 'thief') && !(isChanged && id === 'cabin'));
-    const [[, first]] = others as [[string, Core]];
+  const disagreement = (): string | null => {
+    const others = [...cores].filter(([id]) => isHonest || id !== 'thief');
     for (const [id, replica] of others) {
-      for (const [key, { value: last }] of latest) {
+      for (const key of KEYS) {
         if (!isHonest && key.startsWith('thief/')) continue;
         const found = textUnder(replica, key, now);
-        // The office has discarded what it wrote before it learned of its limits, unless others had it.
-        const value = isChanged ? textUnder(first, key, now) : last;
+        const all = written.filter((write) => write.key === key).sort(ORDER);
+        const last = all.findLast((write) => !isExcused(key, write));
+        tally.checks += 1;
+        if (last !== all.at(-1)) tally.excuses += 1;
+        const value = last?.value ?? 'absent';
         if (found !== value) return `${id} has ${found} under ${key}, not ${value}`;
       }
       for (const [other, { lastOwn, origin }] of others) {
@@ -191,6 +229,7 @@ export function playLimited(seed: number, areChanged: boolean): string | null {
 
   for (let step = 0; step < 250; step++) {
     now += random.below(3);
+    if (viewOf('office')() === LIMITS) pruning = core('office').seen();
     if (areChanged && step >= changesAt && random.below(8) === 0) views.set(pick([...cores.keys()], random), LATER);
     if (step === turnsAt) {
       const wrong = settle();
@@ -212,16 +251,18 @@ export function playLimited(seed: number, areChanged: boolean): string | null {
       if (reply.kind !== 'accepted' && key.startsWith('thief/')) continue;
       if (reply.kind !== 'accepted') return `${at} does not accept: ${JSON.stringify(reply)}`;
       client.writes.push({ key, stamp: reply.stamp });
-      const before = latest.get(key);
-      if (before === undefined || ORDER(before, reply.stamp) < 0) latest.set(key, { ...reply.stamp, value });
+      written.push({ ...reply.stamp, key, value });
     } else if (random.below(4) === 0) {
       const client = pick(clients, random);
       const at = pick([...cores.keys()], random);
       if (client.writes.length === 0) continue;
       const { key, stamp } = pick(client.writes, random);
       if (at === 'thief' || (key.startsWith('thief/') && !isHonest)) continue;
-      // The office may have discarded the write, or one that had replaced it.
-      if ([...views.values()].includes(LATER)) continue;
+      tally.checks += 1;
+      if (mayBeHidden(client, key, stamp)) {
+        tally.excuses += 1;
+        continue;
+      }
       const reply = core(at).read({ key, needs: new VersionVector([[stamp.origin, stamp.acceptTime]]) }, now);
       if (reply.kind === 'absent') return `${at} claims ${stamp.acceptTime}@${stamp.origin} and lacks ${key}`;
       if (reply.kind === 'found' && ORDER(reply.stamp, stamp) < 0) {
@@ -242,9 +283,11 @@ export function playLimited(seed: number, areChanged: boolean): string | null {
   if (retired !== null) return retired.message;
   // When limits change, the replicas in turn discard what they may not hold, and pull again what the others have.
   for (let time = 1; ; time++) {
+    // A replica that has served a snapshot compacts nothing for a minute.
+    if (isChanged) now += 61_000;
     const unsettled = settle();
     if (unsettled !== null) return unsettled;
-    const wrong = time < SETTLING_MIN ? null : disagreement(isChanged);
+    const wrong = time < SETTLING_MIN ? null : disagreement();
     if (time >= SETTLING_MIN && (wrong === null || time === (isChanged ? SETTLING_MAX : SETTLING_MIN))) return wrong;
   }
 }

@@ -1,10 +1,12 @@
 import { Digest } from '../../../base/hash.js';
 import { compareKeys, type ReplicaId } from '../../../base/ids.js';
-import { isExpired } from '../log/key-history.js';
+import { foldHistory, isExpired, type ValueUnder } from '../log/key-history.js';
 import type { WriteLog } from '../log/write-log.js';
-import type { CompareRequest, Comparison } from '../messages/messages.js';
+import type { CompareRequest, Comparison, SnapshotPage } from '../messages/messages.js';
+import type { KeyEntry } from '../ports.js';
 import type { VersionVector } from '../version-vector.js';
-import { buildPage, joinPage } from './snapshot-transfer.js';
+import type { Write } from '../write.js';
+import { buildPage, isWithin, joinPage } from './snapshot-transfer.js';
 
 /** The approximate size of a range's values, and the limit for the log writes in a repair. */
 const RANGE_BYTES_MAX = 2 * 1024 * 1024;
@@ -20,9 +22,13 @@ interface Range {
   readonly digest: number | null;
 }
 
+/** Gets the peer's entry for a key that a merge may have left different. True if it changed the key. */
+export type Concede<Op> = (key: string, theirs: KeyEntry<Op>) => boolean;
+
 /**
  * Background repair: compares one range of keys with each pull that asks for it. A differing range is bisected down to
- * one key, whose base and writes are merged with the peer's. So a repair never deletes what a peer merely lacks.
+ * one key, whose base and writes are merged with the peer's. So a repair never deletes what a peer merely lacks,
+ * unless this replica is restricted and cannot deliver it.
  */
 export class Comparisons<Op, Value> {
   readonly #log: WriteLog<Op, Value>;
@@ -63,7 +69,13 @@ export class Comparisons<Op, Value> {
   }
 
   /** Processes the reply of a peer whose vector `theirs` this replica dominates. True if a key was repaired. */
-  take(peer: ReplicaId, asked: CompareRequest, answer: Comparison<Op>, theirs: VersionVector): boolean {
+  take(
+    peer: ReplicaId,
+    asked: CompareRequest,
+    answer: Comparison<Op>,
+    theirs: VersionVector,
+    concede: Concede<Op> | null = null,
+  ): boolean {
     const log = this.#log;
     const { compareKeys: most } = log.limits;
     const { upTo, digest, asOf, page, writes = [] } = answer;
@@ -80,15 +92,51 @@ export class Comparisons<Op, Value> {
     const before = log.storage.size;
     const changed = joinPage(log, page, theirs);
     log.insertAllReceived(writes, { isRepair: true });
-    const repaired = Math.max(changed, Number(log.storage.size > before));
+    let repaired = Math.max(changed, Number(log.storage.size > before));
+    if (concede !== null && this.#digest(asked.after, upTo, 2 * most, asOf, theirs).digest !== digest) {
+      const conceded = this.#entriesOf(page, writes, answer).filter(([key, entry]) => concede(key, entry));
+      repaired = Math.max(repaired, conceded.length);
+    }
     this.counts.repaired += repaired;
     return repaired > 0;
+  }
+
+  /** The peer's entry for each key of the page that either side has; none if the reply omits some of its data. */
+  #entriesOf(
+    page: SnapshotPage<Op>,
+    writes: readonly Write<Op>[],
+    { digest, asOf }: Comparison<Op>,
+  ): readonly (readonly [string, KeyEntry<Op>])[] {
+    const log = this.#log;
+    const bases = new Map(page.entries.map((base) => [base.key, base]));
+    const keys = new Set([...bases.keys(), ...writes.map(({ key }) => key)]);
+    for (const key of log.archive.keys(page.after ?? undefined)) {
+      if (!isWithin(key, page)) break;
+      keys.add(key);
+    }
+    const entries = [...keys].sort(compareKeys).map((key) => {
+      return [key, { base: bases.get(key) ?? null, history: writes.filter((write) => write.key === key) }] as const;
+    });
+    // A history that is too large is omitted, and then looks like an empty one. Only the digest tells them apart.
+    const shown = new Digest();
+    for (const [key, { base, history }] of entries) this.#add(shown, key, foldHistory(base, history, log.rules), asOf);
+    return shown.value() === digest ? entries : [];
+  }
+
+  /** Adds a key to a digest, unless it is absent. Returns the size of its value in bytes. */
+  #add(digest: Digest, key: string, folded: ValueUnder<Op, Value>, asOf: number): number {
+    const { machine } = this.#log.rules;
+    if (folded?.kind !== 'value' || isExpired(folded, asOf)) return 0;
+    digest.text(key);
+    digest.number(machine.digest(folded.value));
+    digest.number(folded.expires ?? 0);
+    digest.number(folded.last.acceptTime);
+    return machine.sizeOfValue(folded.value);
   }
 
   /** The digest of the values after `after`; null if one of them depends on a write that `held` does not cover. */
   #digest(after: string | null, end: string | null, keysMax: number, asOf: number, held: VersionVector): Range {
     const log = this.#log;
-    const { machine } = log.rules;
     const digest = new Digest();
     let [keys, bytes, isKnown, isCut, last] = [0, 0, true, false, after];
     log.archive.walk(after, false, (key, entry) => {
@@ -98,12 +146,7 @@ export class Comparisons<Op, Value> {
       [keys, last] = [keys + 1, key];
       const folded = log.readEntry(key, entry, log.seen);
       isKnown &&= folded?.kind !== 'unknown' && entry.history.every((it) => held.includes(it));
-      if (folded?.kind !== 'value' || isExpired(folded, asOf)) return true;
-      bytes += machine.sizeOfValue(folded.value);
-      digest.text(key);
-      digest.number(machine.digest(folded.value));
-      digest.number(folded.expires ?? 0);
-      digest.number(folded.last.acceptTime);
+      bytes += this.#add(digest, key, folded, asOf);
       return true;
     });
     return { upTo: isCut ? last : null, keys, digest: isKnown ? digest.value() : null };

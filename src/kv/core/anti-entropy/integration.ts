@@ -20,6 +20,7 @@ import type { VersionVector } from '../version-vector.js';
 import type { Write } from '../write.js';
 import { dropCompacted, dropForgotten, joinPage } from './snapshot-transfer.js';
 import { admitted, type ReplicaRestrictions } from './trust.js';
+import { concession } from './undeliverable.js';
 import { checkBatch, firstAhead } from './validation.js';
 
 const NOTHING_MORE: Integrated = { kind: 'integrated', more: false, fresh: false };
@@ -113,7 +114,9 @@ export class Integration<Op, Value> {
     if (this.awaited !== null || (page?.time ?? 0) > limit) return outcome;
     clock.observe(page?.time ?? 0);
     const allowed = page && { page: this.#allowedOf(page), writes: this.#validOnly(writes) };
-    if (this.#parts.comparisons.take(peer, request.compare, { ...comparison, ...allowed }, batch.seen)) save();
+    const answer = { ...comparison, ...allowed };
+    if (this.#parts.comparisons.take(peer, request.compare, answer, batch.seen, concession(this.#parts, batch.seen)))
+      save();
     return outcome;
   }
 

@@ -71,7 +71,7 @@ export function* merged(a: Iterator<string>, b: Iterator<string>): Generator<str
   return undefined;
 }
 
-function isWithin(key: string, { after, upTo }: Pick<SnapshotPage<unknown>, 'after' | 'upTo'>): boolean {
+export function isWithin(key: string, { after, upTo }: Pick<SnapshotPage<unknown>, 'after' | 'upTo'>): boolean {
   return (after === null || compareKeys(key, after) > 0) && (upTo === null || compareKeys(key, upTo) <= 0);
 }
 

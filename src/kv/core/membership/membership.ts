@@ -286,6 +286,11 @@ export class Membership {
     return changed;
   }
 
+  /** Forgets what others attested, because this replica no longer claims every write up to their clocks. */
+  forgetAttestations(): void {
+    this.#attestations.clear();
+  }
+
   /** See `Replica.fingerprint`. */
   fingerprint(): string {
     const heard = [...this.#attestations.values(), this.#own].map((it) =>

@@ -1,0 +1,203 @@
+import { beforeEach, describe, expect, test } from 'vitest';
+import { baseIdOf, originOf, type ReplicaId, replicaIdOf } from '../../../src/base/ids.js';
+import type { ReplicaRestrictions } from '../../../src/kv/core/anti-entropy/trust.js';
+import { Replica } from '../../../src/kv/core/replica.js';
+import { VersionVector } from '../../../src/kv/core/version-vector.js';
+import type { AcceptStamp } from '../../../src/kv/core/write.js';
+import { type KvOperation, kvMachine, kvOperationCodec } from '../../../src/kv/machine/kv.js';
+import { MemoryStorage } from '../../../src/kv/storage/memory.js';
+import { conflictsOf, fold, get, introduce, type KvReplica, LIMITS, put, serve, TERMS, tryPull } from './replicas.js';
+
+/* Writes that only restricted replicas have, and that no unrestricted replica accepts from them. */
+
+/** The prefix under which each restricted replica may write. A replica is upstream of those with a longer prefix. */
+let prefixes: Record<string, string>;
+let now: number;
+let clientTime: number;
+beforeEach(() => {
+  prefixes = { ship: 'ship/', cabin: 'ship/cabin/' };
+  [now, clientTime] = [0, 0];
+});
+
+function isUpstream(id: string, of: string): boolean {
+  const [wide = '', narrow = ''] = [prefixes[id], prefixes[of]];
+  return wide !== narrow && narrow.startsWith(wide);
+}
+
+function restrictionsOf(id: string): ReplicaRestrictions | null {
+  const prefix = prefixes[id];
+  if (prefix === undefined) return null;
+  return {
+    isRevoked: false,
+    mayWrite: (key) => key.startsWith(prefix),
+    isTrustedFor: (origin) => baseIdOf(replicaIdOf(origin)) === id || isUpstream(id, baseIdOf(replicaIdOf(origin))),
+  };
+}
+
+class Site {
+  readonly #storage = new MemoryStorage<KvOperation>(kvOperationCodec);
+  readonly #id: string;
+  #incarnation = 0;
+  replica: KvReplica;
+
+  constructor(id: string) {
+    this.#id = id;
+    this.replica = this.#open();
+  }
+
+  put(client: string, key: string, text: string): AcceptStamp {
+    const reply = this.replica.accept(put(client, ++clientTime, key, text), now);
+    if (reply.kind !== 'accepted') throw new Error(JSON.stringify(reply));
+    return reply.stamp;
+  }
+
+  /** Pulls, and takes a new incarnation where a driver would. */
+  pull(from: Site): void {
+    if (tryPull(this.replica, from.replica, now).kind !== 'renew') return;
+    this.replica.leave(now);
+    this.replica = this.#open();
+  }
+
+  /** Pulls one write, and is then interrupted. */
+  pullOne({ replica: from }: Site): void {
+    const request = this.replica.nextPull(from.id, { ...LIMITS, writesMax: 1 });
+    expect(this.replica.integrate(from.id, request, serve(from, request, now), now)).toMatchObject({ more: true });
+    this.replica.interrupted(from.id);
+  }
+
+  #open(): KvReplica {
+    return new Replica({
+      origin: originOf(this.#id as ReplicaId, ++this.#incarnation),
+      terms: { ...TERMS, retryWindowMs: 0 },
+      machine: kvMachine,
+      storage: this.#storage,
+      limits: { aloneWritesMax: 0 },
+      trust: {
+        limitsOf: (id) => (isUpstream(baseIdOf(id), this.#id) ? null : restrictionsOf(baseIdOf(id))),
+        own: () => restrictionsOf(this.#id),
+        refusalOf: () => null,
+        isValid: () => true,
+        changing: () => undefined,
+      },
+    });
+  }
+}
+
+function cluster<const Ids extends readonly string[]>(...ids: Ids): { [I in keyof Ids]: Site } {
+  const sites = ids.map((id) => new Site(id));
+  introduce(sites.map(({ replica }) => replica));
+  return sites as { [I in keyof Ids]: Site };
+}
+
+/** Syncs and repairs over these links, and compacts if asked to. */
+function converge(links: readonly (readonly [Site, Site])[], compacts = true): void {
+  for (let round = 0; round < 40; round++) {
+    now += 61_000;
+    for (const [a, b] of links) {
+      a.pull(b);
+      b.pull(a);
+    }
+    if (compacts) for (const { replica } of links.flat()) fold(replica, now);
+  }
+}
+
+const needsOf = ({ origin, acceptTime }: AcceptStamp): VersionVector => new VersionVector([[origin, acceptTime]]);
+
+describe('a write that the unrestricted replica claims without having it', () => {
+  /** Only the ship has `plan=second`. The office pruned it for a write that nobody gets, and is then lost. */
+  function stranded(): [shore: Site, ship: Site] {
+    const [shore, office, ship] = cluster('shore', 'office', 'ship');
+    shore.put('ana', 'plan', 'first');
+    office.pull(shore);
+    office.put('bob', 'plan', 'second');
+    ship.pull(office);
+    office.put('bob', 'menu', 'soup');
+    office.put('bob', 'plan', 'third');
+    shore.pullOne(office);
+    shore.replica.retire(office.replica.id);
+    ship.pull(shore);
+    shore.pull(ship);
+    // This claims the menu, and with it the earlier write, before the ship has found that to be undeliverable.
+    fold(shore.replica, now);
+    return [shore, ship];
+  }
+
+  test.each([
+    ['in its log', false],
+    ['compacted', true],
+  ])('is dropped and listed by the restricted replica, which has it %s', (_where, isCompacted) => {
+    const [shore, ship] = stranded();
+    if (isCompacted) {
+      const request = ship.replica.nextPull(shore.replica.id, { ...LIMITS, report: true });
+      ship.replica.integrate(shore.replica.id, request, serve(shore.replica, request, now), now);
+      fold(ship.replica, now);
+      expect(ship.replica.reader.claimed.entryOf('plan').history).toEqual([]);
+    }
+    converge([[shore, ship]], isCompacted);
+    for (const { replica } of [shore, ship])
+      expect([get(replica, 'plan'), get(replica, 'menu')]).toEqual(['first', 'soup']);
+    expect(conflictsOf(ship.replica)).toMatchObject([{ key: 'plan', rule: 'inapplicable', lost: { client: 'bob' } }]);
+  });
+});
+
+test('a replica behind a restricted one drops a compacted write that its upstream replica has dropped', () => {
+  const [shore, office, ship, cabin] = cluster('shore', 'office', 'ship', 'cabin');
+  office.put('bob', 'plan', 'secret');
+  ship.pull(office);
+  cabin.pull(ship);
+  for (const { replica } of [shore, ship, cabin]) replica.retire(office.replica.id);
+  // The cabin learns that all members have reported before the ship does.
+  ship.pull(cabin);
+  ship.pull(shore);
+  shore.pull(ship);
+  ship.pull(shore);
+  cabin.pull(ship);
+  fold(cabin.replica, now);
+  expect([get(cabin.replica, 'plan'), cabin.replica.logSize]).toEqual(['secret', 0]);
+  converge([
+    [shore, ship],
+    [ship, cabin],
+  ]);
+  for (const { replica } of [shore, ship, cabin]) expect(get(replica, 'plan')).toBe('absent');
+});
+
+test('a write of an ended replica stays if the unrestricted replica omits it from a repair for its size', () => {
+  const [shore, office, ship] = cluster('shore', 'office', 'ship');
+  for (const client of ['ana', 'bob', 'eve']) office.put(client, 'plan', client.repeat(300_000));
+  for (const site of [shore, ship]) site.pull(office);
+  shore.replica.retire(office.replica.id);
+  converge([[shore, ship]], false);
+  const request = { ...ship.replica.nextPull(shore.replica.id, LIMITS), compare: { after: null, keysMax: 1 } };
+  const batch = serve(shore.replica, request, now);
+  expect(batch.comparison).toMatchObject({ page: { entries: [] }, writes: [] });
+  // Whatever made the values differ, the reply does not show which writes the shore lacks.
+  const comparison = batch.comparison && { ...batch.comparison, digest: 1 };
+  ship.replica.integrate(shore.replica.id, request, { ...batch, ...(comparison && { comparison }) }, now);
+  expect(get(ship.replica, 'plan').slice(0, 3)).toBe('eve');
+});
+
+describe('a replica that discards its forbidden write', () => {
+  test('does not claim the write of another replica that it had pruned for it', () => {
+    const [shore, office] = cluster('shore', 'office');
+    const first = shore.put('ana', 'plan', 'first');
+    office.pull(shore);
+    office.put('ana', 'plan', 'forbidden');
+    prefixes['office'] = 'office/';
+    office.pull(shore);
+    expect(get(office.replica, 'plan', needsOf(first))).toBe('missing');
+    office.pull(shore);
+    expect(get(office.replica, 'plan', needsOf(first))).toBe('first');
+  });
+
+  test('gets its own earlier write back with the next pull', () => {
+    const [shore, office] = cluster('shore', 'office');
+    office.put('ana', 'plan', 'first');
+    shore.pull(office);
+    office.put('ana', 'plan', 'forbidden');
+    prefixes['office'] = 'office/';
+    office.pull(shore);
+    const request = office.replica.nextPull(shore.replica.id, LIMITS);
+    office.replica.integrate(shore.replica.id, request, serve(shore.replica, request, now), now);
+    expect(get(office.replica, 'plan')).toBe('first');
+  });
+});

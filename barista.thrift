@@ -960,6 +960,8 @@ struct PullRequest {
   /** The requester has compacted every write up to this accept time that its version vector covers. Absent: 0. */
   17: optional i64 compacted
   18: optional CompareRequest compare
+  /** True to ask for all starts, since the last excerpts did not suffice to compare the timelines. */
+  19: optional bool wantsStarts
 }
 
 /** The compression of bytes in a message. */
@@ -1049,6 +1051,14 @@ struct PackedWrites {
    * their sum, and unless that is 0, 1 if the sum is negative and else 0.
    */
   4: optional binary summaries
+  /**
+   * Extends `summaries` in edition 4. For each entry whose summary has a trail or restarts: the number of preceding
+   * entries without; for each share, the number of its restarts, and for each of those the share's accept time minus
+   * that of the next operation, that minus the one of the previous operation, the magnitude of the sum until then, and
+   * 1 if that is negative, else 0; the accept time up to which the trail matters, or 0 if there is none; the length of
+   * the trail and its bytes, as docs/reference/formats/data-directory.md describes them.
+   */
+  5: optional binary trails
 }
 
 /** Decides which of two replicas that do not know each other joins the other. */
@@ -1105,6 +1115,62 @@ struct Correction {
   3: required i64 upTo
   /** The wrong clock showed no lower accept time. Absent: 0. */
   4: optional i64 least
+  /** How far the writes were moved back. Absent if edition 3 made the correction. */
+  5: optional i64 by
+}
+
+/** The last starts of an origin, up to the responder's entry. They begin with the run of the requester's entry. */
+struct OriginStarts {
+  1: required Origin origin
+  /**
+   * Three varints for each run: the accept time of the last write before it, minus the first one of the previous run;
+   * the accept time of its first write, minus that last one, minus 1; and its random ID, or 0 if it is unknown.
+   */
+  2: required binary starts
+  /** True if the responder has no earlier starts to send. */
+  3: required bool isWhole
+}
+
+/** Declares that the run with this start, and all that follow it, are a branch with an origin of its own. */
+struct Fork {
+  1: required Origin origin
+  2: required i64 after
+  3: required i64 first
+  4: required i64 id
+}
+
+/** The claims to the writes of `origin` in (after, upTo] may lack some, which writes in `awaited` replaced. */
+struct Gap {
+  1: required Origin origin
+  2: required i64 after
+  3: required i64 upTo
+  4: required VersionVector awaited
+}
+
+/** A jump of a wall clock that is not confirmed. */
+struct ClockJump {
+  1: required i64 fromMs
+  2: required i64 toMs
+  /** The uptime until the clock is believed. */
+  3: required i64 leftMs
+}
+
+/** The responder's wall clock, plus the offset of a ClockSkip. */
+struct WallReport {
+  1: required i64 nowMs
+  /** The first reading that its storage has seen. */
+  2: required i64 sinceMs
+  3: optional ClockJump jump
+}
+
+/** Makes the cluster's time run ahead of all wall clocks, to reach wrong stamps that cannot be corrected. */
+struct ClockSkip {
+  /** The sum of all skips. The highest wins. */
+  1: required i64 offsetMs
+  /** The accept time at which the last skip was made. Values that were alive then expire later by its length. */
+  2: required i64 madeAt
+  /** Writes from this accept time on were stamped by the wrong clock, and keep their expiry. */
+  3: required i64 wrongFrom
 }
 
 /** The digest of the values in a range of keys. */
@@ -1177,6 +1243,14 @@ struct PullBatch {
   16: optional bool isAhead
   /** The answer to `compare`, with the last batch. A busy responder omits it. */
   17: optional Comparison comparison
+  /** The starts of the origins whose entries differ from those of the request. */
+  18: optional list<OriginStarts> starts
+  19: optional list<Fork> forks
+  20: optional list<Gap> gaps
+  21: optional WallReport wall
+  22: optional ClockSkip skip
+  /** The sum, modulo 2^35, of the IDs of the runs at the entries that are equal in the request. Absent: not checked. */
+  23: optional i64 startsDigest
 }
 
 /** Asks every replica which of the given writes it has, on behalf of a waiting caller. Neighbours forward it. */
@@ -1530,6 +1604,11 @@ struct BundleEnd {
   6: optional i32 edition
   7: optional Horizon horizon
   8: optional list<Correction> corrections
+  9: optional list<OriginStarts> starts
+  10: optional list<Fork> forks
+  11: optional list<Gap> gaps
+  12: optional WallReport wall
+  13: optional ClockSkip skip
 }
 
 /**
@@ -1579,6 +1658,14 @@ struct DigestReply {
   3: required i64 asOf
 }
 
+/** What a replica did about timestamps that were far ahead of its wall clock. */
+struct ClockRepair {
+  /** How far they were ahead; 0 if there was nothing to repair. */
+  1: required i64 errorMs
+  /** True if the cluster's time skipped ahead; false if the replica restamped its own writes. */
+  2: required bool isSkipped
+}
+
 /** The methods for operators. Expose them only to a trusted network: they can remove links and stop the replica. */
 service Admin {
   StatusReply status(1: EmptyMessage request) throws (1: Failure failure)
@@ -1589,6 +1676,8 @@ service Admin {
   LogReply log(1: LogRequest request) throws (1: Failure failure)
   /** Retires a replica's current incarnation. */
   EmptyMessage retire(1: RetireRequest request) throws (1: Failure failure)
+  /** Repairs timestamps that are far ahead of the replica's wall clock. The caller vouches for that clock. */
+  ClockRepair repairClock(1: EmptyMessage request) throws (1: Failure failure)
   /**
    * ERR_BEHIND while the replica installs a snapshot; ERR_PROCEDURE if a value needs a merge procedure that it does not
    * have.

@@ -52,3 +52,6 @@ export const DEFAULT_HORIZON_MS = 30 * 86_400_000;
 
 /** The key prefix under which a replica stores tombstones and conflicts. Requests may not use it. */
 export const ARCHIVE_KEYS = '\u0000barista-archive/';
+
+/** A wall clock before 2020 was never set, as on a machine that has no battery. */
+export const EARLIEST_CLOCK_MS = 1_577_836_800_000;

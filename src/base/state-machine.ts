@@ -28,6 +28,17 @@ export interface StateMachine<Op, Value> {
    * absent key, or any other, order-dependent change.
    */
   effectOf(operation: Op): number | 'union' | 'seed' | 'other';
+  /**
+   * True for an operation that reads its key, but only to set members or fields or an initial value. These stay in the
+   * trail of a base for good, since their number is bounded by the size of the value.
+   */
+  isIdempotent(operation: Op): boolean;
+  /**
+   * The members or fields that the operation sets or clears, whatever their previous state. Null if it may depend on
+   * any earlier operation.
+   */
+  slotsOf(operation: Op): readonly (readonly [name: string, isSet: boolean])[] | null;
+  readonly bytes: OperationBytes<Op>;
   /** Adds an amount to a value; undefined if the value is not a number or the result is out of range. */
   add(value: Value | undefined, amount: number): Value | undefined;
   /** The union of two sets; undefined if either is not a set or the result is too large. */
@@ -47,10 +58,12 @@ export interface StateMachine<Op, Value> {
   total(value: Value | undefined, expires: number | null): Op;
   isTotal(operation: Op): boolean;
   /**
-   * Drops the value of a blind operation and keeps only its expiry. Two copies of an operation that were accepted by
+   * Drops the value of a blind operation or put-if-absent, and keeps only its expiry. Two copies of an operation that were accepted by
    * different replicas expire at different accept times.
    */
   emptied(operation: Op): Op;
+  /** Returns the operation with its expiry later by `by` if that is after the accept time `after`; else itself. */
+  postponed(operation: Op, after: number, by: number): Op;
   /** Reverses `emptied`, taking the value from `copy`, another copy of the same operation. */
   refilled(left: Op, copy: Op): Op;
   /** The approximate size of the operation in bytes, for limiting batches. */
@@ -59,6 +72,16 @@ export interface StateMachine<Op, Value> {
   sizeOfValue(value: Value): number;
   /** True if the operations are the same. A retry carries the same operation under the same client time. */
   equal(a: Op, b: Op): boolean;
+}
+
+/** Encodes operations as a kind and a body. */
+export interface OperationBytes<Op> {
+  /** The number of the operation's kind, from 0. A kind never changes its number. */
+  kindOf(operation: Op): number;
+  /** The data of the operation, which is not copied; empty if it has none. */
+  bodyOf(operation: Op): Uint8Array;
+  /** Decodes an operation, which may keep `body`. Throws a RangeError if there is no such operation. */
+  decode(kind: number, body: Uint8Array): Op;
 }
 
 /** The value that an operation finds under another key that it reads. */

@@ -30,6 +30,15 @@ export interface Summary {
   readonly isInexact: boolean;
   /** The accept time of the total of an earlier edition that the value began with; 0 if there is none. */
   readonly legacy: number;
+  /** The last operations of the base, for the replay of late writes. Absent in the bases of earlier editions. */
+  readonly trail?: Trail;
+}
+
+export interface Trail {
+  /** The accept time of the last operation, or of the value's expiry. */
+  readonly upTo: number;
+  /** The floor and the operations. They stay encoded, since only late writes and compaction read them. */
+  readonly bytes: Uint8Array;
 }
 
 /** The operations of one origin in a base. The stamp is that of the last one. */
@@ -37,7 +46,20 @@ export interface Share extends Stamp {
   /** The accept time of the first one; 0 if that is in the total of an earlier edition, which `sum` leaves out. */
   readonly first: number;
   readonly sum: number;
+  /** The last restarts of the origin among these operations, oldest first. A fork divides the share at one of them. */
+  readonly restarts?: readonly Restart[];
 }
+
+export interface Restart {
+  /** The accept times of the operations before and after the restart. */
+  readonly last: number;
+  readonly next: number;
+  /** The sum up to the restart. */
+  readonly sum: number;
+}
+
+/** The most restarts that a share remembers. */
+export const RESTARTS_MAX = 2;
 
 const KINDS = ['none', 'sum', 'union', 'other'] as const;
 const [SEEDED, INEXACT, HAS_ANCHOR, IS_EXPIRY, FLAGS_END] = [4, 8, 16, 32, 64];
@@ -66,11 +88,7 @@ export function writeSummary(writer: ByteWriter, summary: Summary, writeOrigin: 
 
 /** Throws a RangeError if the bytes are not a valid summary. */
 export function readSummary(reader: ByteReader, readOrigin: () => Origin): Summary {
-  const below = (end: number): number => {
-    const number = reader.number();
-    if (number >= end) throw new RangeError(`expected a number below ${end}, got ${number}`);
-    return number;
-  };
+  const below = (end: number): number => numberBelow(reader, end);
   const list = <T>(read: () => T): T[] => Array.from({ length: below(ORIGINS_MAX + 1) }, read);
   const stamp = (): Stamp => ({ origin: readOrigin(), acceptTime: reader.number() });
   const flags = below(FLAGS_END);
@@ -87,6 +105,42 @@ export function readSummary(reader: ByteReader, readOrigin: () => Origin): Summa
   });
   const [isSeeded, isInexact] = [(flags & SEEDED) !== 0, (flags & INEXACT) !== 0];
   return { anchor, shares, repeats: list(stamp), kind: KINDS[flags % SEEDED] ?? 'other', isSeeded, isInexact, legacy };
+}
+
+/** True if the summary has fields that `writeSummary` omits, because edition 3 cannot read them. */
+export function hasExtension({ trail, shares }: Summary): boolean {
+  return trail !== undefined || shares.some(({ restarts }) => restarts !== undefined);
+}
+
+export function writeExtension(writer: ByteWriter, { trail, shares }: Summary): void {
+  for (const { restarts = [], acceptTime } of shares) {
+    writer.number(restarts.length);
+    for (const { last, next, sum } of restarts) {
+      for (const number of [acceptTime - next, next - last, Math.abs(sum), Number(sum < 0)]) writer.number(number);
+    }
+  }
+  writer.number(trail?.upTo ?? 0);
+  if (trail !== undefined) writer.bytes(trail.bytes);
+}
+
+/** Adds the fields that `writeExtension` wrote to the summary. Throws a RangeError if the bytes are not valid. */
+export function readExtension(reader: ByteReader, summary: Summary): Summary {
+  const shares = summary.shares.map((share): Share => {
+    const restarts = Array.from({ length: numberBelow(reader, RESTARTS_MAX + 1) }, (): Restart => {
+      const next = share.acceptTime - numberBelow(reader, share.acceptTime);
+      const [last, amount] = [next - numberBelow(reader, next), reader.number()];
+      return { last, next, sum: numberBelow(reader, 2) === 1 ? -amount : amount };
+    });
+    return restarts.length === 0 ? share : { ...share, restarts };
+  });
+  const upTo = reader.number();
+  return upTo === 0 ? { ...summary, shares } : { ...summary, shares, trail: { upTo, bytes: reader.bytes() } };
+}
+
+function numberBelow(reader: ByteReader, end: number): number {
+  const number = reader.number();
+  if (number >= end) throw new RangeError(`expected a number below ${end}, got ${number}`);
+  return number;
 }
 
 /** The origins that a summary names. */

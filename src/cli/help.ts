@@ -36,7 +36,7 @@ const SECTIONS: Readonly<Record<string, readonly string[]>> = {
   'Resolve conflicts:': ['conflicts', 'history', 'dismiss'],
   'Use a Raft group (strongly consistent):': ['group', 'group-keys', 'tree', 'sql', 'postgres'],
   'Back up and transfer data:': ['backup', 'restore', 'dump', 'load', 'export', 'import'],
-  'Maintain a cluster:': ['link', 'unlink', 'retire', 'verify', 'compact', 'log', 'repair'],
+  'Maintain a cluster:': ['link', 'unlink', 'retire', 'verify', 'compact', 'log', 'repair', 'repair-clock'],
   'Connect many clusters:': ['hub'],
   'Control access:': ['certs', 'user', 'limit'],
   'Test and simulate:': ['master', 'sim', 'check'],

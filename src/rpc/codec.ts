@@ -129,7 +129,7 @@ export function recordOf<T>(name: string, properties: Properties<T, keyof T>): C
 }
 
 /** A field that maps to one property. On the wire side null means unset; a decoded undefined omits the property. */
-interface Property<Decoded, Encoded = Decoded> {
+export interface Property<Decoded, Encoded = Decoded> {
   readonly id: number;
   /** The name in barista.thrift; undefined if it is that of the property. */
   readonly name: string | undefined;

@@ -68,6 +68,7 @@ import {
   sqlRequest,
 } from './group/sql-codec.js';
 import {
+  clockRepair,
   digestReply,
   digestRequest,
   empty,
@@ -421,6 +422,7 @@ export const METHODS = {
   store: method('store', 'Admin', 'store', storeRequest, storeReply),
   log: method('log', 'Admin', 'log', logRequest, logReply),
   retire: method('retire', 'Admin', 'retire', retireRequest, empty),
+  repairClock: method('repairClock', 'Admin', 'repairClock', empty, clockRepair),
   digest: method('digest', 'Admin', 'digest', digestRequest, digestReply),
   exportBatch: method('exportBatch', 'Admin', 'exportBatch', exportRequest, exportReply),
   beginImport: method('beginImport', 'Admin', 'beginImport', importRequest, importReply),

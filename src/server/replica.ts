@@ -3,7 +3,7 @@ import type { Address } from '../base/address.js';
 import { checkId } from '../base/checks.js';
 import { BaristaError, toBaristaError } from '../base/errors.js';
 import { type Origin, originOf, type ReplicaId } from '../base/ids.js';
-import { COMPACT_PERIOD_MS, HEARTBEAT_MS } from '../base/limits.js';
+import { COMPACT_PERIOD_MS, EARLIEST_CLOCK_MS, HEARTBEAT_MS } from '../base/limits.js';
 import type { Log } from '../base/log.js';
 import type { Metrics } from '../base/metrics.js';
 import { type Done, fail, promised, succeed } from '../base/outcome.js';
@@ -195,11 +195,17 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
   };
   const parts = { cluster, self: () => data.id(), storage, clock: systemClock, log };
   const control = certificates === null ? null : new AccessControl(certificates, parts);
-  const config = { life, terms, machine, storage, maxDriftMs, steady: monotonicMs };
+  const config = { life, terms, machine, storage, maxDriftMs, steady: monotonicMs, earliestMs: EARLIEST_CLOCK_MS };
   let { horizonMs } = options;
   const driver = new Driver({
     openReplica: (peers) => {
-      const core = new Replica({ ...config, trust: control?.trust(), origin: origin(), peers });
+      const core = new Replica({
+        ...config,
+        trust: control?.trust(),
+        origin: origin(),
+        peers,
+        runId: randomInt(2 ** 47),
+      });
       if (horizonMs !== undefined) core.setHorizon(horizonMs, systemClock.now());
       // A new incarnation must not undo a setting that another replica has made since the start.
       horizonMs = undefined;

@@ -1,12 +1,12 @@
 import { type Origin, originOf, type ReplicaId } from '../../src/base/ids.js';
 import { succeed } from '../../src/base/outcome.js';
+import { writesOf } from '../../src/kv/core/acceptor.js';
 import type { Status } from '../../src/kv/core/messages/admin.js';
 import type { Conflict } from '../../src/kv/core/messages/conflict.js';
 import type { Fate, PastWrite, WriteName } from '../../src/kv/core/messages/history.js';
 import { type ClusterTerms, type CompactionStatus, PROTOCOL_VERSION } from '../../src/kv/core/messages/messages.js';
 import type { FoundValue } from '../../src/kv/core/messages/read.js';
 import type { ReplicaService } from '../../src/kv/core/ports.js';
-import { writesOf } from '../../src/kv/core/replica.js';
 import { VersionVector } from '../../src/kv/core/version-vector.js';
 import type { Write } from '../../src/kv/core/write.js';
 import type { KvOperation } from '../../src/kv/machine/kv.js';
@@ -181,6 +181,7 @@ export function memoryService(overrides: Partial<KvService> = {}): KvService {
       done(succeed({ entries: entries.slice(0, writesMax), more: entries.length > writesMax }));
     },
     retire: (_request, done) => done(succeed(undefined)),
+    repairClock: (done) => done(succeed({ errorMs: 0, isSkipped: false })),
     authenticate: (_request, done) => done(succeed({ user: { kind: 'user', name: 'ann' } })),
     shutdown: (done) => done(succeed(undefined)),
     ...overrides,

@@ -4,7 +4,7 @@ import { BaristaError, toBaristaError } from '../../base/errors.js';
 import type { ReplicaId } from '../../base/ids.js';
 import { promised } from '../../base/outcome.js';
 import { entryFields } from '../../formats/entry-json.js';
-import type { LogReply, StabilizeReply, Status, StoreReply } from '../../kv/core/messages/admin.js';
+import type { ClockRepair, LogReply, StabilizeReply, Status, StoreReply } from '../../kv/core/messages/admin.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import { secureDialer } from '../../net/secure-dialer.js';
 import { formatStatus, formatStatusJson, linkNote } from '../kv/client-format.js';
@@ -100,6 +100,17 @@ export async function handleRetire(request: ClientRequest, task: RetireTask): Pr
   });
 }
 
+export async function handleRepairClock(request: ClientRequest, _task: RepairClockTask): Promise<number> {
+  return withReplica(request, async (replica) => {
+    const { errorMs, isSkipped } = await promised<ClockRepair>((done) => replica.repairClock(request.timeoutMs, done));
+    const ahead = `The timestamps were ${Math.ceil(errorMs / 60_000)} minutes ahead.`;
+    const repaired = isSkipped ? 'The cluster now counts on from them.' : 'The replica has corrected them.';
+    await showLines([
+      errorMs === 0 ? 'The timestamps of this replica are not ahead of its clock.' : `${ahead} ${repaired}`,
+    ]);
+  });
+}
+
 export async function handleStore(request: ClientRequest, task: StoreTask): Promise<number> {
   const { timeoutMs } = request;
   return withReplica(request, async (replica) => {
@@ -126,6 +137,8 @@ export type StatusTask = { readonly kind: 'status'; readonly json: boolean };
 export type LinkTask = { readonly kind: 'link'; readonly peer: Peer };
 
 export type UnlinkTask = { readonly kind: 'unlink'; readonly peer: string };
+
+export type RepairClockTask = { readonly kind: 'repair-clock' };
 
 export type RetireTask = { readonly kind: 'retire'; readonly id: string };
 

@@ -530,6 +530,27 @@ Example:
     handledBy(async () => (await import('../admin/replica-run.js')).handleRetire, { kind: 'retire', id }),
   );
 
+  const repairClock = addCommand(program, 'repair-clock', 'one')
+    .summary('repair timestamps that a wrong clock left in the future')
+    .description(
+      "Repairs a cluster whose timestamps are far ahead of this replica's clock. Check that clock first, and run " +
+        'the command only where "barista status" advises it.',
+    )
+    .addHelpText(
+      'after',
+      `
+If the timestamps are the replica's own and are not compacted, it corrects them.
+Otherwise the whole cluster counts on from them, at a fixed distance from the
+wall clock. Either way no write is lost, and values keep their time to live.
+Prints one line that says what was done.
+
+Example:
+  barista repair-clock --at 127.0.0.1:7070`,
+    );
+  onAction(repairClock, 'one', run, () =>
+    handledBy(async () => (await import('../admin/replica-run.js')).handleRepairClock, { kind: 'repair-clock' }),
+  );
+
   const compact = addCommand(program, 'compact', 'one')
     .summary('compact the write log of a replica')
     .description('Compacts the log of a replica: moves the writes that every member has into its snapshot.')

@@ -150,13 +150,26 @@ class Export {
   }
 
   #writePart({ batch }: ExportReply<KvOperation>): void {
-    const { writes, store, seen, standing, report, more, replaced, edition, horizon, corrections } = batch;
+    const { writes, store, seen, standing, report, more, replaced, edition } = batch;
+    const { horizon, corrections, starts, forks, gaps, wall, skip } = batch;
     if (store === null) this.#recordWrites(writes, seen);
     else this.#recordPage(store, seen);
     const proceed = (): void => {
       if (more) return this.requestPart();
       if (report === null) return this.#done(fail(new BaristaError('ERR_PROTOCOL', 'the last part has no report')));
-      const made = { seen, standing, report, entries: this.#entries, horizon, corrections };
+      const made = {
+        seen,
+        standing,
+        report,
+        entries: this.#entries,
+        horizon,
+        corrections,
+        starts,
+        forks,
+        gaps,
+        wall,
+        skip,
+      };
       const optional = {
         ...(replaced === undefined ? {} : { replaced }),
         ...(edition === undefined ? {} : { edition }),

@@ -62,6 +62,11 @@ export class ClaimedState<Op, Value> {
     return this.#parts.integration.awaited === null;
   }
 
+  /** Returns a follower's cursor in terms of the present origins. See `Lineage.rebased`. */
+  rebased(cursor: VersionVector): VersionVector {
+    return this.#parts.log.lineage.rebased(cursor);
+  }
+
   /** Covers the deletes that have left no tombstone. */
   get forgotten(): VersionVector {
     return this.#parts.log.archive.forgotten;
@@ -132,7 +137,7 @@ export class ClaimedState<Op, Value> {
   /** How many milliseconds the clock by which values expire is ahead of the wall clock. */
   aheadMs(now: number): number {
     const { clock } = this.#parts;
-    return clock.kind === 'hybrid' ? clock.aheadMs(clock.reading(now), now) : 0;
+    return clock.kind === 'hybrid' ? clock.aheadMs(clock.reading(now), now) + clock.offsetMs(now) : 0;
   }
 
   /** True if the value of the key may change when received writes are claimed. */

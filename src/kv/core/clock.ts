@@ -19,6 +19,14 @@ const STEADY_MS = 60_000;
 /** A clock that exceeds the drift limit by this much is corrected instead of awaited. */
 export const WRONG_MS = 15 * 60_000;
 
+/** Converts the machine's wall clock to the cluster's time. See `WallClock`. */
+interface Wall {
+  at(now: number): number;
+  isUnset(now: number): boolean;
+}
+
+const PLAIN_WALL: Wall = { at: Math.floor, isUnset: () => false };
+
 /** Converts milliseconds to a difference of accept times. A logical clock counts one per millisecond. */
 export function acceptTimeSpan(kind: ClockKind, ms: number): number {
   return kind === 'hybrid' ? ms * HYBRID_TICKS_PER_MS : ms;
@@ -31,6 +39,7 @@ export function acceptTimeSpan(kind: ClockKind, ms: number): number {
 export class AcceptClock {
   #latest = 0;
   readonly kind: ClockKind;
+  readonly #wall: Wall;
   readonly #maxDriftMs: number | null;
   /** A monotonic clock in milliseconds. Without one, this clock stops while it is ahead of the wall clock. */
   readonly #steady: (() => number) | null;
@@ -40,7 +49,8 @@ export class AcceptClock {
   #steadyUntil = 0;
 
   /** `maxDriftMs` is how far a peer's accept time may be ahead of the wall clock; null for no limit. */
-  constructor(kind: ClockKind, maxDriftMs: number | null, steady: (() => number) | null = null) {
+  constructor(kind: ClockKind, maxDriftMs: number | null, steady: (() => number) | null = null, wall = PLAIN_WALL) {
+    this.#wall = wall;
     this.kind = kind;
     this.#steady = kind === 'hybrid' ? steady : null;
     this.#maxDriftMs = kind === 'hybrid' ? maxDriftMs : null;
@@ -53,21 +63,28 @@ export class AcceptClock {
 
   /** The current accept time, against which values expire. A logical clock ignores `now`. */
   reading(now: number): number {
-    const wall = this.kind === 'hybrid' ? Math.min(Math.floor(now) * HYBRID_TICKS_PER_MS, TIME_MAX - 1) : 0;
+    const wall = this.kind === 'hybrid' ? Math.min(this.#wall.at(now) * HYBRID_TICKS_PER_MS, TIME_MAX - 1) : 0;
     return Math.max(this.#latest, this.#isAhead(now) ? toTicks(this.#shown(now)) : wall);
   }
 
   /** The expected reading `ms` milliseconds after this clock issued `acceptTime` at `now`. */
   after(acceptTime: number, ms: number, now: number): number {
     if (!this.#isAhead(now)) return Math.min(acceptTime + acceptTimeSpan(this.kind, ms), TIME_MAX);
-    const wall = Math.floor(now);
+    const wall = this.#wall.at(now);
     return toTicks(this.#goOn(acceptTime / HYBRID_TICKS_PER_MS, wall, { wall: wall + ms }).time);
   }
 
   /** The wall clock time, as an accept time, at which this clock will read `acceptTime`. */
   wallAt(acceptTime: number, now: number): number {
-    if (!this.#isAhead(now)) return acceptTime;
-    return toTicks(this.#goOn(this.#shown(now), Math.floor(now), { time: acceptTime / HYBRID_TICKS_PER_MS }).wall);
+    const offset = acceptTimeSpan(this.kind, this.offsetMs(now));
+    if (!this.#isAhead(now)) return Math.max(acceptTime - offset, 0);
+    const { wall } = this.#goOn(this.#shown(now), this.#wall.at(now), { time: acceptTime / HYBRID_TICKS_PER_MS });
+    return Math.max(toTicks(wall) - offset, 0);
+  }
+
+  /** How far the cluster's time is ahead of the machine's wall clock. */
+  offsetMs(now: number): number {
+    return this.#wall.at(now) - Math.floor(now);
   }
 
   /**
@@ -82,8 +99,8 @@ export class AcceptClock {
 
   /** The highest accept time that is plausible by the wall clock. */
   wallLimit(now: number): number {
-    if (this.#maxDriftMs === null) return TIME_MAX;
-    return Math.min((Math.floor(now) + this.#maxDriftMs + 1) * HYBRID_TICKS_PER_MS - 1, TIME_MAX);
+    if (this.#maxDriftMs === null || this.#wall.isUnset(now)) return TIME_MAX;
+    return Math.min((this.#wall.at(now) + this.#maxDriftMs + 1) * HYBRID_TICKS_PER_MS - 1, TIME_MAX);
   }
 
   /** True if the accept time is too far ahead of the wall clock to wait for it. */
@@ -98,7 +115,7 @@ export class AcceptClock {
 
   /** How many milliseconds a hybrid accept time is ahead of the wall clock. */
   aheadMs(acceptTime: number, now: number): number {
-    return Math.floor(acceptTime / HYBRID_TICKS_PER_MS) - Math.floor(now);
+    return Math.floor(acceptTime / HYBRID_TICKS_PER_MS) - this.#wall.at(now);
   }
 
   /** Moves past an accept time that was received. */
@@ -114,7 +131,7 @@ export class AcceptClock {
   /** Issues the next accept time, above `latest` and `after`; null once the largest safe integer is reached. */
   next(after: number, now: number): number | null {
     let time = Math.max(this.#latest, after) + 1;
-    if (this.kind === 'hybrid') time = Math.max(time, Math.floor(now) * HYBRID_TICKS_PER_MS, this.reading(now));
+    if (this.kind === 'hybrid') time = Math.max(time, this.#wall.at(now) * HYBRID_TICKS_PER_MS, this.reading(now));
     if (time > TIME_MAX) return null;
     this.#reach(time);
     return time;
@@ -129,7 +146,7 @@ export class AcceptClock {
   #isAhead(now: number): boolean {
     if (this.#steady === null) return false;
     const latest = this.#latest / HYBRID_TICKS_PER_MS;
-    const ahead = latest - Math.floor(now) + this.#passed;
+    const ahead = latest - this.#wall.at(now) + this.#passed;
     const isFar = this.#maxDriftMs !== null && ahead > this.#maxDriftMs;
     if (!isFar) this.#steadyUntil = 0;
     else if (this.#steadyUntil === 0) this.#steadyUntil = latest + STEADY_MS;
@@ -144,7 +161,7 @@ export class AcceptClock {
 
   /** This clock's reading while it is ahead, in milliseconds. */
   #shown(now: number): number {
-    const wall = Math.floor(now);
+    const wall = this.#wall.at(now);
     return this.#goOn(this.#latest / HYBRID_TICKS_PER_MS, wall - this.#passed, { wall }).time;
   }
 

@@ -1,11 +1,17 @@
 /** Thresholds and step sizes of the core. Simulations lower them to reach every code path. */
 export interface CoreLimits {
-  /** The longest log, in writes, of a replica that has met no other, or that waits for most of the members. */
+  /** The longest log, in writes, of a replica that has met no other, or whose trails are full. */
   readonly aloneWritesMax: number;
   /** Overwritten values up to this size stay in the log until compaction. */
   readonly keptBytesMax: number;
   /** The approximate number of writes that one step of `compact` compacts. */
   readonly compactionWrites: number;
+  /** The approximate size of the bases that one step rewrites. */
+  readonly compactionBytes: number;
+  /** The largest trail of one key, without its floor's value. Beyond it, the oldest operations are folded. */
+  readonly trailBytesMax: number;
+  /** The total size of the trails that are kept for absent members. */
+  readonly trailsBytesMax: number;
   /** The number of keys that one step prunes. */
   readonly pruneKeys: number;
   /** The maximum number of keys that wait to be pruned. Others only cost space until compaction. */
@@ -28,7 +34,11 @@ export interface CoreLimits {
   readonly basePageKeysMax: number;
   /** The maximum number of entries in a snapshot page, regardless of the request. */
   readonly basePageEntriesMax: number;
-  /** The most tombstones that are kept after compaction. The oldest are dropped first. */
+  /** The most starts that are remembered of each origin. */
+  readonly startsMax: number;
+  /** The longest log, in writes, while a jump of the wall clock is not confirmed. */
+  readonly doubtedWritesMax: number;
+  /** The most tombstones of deletes that are kept, and separately of expired values. The oldest are dropped first. */
   readonly tombstonesMax: number;
   /** The most conflicts that are kept after compaction, their size in bytes, and for how many milliseconds of uptime. */
   readonly conflictsMax: number;
@@ -49,6 +59,9 @@ export const CORE_LIMITS: CoreLimits = {
   aloneWritesMax: 65_536,
   keptBytesMax: 256,
   compactionWrites: 1_024,
+  compactionBytes: 16 * 1024 * 1024,
+  trailBytesMax: 1024 * 1024,
+  trailsBytesMax: 256 * 1024 * 1024,
   pruneKeys: 1_024,
   pruningKeysMax: 262_144,
   lateWritesMin: 1_024,
@@ -60,6 +73,8 @@ export const CORE_LIMITS: CoreLimits = {
   readingsBytesMax: 32 * 1024 * 1024,
   basePageKeysMax: 65_536,
   basePageEntriesMax: 16_384,
+  startsMax: 1_024,
+  doubtedWritesMax: 1_048_576,
   tombstonesMax: 100_000,
   conflictsMax: 10_000,
   conflictBytesMax: 32 * 1024 * 1024,

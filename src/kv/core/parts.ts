@@ -1,12 +1,15 @@
 import type { Origin } from '../../base/ids.js';
 import type { Comparisons } from './anti-entropy/comparison.js';
+import type { Gaps } from './anti-entropy/gaps.js';
 import type { Transfers } from './anti-entropy/transfers.js';
 import type { Trust } from './anti-entropy/trust.js';
 import type { AcceptClock } from './clock.js';
 import type { Retention } from './compaction/retention.js';
 import type { WriteLog } from './log/write-log.js';
-import type { OwnStamps } from './membership/copies.js';
+import type { Corrections } from './membership/corrections.js';
+import type { Delivery } from './membership/delivery.js';
 import type { Membership } from './membership/membership.js';
+import type { WallClock } from './wall-clock.js';
 
 /** The state of a replica that its components share. */
 export interface CoreParts<Op, Value> {
@@ -14,7 +17,10 @@ export interface CoreParts<Op, Value> {
   readonly log: WriteLog<Op, Value>;
   readonly clock: AcceptClock;
   readonly members: Membership;
-  readonly stamps: OwnStamps;
+  readonly wall: WallClock;
+  readonly delivery: Delivery;
+  readonly corrections: Corrections;
+  readonly gaps: Gaps;
   readonly transfers: Transfers;
   readonly retention: Retention;
   readonly comparisons: Comparisons<Op, Value>;

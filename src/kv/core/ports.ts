@@ -1,13 +1,16 @@
 import type { Address } from '../../base/address.js';
 import type { Origin, ReplicaId } from '../../base/ids.js';
 import type { Done } from '../../base/outcome.js';
+import type { StagedSnapshot } from './anti-entropy/staging.js';
 import type { Answering, Asking } from './calls.js';
+import type { ArchiveCounts } from './compaction/archive.js';
 import type { RetentionState } from './compaction/retention.js';
-import type { Gap } from './membership/copies.js';
+import type { LineageState } from './membership/lineage.js';
 import type { LinkAsker } from './messages/admin.js';
 import type { BundleOffer } from './messages/bundle.js';
-import type { Correction, Resume, SnapshotCursor } from './messages/messages.js';
+import type { Correction, Gap, Resume, SnapshotCursor } from './messages/messages.js';
 import type { VersionVector } from './version-vector.js';
+import type { WallState } from './wall-clock.js';
 import type { Write } from './write.js';
 
 /**
@@ -107,9 +110,11 @@ export interface ReplicaState {
   readonly compaction?: CompactionState;
 }
 
-export interface CompactionState {
+/** The optional fields are absent in the state of edition 3. */
+export interface CompactionState extends Partial<ArchiveCounts> {
   readonly retention: RetentionState;
-  readonly tombstones: number;
+  /** The size of the trails that are kept for absent members. */
+  readonly trailBytes?: number;
   /** Covers every delete whose tombstone was dropped. */
   readonly forgotten: VersionVector;
   readonly pages: SnapshotProgress | null;
@@ -117,8 +122,10 @@ export interface CompactionState {
   /** Covers the writes of the snapshots that were merged in full; null once all of them are claimed. */
   readonly snapshot: VersionVector | null;
   readonly corrections: readonly Correction[];
-  /** The starts of the origin `of` since its writes last reached a peer. */
-  readonly starts: { readonly of: Origin; readonly gaps: readonly Gap[] };
+  readonly staged?: readonly StagedSnapshot[];
+  readonly gaps?: readonly Gap[];
+  readonly lineage?: LineageState;
+  readonly wall?: WallState;
   /** True if a member may run an earlier edition. */
   readonly isMixed: boolean;
 }
@@ -184,7 +191,7 @@ export type SessionConnection<Op, Value> = ClientConnection<Op, Value> &
 export type AdminConnection<Op, Value> = Asking<
   Op,
   Value,
-  'status' | 'link' | 'unlink' | 'stabilize' | 'store' | 'log' | 'retire' | 'digest' | 'shutdown'
+  'status' | 'link' | 'unlink' | 'stabilize' | 'store' | 'log' | 'retire' | 'repairClock' | 'digest' | 'shutdown'
 > &
   Closing;
 

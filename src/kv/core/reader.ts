@@ -1,7 +1,8 @@
 import { BaristaError } from '../../base/errors.js';
 import { hashText } from '../../base/hash.js';
-import { compareOrigins, type Origin, quarantineIdOf, replicaIdOf } from '../../base/ids.js';
+import { compareOrigins, isQuarantineId, type Origin, quarantineIdOf, replicaIdOf } from '../../base/ids.js';
 import { isRefused, type Refused, refused } from '../../base/outcome.js';
+import { salvagedOf } from './anti-entropy/gaps.js';
 import type { Integration } from './anti-entropy/integration.js';
 import type { Collected } from './anti-entropy/surveyor.js';
 import { ClaimedState } from './claimed-state.js';
@@ -26,7 +27,7 @@ import type { WatchReply, WatchRequest } from './messages/watch.js';
 import type { CoreParts } from './parts.js';
 import type { KeyEntry } from './ports.js';
 import { Snapshots } from './scans.js';
-import type { VersionVector } from './version-vector.js';
+import { VersionVector } from './version-vector.js';
 import { Watches } from './watches.js';
 import { type AcceptStamp, stampOf, type Write } from './write.js';
 
@@ -80,20 +81,37 @@ export class Reader<Op, Value> {
     const walk = new LogWalk(log, isGone);
     const isBehind = (): boolean => parts.integration.isBehind;
     const reading = (now: number): number => clock.reading(now);
-    this.watches = new Watches({ log, walk, isBehind, reading, pin: parts.pin });
+    this.watches = new Watches({ log, walk, gaps: parts.gaps, isBehind, reading, pin: parts.pin });
     this.#conflicts = new Conflicts({ log, walk, isBehind, namesOverwritten: (origin) => members.isCurrent(origin) });
   }
 
   /** The session's unmet needs. While the replica is catching up, its claims have gaps and it meets none. */
-  missing(needs: VersionVector | null): VersionVector | null {
-    const { integration, log } = this.#parts;
+  missing(needs: VersionVector | null, key?: string): VersionVector | null {
+    const { integration, log, gaps } = this.#parts;
     if (needs === null || needs.size === 0) return null;
-    return integration.isBehind ? needs : log.missing(needs);
+    if (integration.isBehind) return needs;
+    const missing = log.missing(needs);
+    if (missing === null && gaps.isEmpty) return null;
+    const isSalvaged = ([name, time]: [Origin, number]): boolean =>
+      isQuarantineId(replicaIdOf(name)) &&
+      [...log.seen.entries()].some(([origin, claimed]) => claimed >= time && salvagedOf(origin) === name);
+    // A claim with a gap may lack the write that the session has seen, unless the key shows that it has a later one.
+    const isShown = ([origin, acceptTime]: [Origin, number]): boolean => {
+      if (key === undefined) return false;
+      const last = log.storage.history(key).at(-1);
+      const base = log.storage.base(key) ?? log.archive.tombstone(key);
+      return [last ?? [], base ?? []].flat().some((write) => log.order(write, { origin, acceptTime }) >= 0);
+    };
+    const unmet = [
+      ...[...(missing?.entries() ?? [])].filter((entry) => !isSalvaged(entry)),
+      ...[...(gaps.within(needs)?.entries() ?? [])].filter((entry) => !isShown(entry)),
+    ];
+    return unmet.length === 0 ? null : new VersionVector(unmet);
   }
 
   /** The reply to a request whose needs are not met; null if they are. */
-  unmet(needs: VersionVector | null): MissingReply | null {
-    const missing = this.missing(needs);
+  unmet(needs: VersionVector | null, key?: string): MissingReply | null {
+    const missing = this.missing(needs, key);
     if (missing === null) return null;
     return this.isLost(missing) ? { kind: 'missing', missing, lost: true } : { kind: 'missing', missing };
   }
@@ -106,7 +124,7 @@ export class Reader<Op, Value> {
     // An origin that nobody knows may belong to a replica that is yet to be linked, so only ended ones count. Writes
     // that were received but not claimed are not lost: compaction claims them.
     const isGone = ([origin, time]: [Origin, number]): boolean =>
-      members.hasEnded(origin) && log.first(origin, time - 1) === undefined;
+      members.hasEnded(origin) && (log.seen.covers(origin, time) || log.first(origin, time - 1) === undefined);
     if (![...missing.entries()].some(isGone)) return false;
     // A report under the current view follows the origin's end, and is adopted only with all of that member's writes.
     // A replica that was restored to before its first write has no time yet.
@@ -115,7 +133,7 @@ export class Reader<Op, Value> {
 
   /** Serves a client's read. Missing needs take precedence over an absent key. */
   read(request: ReadRequest, now: number): ReadReply<Value> | Refused {
-    const unmet = this.unmet(request.needs);
+    const unmet = this.unmet(request.needs, request.key);
     if (unmet !== null) return unmet;
     const { log } = this.#parts;
     const asOf = this.#begin(request, now);
@@ -190,8 +208,9 @@ export class Reader<Op, Value> {
 
   /** True if a snapshot page has delivered one part of a batch whose other parts may still follow. */
   #isTorn(base: Write<Op> | null, seen: VersionVector): boolean {
-    if (base?.part !== true) return false;
     const { integration, members } = this.#parts;
+    if (integration.staging.isInstalling) return true;
+    if (base?.part !== true) return false;
     const isComing = (origin: Origin): boolean =>
       integration.awaited !== null || members.hasMember(replicaIdOf(origin));
     return stampsOf(base).some(({ origin, acceptTime }) => !seen.covers(origin, acceptTime) && isComing(origin));
@@ -319,7 +338,7 @@ export class Reader<Op, Value> {
   #foundOf(key: string, folded: ValueUnder<Op, Value>, asOf: number): FoundValue<Value> | Refused | null {
     if (folded === null) return null;
     if (folded.kind === 'unknown') return refused('ERR_PROCEDURE', missingProcedureMessage(key, folded));
-    const { value, last, expires, basis } = folded;
+    const { value, last, expires } = folded;
     if (isExpired(folded, asOf)) {
       // An observed expiry is final and precedes all later writes, even if the wall clock is set back.
       const end = expires ?? 0;
@@ -328,6 +347,8 @@ export class Reader<Op, Value> {
       return null;
     }
     const stamp = stampOf(last);
+    const { gaps } = this.#parts;
+    const basis = gaps.isEmpty ? folded.basis : gaps.basisOf(stamp, folded.basis);
     if (expires === null && basis === null) return { value, stamp };
     return { value, stamp, ...(expires === null ? {} : this.#endOf(expires)), ...(basis === null ? {} : { basis }) };
   }

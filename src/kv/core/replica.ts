@@ -1,35 +1,37 @@
-import { compareKeys, type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';
-import { ARCHIVE_KEYS } from '../../base/limits.js';
+import { type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';
+import { TIME_MAX } from '../../base/limits.js';
 import { type Refused, refused } from '../../base/outcome.js';
 import type { StateMachine } from '../../base/state-machine.js';
+import { Acceptor } from './acceptor.js';
 import { Comparisons } from './anti-entropy/comparison.js';
+import { Gaps } from './anti-entropy/gaps.js';
 import { Integration } from './anti-entropy/integration.js';
-import { buildPage, SnapshotPin } from './anti-entropy/snapshot-transfer.js';
+import { Responder } from './anti-entropy/responder.js';
 import { Transfers } from './anti-entropy/transfers.js';
 import { askWithin, newsWithin, partOf, type ReplicaRestrictions, type Trust } from './anti-entropy/trust.js';
 import { Undeliverable } from './anti-entropy/undeliverable.js';
 import { checkAddress, checkRequest } from './anti-entropy/validation.js';
-import { isBatch, partsOf, type Submission } from './calls.js';
-import { AcceptClock, acceptTimeSpan } from './clock.js';
+import type { Submission } from './calls.js';
+import { AcceptClock, acceptTimeSpan, HYBRID_TICKS_PER_MS } from './clock.js';
 import { hasExpired } from './compaction/compact.js';
 import { compactDue } from './compaction/policy.js';
 import { Retention } from './compaction/retention.js';
 import { CORE_LIMITS, type CoreLimits } from './limits.js';
-import { acceptOfDevice } from './log/device-writes.js';
-import { needsWholeHistory } from './log/key-history.js';
-import { answerRetry } from './log/retries.js';
 import { WriteLog } from './log/write-log.js';
 import { ClockCorrection } from './membership/clock-correction.js';
-import { CopyDetector, OwnStamps } from './membership/copies.js';
+import { Corrections } from './membership/corrections.js';
+import { Delivery } from './membership/delivery.js';
 import { Membership } from './membership/membership.js';
-import { moveWrites, type Shift } from './membership/restamp.js';
+import { freshOrigin, moveWrites, type Shift } from './membership/restamp.js';
+import { isSameStart, runAt, skipping } from './membership/starts.js';
 import { NOBODY } from './messages/bundle.js';
 import type { Conflict } from './messages/conflict.js';
 import {
-  type BatchPart,
   type ClusterTerms,
   type DeferredPull,
   EDITION,
+  type Fork,
+  type Gap,
   type Horizon,
   type Integrated,
   type PullBatch,
@@ -37,7 +39,6 @@ import {
   type ReadReply,
   type ReadRequest,
   type Renewal,
-  type SnapshotPage,
   type UpdateNotice,
   type WriteReply,
 } from './messages/messages.js';
@@ -45,7 +46,9 @@ import type { SurveyState } from './messages/survey.js';
 import type { CoreParts } from './parts.js';
 import type { ReplicaStorage } from './ports.js';
 import { Reader } from './reader.js';
+import { stateOf } from './state.js';
 import type { VersionVector } from './version-vector.js';
+import { WallClock } from './wall-clock.js';
 import { type AcceptStamp, stampOrder, type Write } from './write.js';
 
 /** The most uptime that a restart can lose. */
@@ -58,12 +61,16 @@ export interface ReplicaConfig<Op, Value> {
   readonly storage: ReplicaStorage<Op>;
   /** How far a peer's hybrid accept time may be ahead of the wall clock. Null or absent: no limit. */
   readonly maxDriftMs?: number | null;
-  /** False to disable copy detection, where the data is never copied. Default: true. */
+  /** A wall clock before this time, in milliseconds, is taken for one that was never set. Default: 0. */
+  readonly earliestMs?: number;
+  /** False to record no starts, where the data is never copied. Default: true. */
   readonly hasCopies?: boolean;
   /** A monotonic clock in milliseconds. Without one, a hybrid clock stops while it is ahead of the wall clock. */
   readonly steady?: () => number;
   /** The replica's run number, which grows with each start. */
   readonly life?: number;
+  /** A random number that no other run has, also none on a copy of this storage. Default: `life`. */
+  readonly runId?: number;
   /** The peers that the replica is linked with: by id, or by address while the id is not known. */
   readonly peers?: Iterable<string>;
   /** The trust policy. Absent: every replica is fully trusted. */
@@ -71,8 +78,6 @@ export interface ReplicaConfig<Op, Value> {
   /** Replaces some of `CORE_LIMITS`. */
   readonly limits?: Partial<CoreLimits>;
 }
-
-type Mutable<T> = { -readonly [Field in keyof T]: T[Field] };
 
 export interface PullLimits {
   readonly writesMax: number;
@@ -105,15 +110,13 @@ export class Replica<Op, Value> {
   readonly #integration: Integration<Op, Value>;
   readonly #correction: ClockCorrection<Op, Value>;
   readonly #undeliverable: Undeliverable<Op, Value>;
-  readonly #copies = new CopyDetector();
-  readonly #pin = new SnapshotPin();
+  readonly #acceptor: Acceptor<Op, Value>;
+  readonly #responder: Responder<Op, Value>;
   readonly #steady: (() => number) | null;
-  readonly #hasCopies: boolean;
+  readonly #runId: number;
   #storedUptime = 0;
-  /** True if a peer has shown that another process issued stamps under this replica's origin. */
-  #isForked = false;
-  /** The origin that this replica's writes were moved to; null if they were not. */
-  #movedTo: Origin | null = null;
+  /** The accept time after which this replica's stamps may also have been issued by a copy with the same start. */
+  #conflatedAfter: number | null = null;
 
   constructor(config: ReplicaConfig<Op, Value>) {
     const { origin, terms, machine, storage, trust = null } = config;
@@ -123,7 +126,7 @@ export class Replica<Op, Value> {
     this.#storage = storage;
     this.life = config.life ?? 0;
     this.#steady = config.steady ?? null;
-    this.#hasCopies = config.hasCopies !== false;
+    this.#runId = config.runId ?? this.life;
     const state = storage.loadState();
     const stored = state?.compaction;
     const isUpgraded = stored === undefined && (state !== null || storage.highestTime > 0);
@@ -141,32 +144,52 @@ export class Replica<Op, Value> {
         trust?.changing(key);
       },
     });
-    const clock = new AcceptClock(terms.clock, config.maxDriftMs ?? null, this.#steady);
+    // Without a drift limit, the operator has chosen to believe every clock.
+    const isJudged = terms.clock === 'hybrid' && (config.maxDriftMs ?? null) !== null && this.#steady !== null;
+    const earliestMs = isJudged ? (config.earliestMs ?? 0) : Number.NEGATIVE_INFINITY;
+    const wall = new WallClock(
+      { steady: isJudged ? this.#steady : null, uptime: () => retention.uptime, earliestMs },
+      stored?.wall,
+    );
+    const clock = new AcceptClock(terms.clock, config.maxDriftMs ?? null, this.#steady, wall);
     // Appends and merges that two sides compacted separately cannot be merged, so the first compaction awaits all peers.
     const expected = (): Iterable<string> => (log.baseTime > 0 ? [] : (config.peers ?? []));
     const members = new Membership({ self: origin, seen: log.seen, kept: state, expected });
-    const stamps = new OwnStamps({
-      delivered: state?.delivered ?? null,
-      begun: log.seen.get(origin),
-      gaps: stored?.starts.of === origin ? stored.starts.gaps : [],
-      hasWriteAt: (time) => log.baseVector.covers(origin, time) || log.first(origin, time - 1)?.acceptTime === time,
-    });
+    const delivery = new Delivery(Math.min(state?.delivered ?? TIME_MAX, log.seen.get(origin)));
+    const [corrections, gaps] = [new Corrections(stored?.corrections), new Gaps(stored?.gaps)];
     const save = (): void => this.#saveState();
     const transfers = new Transfers(state?.resume ?? null, (peer) => this.limitsOf(peer) !== null, save);
     const comparisons = new Comparisons(log);
-    const parts = { self: origin, log, clock, members, stamps, transfers, retention, comparisons, trust, save };
+    const parts = {
+      self: origin,
+      log,
+      clock,
+      wall,
+      members,
+      delivery,
+      transfers,
+      retention,
+      comparisons,
+      corrections,
+      gaps,
+      trust,
+      save,
+    };
     [this.#parts, this.#log, this.#clock, this.membership] = [parts, log, clock, members];
-    const integration = new Integration(parts, stored);
+    const correction = new ClockCorrection(parts);
+    const integration = new Integration(parts, correction, stored);
     // An earlier edition may have stopped in the middle of a snapshot transfer.
     if (isUpgraded && (state?.store != null || log.isAheadOf(log.seen))) {
       integration.awaited = { from: origin, vector: log.baseVector.clone(), isBehind: true };
     }
-    this.#integration = integration;
-    this.#correction = new ClockCorrection(parts, integration);
+    [this.#integration, this.#correction] = [integration, correction];
     this.#undeliverable = new Undeliverable(parts);
-    const highest = integration.corrections.length > 0 ? this.#correction.highestTime : storage.highestTime;
+    this.#acceptor = new Acceptor(parts, integration, config.hasCopies === false ? null : this.#runId);
+    this.#responder = new Responder({ ...parts, integration, correction, keyCount: () => storage.keyCount });
+    const highest = corrections.all.length > 0 ? correction.highestTime : storage.highestTime;
     clock.observe(Math.max(highest, log.seen.highestTime(), log.baseTime, state?.clock ?? 0));
-    this.reader = new Reader({ ...parts, integration, life: this.life, pin: (now) => this.#pin.renew(now) });
+    wall.wrote(Math.floor(log.seen.get(origin) / HYBRID_TICKS_PER_MS));
+    this.reader = new Reader({ ...parts, integration, life: this.life, pin: (now) => this.#responder.pin.renew(now) });
     log.raiseSeen(origin, 0);
   }
 
@@ -187,68 +210,13 @@ export class Replica<Op, Value> {
 
   /** Accepts a client's write or batch. */
   accept(request: Submission<Op>, now: number): WriteReply | Refused {
-    if (this.#copies.copied !== null && this.#movedTo === null) return refused('ERR_COPIED', this.#copies.copied);
-    const unmet = this.reader.unmet(request.needs);
-    if (unmet !== null) return unmet;
-    const saw = isBatch(request) ? request.saw : undefined;
-    // A device's retries are recognized by its mark.
-    const again = saw === undefined ? answerRetry(this.#log, request) : null;
-    if (again !== null) return again;
-    const denied = this.#denied(partsOf(request));
-    if (denied !== null) return denied;
-
-    let known = request.after;
-    const { corrections } = this.#integration;
-    // A session may have observed this clock while it is ahead of the wall clock.
-    if (known > this.#clock.limit(now) && known > this.#clock.reading(now)) {
-      const isCorrected = corrections.some(({ least = 0, upTo }) => least <= known && known <= upTo);
-      if (!isCorrected || !this.#clock.isWrong(known, now)) {
-        const ahead = this.#clock.aheadMs(known, now);
-        const message = `the session of client ${request.client} is ${ahead} ms ahead of the wall clock of replica ${this.id}`;
-        return refused('ERR_CLOCK_DRIFT', message);
-      }
-      known = 0;
-    }
-    if (this.#movedTo === null && corrections.some(({ origin }) => origin === this.origin)) {
-      return refused(
-        'ERR_CLOCK_DRIFT',
-        `replica ${this.id} has corrected its clock, and has yet to take a new incarnation`,
-      );
-    }
-    const { stamps, retention } = this.#parts;
-    if (stamps.takeStoreTurn(now)) this.#saveState();
-    const acceptTime = this.#clock.next(known, now);
-    if (acceptTime === null) return refused('ERR_CLOCK_EXHAUSTED', `replica ${this.id} has no accept time left`);
-    const stamp = { origin: this.#movedTo ?? this.origin, acceptTime };
-    const after = (ms: number): number => this.#clock.after(acceptTime, ms, now);
-    const { machine } = this.#log.rules;
-    const amongReleased = this.membership.hasEarlier;
-    const writes = writesOf(request, stamp, (operation) => machine.accepted(operation, after, amongReleased));
-    const isFirst = this.#hasCopies && stamps.issued(acceptTime);
-    // A copy with a logical clock issues the same accept times, so only those sent in batches count there.
-    if (this.#hasCopies && this.terms.clock === 'hybrid') stamps.claim(acceptTime);
-    if (saw === undefined) this.#log.accept(writes, known);
-    else acceptOfDevice(this.#log, writes, Math.min(request.after, acceptTime), saw);
-    if (retention.arrived(acceptTime, now) || isFirst) this.#saveState();
-    return { kind: 'accepted', stamp };
+    if (this.copied !== null && this.#acceptor.movedTo === null) return refused('ERR_COPIED', this.copied);
+    this.#observe(now);
+    return this.reader.unmet(request.needs) ?? this.#acceptor.accept(request, now);
   }
 
-  /** The reason to refuse these operations of a client; null if there is none. */
-  #denied(parts: readonly BatchPart<Op>[]): Refused | null {
-    const { rules } = this.#log;
-    for (const { key, operation } of parts) {
-      if (key.startsWith(ARCHIVE_KEYS)) return refused('ERR_INVALID_KEY', `${JSON.stringify(key)} is reserved`);
-      const lacks = rules.machine.lacks(operation);
-      if (lacks !== null) return refused('ERR_PROCEDURE', `replica ${this.id} has no merge procedure ${lacks}`);
-      if (!needsWholeHistory(operation, rules)) continue;
-      const message = `the merge reads other keys, but replica ${this.id} does not keep their whole history`;
-      return refused('ERR_PRUNED', message);
-    }
-    for (const { key, operation } of parts) {
-      const why = this.#parts.trust?.refusalOf(key, operation) ?? null;
-      if (why !== null) return refused('ERR_DENIED', why);
-    }
-    return null;
+  #observe(now: number): void {
+    if (this.#parts.wall.observe(now)) this.#saveState();
   }
 
   /** The restrictions of another replica; null if it is fully trusted. */
@@ -283,11 +251,10 @@ export class Replica<Op, Value> {
     const revoked = this.revoked(replicaIdOf(request.from));
     if (revoked !== null) return revoked;
     // Not ERR_COPIED, which would make the peer fence itself.
-    if (this.#copies.copied !== null)
-      return refused('ERR_FORGED_STAMPS', `${this.origin} is refused: ${this.#copies.copied}`);
+    if (this.copied !== null) return refused('ERR_FORGED_STAMPS', `${this.origin} is refused: ${this.copied}`);
     const refusal = checkRequest(request, this.origin, this.terms, this.#log.seen, this.membership);
     // The peer may still name the stamps that were moved.
-    if (refusal?.code !== 'ERR_FORGED_STAMPS' || this.#movedTo === null) return refusal;
+    if (refusal?.code !== 'ERR_FORGED_STAMPS' || this.#acceptor.movedTo === null) return refusal;
     return refused('ERR_BEHIND', `replica ${this.id} is about to take a new incarnation`);
   }
 
@@ -303,8 +270,6 @@ export class Replica<Op, Value> {
   noteSuccessor(vector: VersionVector): void {
     const successor = this.membership.successorIn(vector);
     if (successor !== null) this.#log.addMember(successor);
-    // The replica takes a new incarnation anyway, and may not learn again that a copy issued stamps.
-    if (this.successor !== null && !this.#parts.stamps.heard(vector.get(this.origin))) this.#isForked = true;
   }
 
   /** The latest incarnation of its id that the replica knows of; null if that is this one. */
@@ -312,79 +277,20 @@ export class Replica<Op, Value> {
     return this.membership.successorOf(this.origin);
   }
 
-  /**
-   * Serves the next batch of a pull, statelessly. A requester that lacks compacted writes first gets snapshot pages.
-   */
+  /** Serves the next batch of a pull, statelessly. */
   serve(request: PullRequest, now: number): PullBatch<Op> | Refused {
-    const refusal = this.refusalOf(request) ?? this.#copies.check(request, this.#log.seen);
-    const { log, stamps, retention, comparisons } = this.#parts;
-    const isPeer = request.from !== NOBODY;
+    this.#observe(now);
+    const isTrusted = request.from !== NOBODY && this.limitsOf(replicaIdOf(request.from)) === null;
+    const refusal = this.refusalOf(request);
     // Stamps that only the requester's unfinished transfer knows of are in no batch that this replica pulls.
     const target = request.resume?.target.get(this.origin) ?? 0;
     const isReverted = refusal?.code === 'ERR_FORGED_STAMPS' && target > this.lastOwn && target <= this.reading(now);
-    if (isReverted && isPeer && this.limitsOf(replicaIdOf(request.from)) === null) this.#copies.fence(refusal.message);
+    if (isReverted && isTrusted) this.fence(refusal.message);
     if (refusal !== null) return refusal;
-    if (isPeer) stamps.noteCompacted(request.compacted ?? 0);
-    if (isPeer && !this.#checkOwnClaim(request.from, request.seen, now)) {
-      return this.refusalOf(request) as Refused;
-    }
-    if (log.isAheadOf(log.seen)) return refused('ERR_BEHIND', `replica ${this.id} is catching up`);
-    this.#clock.observe(request.seen.highestTime(this.#clock.limit(now)));
-    if (isPeer) log.addMember(request.from);
-    if (isPeer && this.membership.runs(request.from, request.edition)) this.#saveState();
-    const report = request.report ? this.membership.report(this.#clock, now) : null;
-    if (report !== null) this.#saveState();
-    const { resume, compare } = request;
-    const resumed = resume !== null && log.seen.dominates(resume.target);
-    stamps.claim(this.lastOwn);
-    const known = resumed ? resume.received : request.seen;
-    const { corrections } = this.#integration;
-    const { horizon } = retention;
-    const isPaged = log.isAheadOf(known);
-    const store = isPaged ? this.#page(request, now) : null;
-    const { writes, more } = isPaged ? { writes: [], more: true } : log.nextBatch(known, request);
-    // If the transfer stops here, the requester may claim up to any write of this batch.
-    if (more) for (const { origin, acceptTime } of writes) if (origin === this.origin) stamps.claim(acceptTime);
-    let left = more && resume === null && !isPaged ? log.countMissing(known) - writes.length : null;
-    if (store?.after === null) left = this.#storage.keyCount + this.#storage.size - store.entries.length;
-    const standing = { base: log.baseTime, floor: 0, clock: this.membership.attested, members: this.members.length };
-    const batch: Mutable<PullBatch<Op>> = {
-      from: this.origin,
-      resumed,
-      writes,
-      seen: log.seen.clone(),
-      more,
-      standing,
-      store,
-      left,
-      report,
-      edition: EDITION,
-    };
-    if (log.replaced.size > 0) batch.replaced = log.replaced.clone();
-    if (corrections.length > 0) batch.corrections = corrections;
-    if (horizon.setAt > 0) batch.horizon = horizon;
-    if (this.#correction.isAhead(request, now)) batch.isAhead = true;
-    if (compare !== undefined && !more && this.#integration.awaited === null) {
-      batch.comparison = comparisons.answer(compare, this.reading(now), now);
-    }
-    return batch;
-  }
-
-  /** Builds the next snapshot page. A requester that has missed no forgotten delete gets only what it lacks. */
-  #page(
-    { from, seen, store, edition = 1, compacted = 0, writesMax, bytesMax }: PullRequest,
-    now: number,
-  ): SnapshotPage<Op> {
-    this.#pin.renew(now);
-    const upTo = seen.dominates(this.#log.archive.forgotten) ? compacted : 0;
-    return buildPage(this.#log, {
-      after: store?.time === this.#log.baseTime ? store.after : null,
-      upTo: null,
-      writesMax,
-      bytesMax,
-      hasArchive: edition >= 3 || from === NOBODY,
-      hasCompacted: ({ origin, acceptTime }) => acceptTime <= upTo && seen.covers(origin, acceptTime),
-    });
+    if (isTrusted) this.#integration.forks.check(request);
+    if (this.copied !== null) return this.refusalOf(request) as Refused;
+    if (request.from !== NOBODY) this.#noteClaims(request.from, request.seen, now);
+    return this.#responder.serve(request, now);
   }
 
   /** The next request to a peer. It continues that peer's transfer or an interrupted one, or starts a new one. */
@@ -410,7 +316,8 @@ export class Replica<Op, Value> {
           ? this.#parts.comparisons.request(peer)
           : undefined,
       // One write is enough to find out whether the transfer still has to wait.
-      writesMax: this.#parts.transfers.waits(peer) ? 1 : limits.writesMax,
+      writesMax: this.#parts.transfers.waits(peer) || this.#integration.staging.isInstalling ? 1 : limits.writesMax,
+      ...(this.#integration.forks.isUnclear(peer) && { wantsStarts: true }),
       bytesMax: limits.bytesMax,
       edition: EDITION,
     };
@@ -426,18 +333,22 @@ export class Replica<Op, Value> {
     batch: PullBatch<Op>,
     now: number,
   ): Integrated | DeferredPull | Refused | Renewal {
-    const { corrections } = this.#integration;
+    this.#observe(now);
+    const { corrections, wall } = this.#parts;
+    const known = corrections.all;
     const outcome = this.#integration.take(peer, request, batch, now);
     // The writes that were dropped may have dragged the clock along.
-    if (corrections !== this.#integration.corrections && this.#clock.isWrong(this.#clock.latest, now)) {
+    if (known !== corrections.all && this.#clock.isWrong(this.#clock.latest, now)) {
       this.#clock.reset(Math.max(this.#correction.highestTime, this.membership.attested));
     }
     const isTrusted = this.limitsOf(peer) === null;
-    if (isTrusted) this.#parts.stamps.noteCompacted(batch.standing.base);
-    if (outcome.kind === 'refused' && outcome.code === 'ERR_FORGED_STAMPS' && isTrusted)
-      this.#copies.fence(outcome.message);
+    if (isTrusted && wall.learn(Math.floor(this.#clock.latest / HYBRID_TICKS_PER_MS), now)) this.#saveState();
+    if (outcome.kind === 'refused' && outcome.code === 'ERR_FORGED_STAMPS' && isTrusted) {
+      this.#conflatedAfter ??= this.#conflatedBy(batch);
+      this.fence(outcome.message);
+    }
     if (outcome.kind === 'refused' || outcome.kind === 'renew') return outcome;
-    if (outcome.kind === 'integrated') this.#checkOwnClaim(batch.from, batch.seen, now);
+    if (outcome.kind === 'integrated' && !outcome.more) this.#noteClaims(batch.from, batch.seen, now);
     if (!isTrusted || (outcome.kind === 'integrated' && outcome.more)) return outcome;
     for (const { origin, acceptTime } of outcome.kind === 'integrated' && !this.isBehind
       ? this.#undeliverable.firsts
@@ -447,9 +358,50 @@ export class Replica<Op, Value> {
       // Until every member has reported, another one may still deliver the writes of an ended replica.
       if (this.stable > 0) this.#undeliverable.dropFrom(origin, acceptTime);
     }
-    this.#correction.note(batch, now);
-    if (!this.#correction.isDue) return outcome;
-    return { kind: 'renew', message: `the clock of replica ${this.id} was far ahead, as replica ${peer} confirms` };
+    this.#correction.note(batch);
+    return this.renewalDue(now) ?? outcome;
+  }
+
+  /** Says that the replica must take a new incarnation to correct its stamps; null if it need not. */
+  renewalDue(now: number): Renewal | null {
+    this.#observe(now);
+    if (this.hasLeft || !this.#correction.isDue(now)) return null;
+    return { kind: 'renew', message: `the clock of replica ${this.id} was wrong, so its writes get new timestamps` };
+  }
+
+  /** Repairs a clock that is far ahead of the wall clock, which an operator has checked. See `renewalDue`. */
+  repairClock(now: number): 'right' | 'restamps' | 'skipped' {
+    this.#observe(now);
+    return this.#correction.repair(now);
+  }
+
+  /** How far the clock is ahead of the wall clock, if that is too far to wait for; else 0. */
+  clockErrorMs(now: number): number {
+    return this.#clock.isWrong(this.#clock.latest, now) ? this.#clock.aheadMs(this.#clock.latest, now) : 0;
+  }
+
+  /** The doubts about the machine's clock: it has no time, jumped ahead by so much, or is far behind a peer's. */
+  clockDoubts(now: number): { readonly isUnset: boolean; readonly jumpMs: number; readonly behind: string | null } {
+    const { wall } = this.#parts;
+    const jumpMs = wall.jump === null || wall.hasReturned(now) ? 0 : wall.jump.to - wall.jump.from;
+    return { isUnset: wall.isUnset(now), jumpMs, behind: this.#integration.behindPeer(now) };
+  }
+
+  /**
+   * A peer has stamps of this origin that this replica never issued. Returns the accept time after which its own must
+   * move to a new origin, because the starts cannot tell the branches apart; null if they can.
+   */
+  #conflatedBy({ starts, standing }: PullBatch<Op>): number | null {
+    const [{ delivery, log }, { lastOwn }] = [this.#parts, this];
+    const own = runAt(log.lineage.startsOf(this.origin), lastOwn);
+    const theirs = starts?.find(({ origin }) => origin === this.origin)?.starts ?? [];
+    const run = runAt(theirs, lastOwn + 1);
+    const begun = this.#acceptor.isInRun ? (own?.after ?? 0) : lastOwn;
+    // The peer runs an earlier edition. Writes that it has compacted would count twice under a new origin.
+    if (run === undefined && theirs.length === 0) return Math.max(delivery.upTo, Math.min(begun, standing.base));
+    // The memory of this process went back too, without a step of the wall clock.
+    const isSameRun = run !== undefined && isSameStart(own, run) && skipping(theirs, lastOwn + 1) === undefined;
+    return isSameRun && this.#acceptor.isInRun ? Math.max(delivery.upTo, begun) : null;
   }
 
   /** True while the replica locates a difference from the peer, so that the next pull is due immediately. */
@@ -462,23 +414,18 @@ export class Replica<Op, Value> {
     return request.clock < floor && floor <= this.membership.attested && this.lastOwn === 0 && !seen.has(this.origin);
   }
 
-  /** Records a peer's claim to this replica's writes. False if it reveals another process under this origin. */
-  #checkOwnClaim(peer: Origin, vector: VersionVector, now: number): boolean {
-    const isLimited = this.limitsOf(replicaIdOf(peer)) !== null;
-    if (!isLimited) this.#undeliverable.note(replicaIdOf(peer), vector);
-    if (!this.#hasCopies) return true;
+  /** Records which of this replica's writes a peer has. */
+  #noteClaims(peer: Origin, vector: VersionVector, now: number): void {
+    const { delivery, log } = this.#parts;
+    if (this.limitsOf(replicaIdOf(peer)) === null) this.#undeliverable.note(replicaIdOf(peer), vector);
     const claimed = vector.get(this.origin);
-    if (!this.#parts.stamps.heard(claimed) && !isLimited) {
-      this.#copies.fence(`${peer} holds writes of ${this.origin} up to ${claimed}, which this replica never sent`);
-      return false;
-    }
-    if (this.#parts.stamps.takeStoreTurn(now)) this.#saveState();
-    return true;
+    if (claimed > delivery.upTo && log.lineage.holds(this.origin, claimed)) delivery.heard(claimed);
+    if (delivery.takeStoreTurn(now)) this.#saveState();
   }
 
   /** Stops issuing stamps, because a peer refuses this replica as a copy. */
   fence(why: string): void {
-    this.#copies.fence(why);
+    this.#integration.forks.fenced ??= why;
   }
 
   /** The update notice for `peer`, which already knows of `known`; null if there is nothing new. */
@@ -507,10 +454,12 @@ export class Replica<Op, Value> {
   compact(now: number): boolean {
     const { log, retention } = this.#parts;
     retention.advance(this.#steady?.() ?? now);
+    this.#observe(now);
     log.ledger.expire();
     const isCounting = this.#storage.size > 0 || log.ledger.size > 0;
     if (isCounting && retention.uptime >= this.#storedUptime + UPTIME_KEPT_MS) this.#saveState();
-    if (this.#integration.isBehind || this.#integration.isJoining || this.#pin.holds(now)) return false;
+    if (this.#integration.tidy()) return true;
+    if (this.#integration.isBehind || this.#integration.isJoining || this.#responder.pin.holds(now)) return false;
     const { tombstones } = log.archive;
     const isSweeping = log.archive.sweep(log.limits.tombstonesMax, log.limits.compactionWrites, log.baseTime);
     if (tombstones !== log.archive.tombstones) this.#saveState();
@@ -546,20 +495,24 @@ export class Replica<Op, Value> {
 
   /** Ends this incarnation. The next step is to open the storage under a new one. */
   leave(now: number): void {
-    const { log, stamps, retention } = this.#parts;
+    const { log, retention } = this.#parts;
+    const [acceptor, salt] = [this.#acceptor, `${this.life} ${this.#runId} ${now}`];
     const move = (origin: Origin, after: number | null, shift: Shift | null = null): void => {
       if (after === null) return;
-      const movedTo = moveWrites(log, origin, after, `${this.life} ${now}`, shift);
+      const movedTo = moveWrites(log, origin, after, salt, shift);
       this.membership.retire(movedTo);
       retention.arrived(log.first(movedTo, 0)?.acceptTime ?? after, now);
-      if (origin === this.origin) this.#movedTo = movedTo;
+      if (origin === this.origin) acceptor.movedTo = movedTo;
     };
-    if (this.#movedTo === null) {
-      const isForked = this.copied !== null || this.#isForked;
-      if (isForked) move(this.origin, Math.max(stamps.ownAfter, log.baseVector.get(this.origin)));
-      else if (this.#correction.isDue) this.#correction.apply(now, move);
+    if (acceptor.movedTo === null) {
+      if (this.#conflatedAfter !== null)
+        move(this.origin, Math.max(this.#conflatedAfter, log.baseVector.get(this.origin)));
+      // A fenced origin may be shared with another branch, whose writes a correction would drop too.
+      else if (this.copied === null && this.#correction.isDue(now)) this.#correction.apply(now, move);
       else move(this.origin, this.#undeliverable.dropOwn());
     }
+    // Clients keep writing until the replica is reopened, and a peer may hold any later stamp of a fenced origin.
+    if (acceptor.movedTo === null && this.copied !== null) acceptor.movedTo = freshOrigin(this.origin, salt);
     this.membership.leave();
     this.#parts.transfers.reset();
     this.#saveState();
@@ -581,7 +534,7 @@ export class Replica<Op, Value> {
 
   /** The accept time up to which its own writes are known to have reached a peer, also before the last start. */
   get delivered(): number {
-    return this.#parts.stamps.delivered;
+    return this.#parts.delivery.upTo;
   }
 
   /** The number of its own writes in the log after an accept time, counted up to `max`. */
@@ -605,7 +558,11 @@ export class Replica<Op, Value> {
 
   /** True if there are writes to compact, or expired values to drop, once they are stable. */
   hasToCompact(now: number): boolean {
-    return this.#storage.size > 0 || hasExpired(this.#log, this.reading(now) - 2 * this.#log.rules.retryWindow);
+    return (
+      this.#storage.size + this.#log.trails.bytes > 0 ||
+      this.#integration.hasLeftovers ||
+      hasExpired(this.#log, this.reading(now) - 2 * this.#log.rules.retryWindow)
+    );
   }
 
   /** The current accept time, against which values expire. */
@@ -624,7 +581,12 @@ export class Replica<Op, Value> {
 
   get counts(): Readonly<Record<'keys' | 'tombstones' | 'conflicts' | 'evicted', number>> {
     const [{ tombstones }, { size: conflicts, evicted }] = [this.#log.archive, this.#log.ledger];
-    return { keys: this.#storage.keyCount - tombstones - conflicts, tombstones, conflicts, evicted };
+    return {
+      keys: this.#storage.keyCount - tombstones - conflicts - this.#log.archive.records,
+      tombstones,
+      conflicts,
+      evicted,
+    };
   }
 
   /** The ranges of keys that were found equal to a peer's, and the keys that were repaired, since the start. */
@@ -659,7 +621,17 @@ export class Replica<Op, Value> {
 
   /** The reason why the replica is fenced: it runs on copied or rolled-back data. Null if it is not. */
   get copied(): string | null {
-    return this.#copies.copied;
+    return this.#integration.forks.fenced;
+  }
+
+  /** The branches that were renamed, because their origin's disk went back. */
+  get forks(): readonly Fork[] {
+    return this.#log.lineage.forks;
+  }
+
+  /** The claims that may lack writes, because their transfer was never completed. */
+  get gaps(): readonly Gap[] {
+    return this.#parts.gaps.all;
   }
 
   /** The names of the missing merge procedures that operations in the log need. */
@@ -669,17 +641,17 @@ export class Replica<Op, Value> {
 
   /**
    * The replica's state outside its storage, as text. The exhaustive search treats replicas with equal texts and
-   * storages as one. `restarts` adds the state that is read only after a restart. `lives` adds the run numbers of
-   * requesters, which matter only if an older process may still send requests.
+   * storages as one. `restarts` adds the state that is read only after a restart. `lives` adds the state that
+   * matters only if the storage may be copied.
    */
   fingerprint({ restarts, lives }: { readonly restarts: boolean; readonly lives: boolean }): string {
     return [
-      `${this.origin} ${this.life} clock ${this.#clock.latest} ${this.#pin.fingerprint()}`,
+      `${this.origin} ${this.life} clock ${this.#clock.latest} ${this.#responder.pin.fingerprint()}`,
       this.#log.fingerprint(),
       this.membership.fingerprint(),
       this.#parts.transfers.fingerprint(this.#log.seen, restarts),
       this.#integration.fingerprint(),
-      lives ? `${this.#copies.fingerprint()} ${this.#parts.stamps.fingerprint()}` : `${this.#copies.copied}`,
+      `${this.copied} ${lives ? `${this.delivered} ${this.#acceptor.isInRun}` : ''}`,
     ].join(' | ');
   }
 
@@ -689,49 +661,7 @@ export class Replica<Op, Value> {
   }
 
   #saveState(): void {
-    const { pages, awaited, snapshot, corrections } = this.#integration;
-    const { baseTime, baseVector, replaced, archive } = this.#log;
-    const { latest } = this.#parts.transfers;
     this.#storedUptime = this.#parts.retention.uptime;
-    this.#storage.saveState({
-      baseTime,
-      baseVector: baseVector.clone(),
-      replaced: replaced.clone(),
-      retired: this.membership.retired,
-      clock: this.membership.attested,
-      delivered: this.#parts.stamps.delivered,
-      current: this.membership.current,
-      resume: latest && { received: latest.received, target: latest.target },
-      store: this.#integration.store,
-      compaction: {
-        retention: this.#parts.retention.state,
-        tombstones: archive.tombstones,
-        forgotten: archive.forgotten.clone(),
-        pages,
-        awaited,
-        snapshot,
-        corrections,
-        starts: { of: this.origin, gaps: this.#parts.stamps.gaps },
-        isMixed: this.membership.isMixed,
-      },
-    });
+    this.#storage.saveState(stateOf(this.#parts, this.#integration));
   }
-}
-
-/** The writes of a request under one stamp, ascending by key. `accepted` converts an operation for the log. */
-export function writesOf<Op>(
-  request: Submission<Op>,
-  { origin, acceptTime }: AcceptStamp,
-  accepted: (operation: Op) => Op,
-): readonly Write<Op>[] {
-  const { client, clientTime } = request;
-  if (!isBatch(request)) {
-    return [{ origin, acceptTime, client, clientTime, key: request.key, operation: accepted(request.operation) }];
-  }
-  return request.parts
-    .map((part) => {
-      const operation = accepted(part.operation);
-      return { origin, acceptTime, client, clientTime, key: part.key, operation, part: true as const };
-    })
-    .sort((a, b) => compareKeys(a.key, b.key));
 }

@@ -1,4 +1,5 @@
 import type { ClientId } from '../../base/ids.js';
+import { salvagedOf } from './anti-entropy/gaps.js';
 import { acceptTimeSpan, WRONG_MS } from './clock.js';
 import type { BatchPart, BatchRequest, ReadRequest, WriteRequest } from './messages/messages.js';
 import { VersionVector } from './version-vector.js';
@@ -166,7 +167,10 @@ export class Session<Op> {
 
   /** Records a successful read of the value at `stamp`, which depends on `basis`. `before` is as in `wrote`. */
   found(key: string, stamp: AcceptStamp, before = this.needsOf(key), basis?: VersionVector): void {
-    this.#saw(key, stamp, basis === undefined && before === this.needsOf(key));
+    // The write is in a gap. Its own stamp would also stand for the writes that may be missing there.
+    if (basis?.includes(stamp) === false && basis.covers(salvagedOf(stamp.origin), stamp.acceptTime))
+      this.heard(stamp.acceptTime);
+    else this.#saw(key, stamp, basis === undefined && before === this.needsOf(key));
     if (basis === undefined) return;
     for (const [origin, acceptTime] of basis.entries()) this.#saw(key, { origin, acceptTime }, false);
   }

@@ -1,6 +1,7 @@
 import { countBefore } from '../../base/maps.js';
 import { isRefused, type Refused, refused } from '../../base/outcome.js';
 import type { BatchLimits } from './anti-entropy/batch.js';
+import type { Gaps } from './anti-entropy/gaps.js';
 import { isSuperseded } from './log/effects.js';
 import { foldHistory, isExpired, missingProcedureMessage, startOf, type ValueUnder } from './log/key-history.js';
 import type { LogWalk } from './log/log-walk.js';
@@ -22,6 +23,7 @@ const RERUN_MAX = 4_096;
 export interface WatchesParts<Op, Value> {
   readonly log: WriteLog<Op, Value>;
   readonly walk: LogWalk<Op, Value>;
+  readonly gaps: Gaps;
   /** True while this replica's claims have gaps. */
   readonly isBehind: () => boolean;
   /** The accept time that the replica's clock shows. */
@@ -73,7 +75,7 @@ export class Watches<Op, Value> {
         this.#untraceable(told, log.baseVector) ?? replyOf([], { told, target: log.seen.clone(), store: null }, true)
       );
     }
-    const { cursor } = from;
+    const cursor = walk.rebased(from.cursor);
     // The claims have gaps until the replica has caught up.
     if (isBehind()) return replyOf([], cursor, false);
     const limits = { writesMax: Math.min(changesMax, CHANGES_MAX), bytesMax: BYTES_MAX };
@@ -295,7 +297,8 @@ export class Watches<Op, Value> {
       if (isDecidedByBase(base, write, rules)) stands &&= outcomesOf(base, [write], rules).writes[0]?.kind === 'stands';
     }
     if (folded?.kind === 'unknown') return refused('ERR_PROCEDURE', missingProcedureMessage(key, folded));
-    const { expires = null, basis = null } = folded ?? {};
+    const { expires = null } = folded ?? {};
+    const basis = this.#parts.gaps.basisOf(last, folded?.basis ?? null);
     return {
       key,
       stamp: stampOf(write),

@@ -1,4 +1,11 @@
-import { type ClientId, compareKeys, compareOrigins, type Origin } from '../../base/ids.js';
+import {
+  type ClientId,
+  compareKeys,
+  compareOrigins,
+  isQuarantineId,
+  type Origin,
+  replicaIdOf,
+} from '../../base/ids.js';
 import type { Summary } from '../../base/summary-codec.js';
 
 /** The timestamp of a write. Stamps are totally ordered by accept time, then origin. A batch has one stamp. */
@@ -87,6 +94,11 @@ export function stampOf({ origin, acceptTime }: AcceptStamp): AcceptStamp {
 
 export function hasSameStamp(a: AcceptStamp, b: AcceptStamp): boolean {
   return a.acceptTime === b.acceptTime && a.origin === b.origin;
+}
+
+/** True if the write was moved to an origin that no replica runs under. */
+export function isMoved({ origin }: AcceptStamp): boolean {
+  return isQuarantineId(replicaIdOf(origin));
 }
 
 /** True if both are parts of one batch, under one stamp. */

@@ -76,10 +76,10 @@ function checkOffer<Op>(
   const isOwn = from === replica.origin;
   const refusal = replica.refusalOf({ terms, from: isOwn ? NOBODY : from, to: replica.id, fresh: seen });
   // The writes of an ended incarnation are valid.
-  if (
-    refusal !== null &&
-    !(replica.membership.hasEnded(from) && ['ERR_RETIRED', 'ERR_IDENTITY'].includes(refusal.code))
-  )
+  const isEnded = replica.membership.hasEnded(from) && ['ERR_RETIRED', 'ERR_IDENTITY'].includes(refusal?.code ?? '');
+  // A replica that syncs only by bundle must learn from the import that its disk went back.
+  const isReverted = refusal?.code === 'ERR_FORGED_STAMPS' && !isOwn && replica.copied === null;
+  if (refusal !== null && !isEnded && !isReverted)
     return BaristaError.of(refusal.code, `the bundle of ${from} is refused: ${refusal.message}`);
   const lacking = replica.seen().missing(since);
   if (lacking !== null) {

@@ -5,7 +5,7 @@ import { type Done, fail, isRefused, outcomeOf, type Refused, succeed } from '..
 import type { Cancel } from '../../base/time.js';
 import { reversePull } from '../core/anti-entropy/reverse-pull.js';
 import type { AuthenticateReply, AuthenticateRequest, Submission } from '../core/calls.js';
-import type { LinkRequest, RetireRequest, UnlinkRequest } from '../core/messages/admin.js';
+import type { ClockRepair, LinkRequest, RetireRequest, UnlinkRequest } from '../core/messages/admin.js';
 import type { Conflict } from '../core/messages/conflict.js';
 import type {
   DeferredPull,
@@ -132,6 +132,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
     this.#compactor = new Compactor({
       ...config,
       compact: (done) => {
+        this.#correctClock();
         const claimed = this.#replica.seen();
         const more =
           this.#outage.ofWrites === null && this.feeds.quietly(() => this.#replica.compact(config.clock.now()));
@@ -186,6 +187,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
       notices: () => this.#notices.list(),
     });
     if (this.#replica.hasLeft) this.#reincarnate();
+    else this.#correctClock();
   }
 
   get feeds(): Feeds {
@@ -310,6 +312,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
     if (this.#outage.ofReads !== null) return done(fail(this.#outage.ofReads));
     const reply = this.#replica.serve(request, this.#config.clock.now());
     if (isRefused(reply)) this.#leaveCopy(replicaIdOf(request.from));
+    if (isRefused(reply) && reply.code === 'ERR_BEHIND') this.#correctClock();
     this.#gate.changed('claims');
     if (isRefused(reply)) return this.#gate.answer(done, fail(BaristaError.of(reply.code, reply.message)), 'anything');
     this.#gate.answer(done, succeed(name(reply)), 'anything', this.bytesOf(reply));
@@ -385,6 +388,17 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
     this.#noteMembers();
     this.#gate.changed('claims');
     this.#gate.answer(done, succeed(undefined));
+  }
+
+  repairClock(done: Done<ClockRepair>): void {
+    if (this.#outage.ofWrites !== null) return done(fail(this.#outage.ofWrites));
+    const now = this.#config.clock.now();
+    const errorMs = this.#replica.clockErrorMs(now);
+    const outcome = this.#replica.repairClock(now);
+    this.#correctClock();
+    this.#gate.changed('claims');
+    for (const link of this.#links.values()) link.wake();
+    this.#gate.answer(done, succeed({ errorMs, isSkipped: outcome === 'skipped' }));
   }
 
   shutdown(done: Done<void>): void {
@@ -532,16 +546,25 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
     if (this.#requests.has(request)) this.#leave(peer);
   }
 
-  #leave(peer: ReplicaId): void {
+  /** Takes a new incarnation if the replica has found, without a peer's help, that its clock was wrong. */
+  #correctClock(): void {
+    const renewal = this.#outage.ofWrites === null ? this.#replica.renewalDue(this.#config.clock.now()) : null;
+    if (renewal === null || !this.#mayRenew) return;
+    this.#config.log.warn({ code: 'ERR_CLOCK_DRIFT' }, renewal.message);
+    this.#leave(null);
+  }
+
+  /** `peer` is the replica that showed the need, if any. */
+  #leave(peer: ReplicaId | null): void {
     // A restricted peer cannot end another replica's incarnation.
-    if (!this.#mayRenew || this.#replica.limitsOf(peer) !== null) return;
+    if (!this.#mayRenew || (peer !== null && this.#replica.limitsOf(peer) !== null)) return;
     this.#renewedAt = [...this.#renewedAt, this.#config.clock.now()];
     if (this.#replica.successor !== null) this.#superseded += 1;
     this.#replica.leave(this.#config.clock.now());
     this.#gate.changed('claims');
     this.#gate.answer((outcome) => {
       if (outcome.ok) this.#reincarnate();
-      if (this.#hasAntiEntropy) this.#links.get(peer)?.pull(() => undefined);
+      if (this.#hasAntiEntropy && peer !== null) this.#links.get(peer)?.pull(() => undefined);
     }, succeed(undefined));
   }
 
@@ -562,7 +585,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
   #leaveCopy(peer: ReplicaId): void {
     const { copied, hasLeft, origin } = this.#replica;
     if (copied === null || hasLeft || !this.#config.settings.leavesCopies) return;
-    if (!this.#links.has(peer) || this.#outage.ofWrites !== null || !this.#mayRenew) return;
+    if (this.#outage.ofWrites !== null || !this.#mayRenew) return;
     this.#config.log.warn(
       { code: 'ERR_COPIED', origin },
       `a copy of this replica's data may be in use, so it takes another incarnation: ${copied}`,

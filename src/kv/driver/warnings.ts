@@ -1,6 +1,7 @@
 import { adviceOf, type BaristaError, type ErrorCode } from '../../base/errors.js';
 import { baseIdOf, type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import { isUnreachable } from '../../base/retry/failures.js';
+import { WRONG_MS } from '../core/clock.js';
 import type { Replica } from '../core/replica.js';
 import type { KvOperation } from '../machine/kv.js';
 import type { DriverContext } from './context.js';
@@ -11,6 +12,9 @@ import { awaitedLinks } from './observation.js';
 const COUNTED_MAX = 1_000;
 /** A peer that pulled within this time, in milliseconds, still asks for writes. */
 const ASKED_MS = 60_000;
+
+/** A shorter jump of the clock is taken for a shutdown, and gets no notice. */
+const NOTICED_JUMP_MS = 30 * 86_400_000;
 
 type Core = Replica<KvOperation, Uint8Array>;
 
@@ -60,9 +64,15 @@ export class Notices {
       if (text !== null) notices.set(topic, text);
     };
     add('copied', copiedNotice(core));
+    for (const [topic, text] of clockNotices(core, this.#parts.links.values(), this.#parts.clock.now()))
+      add(topic, text);
+    add('gaps', gapsNotice(core));
     const outdated = core.membership.outdated.map(replicaIdOf).join(', ');
     if (outdated !== '')
-      add('outdated', `upgrade ${outdated}: an earlier version cannot accept writes that arrive after compaction`);
+      add(
+        'outdated',
+        `upgrade ${outdated}: an earlier version does not merge late writes exactly, and can lose those of a reverted disk`,
+      );
     add('namesakes', namesakesNotice(core));
     const [failing] = awaitedLinks(core, this.#parts.links.values()).filter(({ lastError }) => lastError !== null);
     // The error is a part of the topic, so that another reason is logged too.
@@ -88,7 +98,7 @@ export class Notices {
     if (awaitedLinks(core, this.#parts.links.values()).length === 0) return this.#unmetReason(core.membership.unmet);
     const ahead = core.lastOwnAheadMs(this.#parts.clock.now());
     if (ahead > 0) {
-      return `the clock of this machine was ${spanOf(ahead)} ahead when they were accepted. They are restamped when a peer confirms that, unless the error is only minutes`;
+      return `the clock of this machine was ${spanOf(ahead)} ahead when they were accepted. They are restamped once that is confirmed, unless the error is only minutes`;
     }
     if (failing !== undefined) {
       return core.membership.unmet.includes(failing.peer)
@@ -125,6 +135,39 @@ function spanOf(ms: number): string {
   const minutes = Math.ceil(ms / 60_000);
   if (minutes < 120) return `${minutes} min`;
   return minutes < 2 * 24 * 60 ? `${Math.ceil(minutes / 60)} hours` : `${Math.ceil(minutes / 60 / 24)} days`;
+}
+
+function* clockNotices(core: Core, links: Iterable<Link<KvOperation>>, now: number): Generator<[string, string]> {
+  const { isUnset, jumpMs, behind } = core.clockDoubts(now);
+  const errorMs = core.clockErrorMs(now);
+  if (isUnset)
+    yield ['clock unset', 'the clock of this machine is not set, so the replica estimates the time. Set the clock'];
+  if (behind !== null)
+    yield ['clock behind', `this replica refuses writes, because ${behind}. Set the clock that is wrong`];
+  if (errorMs > 0) {
+    yield [
+      'clock ahead',
+      `the timestamps of this replica are ${spanOf(errorMs)} ahead of this machine's clock. If that clock is wrong, set it. If it is right and this notice stays for a minute, run \`barista repair-clock\` against this replica`,
+    ];
+  } else if (jumpMs > NOTICED_JUMP_MS) {
+    yield [
+      'clock jump',
+      `the clock of this machine jumped ahead by ${spanOf(jumpMs)}, or the replica was off for that long. If the clock is wrong, set it: nothing is lost. If it is right, compaction resumes once a peer confirms it, or within 7 days`,
+    ];
+  }
+  const deferred = [...links].find(({ drift }) => (drift?.aheadMs ?? 0) > WRONG_MS);
+  if (deferred?.drift == null || errorMs > 0 || behind !== null) return;
+  yield [
+    'clock of peer',
+    `writes from replica ${deferred.peer} are deferred, because they are ${spanOf(deferred.drift.aheadMs)} ahead of this machine's clock. Set the clock that is wrong. If both are right and this notice stays for a minute, run \`barista repair-clock\` against replica ${deferred.peer}`,
+  ];
+}
+
+/** Only a gap whose replica may return is worth a notice: nothing can be done about the others. */
+function gapsNotice({ gaps, membership }: Core): string | null {
+  const awaited = new Set(gaps.map(({ origin }) => origin).filter((origin) => membership.isMember(origin)));
+  if (awaited.size === 0) return null;
+  return `a sync of the writes of ${[...awaited].map(replicaIdOf).join(', ')} was never completed, so some values may be outdated. Bring that replica back, or retire it`;
 }
 
 function copiedNotice({ id, copied }: Core): string | null {

@@ -186,10 +186,10 @@ export class Feed {
   *#resume(): Generator<Extras, Extras> {
     const { prefixes, cursor, fresh = [], walked, digestOf } = this.request;
     const state = this.#state;
-    const since = walked?.since ?? state.seen.clone();
+    const since = walked === undefined ? state.seen.clone() : state.rebased(walked.since);
     let unchanged = 0;
     for (const prefix of prefixes) {
-      const had = fresh.includes(prefix) ? undefined : cursor?.seen;
+      const had = fresh.includes(prefix) || cursor === null ? undefined : state.rebased(cursor.seen);
       const isWalked = (key: string): boolean => walked !== undefined && compareKeys(key, walked.upTo) <= 0;
       const visit = (key: string, entry: KeyEntry<KvOperation>): void => {
         const known = isWalked(key) ? since : had;

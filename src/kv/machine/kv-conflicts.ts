@@ -6,7 +6,7 @@ import type { KvOperation } from './kv-operation.js';
 const PATCH_PROCEDURES: ReadonlySet<string> = new Set(['json-merge-patch@1', 'json-merge-patch-existing@1']);
 
 /** Patches that are nested deeper than this count as colliding where both reach that far. */
-const DEPTH_MAX = 100;
+export const DEPTH_MAX = 100;
 
 export function isPatch(operation: KvOperation): boolean {
   return operation.kind === 'merge' && PATCH_PROCEDURES.has(operation.procedure);
@@ -19,7 +19,8 @@ export function collide(a: KvOperation, b: KvOperation): boolean {
 
 const PATCHES = new WeakMap<KvOperation, unknown>();
 
-function patchOf(operation: KvOperation): unknown {
+/** The parsed patch of a merge. */
+export function patchOf(operation: KvOperation): unknown {
   if (operation.kind !== 'merge') return undefined;
   if (!PATCHES.has(operation)) {
     try {
@@ -38,7 +39,7 @@ function differ(a: unknown, b: unknown, depth: number): boolean {
   return Object.keys(a).some((name) => Object.hasOwn(b, name) && differ(a[name], b[name], depth + 1));
 }
 
-function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
+export function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 

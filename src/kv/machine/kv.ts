@@ -2,7 +2,7 @@ import { sameBytes, utf8Length } from '../../base/byte-codec.js';
 import { checkReads, checkValue, formatInteger, TOO_LONG } from '../../base/checks.js';
 import { BaristaError } from '../../base/errors.js';
 import { Digest } from '../../base/hash.js';
-import { DEFAULT_LIMITS, TTL_MS_MAX } from '../../base/limits.js';
+import { DEFAULT_LIMITS, TIME_MAX, TTL_MS_MAX } from '../../base/limits.js';
 import type { StateMachine } from '../../base/state-machine.js';
 import { INEXACT_PROCEDURES } from './built-in-procedures.js';
 import { EXACT_PROCEDURES } from './exact-procedures.js';
@@ -10,6 +10,7 @@ import { bodyOf, kindOf, kvOperationCodec } from './kv-codec.js';
 import { collide, dismissed, isPatch } from './kv-conflicts.js';
 import { KvFolding, membersOf, type ProcedureFinder } from './kv-folding.js';
 import type { KvOperation, Lasting } from './kv-operation.js';
+import { slotsOf } from './kv-slots.js';
 import { isProcedureName, Procedures } from './procedures.js';
 
 /** The size of a merge on disk without its value, its expectation and the name of its procedure, in bytes. */
@@ -47,12 +48,19 @@ export function kvMachineWith(procedures: Procedures): StateMachine<KvOperation,
     },
     isTotal: ({ kind }) => kind === 'total',
     emptied,
+    postponed: (operation, after, by) => {
+      if (!('expires' in operation) || operation.expires === undefined || operation.expires <= after) return operation;
+      return { ...operation, expires: Math.min(operation.expires + by, TIME_MAX) };
+    },
     refilled: (left, copy) => (left.kind === 'put' && copy.kind === 'put' ? { ...left, value: copy.value } : copy),
     isDelete: ({ kind }) => kind === 'delete',
     effectOf: (operation) => {
       if (operation.kind === 'increment') return operation.by;
       return operation.kind === 'setAdd' ? 'union' : operation.kind === 'putIfAbsent' ? 'seed' : 'other';
     },
+    isIdempotent: (operation) => operation.kind === 'putIfAbsent' || slotsOf(operation) !== null,
+    slotsOf,
+    bytes: kvOperationCodec,
     add: (value, by) => {
       const folding = new KvFolding(value, null, finder);
       return Number.isSafeInteger(by) && folding.apply({ kind: 'increment', by }, 0) ? folding.value() : undefined;
@@ -93,7 +101,8 @@ function accepted(operation: KvOperation, after: (ms: number) => number, amongRe
 }
 
 function emptied(operation: KvOperation): KvOperation {
-  if (operation.kind !== 'put' || operation.expires === undefined) return { kind: 'delete' };
+  const hasValue = mayExpire(operation) || operation.kind === 'total';
+  if (!hasValue || operation.expires === undefined) return { kind: 'delete' };
   return { ...operation, value: NO_BYTES };
 }
 

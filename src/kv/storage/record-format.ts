@@ -2,7 +2,15 @@ import { ByteReader, type BytesPart, ByteWriter, type Slab } from '../../base/by
 import { BaristaError } from '../../base/errors.js';
 import type { ClientId, Origin } from '../../base/ids.js';
 import { assert } from '../../base/outcome.js';
-import { readSummary, type Summary, writeSummary } from '../../base/summary-codec.js';
+import type { OperationBytes } from '../../base/state-machine.js';
+import {
+  hasExtension,
+  readExtension,
+  readSummary,
+  type Summary,
+  writeExtension,
+  writeSummary,
+} from '../../base/summary-codec.js';
 import type { CompactionState, ReplicaState } from '../core/ports.js';
 import { VersionVector } from '../core/version-vector.js';
 import { type AcceptStamp, type Draft, type Write, withOperation } from '../core/write.js';
@@ -67,6 +75,7 @@ const HAS_OVER = 2;
 const REPLACED = 4;
 const HAS_OVER_TOO = 8;
 const HAS_SUMMARY = 16;
+const HAS_EXTENSION = 32;
 
 /** The entry of the key within the change that `encodeFirst` made. */
 export function entryOfFirst({ bytes, start, end }: BytesPart): BytesPart {
@@ -294,8 +303,8 @@ export class RecordFormat<Op> {
     writer.time(write.clientTime);
     const { after, over, overToo, replaced, summary } = write;
     const hasOver = (over === undefined ? 0 : HAS_OVER) + (overToo === undefined ? 0 : HAS_OVER_TOO);
-    const knows =
-      (after === undefined ? 0 : HAS_AFTER) + hasOver + (replaced ? REPLACED : 0) + (summary ? HAS_SUMMARY : 0);
+    const summarized = summary === undefined ? 0 : HAS_SUMMARY + (hasExtension(summary) ? HAS_EXTENSION : 0);
+    const knows = (after === undefined ? 0 : HAS_AFTER) + hasOver + (replaced ? REPLACED : 0) + summarized;
     const marks = (write.resubmitted === true ? RESUBMITTED : 0) + (write.part === true ? PART : 0);
     writer.number(2 * this.#codec.kindOf(write.operation) + marks + (knows === 0 ? 0 : KNOWS));
     writer.bytes(this.#codec.bodyOf(write.operation));
@@ -305,8 +314,9 @@ export class RecordFormat<Op> {
     if (over !== undefined) this.#writeOver(writer, write.acceptTime, over);
     if (overToo !== undefined) writer.number(overToo.length);
     for (const stamp of overToo ?? []) this.#writeOver(writer, write.acceptTime, stamp);
-    if (summary !== undefined)
-      writeSummary(writer, summary, (origin) => writer.number(this.#dictionary.ordinalOf(origin)));
+    if (summary === undefined) return;
+    writeSummary(writer, summary, (origin) => writer.number(this.#dictionary.ordinalOf(origin)));
+    if ((knows & HAS_EXTENSION) !== 0) writeExtension(writer, summary);
   }
 
   #writeOver(writer: ByteWriter, acceptTime: number, over: AcceptStamp): void {
@@ -321,11 +331,12 @@ export class RecordFormat<Op> {
     if ((knows & HAS_OVER) !== 0) write.over = this.#readOver(reader, acceptTime);
     if ((knows & HAS_OVER_TOO) !== 0) write.overToo = this.#readOverToo(reader, acceptTime);
     if ((knows & REPLACED) !== 0) write.replaced = true;
-    if ((knows & HAS_SUMMARY) !== 0) write.summary = this.#readSummary(reader);
+    if ((knows & HAS_SUMMARY) !== 0) write.summary = this.#readSummary(reader, (knows & HAS_EXTENSION) !== 0);
   }
 
-  #readSummary(reader: ByteReader): Summary {
-    return readSummary(reader, () => this.#dictionary.originAt(reader.number()));
+  #readSummary(reader: ByteReader, isExtended: boolean): Summary {
+    const summary = readSummary(reader, () => this.#dictionary.originAt(reader.number()));
+    return isExtended ? readExtension(reader, summary) : summary;
   }
 
   #readOverToo(reader: ByteReader, acceptTime: number): readonly AcceptStamp[] {
@@ -436,13 +447,7 @@ export class OriginDictionary {
 }
 
 /** Encodes the operations of a state machine for the disk, as a kind and a body. */
-export interface OperationCodec<Op> {
-  /** The number of the operation's kind, from 0. A kind never changes its number. */
-  kindOf(operation: Op): number;
-  /** The data of the operation, which is not copied; empty if it has none. */
-  bodyOf(operation: Op): Uint8Array;
-  /** Decodes an operation, which may keep `body`. Throws a RangeError if there is no such operation. */
-  decode(kind: number, body: Uint8Array): Op;
+export interface OperationCodec<Op> extends OperationBytes<Op> {
   /** Returns an operation that shares no buffer with other data, except in `slab`, copying it if necessary. */
   detached(operation: Op, slab?: Slab): Op;
   /** The accept time at which the result of the operation expires; null if it never does. */

@@ -1,4 +1,5 @@
 import type {
+  ClockRepair,
   LinkAsker,
   LinkRequest,
   LinkStatus,
@@ -51,8 +52,9 @@ import {
   value,
   versionVector,
 } from '../schema.js';
+import { horizon } from './announcement-codec.js';
 import { operation } from './operation-codec.js';
-import { clusterTerms, horizon } from './pull-codec.js';
+import { clusterTerms } from './pull-codec.js';
 
 /* The messages of service Admin. */
 
@@ -80,6 +82,11 @@ export const linkRequest: Codec<LinkRequest> = structOf<LinkRequest>('LinkReques
 
 export const unlinkRequest: Codec<UnlinkRequest> = recordOf<UnlinkRequest>('UnlinkRequest', {
   peer: required(1, replicaId),
+});
+
+export const clockRepair: Codec<ClockRepair> = recordOf<ClockRepair>('ClockRepair', {
+  errorMs: required(1, time),
+  isSkipped: required(2, bool),
 });
 
 export const retireRequest: Codec<RetireRequest> = recordOf<RetireRequest>('RetireRequest', {

@@ -18,11 +18,10 @@ import { BinaryReader, BinaryWriter } from '../../net/thrift.js';
 import { bool, type Codec, list, nullable, optional, recordOf, required, structOf } from '../codec.js';
 import { failure } from '../failure-codec.js';
 import { value as binary, bytes, bytesMax, count, elementsMax, key, origin, time, versionVector } from '../schema.js';
+import { announcementsFrom, corrections, horizon } from './announcement-codec.js';
 import { packedWrites } from './packed-writes-codec.js';
 import {
   clusterTerms,
-  corrections,
-  horizon,
   inflates,
   pullBatch,
   pullRequest,
@@ -106,6 +105,7 @@ export const bundleEnd: Codec<BundleEnd> = recordOf<BundleEnd>('BundleEnd', {
   edition: optional(6, count),
   horizon: optional(7, horizon),
   corrections: optional(8, corrections),
+  ...announcementsFrom(9),
 });
 
 const NO_HEAD = new Uint8Array(0);

@@ -2,7 +2,14 @@ import { ByteReader, ByteWriter } from '../../base/byte-codec.js';
 import { checkId } from '../../base/checks.js';
 import { incarnationOf, type Origin, originOf, type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import { ORIGINS_MAX } from '../../base/limits.js';
-import { readSummary, type Summary, writeSummary } from '../../base/summary-codec.js';
+import {
+  hasExtension,
+  readExtension,
+  readSummary,
+  type Summary,
+  writeExtension,
+  writeSummary,
+} from '../../base/summary-codec.js';
 import { type AcceptStamp, type Causality, hasMetadata, type Write, withCausality } from '../../kv/core/write.js';
 import { type KvOperation, kvMachine } from '../../kv/machine/kv.js';
 import { malformed } from '../../net/field-error.js';
@@ -44,15 +51,32 @@ export function packKnowledge(writes: readonly Write<unknown>[]): Uint8Array | n
  * Packs the summaries of bases; null if none has one. They are a separate field, so that earlier editions skip them.
  */
 export function packSummaries(writes: readonly Write<unknown>[]): Uint8Array | null {
+  return packBases(
+    writes,
+    () => true,
+    (packer, summary) => packer.summary(summary),
+  );
+}
+
+/** Packs the trails and restarts of summaries, which edition 3 skips; null if there are none. */
+export function packExtensions(writes: readonly Write<unknown>[]): Uint8Array | null {
+  return packBases(writes, hasExtension, (packer, summary) => writeExtension(packer.bytes, summary));
+}
+
+function packBases(
+  writes: readonly Write<unknown>[],
+  isPacked: (summary: Summary) => boolean,
+  pack: (packer: Packer, summary: Summary) => void,
+): Uint8Array | null {
   let packer: Packer | null = null;
   let next = 0;
   for (let index = 0; index < writes.length; index++) {
     const { summary } = writes[index] as Write<unknown>;
-    if (summary === undefined) continue;
+    if (summary === undefined || !isPacked(summary)) continue;
     packer ??= new Packer();
     packer.bytes.number(index - next);
     next = index + 1;
-    packer.summary(summary);
+    pack(packer, summary);
   }
   return packer?.bytes.take() ?? null;
 }
@@ -62,13 +86,36 @@ export function withPackedSummaries(
   writes: readonly Write<KvOperation>[],
   bytes: Uint8Array,
 ): readonly Write<KvOperation>[] {
+  return withPackedBases(writes, bytes, (reader) => reader.summary());
+}
+
+/** Adds the trails and restarts in `bytes` to the summaries of the writes. */
+export function withPackedExtensions(
+  writes: readonly Write<KvOperation>[],
+  bytes: Uint8Array,
+): readonly Write<KvOperation>[] {
+  return withPackedBases(writes, bytes, (reader, { summary }) => {
+    if (summary === undefined) throw malformed('a trail for a write that has no summary');
+    return readExtension(reader.bytes, summary);
+  });
+}
+
+function withPackedBases(
+  writes: readonly Write<KvOperation>[],
+  bytes: Uint8Array,
+  read: (reader: Reader, write: Write<KvOperation>) => Summary,
+): readonly Write<KvOperation>[] {
   const bases = [...writes];
   const reader = new Reader(bytes);
   for (let index = 0; reader.bytes.remaining > 0; index++) {
     index += reader.number();
     const write = bases[index];
     if (write === undefined) throw malformed(`summary for write ${index}, but there are only ${bases.length} writes`);
-    bases[index] = withCausality(write, { summary: reader.summary() });
+    try {
+      bases[index] = withCausality(write, { summary: read(reader, write) });
+    } catch (thrown) {
+      throw thrown instanceof RangeError ? malformed(`invalid summary: ${thrown.message}`) : thrown;
+    }
   }
   return bases;
 }
@@ -144,11 +191,7 @@ class Reader {
   }
 
   summary(): Summary {
-    try {
-      return readSummary(this.bytes, () => this.#origin());
-    } catch (thrown) {
-      throw thrown instanceof RangeError ? malformed(`invalid summary: ${thrown.message}`) : thrown;
-    }
+    return readSummary(this.bytes, () => this.#origin());
   }
 
   number(): number {

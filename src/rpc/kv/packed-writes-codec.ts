@@ -3,7 +3,15 @@ import type { Write } from '../../kv/core/write.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import { deflated, inflated } from '../../net/compression.js';
 import { type Codec, enumeration, structOf } from '../codec.js';
-import { asSent, packKnowledge, packSummaries, withPackedKnowledge, withPackedSummaries } from './packed-knowledge.js';
+import {
+  asSent,
+  packExtensions,
+  packKnowledge,
+  packSummaries,
+  withPackedExtensions,
+  withPackedKnowledge,
+  withPackedSummaries,
+} from './packed-knowledge.js';
 import { readPackedWrites } from './packed-reader.js';
 import { packWrites } from './packed-writer.js';
 
@@ -29,6 +37,7 @@ interface Packed {
   readonly bytes: Buffer;
   readonly known: Uint8Array | null;
   readonly summaries: Uint8Array | null;
+  readonly trails: Uint8Array | null;
 }
 
 const packed: Codec<Packed> = structOf<Packed>('PackedWrites')
@@ -36,16 +45,18 @@ const packed: Codec<Packed> = structOf<Packed>('PackedWrites')
   .required(2, 'bytes', bytesInPlace, (packed) => packed.bytes)
   .optional(3, 'known', knowledgeInPlace, (packed) => packed.known)
   .optional(4, 'summaries', knowledgeInPlace, (packed) => packed.summaries)
-  .build((compression, bytes, known, summaries) => ({ compression, bytes, known, summaries }));
+  .optional(5, 'trails', knowledgeInPlace, (packed) => packed.trails)
+  .build((compression, bytes, known, summaries, trails) => ({ compression, bytes, known, summaries, trails }));
 
 export const packedWrites: Codec<readonly Write<KvOperation>[]> = {
   shape: packed.shape,
   wireType: packed.wireType,
   read: (reader) => {
-    const { compression, bytes, known, summaries } = packed.read(reader);
+    const { compression, bytes, known, summaries, trails } = packed.read(reader);
     const writes = readPackedWrites(compression === 'deflate' ? inflated(bytes) : bytes);
     const knowing = known === null ? writes : withPackedKnowledge(writes, known);
-    return summaries === null ? knowing : withPackedSummaries(knowing, summaries);
+    const bases = summaries === null ? knowing : withPackedSummaries(knowing, summaries);
+    return trails === null ? bases : withPackedExtensions(bases, trails);
   },
   write: (writer, writes) => {
     const known = packKnowledge(writes);
@@ -53,6 +64,7 @@ export const packedWrites: Codec<readonly Write<KvOperation>[]> = {
     const fewer = writer.deflates ? deflated(bytes) : null;
     const packing =
       fewer === null ? ({ compression: 'none', bytes } as const) : ({ compression: 'deflate', bytes: fewer } as const);
-    packed.write(writer, { ...packing, known, summaries: packSummaries(writes) });
+    const summaries = packSummaries(writes);
+    packed.write(writer, { ...packing, known, summaries, trails: summaries && packExtensions(writes) });
   },
 };

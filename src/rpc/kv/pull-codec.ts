@@ -6,9 +6,7 @@ import type {
   CompactionStatus,
   CompareRequest,
   Comparison,
-  Correction,
   HistoryKind,
-  Horizon,
   PullBatch,
   PullRequest,
   Report,
@@ -38,6 +36,7 @@ import {
   versionVector,
 } from '../schema.js';
 import { tabular } from '../table-codec.js';
+import { announcementsFrom, corrections, horizon } from './announcement-codec.js';
 import { conflict } from './conflict-codec.js';
 import { packedWrites } from './packed-writes-codec.js';
 
@@ -117,6 +116,7 @@ export const pullRequest: Codec<PullRequest> = structOf<PullRequest>('PullReques
   .optional(16, 'ahead', bool, ({ ahead }) => ahead || null)
   .optional(17, 'compacted', time, ({ compacted }) => compacted ?? null)
   .optional(18, 'compare', compareRequest, ({ compare }) => compare ?? null)
+  .optional(19, 'wantsStarts', bool, ({ wantsStarts }) => wantsStarts ?? null)
   .build(
     (
       terms,
@@ -137,6 +137,7 @@ export const pullRequest: Codec<PullRequest> = structOf<PullRequest>('PullReques
       ahead,
       compacted,
       compare,
+      wantsStarts,
     ) => ({
       terms,
       from,
@@ -155,6 +156,7 @@ export const pullRequest: Codec<PullRequest> = structOf<PullRequest>('PullReques
       compare: compare ?? undefined,
       ...(edition === null ? {} : { edition }),
       ...(ahead === true ? { ahead } : {}),
+      ...(wantsStarts === true ? { wantsStarts } : {}),
     }),
   );
 
@@ -176,20 +178,6 @@ export const storePage: Codec<SnapshotPage<KvOperation>> = structOf<SnapshotPage
   .build((time, vector, after, entries, upTo, forgotten, lost) => {
     return { time, vector, after, entries, upTo, forgotten: forgotten ?? undefined, lost: lost ?? undefined };
   });
-
-export const horizon: Codec<Horizon> = structOf<Horizon>('Horizon')
-  .optional(1, 'ms', time, ({ ms }) => ms)
-  .required(2, 'setAt', time, ({ setAt }) => setAt)
-  .build((ms, setAt) => ({ ms, setAt }));
-
-export const corrections: Codec<readonly Correction[]> = list(
-  structOf<Correction>('Correction')
-    .required(1, 'origin', origin, (correction) => correction.origin)
-    .required(2, 'after', time, ({ after }) => after)
-    .required(3, 'upTo', time, ({ upTo }) => upTo)
-    .optional(4, 'least', time, ({ least }) => least ?? null)
-    .build((of, after, upTo, least) => ({ origin: of, after, upTo, ...(least === null ? {} : { least }) })),
-);
 
 const comparison: Codec<Comparison<KvOperation>> = structOf<Comparison<KvOperation>>('Comparison')
   .optional(1, 'upTo', key, ({ upTo }) => upTo)
@@ -272,6 +260,8 @@ export const pullBatch: Codec<PullBatch<KvOperation>> = structOf<PullBatch<KvOpe
       corrections: optional(15, corrections),
       isAhead: flag(16),
       comparison: optional(17, comparison),
+      ...announcementsFrom(18),
+      startsDigest: optional(23, time),
     },
     (from, resumed, writes, seen, more, standing, store, left, report) => {
       return { from, resumed, writes, seen, more, standing, store, left, report };

@@ -43,6 +43,7 @@ const NEEDS: { readonly [Name in CallName]: (request: Requested<Name>) => readon
   unlink: () => [all('admin')],
   stabilize: () => [all('admin')],
   retire: () => [all('admin')],
+  repairClock: () => [all('admin')],
   shutdown: () => [all('admin')],
   store: () => [all('admin'), all('read')],
   log: () => [all('admin'), all('read')],

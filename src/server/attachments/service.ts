@@ -9,7 +9,7 @@ import type * as messages from '../../kv/core/messages/attachment.js';
 import type { FlushedStorage } from '../../kv/core/ports.js';
 import { VersionVector } from '../../kv/core/version-vector.js';
 import type { Driver } from '../../kv/driver/driver.js';
-import type { KvOperation } from '../../kv/machine/kv.js';
+import { type KvOperation, kvMachine } from '../../kv/machine/kv.js';
 import { Collector } from './collector.js';
 import type { ContentStore } from './content-store.js';
 import type { Files } from './files.js';
@@ -68,7 +68,7 @@ export class AttachmentService {
     const { store, storage, driver, graceMs } = parts;
     this.#parts = parts;
     this.store = store;
-    this.#keys = new Archive(storage, 0, new VersionVector());
+    this.#keys = new Archive(storage, kvMachine, {}, new VersionVector());
     this.#replicator = new Replicator({ ...parts, peers: () => reachablePeers(driver) });
     this.#collector = new Collector({
       ...parts,

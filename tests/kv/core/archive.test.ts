@@ -39,7 +39,7 @@ describe('a conflict', () => {
     sites.run([a, b], 29 * DAY);
     expect([a.conflicts, b.conflicts]).toEqual([['k overwritten lost'], ['k overwritten lost']]);
     sites.run([a, b], 2 * DAY);
-    expect([a.conflicts, b.conflicts, a.storage.keyCount]).toEqual([[], [], 1]);
+    expect([a.conflicts, b.conflicts, a.replica.counts]).toMatchObject([[], [], { keys: 1, conflicts: 0 }]);
   });
 
   test.each(['before', 'after'])('that is dismissed %s compaction is gone on every replica', (when) => {
@@ -116,7 +116,8 @@ describe('tombstones', () => {
     const { tombstones } = hub.replica.counts;
     expect(tombstones).toBeGreaterThanOrEqual(4);
     expect(tombstones).toBeLessThanOrEqual(8);
-    expect(hub.storage.keyCount).toBe(tombstones + 1);
+    // The other entries are one key, and the starts of one origin.
+    expect(hub.storage.keyCount).toBe(tombstones + 2);
   });
 
   test('are dropped oldest first, and a returning replica does not restore the keys of dropped ones', () => {

@@ -213,7 +213,7 @@ describe('while a snapshot is being received', () => {
     const late = replicaOf('late', { retryWindowMs: 0 });
     pullOne(late, a);
     expect(late.isBehind).toBe(true);
-    expect([get(late, 'x'), together(late, 'x'), together(late, 'y')]).toEqual(['1', '1', '-']);
+    expect([get(late, 'x'), together(late, 'x'), together(late, 'y')]).toEqual(['absent', '-', '-']);
     expect([together(late, 'x', 'y'), scanned(late)]).toEqual(['ERR_BEHIND', 'ERR_BEHIND']);
     expect(together(late, 'y', 'z')).toBe('ERR_BEHIND');
     pull(late, a);
@@ -228,7 +228,7 @@ describe('while a snapshot is being received', () => {
     a.setHorizon(0, 0);
     fold(a);
     pullOne(away, a);
-    expect([away.isBehind, get(away, 'x'), together(away, 'x', 'y')]).toEqual([false, '1', 'ERR_BEHIND']);
+    expect([away.isBehind, get(away, 'x'), together(away, 'x', 'y')]).toEqual([false, '0', '0 0']);
     pull(away, a);
     expect(together(away, 'x', 'y')).toBe('1 1');
   });

@@ -230,7 +230,7 @@ describe('a tombstone', () => {
     a.accept(put('x', 1, 'k', 'v'), 0);
     a.accept(remove('y', 1, 'k'), 0);
     exchange(replicas);
-    expect(homes.map(({ storage }) => storage.keyCount)).toEqual([1, 1]);
+    expect(homes.map(({ replica }) => replica.counts.keys)).toEqual([1, 1]);
     settle(replicas);
     for (const { storage, replica } of homes) {
       expect([storage.base('k'), replica.counts]).toMatchObject([null, { keys: 0, tombstones: 1 }]);

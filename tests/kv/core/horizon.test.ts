@@ -63,14 +63,21 @@ test('the horizon counts uptime, over restarts, and not the time for which a rep
   expect(a.replica.logSize).toBe(0);
 });
 
-test('a minority compacts increments after the horizon, but not appends', () => {
+test('a minority compacts increments and appends after the horizon, and they still merge exactly', () => {
   const sites = new Sites({ aloneWritesMax: 100 });
   const [a, b, away] = sites.cluster('a', 'b', 'away');
   for (const site of [a, away]) site.write('n', increment(1));
-  for (const site of [a, away]) site.write('k', append('x'));
+  for (const [site, text] of [
+    [a, 'x'],
+    [away, 'y'],
+    [a, 'z'],
+  ])
+    site.write('k', append(text));
   sites.run([away], 32 * DAY);
   sites.run([a, b], 32 * DAY);
-  expect([a.replica.logSize, away.replica.logSize]).toEqual([0, 1]);
+  expect([a.replica.logSize, away.replica.logSize]).toEqual([0, 0]);
+  sites.run([a, b, away]);
+  expect([away.get('n'), away.get('k'), a.get('k')]).toEqual(['2', 'xyz', 'xyz']);
 });
 
 test('a write stays in the log for two retry windows after it arrived, however old its stamp is', () => {

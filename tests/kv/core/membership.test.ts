@@ -349,21 +349,6 @@ describe('copy detection', () => {
     ...change,
   });
 
-  test('notices two processes that take turns under one origin', () => {
-    serve(a, asked({ life: 1 }));
-    serve(a, asked({ life: 2 }));
-    serve(a, asked({ life: 2 }));
-    expect(a.serve(asked({ life: 1 }), 0)).toMatchObject({ kind: 'refused', code: 'ERR_COPIED' });
-    // The later one continues.
-    serve(a, asked({ life: 2 }));
-  });
-
-  test('notices a replica that claims fewer of its own writes than it has sent', () => {
-    serve(a, asked());
-    const less = new VersionVector([[c.replica.origin, 2]]);
-    expect(a.serve(asked({ seen: less }), 0)).toMatchObject({ kind: 'refused', code: 'ERR_COPIED' });
-  });
-
   test("ignores a request that was overtaken by its sender's own writes", () => {
     const request = asked();
     c.replica.accept(put('x', 4, 'k4', 'v'), 0);

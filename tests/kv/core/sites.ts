@@ -1,10 +1,11 @@
 import { type ClientId, originOf, type ReplicaId } from '../../../src/base/ids.js';
 import type { CoreLimits } from '../../../src/kv/core/limits.js';
+import type { ClusterTerms } from '../../../src/kv/core/messages/messages.js';
 import { Replica } from '../../../src/kv/core/replica.js';
 import type { AcceptStamp } from '../../../src/kv/core/write.js';
 import { type KvOperation, kvMachine, kvOperationCodec } from '../../../src/kv/machine/kv.js';
 import { MemoryStorage } from '../../../src/kv/storage/memory.js';
-import { conflictsOf, copyOf, fold, type KvReplica, TERMS, tryPull } from './replicas.js';
+import { conflictsOf, copyOf, fold, type KvReplica, serve, TERMS, tryPull } from './replicas.js';
 
 /* Replicas with hybrid clocks on one virtual time, for tests of what happens across compaction. */
 
@@ -18,6 +19,13 @@ export const DELETE: KvOperation = { kind: 'delete' };
 export const increment = (by: number): KvOperation => ({ kind: 'increment', by });
 export const append = (text: string): KvOperation => ({ kind: 'append', bytes: bytes(text) });
 export const setAdd = (member: string): KvOperation => ({ kind: 'setAdd', member });
+export const setRemove = (member: string): KvOperation => ({ kind: 'setRemove', member });
+export const lasting = (text: string, ttlMs: number): KvOperation => ({ kind: 'put', value: bytes(text), ttlMs });
+export const putIfAbsent = (text: string, ttlMs?: number): KvOperation => ({
+  kind: 'putIfAbsent',
+  value: bytes(text),
+  ...(ttlMs && { ttlMs }),
+});
 export const patch = (fields: object): KvOperation => ({
   kind: 'merge',
   procedure: 'json-merge-patch@1',
@@ -30,14 +38,22 @@ export class Sites {
   now = 1_000 * DAY;
   readonly limits: Partial<CoreLimits>;
 
-  constructor(limits: Partial<CoreLimits> = {}) {
+  /** Absent: the default. */
+  horizonMs?: number;
+  readonly terms: Partial<ClusterTerms>;
+  readonly earliestMs: number;
+
+  constructor(limits: Partial<CoreLimits> = {}, terms: Partial<ClusterTerms> = {}, earliestMs = 0) {
+    [this.terms, this.earliestMs] = [terms, earliestMs];
     this.limits = { aloneWritesMax: 0, ...limits };
   }
 
   /** Starts replicas that know each other. */
   cluster<const Ids extends readonly string[]>(...ids: Ids): { [I in keyof Ids]: Site } {
     const sites = ids.map((id) => new Site(this, id));
+    if (this.horizonMs !== undefined) for (const site of sites) site.replica.setHorizon(this.horizonMs, 2);
     this.exchange(...sites);
+    for (const site of this.horizonMs === undefined ? [] : sites) site.compact();
     return sites as { [I in keyof Ids]: Site };
   }
 
@@ -54,13 +70,13 @@ export class Sites {
     for (const step of [0, ms, 5_000]) {
       this.now += step;
       this.exchange(...sites);
-      for (const site of sites) fold(site.replica, site.now);
+      for (const site of sites) site.compact();
     }
   }
 }
 
 export class Site {
-  readonly storage: MemoryStorage<KvOperation>;
+  storage: MemoryStorage<KvOperation>;
   replica: KvReplica;
   /** How far its wall clock is ahead, in milliseconds. */
   skewMs = 0;
@@ -70,7 +86,8 @@ export class Site {
   /** The time for which it was switched off, in milliseconds. */
   #offMs = 0;
 
-  constructor(sites: Sites, id: string, storage = new MemoryStorage<KvOperation>(kvOperationCodec)) {
+  constructor(sites: Sites, id: string, storage = new MemoryStorage<KvOperation>(kvOperationCodec), skewMs = 0) {
+    this.skewMs = skewMs;
     this.#sites = sites;
     this.#id = id;
     this.storage = storage;
@@ -93,6 +110,37 @@ export class Site {
     return new Site(this.#sites, this.#id, copyOf(this.storage));
   }
 
+  /** The state of its disk. */
+  snapshot() {
+    return { storage: copyOf(this.storage), incarnation: this.#incarnation };
+  }
+
+  /** Puts the disk back in place, and restarts. */
+  revert({ storage, incarnation }): void {
+    [this.storage, this.#incarnation] = [copyOf(storage), incarnation];
+    this.restart();
+  }
+
+  /** Corrects its clock if that is due, and compacts, as a driver does periodically. */
+  compact(): void {
+    if (this.replica.renewalDue(this.now) !== null) this.#renew();
+    fold(this.replica, this.now);
+  }
+
+  batch(operations: Record<string, KvOperation>): void {
+    const parts = Object.entries(operations).map(([key, operation]) => ({ key, operation }));
+    const client = `${this.#id} ${++this.#sites.now}` as ClientId;
+    const reply = this.replica.accept({ client, clientTime: 1, parts, after: 0, needs: null }, this.now);
+    if (reply.kind !== 'accepted') throw new Error(JSON.stringify(reply));
+  }
+
+  /** Pulls some writes or snapshot entries, and is then interrupted. */
+  pullSome(from: Site, count: number): void {
+    const request = this.replica.nextPull(from.replica.id, { writesMax: count, bytesMax: 1_000_000 });
+    this.replica.integrate(from.replica.id, request, serve(from.replica, request, from.now), this.now);
+    this.replica.interrupted(from.replica.id);
+  }
+
   /** Accepts a write of a new client, a millisecond later. */
   write(key: string, operation: KvOperation): AcceptStamp {
     const client = `${this.#id} ${++this.#sites.now}` as ClientId;
@@ -111,7 +159,10 @@ export class Site {
     const outcome = tryPull(this.replica, peer as KvReplica, this.now);
     if (outcome.kind === 'refused' && outcome.code === 'ERR_COPIED') this.replica.fence(outcome.message);
     const isRetired = outcome.kind === 'refused' && outcome.code === 'ERR_RETIRED';
-    if (outcome.kind !== 'renew' && !isRetired && this.replica.copied === null) return;
+    if (outcome.kind === 'renew' || isRetired || this.replica.copied !== null) this.#renew();
+  }
+
+  #renew(): void {
     this.replica.leave(this.now);
     this.#incarnation += 1;
     this.restart();
@@ -138,7 +189,8 @@ export class Site {
   #open(): KvReplica {
     return new Replica({
       origin: originOf(this.#id as ReplicaId, this.#incarnation),
-      terms: { ...TERMS, clock: 'hybrid', retryWindowMs: 1_000 },
+      terms: { ...TERMS, clock: 'hybrid', retryWindowMs: 1_000, ...this.#sites.terms },
+      earliestMs: this.#sites.earliestMs,
       machine: kvMachine,
       storage: this.storage,
       maxDriftMs: MINUTE,

@@ -286,7 +286,8 @@ for (const folded of [false, true]) {
       stabilize(late);
       stabilize(late);
       expect(world.status(late).seen.dominates(world.status(a).seen)).toBe(true);
-      expect(storage.keyCount).toBe(COUNT);
+      // One entry has the starts of the origin.
+      expect(storage.keyCount).toBe(COUNT + 1);
       // Each restart may lose one unflushed batch and up to four prefetched ones. The tail after the snapshot costs one
       // more, and so does learning that nothing is new.
       expect(world.calls('pull') - pulls).toBeLessThanOrEqual(COUNT / BATCH + 5 * 3 + 3);

@@ -80,6 +80,7 @@ test('writes from a clock that was ahead are reported while no peer can confirm 
   till.host.skewMs = 0;
   world.sleep(25_000);
   expect(world.status(till).notices).toEqual([
+    expect.stringMatching(/timestamps of this replica are 182[45] days ahead .* run `barista repair-clock`/),
     expect.stringMatching(/the clock of this machine was 182[45] days ahead when they were accepted/),
   ]);
   hub.host.process.resume();

@@ -3,8 +3,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { type ClientId, type Origin, originOf } from '../../../src/base/ids.js';
+import { ARCHIVE_KEYS } from '../../../src/base/limits.js';
 import { promised } from '../../../src/base/outcome.js';
 import { encodeToken } from '../../../src/client/session/token.js';
+import { decodeStarts } from '../../../src/kv/core/membership/starts.js';
 import type { FlushedStorage } from '../../../src/kv/core/ports.js';
 import { Replica } from '../../../src/kv/core/replica.js';
 import { GUARANTEES, Session } from '../../../src/kv/core/session.js';
@@ -65,7 +67,8 @@ test.each([
       }
       if (isMeasured) {
         expect([till.logSize, get(hub, 'n')]).toEqual([0, `${start + 1}`]);
-        expect(storage.loadState()?.compaction?.starts.gaps.length).toBeLessThanOrEqual(64);
+        const starts = storage.base(`${ARCHIVE_KEYS}s${origin}`).summary.trail.bytes;
+        expect(decodeStarts(starts)).toHaveLength(Math.min(start + 1, 1_024));
         const { summary } = storage.base('n') ?? expect.fail('the counter is not compacted');
         const texts = [`${till.seen()}`, encodeToken(session.state, terms.cluster), JSON.stringify(summary)];
         sizes.push(texts.map(({ length }) => length));

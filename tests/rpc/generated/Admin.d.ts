@@ -119,6 +119,12 @@ import Standing = ttypes.Standing
 import StorePage = ttypes.StorePage
 import Horizon = ttypes.Horizon
 import Correction = ttypes.Correction
+import OriginStarts = ttypes.OriginStarts
+import Fork = ttypes.Fork
+import Gap = ttypes.Gap
+import ClockJump = ttypes.ClockJump
+import WallReport = ttypes.WallReport
+import ClockSkip = ttypes.ClockSkip
 import Comparison = ttypes.Comparison
 import Attestation = ttypes.Attestation
 import Report = ttypes.Report
@@ -156,6 +162,7 @@ import DigestRequest = ttypes.DigestRequest
 import StoredKey = ttypes.StoredKey
 import RangeDigest = ttypes.RangeDigest
 import DigestReply = ttypes.DigestReply
+import ClockRepair = ttypes.ClockRepair
 import CreateNode = ttypes.CreateNode
 import WriteNode = ttypes.WriteNode
 import ExpiringKey = ttypes.ExpiringKey
@@ -256,6 +263,16 @@ declare class Client {
     retire(request: RetireRequest, callback?: (error: ttypes.Failure, response: EmptyMessage)=>void): void;
 
     /**
+     * Repairs timestamps that are far ahead of the replica's wall clock. The caller vouches for that clock.
+     */
+    repairClock(request: EmptyMessage): Promise<ClockRepair>;
+
+    /**
+     * Repairs timestamps that are far ahead of the replica's wall clock. The caller vouches for that clock.
+     */
+    repairClock(request: EmptyMessage, callback?: (error: ttypes.Failure, response: ClockRepair)=>void): void;
+
+    /**
      * ERR_BEHIND while the replica installs a snapshot; ERR_PROCEDURE if a value needs a merge procedure that it does not
      * have.
      */
@@ -330,6 +347,7 @@ declare class Processor {
     process_store(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_log(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_retire(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
+    process_repairClock(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_digest(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_exportBatch(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_beginImport(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;

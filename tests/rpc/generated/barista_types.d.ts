@@ -1063,8 +1063,9 @@ declare class PullRequest {
     public ahead?: boolean;
     public compacted?: Int64;
     public compare?: CompareRequest;
+    public wantsStarts?: boolean;
 
-      constructor(args?: { terms: ClusterTerms; sender: Origin; recipient: string; seen: VectorEntry[]; resume?: Resume; store?: StoreCursor; report: boolean; clock: Int64; life: Int64; writesMax: number; bytesMax: number; outside: boolean; inflates?: boolean; reportHops?: number; edition?: number; ahead?: boolean; compacted?: Int64; compare?: CompareRequest; });
+      constructor(args?: { terms: ClusterTerms; sender: Origin; recipient: string; seen: VectorEntry[]; resume?: Resume; store?: StoreCursor; report: boolean; clock: Int64; life: Int64; writesMax: number; bytesMax: number; outside: boolean; inflates?: boolean; reportHops?: number; edition?: number; ahead?: boolean; compacted?: Int64; compare?: CompareRequest; wantsStarts?: boolean; });
   }
 
 /**
@@ -1114,8 +1115,9 @@ declare class PackedWrites {
     public bytes: Buffer;
     public known?: Buffer;
     public summaries?: Buffer;
+    public trails?: Buffer;
 
-      constructor(args?: { compression: Compression; bytes: Buffer; known?: Buffer; summaries?: Buffer; });
+      constructor(args?: { compression: Compression; bytes: Buffer; known?: Buffer; summaries?: Buffer; trails?: Buffer; });
   }
 
 /**
@@ -1164,8 +1166,77 @@ declare class Correction {
     public after: Int64;
     public upTo: Int64;
     public least?: Int64;
+    public by?: Int64;
 
-      constructor(args?: { origin: Origin; after: Int64; upTo: Int64; least?: Int64; });
+      constructor(args?: { origin: Origin; after: Int64; upTo: Int64; least?: Int64; by?: Int64; });
+  }
+
+/**
+ * The last starts of an origin, up to the responder's entry. They begin with the run of the requester's entry.
+ */
+declare class OriginStarts {
+    public origin: Origin;
+    public starts: Buffer;
+    public isWhole: boolean;
+
+      constructor(args?: { origin: Origin; starts: Buffer; isWhole: boolean; });
+  }
+
+/**
+ * Declares that the run with this start, and all that follow it, are a branch with an origin of its own.
+ */
+declare class Fork {
+    public origin: Origin;
+    public after: Int64;
+    public first: Int64;
+    public id: Int64;
+
+      constructor(args?: { origin: Origin; after: Int64; first: Int64; id: Int64; });
+  }
+
+/**
+ * The claims to the writes of `origin` in (after, upTo] may lack some, which writes in `awaited` replaced.
+ */
+declare class Gap {
+    public origin: Origin;
+    public after: Int64;
+    public upTo: Int64;
+    public awaited: VectorEntry[];
+
+      constructor(args?: { origin: Origin; after: Int64; upTo: Int64; awaited: VectorEntry[]; });
+  }
+
+/**
+ * A jump of a wall clock that is not confirmed.
+ */
+declare class ClockJump {
+    public fromMs: Int64;
+    public toMs: Int64;
+    public leftMs: Int64;
+
+      constructor(args?: { fromMs: Int64; toMs: Int64; leftMs: Int64; });
+  }
+
+/**
+ * The responder's wall clock, plus the offset of a ClockSkip.
+ */
+declare class WallReport {
+    public nowMs: Int64;
+    public sinceMs: Int64;
+    public jump?: ClockJump;
+
+      constructor(args?: { nowMs: Int64; sinceMs: Int64; jump?: ClockJump; });
+  }
+
+/**
+ * Makes the cluster's time run ahead of all wall clocks, to reach wrong stamps that cannot be corrected.
+ */
+declare class ClockSkip {
+    public offsetMs: Int64;
+    public madeAt: Int64;
+    public wrongFrom: Int64;
+
+      constructor(args?: { offsetMs: Int64; madeAt: Int64; wrongFrom: Int64; });
   }
 
 /**
@@ -1225,8 +1296,14 @@ declare class PullBatch {
     public corrections?: Correction[];
     public isAhead?: boolean;
     public comparison?: Comparison;
+    public starts?: OriginStarts[];
+    public forks?: Fork[];
+    public gaps?: Gap[];
+    public wall?: WallReport;
+    public skip?: ClockSkip;
+    public startsDigest?: Int64;
 
-      constructor(args?: { sender: Origin; resumed: boolean; writes: PackedWrites; seen: VectorEntry[]; more: boolean; standing: Standing; store?: StorePage; left?: Int64; report?: Report; replaced?: VectorEntry[]; edition?: number; number?: Int64; follows?: Int64; horizon?: Horizon; corrections?: Correction[]; isAhead?: boolean; comparison?: Comparison; });
+      constructor(args?: { sender: Origin; resumed: boolean; writes: PackedWrites; seen: VectorEntry[]; more: boolean; standing: Standing; store?: StorePage; left?: Int64; report?: Report; replaced?: VectorEntry[]; edition?: number; number?: Int64; follows?: Int64; horizon?: Horizon; corrections?: Correction[]; isAhead?: boolean; comparison?: Comparison; starts?: OriginStarts[]; forks?: Fork[]; gaps?: Gap[]; wall?: WallReport; skip?: ClockSkip; startsDigest?: Int64; });
   }
 
 /**
@@ -1556,8 +1633,13 @@ declare class BundleEnd {
     public edition?: number;
     public horizon?: Horizon;
     public corrections?: Correction[];
+    public starts?: OriginStarts[];
+    public forks?: Fork[];
+    public gaps?: Gap[];
+    public wall?: WallReport;
+    public skip?: ClockSkip;
 
-      constructor(args?: { seen: VectorEntry[]; standing: Standing; report: Report; entries: Int64; replaced?: VectorEntry[]; edition?: number; horizon?: Horizon; corrections?: Correction[]; });
+      constructor(args?: { seen: VectorEntry[]; standing: Standing; report: Report; entries: Int64; replaced?: VectorEntry[]; edition?: number; horizon?: Horizon; corrections?: Correction[]; starts?: OriginStarts[]; forks?: Fork[]; gaps?: Gap[]; wall?: WallReport; skip?: ClockSkip; });
   }
 
 /**
@@ -1600,6 +1682,16 @@ declare class DigestReply {
     public asOf: Int64;
 
       constructor(args?: { ranges: RangeDigest[]; seen: VectorEntry[]; asOf: Int64; });
+  }
+
+/**
+ * What a replica did about timestamps that were far ahead of its wall clock.
+ */
+declare class ClockRepair {
+    public errorMs: Int64;
+    public isSkipped: boolean;
+
+      constructor(args?: { errorMs: Int64; isSkipped: boolean; });
   }
 
 /**

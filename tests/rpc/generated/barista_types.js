@@ -7758,6 +7758,7 @@ const PullRequest = module.exports.PullRequest = class {
     this.ahead = null;
     this.compacted = null;
     this.compare = null;
+    this.wantsStarts = null;
     if (args) {
       if (args.terms !== undefined && args.terms !== null) {
         this.terms = new ttypes.ClusterTerms(args.terms);
@@ -7832,6 +7833,9 @@ const PullRequest = module.exports.PullRequest = class {
       }
       if (args.compare !== undefined && args.compare !== null) {
         this.compare = new ttypes.CompareRequest(args.compare);
+      }
+      if (args.wantsStarts !== undefined && args.wantsStarts !== null) {
+        this.wantsStarts = args.wantsStarts;
       }
     }
   }
@@ -7986,6 +7990,13 @@ const PullRequest = module.exports.PullRequest = class {
           input.skip(ftype);
         }
         break;
+        case 19:
+        if (ftype == Thrift.Type.BOOL) {
+          this.wantsStarts = input.readBool();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -8094,6 +8105,11 @@ const PullRequest = module.exports.PullRequest = class {
       this.compare.write(output);
       output.writeFieldEnd();
     }
+    if (this.wantsStarts !== null && this.wantsStarts !== undefined) {
+      output.writeFieldBegin('wantsStarts', Thrift.Type.BOOL, 19);
+      output.writeBool(this.wantsStarts);
+      output.writeFieldEnd();
+    }
     output.writeFieldStop();
     output.writeStructEnd();
     return;
@@ -8106,6 +8122,7 @@ const PackedWrites = module.exports.PackedWrites = class {
     this.bytes = null;
     this.known = null;
     this.summaries = null;
+    this.trails = null;
     if (args) {
       if (args.compression !== undefined && args.compression !== null) {
         this.compression = args.compression;
@@ -8122,6 +8139,9 @@ const PackedWrites = module.exports.PackedWrites = class {
       }
       if (args.summaries !== undefined && args.summaries !== null) {
         this.summaries = args.summaries;
+      }
+      if (args.trails !== undefined && args.trails !== null) {
+        this.trails = args.trails;
       }
     }
   }
@@ -8164,6 +8184,13 @@ const PackedWrites = module.exports.PackedWrites = class {
           input.skip(ftype);
         }
         break;
+        case 5:
+        if (ftype == Thrift.Type.STRING) {
+          this.trails = input.readBinary();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -8193,6 +8220,11 @@ const PackedWrites = module.exports.PackedWrites = class {
     if (this.summaries !== null && this.summaries !== undefined) {
       output.writeFieldBegin('summaries', Thrift.Type.STRING, 4);
       output.writeBinary(this.summaries);
+      output.writeFieldEnd();
+    }
+    if (this.trails !== null && this.trails !== undefined) {
+      output.writeFieldBegin('trails', Thrift.Type.STRING, 5);
+      output.writeBinary(this.trails);
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -8579,6 +8611,7 @@ const Correction = module.exports.Correction = class {
     this.after = null;
     this.upTo = null;
     this.least = null;
+    this.by = null;
     if (args) {
       if (args.origin !== undefined && args.origin !== null) {
         this.origin = new ttypes.Origin(args.origin);
@@ -8597,6 +8630,9 @@ const Correction = module.exports.Correction = class {
       }
       if (args.least !== undefined && args.least !== null) {
         this.least = args.least;
+      }
+      if (args.by !== undefined && args.by !== null) {
+        this.by = args.by;
       }
     }
   }
@@ -8640,6 +8676,13 @@ const Correction = module.exports.Correction = class {
           input.skip(ftype);
         }
         break;
+        case 5:
+        if (ftype == Thrift.Type.I64) {
+          this.by = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -8669,6 +8712,587 @@ const Correction = module.exports.Correction = class {
     if (this.least !== null && this.least !== undefined) {
       output.writeFieldBegin('least', Thrift.Type.I64, 4);
       output.writeI64(this.least);
+      output.writeFieldEnd();
+    }
+    if (this.by !== null && this.by !== undefined) {
+      output.writeFieldBegin('by', Thrift.Type.I64, 5);
+      output.writeI64(this.by);
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
+const OriginStarts = module.exports.OriginStarts = class {
+  constructor(args) {
+    this.origin = null;
+    this.starts = null;
+    this.isWhole = null;
+    if (args) {
+      if (args.origin !== undefined && args.origin !== null) {
+        this.origin = new ttypes.Origin(args.origin);
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field origin is unset!');
+      }
+      if (args.starts !== undefined && args.starts !== null) {
+        this.starts = args.starts;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field starts is unset!');
+      }
+      if (args.isWhole !== undefined && args.isWhole !== null) {
+        this.isWhole = args.isWhole;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field isWhole is unset!');
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.STRUCT) {
+          this.origin = new ttypes.Origin();
+          this.origin.read(input);
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 2:
+        if (ftype == Thrift.Type.STRING) {
+          this.starts = input.readBinary();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 3:
+        if (ftype == Thrift.Type.BOOL) {
+          this.isWhole = input.readBool();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('OriginStarts');
+    if (this.origin !== null && this.origin !== undefined) {
+      output.writeFieldBegin('origin', Thrift.Type.STRUCT, 1);
+      this.origin.write(output);
+      output.writeFieldEnd();
+    }
+    if (this.starts !== null && this.starts !== undefined) {
+      output.writeFieldBegin('starts', Thrift.Type.STRING, 2);
+      output.writeBinary(this.starts);
+      output.writeFieldEnd();
+    }
+    if (this.isWhole !== null && this.isWhole !== undefined) {
+      output.writeFieldBegin('isWhole', Thrift.Type.BOOL, 3);
+      output.writeBool(this.isWhole);
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
+const Fork = module.exports.Fork = class {
+  constructor(args) {
+    this.origin = null;
+    this.after = null;
+    this.first = null;
+    this.id = null;
+    if (args) {
+      if (args.origin !== undefined && args.origin !== null) {
+        this.origin = new ttypes.Origin(args.origin);
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field origin is unset!');
+      }
+      if (args.after !== undefined && args.after !== null) {
+        this.after = args.after;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field after is unset!');
+      }
+      if (args.first !== undefined && args.first !== null) {
+        this.first = args.first;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field first is unset!');
+      }
+      if (args.id !== undefined && args.id !== null) {
+        this.id = args.id;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field id is unset!');
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.STRUCT) {
+          this.origin = new ttypes.Origin();
+          this.origin.read(input);
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 2:
+        if (ftype == Thrift.Type.I64) {
+          this.after = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 3:
+        if (ftype == Thrift.Type.I64) {
+          this.first = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 4:
+        if (ftype == Thrift.Type.I64) {
+          this.id = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('Fork');
+    if (this.origin !== null && this.origin !== undefined) {
+      output.writeFieldBegin('origin', Thrift.Type.STRUCT, 1);
+      this.origin.write(output);
+      output.writeFieldEnd();
+    }
+    if (this.after !== null && this.after !== undefined) {
+      output.writeFieldBegin('after', Thrift.Type.I64, 2);
+      output.writeI64(this.after);
+      output.writeFieldEnd();
+    }
+    if (this.first !== null && this.first !== undefined) {
+      output.writeFieldBegin('first', Thrift.Type.I64, 3);
+      output.writeI64(this.first);
+      output.writeFieldEnd();
+    }
+    if (this.id !== null && this.id !== undefined) {
+      output.writeFieldBegin('id', Thrift.Type.I64, 4);
+      output.writeI64(this.id);
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
+const Gap = module.exports.Gap = class {
+  constructor(args) {
+    this.origin = null;
+    this.after = null;
+    this.upTo = null;
+    this.awaited = null;
+    if (args) {
+      if (args.origin !== undefined && args.origin !== null) {
+        this.origin = new ttypes.Origin(args.origin);
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field origin is unset!');
+      }
+      if (args.after !== undefined && args.after !== null) {
+        this.after = args.after;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field after is unset!');
+      }
+      if (args.upTo !== undefined && args.upTo !== null) {
+        this.upTo = args.upTo;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field upTo is unset!');
+      }
+      if (args.awaited !== undefined && args.awaited !== null) {
+        this.awaited = Thrift.copyList(args.awaited, [ttypes.VectorEntry]);
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field awaited is unset!');
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.STRUCT) {
+          this.origin = new ttypes.Origin();
+          this.origin.read(input);
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 2:
+        if (ftype == Thrift.Type.I64) {
+          this.after = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 3:
+        if (ftype == Thrift.Type.I64) {
+          this.upTo = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 4:
+        if (ftype == Thrift.Type.LIST) {
+          this.awaited = [];
+          const _rtmp3191 = input.readListBegin();
+          const _size190 = _rtmp3191.size || 0;
+          for (let _i192 = 0; _i192 < _size190; ++_i192) {
+            let elem193 = null;
+            elem193 = new ttypes.VectorEntry();
+            elem193.read(input);
+            this.awaited.push(elem193);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('Gap');
+    if (this.origin !== null && this.origin !== undefined) {
+      output.writeFieldBegin('origin', Thrift.Type.STRUCT, 1);
+      this.origin.write(output);
+      output.writeFieldEnd();
+    }
+    if (this.after !== null && this.after !== undefined) {
+      output.writeFieldBegin('after', Thrift.Type.I64, 2);
+      output.writeI64(this.after);
+      output.writeFieldEnd();
+    }
+    if (this.upTo !== null && this.upTo !== undefined) {
+      output.writeFieldBegin('upTo', Thrift.Type.I64, 3);
+      output.writeI64(this.upTo);
+      output.writeFieldEnd();
+    }
+    if (this.awaited !== null && this.awaited !== undefined) {
+      output.writeFieldBegin('awaited', Thrift.Type.LIST, 4);
+      output.writeListBegin(Thrift.Type.STRUCT, this.awaited.length);
+      for (let iter194 in this.awaited) {
+        if (this.awaited.hasOwnProperty(iter194)) {
+          iter194 = this.awaited[iter194];
+          iter194.write(output);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
+const ClockJump = module.exports.ClockJump = class {
+  constructor(args) {
+    this.fromMs = null;
+    this.toMs = null;
+    this.leftMs = null;
+    if (args) {
+      if (args.fromMs !== undefined && args.fromMs !== null) {
+        this.fromMs = args.fromMs;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field fromMs is unset!');
+      }
+      if (args.toMs !== undefined && args.toMs !== null) {
+        this.toMs = args.toMs;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field toMs is unset!');
+      }
+      if (args.leftMs !== undefined && args.leftMs !== null) {
+        this.leftMs = args.leftMs;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field leftMs is unset!');
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.I64) {
+          this.fromMs = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 2:
+        if (ftype == Thrift.Type.I64) {
+          this.toMs = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 3:
+        if (ftype == Thrift.Type.I64) {
+          this.leftMs = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('ClockJump');
+    if (this.fromMs !== null && this.fromMs !== undefined) {
+      output.writeFieldBegin('fromMs', Thrift.Type.I64, 1);
+      output.writeI64(this.fromMs);
+      output.writeFieldEnd();
+    }
+    if (this.toMs !== null && this.toMs !== undefined) {
+      output.writeFieldBegin('toMs', Thrift.Type.I64, 2);
+      output.writeI64(this.toMs);
+      output.writeFieldEnd();
+    }
+    if (this.leftMs !== null && this.leftMs !== undefined) {
+      output.writeFieldBegin('leftMs', Thrift.Type.I64, 3);
+      output.writeI64(this.leftMs);
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
+const WallReport = module.exports.WallReport = class {
+  constructor(args) {
+    this.nowMs = null;
+    this.sinceMs = null;
+    this.jump = null;
+    if (args) {
+      if (args.nowMs !== undefined && args.nowMs !== null) {
+        this.nowMs = args.nowMs;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field nowMs is unset!');
+      }
+      if (args.sinceMs !== undefined && args.sinceMs !== null) {
+        this.sinceMs = args.sinceMs;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field sinceMs is unset!');
+      }
+      if (args.jump !== undefined && args.jump !== null) {
+        this.jump = new ttypes.ClockJump(args.jump);
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.I64) {
+          this.nowMs = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 2:
+        if (ftype == Thrift.Type.I64) {
+          this.sinceMs = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 3:
+        if (ftype == Thrift.Type.STRUCT) {
+          this.jump = new ttypes.ClockJump();
+          this.jump.read(input);
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('WallReport');
+    if (this.nowMs !== null && this.nowMs !== undefined) {
+      output.writeFieldBegin('nowMs', Thrift.Type.I64, 1);
+      output.writeI64(this.nowMs);
+      output.writeFieldEnd();
+    }
+    if (this.sinceMs !== null && this.sinceMs !== undefined) {
+      output.writeFieldBegin('sinceMs', Thrift.Type.I64, 2);
+      output.writeI64(this.sinceMs);
+      output.writeFieldEnd();
+    }
+    if (this.jump !== null && this.jump !== undefined) {
+      output.writeFieldBegin('jump', Thrift.Type.STRUCT, 3);
+      this.jump.write(output);
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
+const ClockSkip = module.exports.ClockSkip = class {
+  constructor(args) {
+    this.offsetMs = null;
+    this.madeAt = null;
+    this.wrongFrom = null;
+    if (args) {
+      if (args.offsetMs !== undefined && args.offsetMs !== null) {
+        this.offsetMs = args.offsetMs;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field offsetMs is unset!');
+      }
+      if (args.madeAt !== undefined && args.madeAt !== null) {
+        this.madeAt = args.madeAt;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field madeAt is unset!');
+      }
+      if (args.wrongFrom !== undefined && args.wrongFrom !== null) {
+        this.wrongFrom = args.wrongFrom;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field wrongFrom is unset!');
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.I64) {
+          this.offsetMs = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 2:
+        if (ftype == Thrift.Type.I64) {
+          this.madeAt = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 3:
+        if (ftype == Thrift.Type.I64) {
+          this.wrongFrom = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('ClockSkip');
+    if (this.offsetMs !== null && this.offsetMs !== undefined) {
+      output.writeFieldBegin('offsetMs', Thrift.Type.I64, 1);
+      output.writeI64(this.offsetMs);
+      output.writeFieldEnd();
+    }
+    if (this.madeAt !== null && this.madeAt !== undefined) {
+      output.writeFieldBegin('madeAt', Thrift.Type.I64, 2);
+      output.writeI64(this.madeAt);
+      output.writeFieldEnd();
+    }
+    if (this.wrongFrom !== null && this.wrongFrom !== undefined) {
+      output.writeFieldBegin('wrongFrom', Thrift.Type.I64, 3);
+      output.writeI64(this.wrongFrom);
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -8947,13 +9571,13 @@ const Report = module.exports.Report = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.attestations = [];
-          const _rtmp3191 = input.readListBegin();
-          const _size190 = _rtmp3191.size || 0;
-          for (let _i192 = 0; _i192 < _size190; ++_i192) {
-            let elem193 = null;
-            elem193 = new ttypes.Attestation();
-            elem193.read(input);
-            this.attestations.push(elem193);
+          const _rtmp3196 = input.readListBegin();
+          const _size195 = _rtmp3196.size || 0;
+          for (let _i197 = 0; _i197 < _size195; ++_i197) {
+            let elem198 = null;
+            elem198 = new ttypes.Attestation();
+            elem198.read(input);
+            this.attestations.push(elem198);
           }
           input.readListEnd();
         } else {
@@ -8963,13 +9587,13 @@ const Report = module.exports.Report = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.retired = [];
-          const _rtmp3195 = input.readListBegin();
-          const _size194 = _rtmp3195.size || 0;
-          for (let _i196 = 0; _i196 < _size194; ++_i196) {
-            let elem197 = null;
-            elem197 = new ttypes.Origin();
-            elem197.read(input);
-            this.retired.push(elem197);
+          const _rtmp3200 = input.readListBegin();
+          const _size199 = _rtmp3200.size || 0;
+          for (let _i201 = 0; _i201 < _size199; ++_i201) {
+            let elem202 = null;
+            elem202 = new ttypes.Origin();
+            elem202.read(input);
+            this.retired.push(elem202);
           }
           input.readListEnd();
         } else {
@@ -8990,10 +9614,10 @@ const Report = module.exports.Report = class {
     if (this.attestations !== null && this.attestations !== undefined) {
       output.writeFieldBegin('attestations', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.attestations.length);
-      for (let iter198 in this.attestations) {
-        if (this.attestations.hasOwnProperty(iter198)) {
-          iter198 = this.attestations[iter198];
-          iter198.write(output);
+      for (let iter203 in this.attestations) {
+        if (this.attestations.hasOwnProperty(iter203)) {
+          iter203 = this.attestations[iter203];
+          iter203.write(output);
         }
       }
       output.writeListEnd();
@@ -9002,10 +9626,10 @@ const Report = module.exports.Report = class {
     if (this.retired !== null && this.retired !== undefined) {
       output.writeFieldBegin('retired', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.retired.length);
-      for (let iter199 in this.retired) {
-        if (this.retired.hasOwnProperty(iter199)) {
-          iter199 = this.retired[iter199];
-          iter199.write(output);
+      for (let iter204 in this.retired) {
+        if (this.retired.hasOwnProperty(iter204)) {
+          iter204 = this.retired[iter204];
+          iter204.write(output);
         }
       }
       output.writeListEnd();
@@ -9036,6 +9660,12 @@ const PullBatch = module.exports.PullBatch = class {
     this.corrections = null;
     this.isAhead = null;
     this.comparison = null;
+    this.starts = null;
+    this.forks = null;
+    this.gaps = null;
+    this.wall = null;
+    this.skip = null;
+    this.startsDigest = null;
     if (args) {
       if (args.sender !== undefined && args.sender !== null) {
         this.sender = new ttypes.Origin(args.sender);
@@ -9100,6 +9730,24 @@ const PullBatch = module.exports.PullBatch = class {
       if (args.comparison !== undefined && args.comparison !== null) {
         this.comparison = new ttypes.Comparison(args.comparison);
       }
+      if (args.starts !== undefined && args.starts !== null) {
+        this.starts = Thrift.copyList(args.starts, [ttypes.OriginStarts]);
+      }
+      if (args.forks !== undefined && args.forks !== null) {
+        this.forks = Thrift.copyList(args.forks, [ttypes.Fork]);
+      }
+      if (args.gaps !== undefined && args.gaps !== null) {
+        this.gaps = Thrift.copyList(args.gaps, [ttypes.Gap]);
+      }
+      if (args.wall !== undefined && args.wall !== null) {
+        this.wall = new ttypes.WallReport(args.wall);
+      }
+      if (args.skip !== undefined && args.skip !== null) {
+        this.skip = new ttypes.ClockSkip(args.skip);
+      }
+      if (args.startsDigest !== undefined && args.startsDigest !== null) {
+        this.startsDigest = args.startsDigest;
+      }
     }
   }
 
@@ -9139,13 +9787,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3201 = input.readListBegin();
-          const _size200 = _rtmp3201.size || 0;
-          for (let _i202 = 0; _i202 < _size200; ++_i202) {
-            let elem203 = null;
-            elem203 = new ttypes.VectorEntry();
-            elem203.read(input);
-            this.seen.push(elem203);
+          const _rtmp3206 = input.readListBegin();
+          const _size205 = _rtmp3206.size || 0;
+          for (let _i207 = 0; _i207 < _size205; ++_i207) {
+            let elem208 = null;
+            elem208 = new ttypes.VectorEntry();
+            elem208.read(input);
+            this.seen.push(elem208);
           }
           input.readListEnd();
         } else {
@@ -9193,13 +9841,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 10:
         if (ftype == Thrift.Type.LIST) {
           this.replaced = [];
-          const _rtmp3205 = input.readListBegin();
-          const _size204 = _rtmp3205.size || 0;
-          for (let _i206 = 0; _i206 < _size204; ++_i206) {
-            let elem207 = null;
-            elem207 = new ttypes.VectorEntry();
-            elem207.read(input);
-            this.replaced.push(elem207);
+          const _rtmp3210 = input.readListBegin();
+          const _size209 = _rtmp3210.size || 0;
+          for (let _i211 = 0; _i211 < _size209; ++_i211) {
+            let elem212 = null;
+            elem212 = new ttypes.VectorEntry();
+            elem212.read(input);
+            this.replaced.push(elem212);
           }
           input.readListEnd();
         } else {
@@ -9238,13 +9886,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 15:
         if (ftype == Thrift.Type.LIST) {
           this.corrections = [];
-          const _rtmp3209 = input.readListBegin();
-          const _size208 = _rtmp3209.size || 0;
-          for (let _i210 = 0; _i210 < _size208; ++_i210) {
-            let elem211 = null;
-            elem211 = new ttypes.Correction();
-            elem211.read(input);
-            this.corrections.push(elem211);
+          const _rtmp3214 = input.readListBegin();
+          const _size213 = _rtmp3214.size || 0;
+          for (let _i215 = 0; _i215 < _size213; ++_i215) {
+            let elem216 = null;
+            elem216 = new ttypes.Correction();
+            elem216.read(input);
+            this.corrections.push(elem216);
           }
           input.readListEnd();
         } else {
@@ -9262,6 +9910,77 @@ const PullBatch = module.exports.PullBatch = class {
         if (ftype == Thrift.Type.STRUCT) {
           this.comparison = new ttypes.Comparison();
           this.comparison.read(input);
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 18:
+        if (ftype == Thrift.Type.LIST) {
+          this.starts = [];
+          const _rtmp3218 = input.readListBegin();
+          const _size217 = _rtmp3218.size || 0;
+          for (let _i219 = 0; _i219 < _size217; ++_i219) {
+            let elem220 = null;
+            elem220 = new ttypes.OriginStarts();
+            elem220.read(input);
+            this.starts.push(elem220);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 19:
+        if (ftype == Thrift.Type.LIST) {
+          this.forks = [];
+          const _rtmp3222 = input.readListBegin();
+          const _size221 = _rtmp3222.size || 0;
+          for (let _i223 = 0; _i223 < _size221; ++_i223) {
+            let elem224 = null;
+            elem224 = new ttypes.Fork();
+            elem224.read(input);
+            this.forks.push(elem224);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 20:
+        if (ftype == Thrift.Type.LIST) {
+          this.gaps = [];
+          const _rtmp3226 = input.readListBegin();
+          const _size225 = _rtmp3226.size || 0;
+          for (let _i227 = 0; _i227 < _size225; ++_i227) {
+            let elem228 = null;
+            elem228 = new ttypes.Gap();
+            elem228.read(input);
+            this.gaps.push(elem228);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 21:
+        if (ftype == Thrift.Type.STRUCT) {
+          this.wall = new ttypes.WallReport();
+          this.wall.read(input);
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 22:
+        if (ftype == Thrift.Type.STRUCT) {
+          this.skip = new ttypes.ClockSkip();
+          this.skip.read(input);
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 23:
+        if (ftype == Thrift.Type.I64) {
+          this.startsDigest = input.readI64();
         } else {
           input.skip(ftype);
         }
@@ -9295,10 +10014,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter212 in this.seen) {
-        if (this.seen.hasOwnProperty(iter212)) {
-          iter212 = this.seen[iter212];
-          iter212.write(output);
+      for (let iter229 in this.seen) {
+        if (this.seen.hasOwnProperty(iter229)) {
+          iter229 = this.seen[iter229];
+          iter229.write(output);
         }
       }
       output.writeListEnd();
@@ -9332,10 +10051,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.replaced !== null && this.replaced !== undefined) {
       output.writeFieldBegin('replaced', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRUCT, this.replaced.length);
-      for (let iter213 in this.replaced) {
-        if (this.replaced.hasOwnProperty(iter213)) {
-          iter213 = this.replaced[iter213];
-          iter213.write(output);
+      for (let iter230 in this.replaced) {
+        if (this.replaced.hasOwnProperty(iter230)) {
+          iter230 = this.replaced[iter230];
+          iter230.write(output);
         }
       }
       output.writeListEnd();
@@ -9364,10 +10083,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.corrections !== null && this.corrections !== undefined) {
       output.writeFieldBegin('corrections', Thrift.Type.LIST, 15);
       output.writeListBegin(Thrift.Type.STRUCT, this.corrections.length);
-      for (let iter214 in this.corrections) {
-        if (this.corrections.hasOwnProperty(iter214)) {
-          iter214 = this.corrections[iter214];
-          iter214.write(output);
+      for (let iter231 in this.corrections) {
+        if (this.corrections.hasOwnProperty(iter231)) {
+          iter231 = this.corrections[iter231];
+          iter231.write(output);
         }
       }
       output.writeListEnd();
@@ -9381,6 +10100,57 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.comparison !== null && this.comparison !== undefined) {
       output.writeFieldBegin('comparison', Thrift.Type.STRUCT, 17);
       this.comparison.write(output);
+      output.writeFieldEnd();
+    }
+    if (this.starts !== null && this.starts !== undefined) {
+      output.writeFieldBegin('starts', Thrift.Type.LIST, 18);
+      output.writeListBegin(Thrift.Type.STRUCT, this.starts.length);
+      for (let iter232 in this.starts) {
+        if (this.starts.hasOwnProperty(iter232)) {
+          iter232 = this.starts[iter232];
+          iter232.write(output);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    if (this.forks !== null && this.forks !== undefined) {
+      output.writeFieldBegin('forks', Thrift.Type.LIST, 19);
+      output.writeListBegin(Thrift.Type.STRUCT, this.forks.length);
+      for (let iter233 in this.forks) {
+        if (this.forks.hasOwnProperty(iter233)) {
+          iter233 = this.forks[iter233];
+          iter233.write(output);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    if (this.gaps !== null && this.gaps !== undefined) {
+      output.writeFieldBegin('gaps', Thrift.Type.LIST, 20);
+      output.writeListBegin(Thrift.Type.STRUCT, this.gaps.length);
+      for (let iter234 in this.gaps) {
+        if (this.gaps.hasOwnProperty(iter234)) {
+          iter234 = this.gaps[iter234];
+          iter234.write(output);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    if (this.wall !== null && this.wall !== undefined) {
+      output.writeFieldBegin('wall', Thrift.Type.STRUCT, 21);
+      this.wall.write(output);
+      output.writeFieldEnd();
+    }
+    if (this.skip !== null && this.skip !== undefined) {
+      output.writeFieldBegin('skip', Thrift.Type.STRUCT, 22);
+      this.skip.write(output);
+      output.writeFieldEnd();
+    }
+    if (this.startsDigest !== null && this.startsDigest !== undefined) {
+      output.writeFieldBegin('startsDigest', Thrift.Type.I64, 23);
+      output.writeI64(this.startsDigest);
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -9431,13 +10201,13 @@ const Survey = module.exports.Survey = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.writes = [];
-          const _rtmp3216 = input.readListBegin();
-          const _size215 = _rtmp3216.size || 0;
-          for (let _i217 = 0; _i217 < _size215; ++_i217) {
-            let elem218 = null;
-            elem218 = new ttypes.VectorEntry();
-            elem218.read(input);
-            this.writes.push(elem218);
+          const _rtmp3236 = input.readListBegin();
+          const _size235 = _rtmp3236.size || 0;
+          for (let _i237 = 0; _i237 < _size235; ++_i237) {
+            let elem238 = null;
+            elem238 = new ttypes.VectorEntry();
+            elem238.read(input);
+            this.writes.push(elem238);
           }
           input.readListEnd();
         } else {
@@ -9447,13 +10217,13 @@ const Survey = module.exports.Survey = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.whole = [];
-          const _rtmp3220 = input.readListBegin();
-          const _size219 = _rtmp3220.size || 0;
-          for (let _i221 = 0; _i221 < _size219; ++_i221) {
-            let elem222 = null;
-            elem222 = new ttypes.VectorEntry();
-            elem222.read(input);
-            this.whole.push(elem222);
+          const _rtmp3240 = input.readListBegin();
+          const _size239 = _rtmp3240.size || 0;
+          for (let _i241 = 0; _i241 < _size239; ++_i241) {
+            let elem242 = null;
+            elem242 = new ttypes.VectorEntry();
+            elem242.read(input);
+            this.whole.push(elem242);
           }
           input.readListEnd();
         } else {
@@ -9479,10 +10249,10 @@ const Survey = module.exports.Survey = class {
     if (this.writes !== null && this.writes !== undefined) {
       output.writeFieldBegin('writes', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.writes.length);
-      for (let iter223 in this.writes) {
-        if (this.writes.hasOwnProperty(iter223)) {
-          iter223 = this.writes[iter223];
-          iter223.write(output);
+      for (let iter243 in this.writes) {
+        if (this.writes.hasOwnProperty(iter243)) {
+          iter243 = this.writes[iter243];
+          iter243.write(output);
         }
       }
       output.writeListEnd();
@@ -9491,10 +10261,10 @@ const Survey = module.exports.Survey = class {
     if (this.whole !== null && this.whole !== undefined) {
       output.writeFieldBegin('whole', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.whole.length);
-      for (let iter224 in this.whole) {
-        if (this.whole.hasOwnProperty(iter224)) {
-          iter224 = this.whole[iter224];
-          iter224.write(output);
+      for (let iter244 in this.whole) {
+        if (this.whole.hasOwnProperty(iter244)) {
+          iter244 = this.whole[iter244];
+          iter244.write(output);
         }
       }
       output.writeListEnd();
@@ -9562,13 +10332,13 @@ const SurveyAnswer = module.exports.SurveyAnswer = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.holds = [];
-          const _rtmp3226 = input.readListBegin();
-          const _size225 = _rtmp3226.size || 0;
-          for (let _i227 = 0; _i227 < _size225; ++_i227) {
-            let elem228 = null;
-            elem228 = new ttypes.VectorEntry();
-            elem228.read(input);
-            this.holds.push(elem228);
+          const _rtmp3246 = input.readListBegin();
+          const _size245 = _rtmp3246.size || 0;
+          for (let _i247 = 0; _i247 < _size245; ++_i247) {
+            let elem248 = null;
+            elem248 = new ttypes.VectorEntry();
+            elem248.read(input);
+            this.holds.push(elem248);
           }
           input.readListEnd();
         } else {
@@ -9578,13 +10348,13 @@ const SurveyAnswer = module.exports.SurveyAnswer = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.beyond = [];
-          const _rtmp3230 = input.readListBegin();
-          const _size229 = _rtmp3230.size || 0;
-          for (let _i231 = 0; _i231 < _size229; ++_i231) {
-            let elem232 = null;
-            elem232 = new ttypes.VectorEntry();
-            elem232.read(input);
-            this.beyond.push(elem232);
+          const _rtmp3250 = input.readListBegin();
+          const _size249 = _rtmp3250.size || 0;
+          for (let _i251 = 0; _i251 < _size249; ++_i251) {
+            let elem252 = null;
+            elem252 = new ttypes.VectorEntry();
+            elem252.read(input);
+            this.beyond.push(elem252);
           }
           input.readListEnd();
         } else {
@@ -9615,10 +10385,10 @@ const SurveyAnswer = module.exports.SurveyAnswer = class {
     if (this.holds !== null && this.holds !== undefined) {
       output.writeFieldBegin('holds', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.holds.length);
-      for (let iter233 in this.holds) {
-        if (this.holds.hasOwnProperty(iter233)) {
-          iter233 = this.holds[iter233];
-          iter233.write(output);
+      for (let iter253 in this.holds) {
+        if (this.holds.hasOwnProperty(iter253)) {
+          iter253 = this.holds[iter253];
+          iter253.write(output);
         }
       }
       output.writeListEnd();
@@ -9627,10 +10397,10 @@ const SurveyAnswer = module.exports.SurveyAnswer = class {
     if (this.beyond !== null && this.beyond !== undefined) {
       output.writeFieldBegin('beyond', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.beyond.length);
-      for (let iter234 in this.beyond) {
-        if (this.beyond.hasOwnProperty(iter234)) {
-          iter234 = this.beyond[iter234];
-          iter234.write(output);
+      for (let iter254 in this.beyond) {
+        if (this.beyond.hasOwnProperty(iter254)) {
+          iter254 = this.beyond[iter254];
+          iter254.write(output);
         }
       }
       output.writeListEnd();
@@ -9724,13 +10494,13 @@ const NewsRequest = module.exports.NewsRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.fresh = [];
-          const _rtmp3236 = input.readListBegin();
-          const _size235 = _rtmp3236.size || 0;
-          for (let _i237 = 0; _i237 < _size235; ++_i237) {
-            let elem238 = null;
-            elem238 = new ttypes.VectorEntry();
-            elem238.read(input);
-            this.fresh.push(elem238);
+          const _rtmp3256 = input.readListBegin();
+          const _size255 = _rtmp3256.size || 0;
+          for (let _i257 = 0; _i257 < _size255; ++_i257) {
+            let elem258 = null;
+            elem258 = new ttypes.VectorEntry();
+            elem258.read(input);
+            this.fresh.push(elem258);
           }
           input.readListEnd();
         } else {
@@ -9740,12 +10510,12 @@ const NewsRequest = module.exports.NewsRequest = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.told = [];
-          const _rtmp3240 = input.readListBegin();
-          const _size239 = _rtmp3240.size || 0;
-          for (let _i241 = 0; _i241 < _size239; ++_i241) {
-            let elem242 = null;
-            elem242 = input.readString();
-            this.told.push(elem242);
+          const _rtmp3260 = input.readListBegin();
+          const _size259 = _rtmp3260.size || 0;
+          for (let _i261 = 0; _i261 < _size259; ++_i261) {
+            let elem262 = null;
+            elem262 = input.readString();
+            this.told.push(elem262);
           }
           input.readListEnd();
         } else {
@@ -9755,13 +10525,13 @@ const NewsRequest = module.exports.NewsRequest = class {
         case 6:
         if (ftype == Thrift.Type.LIST) {
           this.surveys = [];
-          const _rtmp3244 = input.readListBegin();
-          const _size243 = _rtmp3244.size || 0;
-          for (let _i245 = 0; _i245 < _size243; ++_i245) {
-            let elem246 = null;
-            elem246 = new ttypes.Survey();
-            elem246.read(input);
-            this.surveys.push(elem246);
+          const _rtmp3264 = input.readListBegin();
+          const _size263 = _rtmp3264.size || 0;
+          for (let _i265 = 0; _i265 < _size263; ++_i265) {
+            let elem266 = null;
+            elem266 = new ttypes.Survey();
+            elem266.read(input);
+            this.surveys.push(elem266);
           }
           input.readListEnd();
         } else {
@@ -9771,13 +10541,13 @@ const NewsRequest = module.exports.NewsRequest = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.surveyAnswers = [];
-          const _rtmp3248 = input.readListBegin();
-          const _size247 = _rtmp3248.size || 0;
-          for (let _i249 = 0; _i249 < _size247; ++_i249) {
-            let elem250 = null;
-            elem250 = new ttypes.SurveyAnswer();
-            elem250.read(input);
-            this.surveyAnswers.push(elem250);
+          const _rtmp3268 = input.readListBegin();
+          const _size267 = _rtmp3268.size || 0;
+          for (let _i269 = 0; _i269 < _size267; ++_i269) {
+            let elem270 = null;
+            elem270 = new ttypes.SurveyAnswer();
+            elem270.read(input);
+            this.surveyAnswers.push(elem270);
           }
           input.readListEnd();
         } else {
@@ -9820,10 +10590,10 @@ const NewsRequest = module.exports.NewsRequest = class {
     if (this.fresh !== null && this.fresh !== undefined) {
       output.writeFieldBegin('fresh', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.fresh.length);
-      for (let iter251 in this.fresh) {
-        if (this.fresh.hasOwnProperty(iter251)) {
-          iter251 = this.fresh[iter251];
-          iter251.write(output);
+      for (let iter271 in this.fresh) {
+        if (this.fresh.hasOwnProperty(iter271)) {
+          iter271 = this.fresh[iter271];
+          iter271.write(output);
         }
       }
       output.writeListEnd();
@@ -9832,10 +10602,10 @@ const NewsRequest = module.exports.NewsRequest = class {
     if (this.told !== null && this.told !== undefined) {
       output.writeFieldBegin('told', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRING, this.told.length);
-      for (let iter252 in this.told) {
-        if (this.told.hasOwnProperty(iter252)) {
-          iter252 = this.told[iter252];
-          output.writeString(iter252);
+      for (let iter272 in this.told) {
+        if (this.told.hasOwnProperty(iter272)) {
+          iter272 = this.told[iter272];
+          output.writeString(iter272);
         }
       }
       output.writeListEnd();
@@ -9844,10 +10614,10 @@ const NewsRequest = module.exports.NewsRequest = class {
     if (this.surveys !== null && this.surveys !== undefined) {
       output.writeFieldBegin('surveys', Thrift.Type.LIST, 6);
       output.writeListBegin(Thrift.Type.STRUCT, this.surveys.length);
-      for (let iter253 in this.surveys) {
-        if (this.surveys.hasOwnProperty(iter253)) {
-          iter253 = this.surveys[iter253];
-          iter253.write(output);
+      for (let iter273 in this.surveys) {
+        if (this.surveys.hasOwnProperty(iter273)) {
+          iter273 = this.surveys[iter273];
+          iter273.write(output);
         }
       }
       output.writeListEnd();
@@ -9856,10 +10626,10 @@ const NewsRequest = module.exports.NewsRequest = class {
     if (this.surveyAnswers !== null && this.surveyAnswers !== undefined) {
       output.writeFieldBegin('surveyAnswers', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.surveyAnswers.length);
-      for (let iter254 in this.surveyAnswers) {
-        if (this.surveyAnswers.hasOwnProperty(iter254)) {
-          iter254 = this.surveyAnswers[iter254];
-          iter254.write(output);
+      for (let iter274 in this.surveyAnswers) {
+        if (this.surveyAnswers.hasOwnProperty(iter274)) {
+          iter274 = this.surveyAnswers[iter274];
+          iter274.write(output);
         }
       }
       output.writeListEnd();
@@ -10534,13 +11304,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3256 = input.readListBegin();
-          const _size255 = _rtmp3256.size || 0;
-          for (let _i257 = 0; _i257 < _size255; ++_i257) {
-            let elem258 = null;
-            elem258 = new ttypes.VectorEntry();
-            elem258.read(input);
-            this.seen.push(elem258);
+          const _rtmp3276 = input.readListBegin();
+          const _size275 = _rtmp3276.size || 0;
+          for (let _i277 = 0; _i277 < _size275; ++_i277) {
+            let elem278 = null;
+            elem278 = new ttypes.VectorEntry();
+            elem278.read(input);
+            this.seen.push(elem278);
           }
           input.readListEnd();
         } else {
@@ -10571,13 +11341,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.waitsFor = [];
-          const _rtmp3260 = input.readListBegin();
-          const _size259 = _rtmp3260.size || 0;
-          for (let _i261 = 0; _i261 < _size259; ++_i261) {
-            let elem262 = null;
-            elem262 = new ttypes.Origin();
-            elem262.read(input);
-            this.waitsFor.push(elem262);
+          const _rtmp3280 = input.readListBegin();
+          const _size279 = _rtmp3280.size || 0;
+          for (let _i281 = 0; _i281 < _size279; ++_i281) {
+            let elem282 = null;
+            elem282 = new ttypes.Origin();
+            elem282.read(input);
+            this.waitsFor.push(elem282);
           }
           input.readListEnd();
         } else {
@@ -10587,13 +11357,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 8:
         if (ftype == Thrift.Type.LIST) {
           this.retired = [];
-          const _rtmp3264 = input.readListBegin();
-          const _size263 = _rtmp3264.size || 0;
-          for (let _i265 = 0; _i265 < _size263; ++_i265) {
-            let elem266 = null;
-            elem266 = new ttypes.Origin();
-            elem266.read(input);
-            this.retired.push(elem266);
+          const _rtmp3284 = input.readListBegin();
+          const _size283 = _rtmp3284.size || 0;
+          for (let _i285 = 0; _i285 < _size283; ++_i285) {
+            let elem286 = null;
+            elem286 = new ttypes.Origin();
+            elem286.read(input);
+            this.retired.push(elem286);
           }
           input.readListEnd();
         } else {
@@ -10603,13 +11373,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 9:
         if (ftype == Thrift.Type.LIST) {
           this.links = [];
-          const _rtmp3268 = input.readListBegin();
-          const _size267 = _rtmp3268.size || 0;
-          for (let _i269 = 0; _i269 < _size267; ++_i269) {
-            let elem270 = null;
-            elem270 = new ttypes.LinkStatus();
-            elem270.read(input);
-            this.links.push(elem270);
+          const _rtmp3288 = input.readListBegin();
+          const _size287 = _rtmp3288.size || 0;
+          for (let _i289 = 0; _i289 < _size287; ++_i289) {
+            let elem290 = null;
+            elem290 = new ttypes.LinkStatus();
+            elem290.read(input);
+            this.links.push(elem290);
           }
           input.readListEnd();
         } else {
@@ -10619,12 +11389,12 @@ const StatusReply = module.exports.StatusReply = class {
         case 10:
         if (ftype == Thrift.Type.LIST) {
           this.lacks = [];
-          const _rtmp3272 = input.readListBegin();
-          const _size271 = _rtmp3272.size || 0;
-          for (let _i273 = 0; _i273 < _size271; ++_i273) {
-            let elem274 = null;
-            elem274 = input.readString();
-            this.lacks.push(elem274);
+          const _rtmp3292 = input.readListBegin();
+          const _size291 = _rtmp3292.size || 0;
+          for (let _i293 = 0; _i293 < _size291; ++_i293) {
+            let elem294 = null;
+            elem294 = input.readString();
+            this.lacks.push(elem294);
           }
           input.readListEnd();
         } else {
@@ -10634,12 +11404,12 @@ const StatusReply = module.exports.StatusReply = class {
         case 11:
         if (ftype == Thrift.Type.LIST) {
           this.unmet = [];
-          const _rtmp3276 = input.readListBegin();
-          const _size275 = _rtmp3276.size || 0;
-          for (let _i277 = 0; _i277 < _size275; ++_i277) {
-            let elem278 = null;
-            elem278 = input.readString();
-            this.unmet.push(elem278);
+          const _rtmp3296 = input.readListBegin();
+          const _size295 = _rtmp3296.size || 0;
+          for (let _i297 = 0; _i297 < _size295; ++_i297) {
+            let elem298 = null;
+            elem298 = input.readString();
+            this.unmet.push(elem298);
           }
           input.readListEnd();
         } else {
@@ -10649,12 +11419,12 @@ const StatusReply = module.exports.StatusReply = class {
         case 12:
         if (ftype == Thrift.Type.LIST) {
           this.notices = [];
-          const _rtmp3280 = input.readListBegin();
-          const _size279 = _rtmp3280.size || 0;
-          for (let _i281 = 0; _i281 < _size279; ++_i281) {
-            let elem282 = null;
-            elem282 = input.readString();
-            this.notices.push(elem282);
+          const _rtmp3300 = input.readListBegin();
+          const _size299 = _rtmp3300.size || 0;
+          for (let _i301 = 0; _i301 < _size299; ++_i301) {
+            let elem302 = null;
+            elem302 = input.readString();
+            this.notices.push(elem302);
           }
           input.readListEnd();
         } else {
@@ -10721,10 +11491,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter283 in this.seen) {
-        if (this.seen.hasOwnProperty(iter283)) {
-          iter283 = this.seen[iter283];
-          iter283.write(output);
+      for (let iter303 in this.seen) {
+        if (this.seen.hasOwnProperty(iter303)) {
+          iter303 = this.seen[iter303];
+          iter303.write(output);
         }
       }
       output.writeListEnd();
@@ -10748,10 +11518,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.waitsFor !== null && this.waitsFor !== undefined) {
       output.writeFieldBegin('waitsFor', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.waitsFor.length);
-      for (let iter284 in this.waitsFor) {
-        if (this.waitsFor.hasOwnProperty(iter284)) {
-          iter284 = this.waitsFor[iter284];
-          iter284.write(output);
+      for (let iter304 in this.waitsFor) {
+        if (this.waitsFor.hasOwnProperty(iter304)) {
+          iter304 = this.waitsFor[iter304];
+          iter304.write(output);
         }
       }
       output.writeListEnd();
@@ -10760,10 +11530,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.retired !== null && this.retired !== undefined) {
       output.writeFieldBegin('retired', Thrift.Type.LIST, 8);
       output.writeListBegin(Thrift.Type.STRUCT, this.retired.length);
-      for (let iter285 in this.retired) {
-        if (this.retired.hasOwnProperty(iter285)) {
-          iter285 = this.retired[iter285];
-          iter285.write(output);
+      for (let iter305 in this.retired) {
+        if (this.retired.hasOwnProperty(iter305)) {
+          iter305 = this.retired[iter305];
+          iter305.write(output);
         }
       }
       output.writeListEnd();
@@ -10772,10 +11542,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.links !== null && this.links !== undefined) {
       output.writeFieldBegin('links', Thrift.Type.LIST, 9);
       output.writeListBegin(Thrift.Type.STRUCT, this.links.length);
-      for (let iter286 in this.links) {
-        if (this.links.hasOwnProperty(iter286)) {
-          iter286 = this.links[iter286];
-          iter286.write(output);
+      for (let iter306 in this.links) {
+        if (this.links.hasOwnProperty(iter306)) {
+          iter306 = this.links[iter306];
+          iter306.write(output);
         }
       }
       output.writeListEnd();
@@ -10784,10 +11554,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.lacks !== null && this.lacks !== undefined) {
       output.writeFieldBegin('lacks', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRING, this.lacks.length);
-      for (let iter287 in this.lacks) {
-        if (this.lacks.hasOwnProperty(iter287)) {
-          iter287 = this.lacks[iter287];
-          output.writeString(iter287);
+      for (let iter307 in this.lacks) {
+        if (this.lacks.hasOwnProperty(iter307)) {
+          iter307 = this.lacks[iter307];
+          output.writeString(iter307);
         }
       }
       output.writeListEnd();
@@ -10796,10 +11566,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.unmet !== null && this.unmet !== undefined) {
       output.writeFieldBegin('unmet', Thrift.Type.LIST, 11);
       output.writeListBegin(Thrift.Type.STRING, this.unmet.length);
-      for (let iter288 in this.unmet) {
-        if (this.unmet.hasOwnProperty(iter288)) {
-          iter288 = this.unmet[iter288];
-          output.writeString(iter288);
+      for (let iter308 in this.unmet) {
+        if (this.unmet.hasOwnProperty(iter308)) {
+          iter308 = this.unmet[iter308];
+          output.writeString(iter308);
         }
       }
       output.writeListEnd();
@@ -10808,10 +11578,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.notices !== null && this.notices !== undefined) {
       output.writeFieldBegin('notices', Thrift.Type.LIST, 12);
       output.writeListBegin(Thrift.Type.STRING, this.notices.length);
-      for (let iter289 in this.notices) {
-        if (this.notices.hasOwnProperty(iter289)) {
-          iter289 = this.notices[iter289];
-          output.writeString(iter289);
+      for (let iter309 in this.notices) {
+        if (this.notices.hasOwnProperty(iter309)) {
+          iter309 = this.notices[iter309];
+          output.writeString(iter309);
         }
       }
       output.writeListEnd();
@@ -10883,12 +11653,12 @@ const StabilizeRequest = module.exports.StabilizeRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.peers = [];
-          const _rtmp3291 = input.readListBegin();
-          const _size290 = _rtmp3291.size || 0;
-          for (let _i292 = 0; _i292 < _size290; ++_i292) {
-            let elem293 = null;
-            elem293 = input.readString();
-            this.peers.push(elem293);
+          const _rtmp3311 = input.readListBegin();
+          const _size310 = _rtmp3311.size || 0;
+          for (let _i312 = 0; _i312 < _size310; ++_i312) {
+            let elem313 = null;
+            elem313 = input.readString();
+            this.peers.push(elem313);
           }
           input.readListEnd();
         } else {
@@ -10923,10 +11693,10 @@ const StabilizeRequest = module.exports.StabilizeRequest = class {
     if (this.peers !== null && this.peers !== undefined) {
       output.writeFieldBegin('peers', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRING, this.peers.length);
-      for (let iter294 in this.peers) {
-        if (this.peers.hasOwnProperty(iter294)) {
-          iter294 = this.peers[iter294];
-          output.writeString(iter294);
+      for (let iter314 in this.peers) {
+        if (this.peers.hasOwnProperty(iter314)) {
+          iter314 = this.peers[iter314];
+          output.writeString(iter314);
         }
       }
       output.writeListEnd();
@@ -11080,13 +11850,13 @@ const StabilizeReply = module.exports.StabilizeReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.outcomes = [];
-          const _rtmp3296 = input.readListBegin();
-          const _size295 = _rtmp3296.size || 0;
-          for (let _i297 = 0; _i297 < _size295; ++_i297) {
-            let elem298 = null;
-            elem298 = new ttypes.PullOutcome();
-            elem298.read(input);
-            this.outcomes.push(elem298);
+          const _rtmp3316 = input.readListBegin();
+          const _size315 = _rtmp3316.size || 0;
+          for (let _i317 = 0; _i317 < _size315; ++_i317) {
+            let elem318 = null;
+            elem318 = new ttypes.PullOutcome();
+            elem318.read(input);
+            this.outcomes.push(elem318);
           }
           input.readListEnd();
         } else {
@@ -11096,13 +11866,13 @@ const StabilizeReply = module.exports.StabilizeReply = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3300 = input.readListBegin();
-          const _size299 = _rtmp3300.size || 0;
-          for (let _i301 = 0; _i301 < _size299; ++_i301) {
-            let elem302 = null;
-            elem302 = new ttypes.VectorEntry();
-            elem302.read(input);
-            this.seen.push(elem302);
+          const _rtmp3320 = input.readListBegin();
+          const _size319 = _rtmp3320.size || 0;
+          for (let _i321 = 0; _i321 < _size319; ++_i321) {
+            let elem322 = null;
+            elem322 = new ttypes.VectorEntry();
+            elem322.read(input);
+            this.seen.push(elem322);
           }
           input.readListEnd();
         } else {
@@ -11123,10 +11893,10 @@ const StabilizeReply = module.exports.StabilizeReply = class {
     if (this.outcomes !== null && this.outcomes !== undefined) {
       output.writeFieldBegin('outcomes', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.outcomes.length);
-      for (let iter303 in this.outcomes) {
-        if (this.outcomes.hasOwnProperty(iter303)) {
-          iter303 = this.outcomes[iter303];
-          iter303.write(output);
+      for (let iter323 in this.outcomes) {
+        if (this.outcomes.hasOwnProperty(iter323)) {
+          iter323 = this.outcomes[iter323];
+          iter323.write(output);
         }
       }
       output.writeListEnd();
@@ -11135,10 +11905,10 @@ const StabilizeReply = module.exports.StabilizeReply = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter304 in this.seen) {
-        if (this.seen.hasOwnProperty(iter304)) {
-          iter304 = this.seen[iter304];
-          iter304.write(output);
+      for (let iter324 in this.seen) {
+        if (this.seen.hasOwnProperty(iter324)) {
+          iter324 = this.seen[iter324];
+          iter324.write(output);
         }
       }
       output.writeListEnd();
@@ -11317,13 +12087,13 @@ const StoreReply = module.exports.StoreReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.entries = [];
-          const _rtmp3306 = input.readListBegin();
-          const _size305 = _rtmp3306.size || 0;
-          for (let _i307 = 0; _i307 < _size305; ++_i307) {
-            let elem308 = null;
-            elem308 = new ttypes.StoreEntry();
-            elem308.read(input);
-            this.entries.push(elem308);
+          const _rtmp3326 = input.readListBegin();
+          const _size325 = _rtmp3326.size || 0;
+          for (let _i327 = 0; _i327 < _size325; ++_i327) {
+            let elem328 = null;
+            elem328 = new ttypes.StoreEntry();
+            elem328.read(input);
+            this.entries.push(elem328);
           }
           input.readListEnd();
         } else {
@@ -11351,10 +12121,10 @@ const StoreReply = module.exports.StoreReply = class {
     if (this.entries !== null && this.entries !== undefined) {
       output.writeFieldBegin('entries', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.entries.length);
-      for (let iter309 in this.entries) {
-        if (this.entries.hasOwnProperty(iter309)) {
-          iter309 = this.entries[iter309];
-          iter309.write(output);
+      for (let iter329 in this.entries) {
+        if (this.entries.hasOwnProperty(iter329)) {
+          iter329 = this.entries[iter329];
+          iter329.write(output);
         }
       }
       output.writeListEnd();
@@ -11643,13 +12413,13 @@ const LogReply = module.exports.LogReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.entries = [];
-          const _rtmp3311 = input.readListBegin();
-          const _size310 = _rtmp3311.size || 0;
-          for (let _i312 = 0; _i312 < _size310; ++_i312) {
-            let elem313 = null;
-            elem313 = new ttypes.LogEntry();
-            elem313.read(input);
-            this.entries.push(elem313);
+          const _rtmp3331 = input.readListBegin();
+          const _size330 = _rtmp3331.size || 0;
+          for (let _i332 = 0; _i332 < _size330; ++_i332) {
+            let elem333 = null;
+            elem333 = new ttypes.LogEntry();
+            elem333.read(input);
+            this.entries.push(elem333);
           }
           input.readListEnd();
         } else {
@@ -11677,10 +12447,10 @@ const LogReply = module.exports.LogReply = class {
     if (this.entries !== null && this.entries !== undefined) {
       output.writeFieldBegin('entries', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.entries.length);
-      for (let iter314 in this.entries) {
-        if (this.entries.hasOwnProperty(iter314)) {
-          iter314 = this.entries[iter314];
-          iter314.write(output);
+      for (let iter334 in this.entries) {
+        if (this.entries.hasOwnProperty(iter334)) {
+          iter334 = this.entries[iter334];
+          iter334.write(output);
         }
       }
       output.writeListEnd();
@@ -11746,13 +12516,13 @@ const ExportRequest = module.exports.ExportRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.since = [];
-          const _rtmp3316 = input.readListBegin();
-          const _size315 = _rtmp3316.size || 0;
-          for (let _i317 = 0; _i317 < _size315; ++_i317) {
-            let elem318 = null;
-            elem318 = new ttypes.VectorEntry();
-            elem318.read(input);
-            this.since.push(elem318);
+          const _rtmp3336 = input.readListBegin();
+          const _size335 = _rtmp3336.size || 0;
+          for (let _i337 = 0; _i337 < _size335; ++_i337) {
+            let elem338 = null;
+            elem338 = new ttypes.VectorEntry();
+            elem338.read(input);
+            this.since.push(elem338);
           }
           input.readListEnd();
         } else {
@@ -11810,10 +12580,10 @@ const ExportRequest = module.exports.ExportRequest = class {
     if (this.since !== null && this.since !== undefined) {
       output.writeFieldBegin('since', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.since.length);
-      for (let iter319 in this.since) {
-        if (this.since.hasOwnProperty(iter319)) {
-          iter319 = this.since[iter319];
-          iter319.write(output);
+      for (let iter339 in this.since) {
+        if (this.since.hasOwnProperty(iter339)) {
+          iter339 = this.since[iter339];
+          iter339.write(output);
         }
       }
       output.writeListEnd();
@@ -11984,13 +12754,13 @@ const ImportRequest = module.exports.ImportRequest = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.since = [];
-          const _rtmp3321 = input.readListBegin();
-          const _size320 = _rtmp3321.size || 0;
-          for (let _i322 = 0; _i322 < _size320; ++_i322) {
-            let elem323 = null;
-            elem323 = new ttypes.VectorEntry();
-            elem323.read(input);
-            this.since.push(elem323);
+          const _rtmp3341 = input.readListBegin();
+          const _size340 = _rtmp3341.size || 0;
+          for (let _i342 = 0; _i342 < _size340; ++_i342) {
+            let elem343 = null;
+            elem343 = new ttypes.VectorEntry();
+            elem343.read(input);
+            this.since.push(elem343);
           }
           input.readListEnd();
         } else {
@@ -12000,13 +12770,13 @@ const ImportRequest = module.exports.ImportRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3325 = input.readListBegin();
-          const _size324 = _rtmp3325.size || 0;
-          for (let _i326 = 0; _i326 < _size324; ++_i326) {
-            let elem327 = null;
-            elem327 = new ttypes.VectorEntry();
-            elem327.read(input);
-            this.seen.push(elem327);
+          const _rtmp3345 = input.readListBegin();
+          const _size344 = _rtmp3345.size || 0;
+          for (let _i346 = 0; _i346 < _size344; ++_i346) {
+            let elem347 = null;
+            elem347 = new ttypes.VectorEntry();
+            elem347.read(input);
+            this.seen.push(elem347);
           }
           input.readListEnd();
         } else {
@@ -12044,10 +12814,10 @@ const ImportRequest = module.exports.ImportRequest = class {
     if (this.since !== null && this.since !== undefined) {
       output.writeFieldBegin('since', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.since.length);
-      for (let iter328 in this.since) {
-        if (this.since.hasOwnProperty(iter328)) {
-          iter328 = this.since[iter328];
-          iter328.write(output);
+      for (let iter348 in this.since) {
+        if (this.since.hasOwnProperty(iter348)) {
+          iter348 = this.since[iter348];
+          iter348.write(output);
         }
       }
       output.writeListEnd();
@@ -12056,10 +12826,10 @@ const ImportRequest = module.exports.ImportRequest = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter329 in this.seen) {
-        if (this.seen.hasOwnProperty(iter329)) {
-          iter329 = this.seen[iter329];
-          iter329.write(output);
+      for (let iter349 in this.seen) {
+        if (this.seen.hasOwnProperty(iter349)) {
+          iter349 = this.seen[iter349];
+          iter349.write(output);
         }
       }
       output.writeListEnd();
@@ -12286,13 +13056,13 @@ const BundleHead = module.exports.BundleHead = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.since = [];
-          const _rtmp3331 = input.readListBegin();
-          const _size330 = _rtmp3331.size || 0;
-          for (let _i332 = 0; _i332 < _size330; ++_i332) {
-            let elem333 = null;
-            elem333 = new ttypes.VectorEntry();
-            elem333.read(input);
-            this.since.push(elem333);
+          const _rtmp3351 = input.readListBegin();
+          const _size350 = _rtmp3351.size || 0;
+          for (let _i352 = 0; _i352 < _size350; ++_i352) {
+            let elem353 = null;
+            elem353 = new ttypes.VectorEntry();
+            elem353.read(input);
+            this.since.push(elem353);
           }
           input.readListEnd();
         } else {
@@ -12323,10 +13093,10 @@ const BundleHead = module.exports.BundleHead = class {
     if (this.since !== null && this.since !== undefined) {
       output.writeFieldBegin('since', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.since.length);
-      for (let iter334 in this.since) {
-        if (this.since.hasOwnProperty(iter334)) {
-          iter334 = this.since[iter334];
-          iter334.write(output);
+      for (let iter354 in this.since) {
+        if (this.since.hasOwnProperty(iter354)) {
+          iter354 = this.since[iter354];
+          iter354.write(output);
         }
       }
       output.writeListEnd();
@@ -12369,12 +13139,12 @@ const BundleSignature = module.exports.BundleSignature = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.certificates = [];
-          const _rtmp3336 = input.readListBegin();
-          const _size335 = _rtmp3336.size || 0;
-          for (let _i337 = 0; _i337 < _size335; ++_i337) {
-            let elem338 = null;
-            elem338 = input.readBinary();
-            this.certificates.push(elem338);
+          const _rtmp3356 = input.readListBegin();
+          const _size355 = _rtmp3356.size || 0;
+          for (let _i357 = 0; _i357 < _size355; ++_i357) {
+            let elem358 = null;
+            elem358 = input.readBinary();
+            this.certificates.push(elem358);
           }
           input.readListEnd();
         } else {
@@ -12402,10 +13172,10 @@ const BundleSignature = module.exports.BundleSignature = class {
     if (this.certificates !== null && this.certificates !== undefined) {
       output.writeFieldBegin('certificates', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRING, this.certificates.length);
-      for (let iter339 in this.certificates) {
-        if (this.certificates.hasOwnProperty(iter339)) {
-          iter339 = this.certificates[iter339];
-          output.writeBinary(iter339);
+      for (let iter359 in this.certificates) {
+        if (this.certificates.hasOwnProperty(iter359)) {
+          iter359 = this.certificates[iter359];
+          output.writeBinary(iter359);
         }
       }
       output.writeListEnd();
@@ -12640,6 +13410,11 @@ const BundleEnd = module.exports.BundleEnd = class {
     this.edition = null;
     this.horizon = null;
     this.corrections = null;
+    this.starts = null;
+    this.forks = null;
+    this.gaps = null;
+    this.wall = null;
+    this.skip = null;
     if (args) {
       if (args.seen !== undefined && args.seen !== null) {
         this.seen = Thrift.copyList(args.seen, [ttypes.VectorEntry]);
@@ -12673,6 +13448,21 @@ const BundleEnd = module.exports.BundleEnd = class {
       if (args.corrections !== undefined && args.corrections !== null) {
         this.corrections = Thrift.copyList(args.corrections, [ttypes.Correction]);
       }
+      if (args.starts !== undefined && args.starts !== null) {
+        this.starts = Thrift.copyList(args.starts, [ttypes.OriginStarts]);
+      }
+      if (args.forks !== undefined && args.forks !== null) {
+        this.forks = Thrift.copyList(args.forks, [ttypes.Fork]);
+      }
+      if (args.gaps !== undefined && args.gaps !== null) {
+        this.gaps = Thrift.copyList(args.gaps, [ttypes.Gap]);
+      }
+      if (args.wall !== undefined && args.wall !== null) {
+        this.wall = new ttypes.WallReport(args.wall);
+      }
+      if (args.skip !== undefined && args.skip !== null) {
+        this.skip = new ttypes.ClockSkip(args.skip);
+      }
     }
   }
 
@@ -12689,13 +13479,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3341 = input.readListBegin();
-          const _size340 = _rtmp3341.size || 0;
-          for (let _i342 = 0; _i342 < _size340; ++_i342) {
-            let elem343 = null;
-            elem343 = new ttypes.VectorEntry();
-            elem343.read(input);
-            this.seen.push(elem343);
+          const _rtmp3361 = input.readListBegin();
+          const _size360 = _rtmp3361.size || 0;
+          for (let _i362 = 0; _i362 < _size360; ++_i362) {
+            let elem363 = null;
+            elem363 = new ttypes.VectorEntry();
+            elem363.read(input);
+            this.seen.push(elem363);
           }
           input.readListEnd();
         } else {
@@ -12728,13 +13518,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.replaced = [];
-          const _rtmp3345 = input.readListBegin();
-          const _size344 = _rtmp3345.size || 0;
-          for (let _i346 = 0; _i346 < _size344; ++_i346) {
-            let elem347 = null;
-            elem347 = new ttypes.VectorEntry();
-            elem347.read(input);
-            this.replaced.push(elem347);
+          const _rtmp3365 = input.readListBegin();
+          const _size364 = _rtmp3365.size || 0;
+          for (let _i366 = 0; _i366 < _size364; ++_i366) {
+            let elem367 = null;
+            elem367 = new ttypes.VectorEntry();
+            elem367.read(input);
+            this.replaced.push(elem367);
           }
           input.readListEnd();
         } else {
@@ -12759,15 +13549,79 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 8:
         if (ftype == Thrift.Type.LIST) {
           this.corrections = [];
-          const _rtmp3349 = input.readListBegin();
-          const _size348 = _rtmp3349.size || 0;
-          for (let _i350 = 0; _i350 < _size348; ++_i350) {
-            let elem351 = null;
-            elem351 = new ttypes.Correction();
-            elem351.read(input);
-            this.corrections.push(elem351);
+          const _rtmp3369 = input.readListBegin();
+          const _size368 = _rtmp3369.size || 0;
+          for (let _i370 = 0; _i370 < _size368; ++_i370) {
+            let elem371 = null;
+            elem371 = new ttypes.Correction();
+            elem371.read(input);
+            this.corrections.push(elem371);
           }
           input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 9:
+        if (ftype == Thrift.Type.LIST) {
+          this.starts = [];
+          const _rtmp3373 = input.readListBegin();
+          const _size372 = _rtmp3373.size || 0;
+          for (let _i374 = 0; _i374 < _size372; ++_i374) {
+            let elem375 = null;
+            elem375 = new ttypes.OriginStarts();
+            elem375.read(input);
+            this.starts.push(elem375);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 10:
+        if (ftype == Thrift.Type.LIST) {
+          this.forks = [];
+          const _rtmp3377 = input.readListBegin();
+          const _size376 = _rtmp3377.size || 0;
+          for (let _i378 = 0; _i378 < _size376; ++_i378) {
+            let elem379 = null;
+            elem379 = new ttypes.Fork();
+            elem379.read(input);
+            this.forks.push(elem379);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 11:
+        if (ftype == Thrift.Type.LIST) {
+          this.gaps = [];
+          const _rtmp3381 = input.readListBegin();
+          const _size380 = _rtmp3381.size || 0;
+          for (let _i382 = 0; _i382 < _size380; ++_i382) {
+            let elem383 = null;
+            elem383 = new ttypes.Gap();
+            elem383.read(input);
+            this.gaps.push(elem383);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 12:
+        if (ftype == Thrift.Type.STRUCT) {
+          this.wall = new ttypes.WallReport();
+          this.wall.read(input);
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 13:
+        if (ftype == Thrift.Type.STRUCT) {
+          this.skip = new ttypes.ClockSkip();
+          this.skip.read(input);
         } else {
           input.skip(ftype);
         }
@@ -12786,10 +13640,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter352 in this.seen) {
-        if (this.seen.hasOwnProperty(iter352)) {
-          iter352 = this.seen[iter352];
-          iter352.write(output);
+      for (let iter384 in this.seen) {
+        if (this.seen.hasOwnProperty(iter384)) {
+          iter384 = this.seen[iter384];
+          iter384.write(output);
         }
       }
       output.writeListEnd();
@@ -12813,10 +13667,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.replaced !== null && this.replaced !== undefined) {
       output.writeFieldBegin('replaced', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.replaced.length);
-      for (let iter353 in this.replaced) {
-        if (this.replaced.hasOwnProperty(iter353)) {
-          iter353 = this.replaced[iter353];
-          iter353.write(output);
+      for (let iter385 in this.replaced) {
+        if (this.replaced.hasOwnProperty(iter385)) {
+          iter385 = this.replaced[iter385];
+          iter385.write(output);
         }
       }
       output.writeListEnd();
@@ -12835,13 +13689,59 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.corrections !== null && this.corrections !== undefined) {
       output.writeFieldBegin('corrections', Thrift.Type.LIST, 8);
       output.writeListBegin(Thrift.Type.STRUCT, this.corrections.length);
-      for (let iter354 in this.corrections) {
-        if (this.corrections.hasOwnProperty(iter354)) {
-          iter354 = this.corrections[iter354];
-          iter354.write(output);
+      for (let iter386 in this.corrections) {
+        if (this.corrections.hasOwnProperty(iter386)) {
+          iter386 = this.corrections[iter386];
+          iter386.write(output);
         }
       }
       output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    if (this.starts !== null && this.starts !== undefined) {
+      output.writeFieldBegin('starts', Thrift.Type.LIST, 9);
+      output.writeListBegin(Thrift.Type.STRUCT, this.starts.length);
+      for (let iter387 in this.starts) {
+        if (this.starts.hasOwnProperty(iter387)) {
+          iter387 = this.starts[iter387];
+          iter387.write(output);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    if (this.forks !== null && this.forks !== undefined) {
+      output.writeFieldBegin('forks', Thrift.Type.LIST, 10);
+      output.writeListBegin(Thrift.Type.STRUCT, this.forks.length);
+      for (let iter388 in this.forks) {
+        if (this.forks.hasOwnProperty(iter388)) {
+          iter388 = this.forks[iter388];
+          iter388.write(output);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    if (this.gaps !== null && this.gaps !== undefined) {
+      output.writeFieldBegin('gaps', Thrift.Type.LIST, 11);
+      output.writeListBegin(Thrift.Type.STRUCT, this.gaps.length);
+      for (let iter389 in this.gaps) {
+        if (this.gaps.hasOwnProperty(iter389)) {
+          iter389 = this.gaps[iter389];
+          iter389.write(output);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    if (this.wall !== null && this.wall !== undefined) {
+      output.writeFieldBegin('wall', Thrift.Type.STRUCT, 12);
+      this.wall.write(output);
+      output.writeFieldEnd();
+    }
+    if (this.skip !== null && this.skip !== undefined) {
+      output.writeFieldBegin('skip', Thrift.Type.STRUCT, 13);
+      this.skip.write(output);
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -12913,12 +13813,12 @@ const DigestRequest = module.exports.DigestRequest = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.ends = [];
-          const _rtmp3356 = input.readListBegin();
-          const _size355 = _rtmp3356.size || 0;
-          for (let _i357 = 0; _i357 < _size355; ++_i357) {
-            let elem358 = null;
-            elem358 = input.readString();
-            this.ends.push(elem358);
+          const _rtmp3391 = input.readListBegin();
+          const _size390 = _rtmp3391.size || 0;
+          for (let _i392 = 0; _i392 < _size390; ++_i392) {
+            let elem393 = null;
+            elem393 = input.readString();
+            this.ends.push(elem393);
           }
           input.readListEnd();
         } else {
@@ -12970,10 +13870,10 @@ const DigestRequest = module.exports.DigestRequest = class {
     if (this.ends !== null && this.ends !== undefined) {
       output.writeFieldBegin('ends', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRING, this.ends.length);
-      for (let iter359 in this.ends) {
-        if (this.ends.hasOwnProperty(iter359)) {
-          iter359 = this.ends[iter359];
-          output.writeString(iter359);
+      for (let iter394 in this.ends) {
+        if (this.ends.hasOwnProperty(iter394)) {
+          iter394 = this.ends[iter394];
+          output.writeString(iter394);
         }
       }
       output.writeListEnd();
@@ -13037,13 +13937,13 @@ const StoredKey = module.exports.StoredKey = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.writes = [];
-          const _rtmp3361 = input.readListBegin();
-          const _size360 = _rtmp3361.size || 0;
-          for (let _i362 = 0; _i362 < _size360; ++_i362) {
-            let elem363 = null;
-            elem363 = new ttypes.VectorEntry();
-            elem363.read(input);
-            this.writes.push(elem363);
+          const _rtmp3396 = input.readListBegin();
+          const _size395 = _rtmp3396.size || 0;
+          for (let _i397 = 0; _i397 < _size395; ++_i397) {
+            let elem398 = null;
+            elem398 = new ttypes.VectorEntry();
+            elem398.read(input);
+            this.writes.push(elem398);
           }
           input.readListEnd();
         } else {
@@ -13069,10 +13969,10 @@ const StoredKey = module.exports.StoredKey = class {
     if (this.writes !== null && this.writes !== undefined) {
       output.writeFieldBegin('writes', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.writes.length);
-      for (let iter364 in this.writes) {
-        if (this.writes.hasOwnProperty(iter364)) {
-          iter364 = this.writes[iter364];
-          iter364.write(output);
+      for (let iter399 in this.writes) {
+        if (this.writes.hasOwnProperty(iter399)) {
+          iter399 = this.writes[iter399];
+          iter399.write(output);
         }
       }
       output.writeListEnd();
@@ -13223,13 +14123,13 @@ const DigestReply = module.exports.DigestReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.ranges = [];
-          const _rtmp3366 = input.readListBegin();
-          const _size365 = _rtmp3366.size || 0;
-          for (let _i367 = 0; _i367 < _size365; ++_i367) {
-            let elem368 = null;
-            elem368 = new ttypes.RangeDigest();
-            elem368.read(input);
-            this.ranges.push(elem368);
+          const _rtmp3401 = input.readListBegin();
+          const _size400 = _rtmp3401.size || 0;
+          for (let _i402 = 0; _i402 < _size400; ++_i402) {
+            let elem403 = null;
+            elem403 = new ttypes.RangeDigest();
+            elem403.read(input);
+            this.ranges.push(elem403);
           }
           input.readListEnd();
         } else {
@@ -13239,13 +14139,13 @@ const DigestReply = module.exports.DigestReply = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3370 = input.readListBegin();
-          const _size369 = _rtmp3370.size || 0;
-          for (let _i371 = 0; _i371 < _size369; ++_i371) {
-            let elem372 = null;
-            elem372 = new ttypes.VectorEntry();
-            elem372.read(input);
-            this.seen.push(elem372);
+          const _rtmp3405 = input.readListBegin();
+          const _size404 = _rtmp3405.size || 0;
+          for (let _i406 = 0; _i406 < _size404; ++_i406) {
+            let elem407 = null;
+            elem407 = new ttypes.VectorEntry();
+            elem407.read(input);
+            this.seen.push(elem407);
           }
           input.readListEnd();
         } else {
@@ -13273,10 +14173,10 @@ const DigestReply = module.exports.DigestReply = class {
     if (this.ranges !== null && this.ranges !== undefined) {
       output.writeFieldBegin('ranges', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.ranges.length);
-      for (let iter373 in this.ranges) {
-        if (this.ranges.hasOwnProperty(iter373)) {
-          iter373 = this.ranges[iter373];
-          iter373.write(output);
+      for (let iter408 in this.ranges) {
+        if (this.ranges.hasOwnProperty(iter408)) {
+          iter408 = this.ranges[iter408];
+          iter408.write(output);
         }
       }
       output.writeListEnd();
@@ -13285,10 +14185,10 @@ const DigestReply = module.exports.DigestReply = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter374 in this.seen) {
-        if (this.seen.hasOwnProperty(iter374)) {
-          iter374 = this.seen[iter374];
-          iter374.write(output);
+      for (let iter409 in this.seen) {
+        if (this.seen.hasOwnProperty(iter409)) {
+          iter409 = this.seen[iter409];
+          iter409.write(output);
         }
       }
       output.writeListEnd();
@@ -13297,6 +14197,75 @@ const DigestReply = module.exports.DigestReply = class {
     if (this.asOf !== null && this.asOf !== undefined) {
       output.writeFieldBegin('asOf', Thrift.Type.I64, 3);
       output.writeI64(this.asOf);
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
+const ClockRepair = module.exports.ClockRepair = class {
+  constructor(args) {
+    this.errorMs = null;
+    this.isSkipped = null;
+    if (args) {
+      if (args.errorMs !== undefined && args.errorMs !== null) {
+        this.errorMs = args.errorMs;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field errorMs is unset!');
+      }
+      if (args.isSkipped !== undefined && args.isSkipped !== null) {
+        this.isSkipped = args.isSkipped;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field isSkipped is unset!');
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.I64) {
+          this.errorMs = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 2:
+        if (ftype == Thrift.Type.BOOL) {
+          this.isSkipped = input.readBool();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('ClockRepair');
+    if (this.errorMs !== null && this.errorMs !== undefined) {
+      output.writeFieldBegin('errorMs', Thrift.Type.I64, 1);
+      output.writeI64(this.errorMs);
+      output.writeFieldEnd();
+    }
+    if (this.isSkipped !== null && this.isSkipped !== undefined) {
+      output.writeFieldBegin('isSkipped', Thrift.Type.BOOL, 2);
+      output.writeBool(this.isSkipped);
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -13948,13 +14917,13 @@ const ChangeRequest = module.exports.ChangeRequest = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.changes = [];
-          const _rtmp3376 = input.readListBegin();
-          const _size375 = _rtmp3376.size || 0;
-          for (let _i377 = 0; _i377 < _size375; ++_i377) {
-            let elem378 = null;
-            elem378 = new ttypes.NodeChange();
-            elem378.read(input);
-            this.changes.push(elem378);
+          const _rtmp3411 = input.readListBegin();
+          const _size410 = _rtmp3411.size || 0;
+          for (let _i412 = 0; _i412 < _size410; ++_i412) {
+            let elem413 = null;
+            elem413 = new ttypes.NodeChange();
+            elem413.read(input);
+            this.changes.push(elem413);
           }
           input.readListEnd();
         } else {
@@ -14002,10 +14971,10 @@ const ChangeRequest = module.exports.ChangeRequest = class {
     if (this.changes !== null && this.changes !== undefined) {
       output.writeFieldBegin('changes', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.changes.length);
-      for (let iter379 in this.changes) {
-        if (this.changes.hasOwnProperty(iter379)) {
-          iter379 = this.changes[iter379];
-          iter379.write(output);
+      for (let iter414 in this.changes) {
+        if (this.changes.hasOwnProperty(iter414)) {
+          iter414 = this.changes[iter414];
+          iter414.write(output);
         }
       }
       output.writeListEnd();
@@ -14220,13 +15189,13 @@ const ChangeReply = module.exports.ChangeReply = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.nodes = [];
-          const _rtmp3381 = input.readListBegin();
-          const _size380 = _rtmp3381.size || 0;
-          for (let _i382 = 0; _i382 < _size380; ++_i382) {
-            let elem383 = null;
-            elem383 = new ttypes.ChangedNode();
-            elem383.read(input);
-            this.nodes.push(elem383);
+          const _rtmp3416 = input.readListBegin();
+          const _size415 = _rtmp3416.size || 0;
+          for (let _i417 = 0; _i417 < _size415; ++_i417) {
+            let elem418 = null;
+            elem418 = new ttypes.ChangedNode();
+            elem418.read(input);
+            this.nodes.push(elem418);
           }
           input.readListEnd();
         } else {
@@ -14260,10 +15229,10 @@ const ChangeReply = module.exports.ChangeReply = class {
     if (this.nodes !== null && this.nodes !== undefined) {
       output.writeFieldBegin('nodes', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.nodes.length);
-      for (let iter384 in this.nodes) {
-        if (this.nodes.hasOwnProperty(iter384)) {
-          iter384 = this.nodes[iter384];
-          iter384.write(output);
+      for (let iter419 in this.nodes) {
+        if (this.nodes.hasOwnProperty(iter419)) {
+          iter419 = this.nodes[iter419];
+          iter419.write(output);
         }
       }
       output.writeListEnd();
@@ -14311,13 +15280,13 @@ const ChangeManyRequest = module.exports.ChangeManyRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.requests = [];
-          const _rtmp3386 = input.readListBegin();
-          const _size385 = _rtmp3386.size || 0;
-          for (let _i387 = 0; _i387 < _size385; ++_i387) {
-            let elem388 = null;
-            elem388 = new ttypes.ChangeRequest();
-            elem388.read(input);
-            this.requests.push(elem388);
+          const _rtmp3421 = input.readListBegin();
+          const _size420 = _rtmp3421.size || 0;
+          for (let _i422 = 0; _i422 < _size420; ++_i422) {
+            let elem423 = null;
+            elem423 = new ttypes.ChangeRequest();
+            elem423.read(input);
+            this.requests.push(elem423);
           }
           input.readListEnd();
         } else {
@@ -14345,10 +15314,10 @@ const ChangeManyRequest = module.exports.ChangeManyRequest = class {
     if (this.requests !== null && this.requests !== undefined) {
       output.writeFieldBegin('requests', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.requests.length);
-      for (let iter389 in this.requests) {
-        if (this.requests.hasOwnProperty(iter389)) {
-          iter389 = this.requests[iter389];
-          iter389.write(output);
+      for (let iter424 in this.requests) {
+        if (this.requests.hasOwnProperty(iter424)) {
+          iter424 = this.requests[iter424];
+          iter424.write(output);
         }
       }
       output.writeListEnd();
@@ -14390,13 +15359,13 @@ const ChangeManyReply = module.exports.ChangeManyReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.replies = [];
-          const _rtmp3391 = input.readListBegin();
-          const _size390 = _rtmp3391.size || 0;
-          for (let _i392 = 0; _i392 < _size390; ++_i392) {
-            let elem393 = null;
-            elem393 = new ttypes.ChangeReply();
-            elem393.read(input);
-            this.replies.push(elem393);
+          const _rtmp3426 = input.readListBegin();
+          const _size425 = _rtmp3426.size || 0;
+          for (let _i427 = 0; _i427 < _size425; ++_i427) {
+            let elem428 = null;
+            elem428 = new ttypes.ChangeReply();
+            elem428.read(input);
+            this.replies.push(elem428);
           }
           input.readListEnd();
         } else {
@@ -14420,10 +15389,10 @@ const ChangeManyReply = module.exports.ChangeManyReply = class {
     if (this.replies !== null && this.replies !== undefined) {
       output.writeFieldBegin('replies', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.replies.length);
-      for (let iter394 in this.replies) {
-        if (this.replies.hasOwnProperty(iter394)) {
-          iter394 = this.replies[iter394];
-          iter394.write(output);
+      for (let iter429 in this.replies) {
+        if (this.replies.hasOwnProperty(iter429)) {
+          iter429 = this.replies[iter429];
+          iter429.write(output);
         }
       }
       output.writeListEnd();
@@ -15044,12 +16013,12 @@ const NodeReply = module.exports.NodeReply = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.children = [];
-          const _rtmp3396 = input.readListBegin();
-          const _size395 = _rtmp3396.size || 0;
-          for (let _i397 = 0; _i397 < _size395; ++_i397) {
-            let elem398 = null;
-            elem398 = input.readString();
-            this.children.push(elem398);
+          const _rtmp3431 = input.readListBegin();
+          const _size430 = _rtmp3431.size || 0;
+          for (let _i432 = 0; _i432 < _size430; ++_i432) {
+            let elem433 = null;
+            elem433 = input.readString();
+            this.children.push(elem433);
           }
           input.readListEnd();
         } else {
@@ -15073,13 +16042,13 @@ const NodeReply = module.exports.NodeReply = class {
         case 10:
         if (ftype == Thrift.Type.LIST) {
           this.nodes = [];
-          const _rtmp3400 = input.readListBegin();
-          const _size399 = _rtmp3400.size || 0;
-          for (let _i401 = 0; _i401 < _size399; ++_i401) {
-            let elem402 = null;
-            elem402 = new ttypes.ListedNode();
-            elem402.read(input);
-            this.nodes.push(elem402);
+          const _rtmp3435 = input.readListBegin();
+          const _size434 = _rtmp3435.size || 0;
+          for (let _i436 = 0; _i436 < _size434; ++_i436) {
+            let elem437 = null;
+            elem437 = new ttypes.ListedNode();
+            elem437.read(input);
+            this.nodes.push(elem437);
           }
           input.readListEnd();
         } else {
@@ -15130,10 +16099,10 @@ const NodeReply = module.exports.NodeReply = class {
     if (this.children !== null && this.children !== undefined) {
       output.writeFieldBegin('children', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRING, this.children.length);
-      for (let iter403 in this.children) {
-        if (this.children.hasOwnProperty(iter403)) {
-          iter403 = this.children[iter403];
-          output.writeString(iter403);
+      for (let iter438 in this.children) {
+        if (this.children.hasOwnProperty(iter438)) {
+          iter438 = this.children[iter438];
+          output.writeString(iter438);
         }
       }
       output.writeListEnd();
@@ -15152,10 +16121,10 @@ const NodeReply = module.exports.NodeReply = class {
     if (this.nodes !== null && this.nodes !== undefined) {
       output.writeFieldBegin('nodes', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRUCT, this.nodes.length);
-      for (let iter404 in this.nodes) {
-        if (this.nodes.hasOwnProperty(iter404)) {
-          iter404 = this.nodes[iter404];
-          iter404.write(output);
+      for (let iter439 in this.nodes) {
+        if (this.nodes.hasOwnProperty(iter439)) {
+          iter439 = this.nodes[iter439];
+          iter439.write(output);
         }
       }
       output.writeListEnd();
@@ -15434,13 +16403,13 @@ const WatchNodesReply = module.exports.WatchNodesReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.events = [];
-          const _rtmp3406 = input.readListBegin();
-          const _size405 = _rtmp3406.size || 0;
-          for (let _i407 = 0; _i407 < _size405; ++_i407) {
-            let elem408 = null;
-            elem408 = new ttypes.NodeEvent();
-            elem408.read(input);
-            this.events.push(elem408);
+          const _rtmp3441 = input.readListBegin();
+          const _size440 = _rtmp3441.size || 0;
+          for (let _i442 = 0; _i442 < _size440; ++_i442) {
+            let elem443 = null;
+            elem443 = new ttypes.NodeEvent();
+            elem443.read(input);
+            this.events.push(elem443);
           }
           input.readListEnd();
         } else {
@@ -15482,10 +16451,10 @@ const WatchNodesReply = module.exports.WatchNodesReply = class {
     if (this.events !== null && this.events !== undefined) {
       output.writeFieldBegin('events', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.events.length);
-      for (let iter409 in this.events) {
-        if (this.events.hasOwnProperty(iter409)) {
-          iter409 = this.events[iter409];
-          iter409.write(output);
+      for (let iter444 in this.events) {
+        if (this.events.hasOwnProperty(iter444)) {
+          iter444 = this.events[iter444];
+          iter444.write(output);
         }
       }
       output.writeListEnd();
@@ -15874,12 +16843,12 @@ const PostgresState = module.exports.PostgresState = class {
         case 13:
         if (ftype == Thrift.Type.LIST) {
           this.pendingRestart = [];
-          const _rtmp3411 = input.readListBegin();
-          const _size410 = _rtmp3411.size || 0;
-          for (let _i412 = 0; _i412 < _size410; ++_i412) {
-            let elem413 = null;
-            elem413 = input.readString();
-            this.pendingRestart.push(elem413);
+          const _rtmp3446 = input.readListBegin();
+          const _size445 = _rtmp3446.size || 0;
+          for (let _i447 = 0; _i447 < _size445; ++_i447) {
+            let elem448 = null;
+            elem448 = input.readString();
+            this.pendingRestart.push(elem448);
           }
           input.readListEnd();
         } else {
@@ -15896,12 +16865,12 @@ const PostgresState = module.exports.PostgresState = class {
         case 15:
         if (ftype == Thrift.Type.LIST) {
           this.voters = [];
-          const _rtmp3415 = input.readListBegin();
-          const _size414 = _rtmp3415.size || 0;
-          for (let _i416 = 0; _i416 < _size414; ++_i416) {
-            let elem417 = null;
-            elem417 = input.readI64();
-            this.voters.push(elem417);
+          const _rtmp3450 = input.readListBegin();
+          const _size449 = _rtmp3450.size || 0;
+          for (let _i451 = 0; _i451 < _size449; ++_i451) {
+            let elem452 = null;
+            elem452 = input.readI64();
+            this.voters.push(elem452);
           }
           input.readListEnd();
         } else {
@@ -15982,10 +16951,10 @@ const PostgresState = module.exports.PostgresState = class {
     if (this.pendingRestart !== null && this.pendingRestart !== undefined) {
       output.writeFieldBegin('pendingRestart', Thrift.Type.LIST, 13);
       output.writeListBegin(Thrift.Type.STRING, this.pendingRestart.length);
-      for (let iter418 in this.pendingRestart) {
-        if (this.pendingRestart.hasOwnProperty(iter418)) {
-          iter418 = this.pendingRestart[iter418];
-          output.writeString(iter418);
+      for (let iter453 in this.pendingRestart) {
+        if (this.pendingRestart.hasOwnProperty(iter453)) {
+          iter453 = this.pendingRestart[iter453];
+          output.writeString(iter453);
         }
       }
       output.writeListEnd();
@@ -15999,10 +16968,10 @@ const PostgresState = module.exports.PostgresState = class {
     if (this.voters !== null && this.voters !== undefined) {
       output.writeFieldBegin('voters', Thrift.Type.LIST, 15);
       output.writeListBegin(Thrift.Type.I64, this.voters.length);
-      for (let iter419 in this.voters) {
-        if (this.voters.hasOwnProperty(iter419)) {
-          iter419 = this.voters[iter419];
-          output.writeI64(iter419);
+      for (let iter454 in this.voters) {
+        if (this.voters.hasOwnProperty(iter454)) {
+          iter454 = this.voters[iter454];
+          output.writeI64(iter454);
         }
       }
       output.writeListEnd();
@@ -16163,13 +17132,13 @@ const DormantState = module.exports.DormantState = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3421 = input.readListBegin();
-          const _size420 = _rtmp3421.size || 0;
-          for (let _i422 = 0; _i422 < _size420; ++_i422) {
-            let elem423 = null;
-            elem423 = new ttypes.GroupMember();
-            elem423.read(input);
-            this.members.push(elem423);
+          const _rtmp3456 = input.readListBegin();
+          const _size455 = _rtmp3456.size || 0;
+          for (let _i457 = 0; _i457 < _size455; ++_i457) {
+            let elem458 = null;
+            elem458 = new ttypes.GroupMember();
+            elem458.read(input);
+            this.members.push(elem458);
           }
           input.readListEnd();
         } else {
@@ -16226,10 +17195,10 @@ const DormantState = module.exports.DormantState = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter424 in this.members) {
-        if (this.members.hasOwnProperty(iter424)) {
-          iter424 = this.members[iter424];
-          iter424.write(output);
+      for (let iter459 in this.members) {
+        if (this.members.hasOwnProperty(iter459)) {
+          iter459 = this.members[iter459];
+          iter459.write(output);
         }
       }
       output.writeListEnd();
@@ -16464,13 +17433,13 @@ const GroupState = module.exports.GroupState = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3426 = input.readListBegin();
-          const _size425 = _rtmp3426.size || 0;
-          for (let _i427 = 0; _i427 < _size425; ++_i427) {
-            let elem428 = null;
-            elem428 = new ttypes.GroupMember();
-            elem428.read(input);
-            this.members.push(elem428);
+          const _rtmp3461 = input.readListBegin();
+          const _size460 = _rtmp3461.size || 0;
+          for (let _i462 = 0; _i462 < _size460; ++_i462) {
+            let elem463 = null;
+            elem463 = new ttypes.GroupMember();
+            elem463.read(input);
+            this.members.push(elem463);
           }
           input.readListEnd();
         } else {
@@ -16487,13 +17456,13 @@ const GroupState = module.exports.GroupState = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.progress = [];
-          const _rtmp3430 = input.readListBegin();
-          const _size429 = _rtmp3430.size || 0;
-          for (let _i431 = 0; _i431 < _size429; ++_i431) {
-            let elem432 = null;
-            elem432 = new ttypes.MemberProgress();
-            elem432.read(input);
-            this.progress.push(elem432);
+          const _rtmp3465 = input.readListBegin();
+          const _size464 = _rtmp3465.size || 0;
+          for (let _i466 = 0; _i466 < _size464; ++_i466) {
+            let elem467 = null;
+            elem467 = new ttypes.MemberProgress();
+            elem467.read(input);
+            this.progress.push(elem467);
           }
           input.readListEnd();
         } else {
@@ -16539,12 +17508,12 @@ const GroupState = module.exports.GroupState = class {
         case 13:
         if (ftype == Thrift.Type.LIST) {
           this.copying = [];
-          const _rtmp3434 = input.readListBegin();
-          const _size433 = _rtmp3434.size || 0;
-          for (let _i435 = 0; _i435 < _size433; ++_i435) {
-            let elem436 = null;
-            elem436 = input.readString();
-            this.copying.push(elem436);
+          const _rtmp3469 = input.readListBegin();
+          const _size468 = _rtmp3469.size || 0;
+          for (let _i470 = 0; _i470 < _size468; ++_i470) {
+            let elem471 = null;
+            elem471 = input.readString();
+            this.copying.push(elem471);
           }
           input.readListEnd();
         } else {
@@ -16614,10 +17583,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter437 in this.members) {
-        if (this.members.hasOwnProperty(iter437)) {
-          iter437 = this.members[iter437];
-          iter437.write(output);
+      for (let iter472 in this.members) {
+        if (this.members.hasOwnProperty(iter472)) {
+          iter472 = this.members[iter472];
+          iter472.write(output);
         }
       }
       output.writeListEnd();
@@ -16631,10 +17600,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.progress !== null && this.progress !== undefined) {
       output.writeFieldBegin('progress', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.progress.length);
-      for (let iter438 in this.progress) {
-        if (this.progress.hasOwnProperty(iter438)) {
-          iter438 = this.progress[iter438];
-          iter438.write(output);
+      for (let iter473 in this.progress) {
+        if (this.progress.hasOwnProperty(iter473)) {
+          iter473 = this.progress[iter473];
+          iter473.write(output);
         }
       }
       output.writeListEnd();
@@ -16668,10 +17637,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.copying !== null && this.copying !== undefined) {
       output.writeFieldBegin('copying', Thrift.Type.LIST, 13);
       output.writeListBegin(Thrift.Type.STRING, this.copying.length);
-      for (let iter439 in this.copying) {
-        if (this.copying.hasOwnProperty(iter439)) {
-          iter439 = this.copying[iter439];
-          output.writeString(iter439);
+      for (let iter474 in this.copying) {
+        if (this.copying.hasOwnProperty(iter474)) {
+          iter474 = this.copying[iter474];
+          output.writeString(iter474);
         }
       }
       output.writeListEnd();
@@ -16771,13 +17740,13 @@ const FoundRequest = module.exports.FoundRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3441 = input.readListBegin();
-          const _size440 = _rtmp3441.size || 0;
-          for (let _i442 = 0; _i442 < _size440; ++_i442) {
-            let elem443 = null;
-            elem443 = new ttypes.GroupMember();
-            elem443.read(input);
-            this.members.push(elem443);
+          const _rtmp3476 = input.readListBegin();
+          const _size475 = _rtmp3476.size || 0;
+          for (let _i477 = 0; _i477 < _size475; ++_i477) {
+            let elem478 = null;
+            elem478 = new ttypes.GroupMember();
+            elem478.read(input);
+            this.members.push(elem478);
           }
           input.readListEnd();
         } else {
@@ -16820,10 +17789,10 @@ const FoundRequest = module.exports.FoundRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter444 in this.members) {
-        if (this.members.hasOwnProperty(iter444)) {
-          iter444 = this.members[iter444];
-          iter444.write(output);
+      for (let iter479 in this.members) {
+        if (this.members.hasOwnProperty(iter479)) {
+          iter479 = this.members[iter479];
+          iter479.write(output);
         }
       }
       output.writeListEnd();
@@ -16865,13 +17834,13 @@ const MembersRequest = module.exports.MembersRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3446 = input.readListBegin();
-          const _size445 = _rtmp3446.size || 0;
-          for (let _i447 = 0; _i447 < _size445; ++_i447) {
-            let elem448 = null;
-            elem448 = new ttypes.GroupMember();
-            elem448.read(input);
-            this.members.push(elem448);
+          const _rtmp3481 = input.readListBegin();
+          const _size480 = _rtmp3481.size || 0;
+          for (let _i482 = 0; _i482 < _size480; ++_i482) {
+            let elem483 = null;
+            elem483 = new ttypes.GroupMember();
+            elem483.read(input);
+            this.members.push(elem483);
           }
           input.readListEnd();
         } else {
@@ -16895,10 +17864,10 @@ const MembersRequest = module.exports.MembersRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter449 in this.members) {
-        if (this.members.hasOwnProperty(iter449)) {
-          iter449 = this.members[iter449];
-          iter449.write(output);
+      for (let iter484 in this.members) {
+        if (this.members.hasOwnProperty(iter484)) {
+          iter484 = this.members[iter484];
+          iter484.write(output);
         }
       }
       output.writeListEnd();
@@ -17298,13 +18267,13 @@ const MemberProbe = module.exports.MemberProbe = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.addresses = [];
-          const _rtmp3451 = input.readListBegin();
-          const _size450 = _rtmp3451.size || 0;
-          for (let _i452 = 0; _i452 < _size450; ++_i452) {
-            let elem453 = null;
-            elem453 = new ttypes.MemberAddress();
-            elem453.read(input);
-            this.addresses.push(elem453);
+          const _rtmp3486 = input.readListBegin();
+          const _size485 = _rtmp3486.size || 0;
+          for (let _i487 = 0; _i487 < _size485; ++_i487) {
+            let elem488 = null;
+            elem488 = new ttypes.MemberAddress();
+            elem488.read(input);
+            this.addresses.push(elem488);
           }
           input.readListEnd();
         } else {
@@ -17314,12 +18283,12 @@ const MemberProbe = module.exports.MemberProbe = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.unreachable = [];
-          const _rtmp3455 = input.readListBegin();
-          const _size454 = _rtmp3455.size || 0;
-          for (let _i456 = 0; _i456 < _size454; ++_i456) {
-            let elem457 = null;
-            elem457 = input.readI64();
-            this.unreachable.push(elem457);
+          const _rtmp3490 = input.readListBegin();
+          const _size489 = _rtmp3490.size || 0;
+          for (let _i491 = 0; _i491 < _size489; ++_i491) {
+            let elem492 = null;
+            elem492 = input.readI64();
+            this.unreachable.push(elem492);
           }
           input.readListEnd();
         } else {
@@ -17359,10 +18328,10 @@ const MemberProbe = module.exports.MemberProbe = class {
     if (this.addresses !== null && this.addresses !== undefined) {
       output.writeFieldBegin('addresses', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.addresses.length);
-      for (let iter458 in this.addresses) {
-        if (this.addresses.hasOwnProperty(iter458)) {
-          iter458 = this.addresses[iter458];
-          iter458.write(output);
+      for (let iter493 in this.addresses) {
+        if (this.addresses.hasOwnProperty(iter493)) {
+          iter493 = this.addresses[iter493];
+          iter493.write(output);
         }
       }
       output.writeListEnd();
@@ -17371,10 +18340,10 @@ const MemberProbe = module.exports.MemberProbe = class {
     if (this.unreachable !== null && this.unreachable !== undefined) {
       output.writeFieldBegin('unreachable', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.I64, this.unreachable.length);
-      for (let iter459 in this.unreachable) {
-        if (this.unreachable.hasOwnProperty(iter459)) {
-          iter459 = this.unreachable[iter459];
-          output.writeI64(iter459);
+      for (let iter494 in this.unreachable) {
+        if (this.unreachable.hasOwnProperty(iter494)) {
+          iter494 = this.unreachable[iter494];
+          output.writeI64(iter494);
         }
       }
       output.writeListEnd();
@@ -17654,13 +18623,13 @@ const ResumeRequest = module.exports.ResumeRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3461 = input.readListBegin();
-          const _size460 = _rtmp3461.size || 0;
-          for (let _i462 = 0; _i462 < _size460; ++_i462) {
-            let elem463 = null;
-            elem463 = new ttypes.GroupMember();
-            elem463.read(input);
-            this.members.push(elem463);
+          const _rtmp3496 = input.readListBegin();
+          const _size495 = _rtmp3496.size || 0;
+          for (let _i497 = 0; _i497 < _size495; ++_i497) {
+            let elem498 = null;
+            elem498 = new ttypes.GroupMember();
+            elem498.read(input);
+            this.members.push(elem498);
           }
           input.readListEnd();
         } else {
@@ -17703,10 +18672,10 @@ const ResumeRequest = module.exports.ResumeRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter464 in this.members) {
-        if (this.members.hasOwnProperty(iter464)) {
-          iter464 = this.members[iter464];
-          iter464.write(output);
+      for (let iter499 in this.members) {
+        if (this.members.hasOwnProperty(iter499)) {
+          iter499 = this.members[iter499];
+          iter499.write(output);
         }
       }
       output.writeListEnd();
@@ -18521,13 +19490,13 @@ const SqlAnswer = module.exports.SqlAnswer = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.columns = [];
-          const _rtmp3466 = input.readListBegin();
-          const _size465 = _rtmp3466.size || 0;
-          for (let _i467 = 0; _i467 < _size465; ++_i467) {
-            let elem468 = null;
-            elem468 = new ttypes.SqlColumn();
-            elem468.read(input);
-            this.columns.push(elem468);
+          const _rtmp3501 = input.readListBegin();
+          const _size500 = _rtmp3501.size || 0;
+          for (let _i502 = 0; _i502 < _size500; ++_i502) {
+            let elem503 = null;
+            elem503 = new ttypes.SqlColumn();
+            elem503.read(input);
+            this.columns.push(elem503);
           }
           input.readListEnd();
         } else {
@@ -18537,21 +19506,21 @@ const SqlAnswer = module.exports.SqlAnswer = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.rows = [];
-          const _rtmp3470 = input.readListBegin();
-          const _size469 = _rtmp3470.size || 0;
-          for (let _i471 = 0; _i471 < _size469; ++_i471) {
-            let elem472 = null;
-            elem472 = [];
-            const _rtmp3474 = input.readListBegin();
-            const _size473 = _rtmp3474.size || 0;
-            for (let _i475 = 0; _i475 < _size473; ++_i475) {
-              let elem476 = null;
-              elem476 = new ttypes.SqlValue();
-              elem476.read(input);
-              elem472.push(elem476);
+          const _rtmp3505 = input.readListBegin();
+          const _size504 = _rtmp3505.size || 0;
+          for (let _i506 = 0; _i506 < _size504; ++_i506) {
+            let elem507 = null;
+            elem507 = [];
+            const _rtmp3509 = input.readListBegin();
+            const _size508 = _rtmp3509.size || 0;
+            for (let _i510 = 0; _i510 < _size508; ++_i510) {
+              let elem511 = null;
+              elem511 = new ttypes.SqlValue();
+              elem511.read(input);
+              elem507.push(elem511);
             }
             input.readListEnd();
-            this.rows.push(elem472);
+            this.rows.push(elem507);
           }
           input.readListEnd();
         } else {
@@ -18602,10 +19571,10 @@ const SqlAnswer = module.exports.SqlAnswer = class {
     if (this.columns !== null && this.columns !== undefined) {
       output.writeFieldBegin('columns', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.columns.length);
-      for (let iter477 in this.columns) {
-        if (this.columns.hasOwnProperty(iter477)) {
-          iter477 = this.columns[iter477];
-          iter477.write(output);
+      for (let iter512 in this.columns) {
+        if (this.columns.hasOwnProperty(iter512)) {
+          iter512 = this.columns[iter512];
+          iter512.write(output);
         }
       }
       output.writeListEnd();
@@ -18614,14 +19583,14 @@ const SqlAnswer = module.exports.SqlAnswer = class {
     if (this.rows !== null && this.rows !== undefined) {
       output.writeFieldBegin('rows', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.LIST, this.rows.length);
-      for (let iter478 in this.rows) {
-        if (this.rows.hasOwnProperty(iter478)) {
-          iter478 = this.rows[iter478];
-          output.writeListBegin(Thrift.Type.STRUCT, iter478.length);
-          for (let iter479 in iter478) {
-            if (iter478.hasOwnProperty(iter479)) {
-              iter479 = iter478[iter479];
-              iter479.write(output);
+      for (let iter513 in this.rows) {
+        if (this.rows.hasOwnProperty(iter513)) {
+          iter513 = this.rows[iter513];
+          output.writeListBegin(Thrift.Type.STRUCT, iter513.length);
+          for (let iter514 in iter513) {
+            if (iter513.hasOwnProperty(iter514)) {
+              iter514 = iter513[iter514];
+              iter514.write(output);
             }
           }
           output.writeListEnd();
@@ -18776,13 +19745,13 @@ const SqlRequest = module.exports.SqlRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.parameters = [];
-          const _rtmp3481 = input.readListBegin();
-          const _size480 = _rtmp3481.size || 0;
-          for (let _i482 = 0; _i482 < _size480; ++_i482) {
-            let elem483 = null;
-            elem483 = new ttypes.SqlParameter();
-            elem483.read(input);
-            this.parameters.push(elem483);
+          const _rtmp3516 = input.readListBegin();
+          const _size515 = _rtmp3516.size || 0;
+          for (let _i517 = 0; _i517 < _size515; ++_i517) {
+            let elem518 = null;
+            elem518 = new ttypes.SqlParameter();
+            elem518.read(input);
+            this.parameters.push(elem518);
           }
           input.readListEnd();
         } else {
@@ -18903,10 +19872,10 @@ const SqlRequest = module.exports.SqlRequest = class {
     if (this.parameters !== null && this.parameters !== undefined) {
       output.writeFieldBegin('parameters', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.parameters.length);
-      for (let iter484 in this.parameters) {
-        if (this.parameters.hasOwnProperty(iter484)) {
-          iter484 = this.parameters[iter484];
-          iter484.write(output);
+      for (let iter519 in this.parameters) {
+        if (this.parameters.hasOwnProperty(iter519)) {
+          iter519 = this.parameters[iter519];
+          iter519.write(output);
         }
       }
       output.writeListEnd();
@@ -19435,13 +20404,13 @@ const SqlDatabases = module.exports.SqlDatabases = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.databases = [];
-          const _rtmp3486 = input.readListBegin();
-          const _size485 = _rtmp3486.size || 0;
-          for (let _i487 = 0; _i487 < _size485; ++_i487) {
-            let elem488 = null;
-            elem488 = new ttypes.SqlDatabaseState();
-            elem488.read(input);
-            this.databases.push(elem488);
+          const _rtmp3521 = input.readListBegin();
+          const _size520 = _rtmp3521.size || 0;
+          for (let _i522 = 0; _i522 < _size520; ++_i522) {
+            let elem523 = null;
+            elem523 = new ttypes.SqlDatabaseState();
+            elem523.read(input);
+            this.databases.push(elem523);
           }
           input.readListEnd();
         } else {
@@ -19465,10 +20434,10 @@ const SqlDatabases = module.exports.SqlDatabases = class {
     if (this.databases !== null && this.databases !== undefined) {
       output.writeFieldBegin('databases', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.databases.length);
-      for (let iter489 in this.databases) {
-        if (this.databases.hasOwnProperty(iter489)) {
-          iter489 = this.databases[iter489];
-          iter489.write(output);
+      for (let iter524 in this.databases) {
+        if (this.databases.hasOwnProperty(iter524)) {
+          iter524 = this.databases[iter524];
+          iter524.write(output);
         }
       }
       output.writeListEnd();

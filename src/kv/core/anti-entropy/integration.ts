@@ -1,8 +1,12 @@
-import type { ReplicaId } from '../../../base/ids.js';
+import type { Origin, ReplicaId } from '../../../base/ids.js';
 import { ARCHIVE_KEYS, ORIGINS_MAX } from '../../../base/limits.js';
-import { type Refused, refused } from '../../../base/outcome.js';
+import { assert, type Refused, refused } from '../../../base/outcome.js';
+import { acceptTimeSpan } from '../clock.js';
 import { INHERITED_HORIZON } from '../compaction/retention.js';
+import type { ClockCorrection } from '../membership/clock-correction.js';
+import { ForkResolver } from '../membership/forks.js';
 import { dropWrites } from '../membership/restamp.js';
+import { postponing, rewriteBase } from '../membership/rewrite.js';
 import {
   ASK_AGAIN,
   type Correction,
@@ -19,9 +23,13 @@ import type { AwaitedSnapshot, CompactionState, SnapshotProgress } from '../port
 import type { VersionVector } from '../version-vector.js';
 import type { Write } from '../write.js';
 import { dropCompacted, dropForgotten, joinPage } from './snapshot-transfer.js';
-import { admitted, type ReplicaRestrictions } from './trust.js';
+import { type StagedSnapshot, Staging } from './staging.js';
+import { admitted, partOf, type ReplicaRestrictions } from './trust.js';
 import { concession } from './undeliverable.js';
 import { checkBatch, firstAhead } from './validation.js';
+
+/** How long an empty replica refuses writes after a peer's clock was last seen far ahead of its own. */
+const BEHIND_MS = 10 * 60_000;
 
 const NOTHING_MORE: Integrated = { kind: 'integrated', more: false, fresh: false };
 
@@ -36,14 +44,65 @@ export class Integration<Op, Value> {
   awaited: AwaitedSnapshot | null;
   /** Covers the writes of the snapshots that were merged in full; null once all of them are claimed. */
   snapshot: VersionVector | null;
-  corrections: readonly Correction[];
+  readonly staging: Staging<Op, Value>;
+  readonly forks: ForkResolver<Op, Value>;
+  readonly #correction: ClockCorrection<Op, Value>;
+  /** The peer whose wall clock was far ahead at the last pull, its time, and the local one; null if there is none. */
+  #ahead: { readonly peer: ReplicaId; readonly theirs: number; readonly at: number } | null = null;
 
-  constructor(parts: CoreParts<Op, Value>, stored: CompactionState | undefined) {
+  constructor(
+    parts: CoreParts<Op, Value>,
+    correction: ClockCorrection<Op, Value>,
+    stored: CompactionState | undefined,
+  ) {
     this.#parts = parts;
+    this.#correction = correction;
     this.pages = stored?.pages ?? null;
     this.awaited = stored?.awaited ?? null;
     this.snapshot = stored?.snapshot ?? null;
-    this.corrections = stored?.corrections ?? [];
+    this.staging = new Staging(parts.log, stored?.staged);
+    this.forks = new ForkResolver(parts, {
+      // The stored state may share these vectors.
+      vectors: () => {
+        this.snapshot &&= this.snapshot.clone();
+        this.awaited &&= { ...this.awaited, vector: this.awaited.vector.clone() };
+        return [this.snapshot ?? [], this.awaited?.vector ?? []].flat();
+      },
+      reset: () => {
+        [this.pages, this.#pagesPeer] = [null, null];
+        this.staging.reset();
+        parts.transfers.reset();
+      },
+    });
+  }
+
+  /** Why an empty replica must not trust its wall clock; null if it may. */
+  behindPeer(now: number): string | null {
+    if (this.#ahead === null) return null;
+    const { log, clock } = this.#parts;
+    const { peer, theirs, at } = this.#ahead;
+    const isBehind = Math.abs(now - at) < BEHIND_MS && log.seen.highestTime() === 0 && clock.isWrong(theirs, now);
+    return isBehind ? `its clock is ${clock.aheadMs(theirs, now)} ms behind that of replica ${peer}` : null;
+  }
+
+  /** True if snapshots of interrupted transfers are left, which compaction must claim or set aside. */
+  get hasLeftovers(): boolean {
+    return this.snapshot !== null || this.staging.snapshots.length > 0;
+  }
+
+  /** Installs staged entries, or ends staged snapshots that no peer will complete. True if more remain. */
+  tidy(): boolean {
+    const { members, clock, save } = this.#parts;
+    if (this.staging.snapshots.length === 0) return false;
+    const isInstalling = this.staging.isInstalling && this.staging.install();
+    const current = this.staging.snapshots.at(-1);
+    const isGone = ({ from }: StagedSnapshot): boolean =>
+      !this.isJoining && members.hasEnded(from) && members.stable(clock.latest) > 0;
+    // A peer with the same snapshot must not continue a transfer whose earlier pages are gone.
+    if (this.staging.abandon(isGone) && this.staging.snapshots.at(-1) !== current)
+      [this.pages, this.#pagesPeer] = [null, null];
+    save();
+    return isInstalling;
   }
 
   get store(): SnapshotCursor | null {
@@ -90,13 +149,25 @@ export class Integration<Op, Value> {
     if (wrong !== null) return wrong;
     if (members.runs(whole.from, whole.edition)) save();
     const limits = trust?.limitsOf(peer) ?? null;
-    if (this.#correct(whole.corrections ?? [], limits)) return ASK_AGAIN;
-    const batch = this.#withoutCorrected(whole);
-    if (limits !== null) return this.#applyRestricted(limits, peer, batch, base, now);
-    const successor = members.successorIn(batch.seen);
+    if (this.staging.isInstalling && this.tidy()) return ASK_AGAIN;
+    if (limits === null && this.#takeTime(whole, now)) return ASK_AGAIN;
+    if (this.#correct(whole.corrections ?? [], limits, now)) return ASK_AGAIN;
+    const compacted = (origin: Origin): number =>
+      Math.max(log.baseVector.get(origin), this.awaited?.vector.get(origin) ?? 0);
+    const batch = this.#inClusterTime(this.#parts.corrections.filter(whole, compacted));
+    const successor = limits === null ? members.successorIn(batch.seen) : null;
     if (successor !== null) {
       return { kind: 'renew', message: `${peer} knows of ${successor}, which is later than ${self}` };
     }
+    const stopped =
+      this.#checkUnset(batch, now) ??
+      this.forks.take(peer, request, batch, limits === null ? batch.seen : partOf(batch.seen, limits), limits);
+    if (stopped !== null) return stopped;
+    if (limits !== null) return this.#applyRestricted(limits, peer, batch, base, now);
+    const { wall: theirs } = batch;
+    const isAhead = theirs !== undefined && theirs.jump === undefined && batch.seen.highestTime() > clock.limit(now);
+    if (isAhead) this.#ahead = { peer, theirs: acceptTimeSpan('hybrid', theirs.now), at: now };
+    else if (this.#ahead?.peer === peer) this.#ahead = null;
     const limit = clock.limit(now);
     clock.observe(batch.seen.highestTime(limit));
     const { floor } = batch.standing;
@@ -131,32 +202,52 @@ export class Integration<Op, Value> {
       : refused('ERR_IDENTITY', `the reply is from ${from}, which ${successor} has superseded`);
   }
 
+  /** Learns from a trusted peer's wall clock, and follows a skip of the cluster's time. True if there was a skip. */
+  #takeTime({ skip, wall: theirs }: PullBatch<Op>, now: number): boolean {
+    const { wall, save } = this.#parts;
+    if (skip !== undefined && this.#correction.adopt(skip, now)) return true;
+    if (theirs !== undefined && wall.compare(theirs, now)) save();
+    return false;
+  }
+
+  /** Refuses the writes of a peer that does not know the time. It restamps them once it has pulled from this replica. */
+  #checkUnset({ from, wall: theirs, seen }: PullBatch<Op>, now: number): Refused | null {
+    const { log, wall } = this.#parts;
+    if (theirs === undefined || theirs.now >= wall.earliestMs || wall.isUnknown(now) || log.seen.dominates(seen))
+      return null;
+    return refused('ERR_CLOCK_DRIFT', `the clock of ${from} is not set: set it, or sync the other way first`);
+  }
+
+  /** Postpones the expiries in the batch of a peer that has yet to follow a skip of the cluster's time. */
+  #inClusterTime(batch: PullBatch<Op>): PullBatch<Op> {
+    const { log, wall } = this.#parts;
+    const byMs = (wall.skip?.offsetMs ?? 0) - (batch.skip?.offsetMs ?? 0);
+    // An earlier edition relays postponed expiries without knowing it.
+    if (wall.skip === null || byMs <= 0 || (batch.edition ?? 1) < 4) return batch;
+    const postponed = postponing(wall.skip, acceptTimeSpan('hybrid', byMs), log.rules);
+    const entries = batch.store?.entries.map((base) => rewriteBase(base, postponed, log.rules)) ?? [];
+    const store = batch.store && { ...batch.store, entries };
+    return { ...batch, writes: batch.writes.map(postponed), store, comparison: undefined };
+  }
+
   /** Drops the writes that their replica has restamped. True if there was a new correction. */
-  #correct(corrections: readonly Correction[], limits: ReplicaRestrictions | null): boolean {
-    const { log, self, transfers, save } = this.#parts;
-    const fresh = corrections.filter(({ origin, after }) => {
-      const isKnown = this.corrections.some((known) => known.origin === origin && known.after <= after);
-      return !isKnown && origin !== self && limits?.isTrustedFor(origin) !== false;
-    });
-    if (fresh.length === 0 || this.corrections.length + fresh.length > ORIGINS_MAX) return false;
-    for (const { origin, after } of fresh) dropWrites(log, origin, Math.max(after, log.baseVector.get(origin)));
-    this.corrections = [...this.corrections, ...fresh];
+  #correct(received: readonly Correction[], limits: ReplicaRestrictions | null, now: number): boolean {
+    const { log, clock, self, transfers, corrections, save } = this.#parts;
+    const fresh = received.filter(
+      (it) => !corrections.has(it) && it.origin !== self && limits?.isTrustedFor(it.origin) !== false,
+    );
+    if (fresh.length === 0 || corrections.all.length + fresh.length > ORIGINS_MAX) return false;
+    for (const { origin, after, least = 0 } of fresh) {
+      const { starts, reach } = log.lineage.timelineOf(origin);
+      const start = starts.find(({ first }) => first > after);
+      // These writes are neither wrong nor known to the correcting replica: its disk went back to before the correction.
+      if (start !== undefined && reach < least && !clock.isWrong(reach, now)) this.forks.resolve({ origin, ...start });
+      dropWrites(log, origin, Math.max(after, log.baseVector.get(origin)));
+    }
+    corrections.add(...fresh);
     transfers.reset();
     save();
     return true;
-  }
-
-  /** Filters out the wrong stamps that a peer sends before it has received the correction. */
-  #withoutCorrected(batch: PullBatch<Op>): PullBatch<Op> {
-    const stale = this.corrections.filter(({ origin, after }) => batch.seen.get(origin) > after);
-    if (stale.length === 0) return batch;
-    const seen = batch.seen.clone();
-    for (const { origin, after } of stale) {
-      // The writes in a base must be claimed, or this replica would never serve a pull again.
-      const compacted = Math.max(this.#parts.log.baseVector.get(origin), this.awaited?.vector.get(origin) ?? 0);
-      seen.lower(origin, Math.min(Math.max(after, compacted), seen.get(origin)));
-    }
-    return { ...batch, seen, writes: batch.writes.filter((stamp) => seen.includes(stamp)) };
   }
 
   /** Applies the writes that a restricted peer may relay. */
@@ -220,9 +311,11 @@ export class Integration<Op, Value> {
   claim(target: VersionVector): boolean {
     const { log, save } = this.#parts;
     const { snapshot } = this;
+    assert(!this.staging.isInstalling, 'invariant 3: a snapshot is claimed only once all its entries are merged');
     if (snapshot === null) return log.claim(target);
     const claimed = snapshot.meet(log.seen.join(target));
-    if (!log.baseVector.dominates(claimed)) dropCompacted(log, claimed);
+    const isComplete = log.lineage.awaited === null || target.dominates(log.lineage.awaited);
+    if (!log.baseVector.dominates(claimed)) dropCompacted(log, claimed, isComplete);
     if (claimed.dominates(snapshot)) this.snapshot = null;
     const fresh = log.claim(target);
     save();
@@ -231,13 +324,15 @@ export class Integration<Op, Value> {
 
   /** Completes a transfer, and claims the peer's vector. */
   #finish(peer: ReplicaId, batch: PullBatch<Op>, isMarked: boolean): Integrated {
-    const { log, transfers, members, retention, save } = this.#parts;
+    const { log, transfers, members, retention, gaps, save } = this.#parts;
     const { report, replaced, edition = 1 } = batch;
     const before = [transfers.latest, this.pages, this.awaited];
     let isChanged = isMarked || (replaced !== undefined && !log.replaced.dominates(replaced));
     if (replaced !== undefined) log.replaced.merge(replaced);
     // A new replica stops waiting for the source of its snapshot once it has synced with another peer.
     if (this.isBehind && !this.isJoining && this.#isNew) this.awaited &&= { ...this.awaited, isBehind: false };
+    if (!gaps.isEmpty || batch.gaps !== undefined)
+      isChanged = gaps.claiming(log.seen, batch.seen, batch.gaps ?? []) || isChanged;
     const fresh = this.claim(batch.seen);
     transfers.finish(peer, log.seen);
     if (this.pages !== null && log.seen.dominates(this.pages.vector)) [this.pages, this.#pagesPeer] = [null, null];
@@ -274,15 +369,17 @@ export class Integration<Op, Value> {
     }
     clock.observe(page.time);
     const isBehind = dropForgotten(log, page) || this.#isNew || this.isBehind;
-    joinPage(log, this.#allowedOf(page), target);
-    if (target.has(from)) log.addMember(from);
-    this.awaited = { from, vector: page.vector.join(this.awaited?.vector), isBehind };
     // The peer may have compacted more since the first page, which does not reflect that.
     const vector = (earlier ?? page).vector.meet(page.vector);
+    const allowed = this.#allowedOf(page);
+    joinPage(log, { ...allowed, entries: this.staging.stage(allowed, from, target, vector) }, target);
+    if (target.has(from)) log.addMember(from);
+    this.awaited = { from, vector: page.vector.join(this.awaited?.vector), isBehind };
     this.pages = page.upTo === null ? null : { time: page.time, after: page.upTo, vector, target };
     this.#pagesPeer = page.upTo === null ? null : peer;
     if (page.upTo === null) {
       this.snapshot = vector.join(this.snapshot);
+      this.staging.install();
       transfers.advance(peer, { received: base.join(vector), target }, false);
     }
     save();

@@ -6,7 +6,8 @@ import type { PullBatch, PullRequest, Resume, SnapshotCursor } from '../messages
  */
 export function pullAhead<Op>(request: PullRequest, batch: PullBatch<Op>): PullRequest | null {
   const { more, store, resumed, writes, seen } = batch;
-  if (!more || request.report) return null;
+  // The starts are sent once.
+  if (!more || request.report || request.wantsStarts === true) return null;
   if (store !== null) {
     const { time, upTo } = store;
     return upTo === null ? null : { ...request, store: { time, after: upTo } };
@@ -26,6 +27,7 @@ export function substitutesFor(ahead: PullRequest, next: PullRequest): boolean {
     isWithin(ahead.resume, next.resume) &&
     isSameCursor(ahead.store, next.store) &&
     ahead.report === next.report &&
+    ahead.wantsStarts === next.wantsStarts &&
     ahead.writesMax === next.writesMax
   );
 }

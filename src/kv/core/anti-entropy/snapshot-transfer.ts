@@ -1,12 +1,15 @@
 import { compareKeys } from '../../../base/ids.js';
 import { iterable } from '../compaction/archive.js';
-import { isIncluded, isRetryOf, join, stampsOf, summaryOf, withShare } from '../compaction/summary.js';
+import { joinBases, withIneffective } from '../compaction/bases.js';
+import { anchored, isRepeat, isRetryOf, latestOf, stampsOf, summaryOf } from '../compaction/summary.js';
+import { mergeWrites, unfold } from '../compaction/trail.js';
 import { dropAllCopies, recordOverruled } from '../log/device-writes.js';
+import { setsValue } from '../log/effects.js';
 import type { WriteLog } from '../log/write-log.js';
 import type { Conflict } from '../messages/conflict.js';
 import type { SnapshotPage } from '../messages/messages.js';
 import type { VersionVector } from '../version-vector.js';
-import { type AcceptStamp, hasSameStamp, type Write, withCausality } from '../write.js';
+import { type AcceptStamp, hasSameStamp, type Write } from '../write.js';
 import type { BatchLimits } from './batch.js';
 
 /** The maximum size of a page, and separately of its conflicts. */
@@ -92,8 +95,18 @@ export function joinPage<Op, Value>(log: WriteLog<Op, Value>, page: SnapshotPage
       !seen.includes(stamp) || log.get({ key: conflict.key, ...stamp }) !== undefined;
     if (writesOf(conflict).some(isOpen)) ledger.add(conflict);
   }
+  return joinEntries(log, page.entries, page.vector, theirs);
+}
+
+/** Merges the bases of a peer that has compacted the writes which `compacted` covers. */
+export function joinEntries<Op, Value>(
+  log: WriteLog<Op, Value>,
+  entries: readonly Write<Op>[],
+  compacted: VersionVector,
+  theirs: VersionVector,
+): number {
   let changed = 0;
-  for (const entry of page.entries) if (joinEntry(log, entry, page.vector, theirs)) changed += 1;
+  for (const entry of entries) if (joinEntry(log, entry, compacted, theirs)) changed += 1;
   return changed;
 }
 
@@ -106,22 +119,46 @@ function joinEntry<Op, Value>(
   const { storage, rules, seen, ledger } = log;
   const { isBlind, isDelete } = rules.machine;
   const { key } = entry;
-  let other = log.withSummary(entry, compacted);
-  for (const write of [...storage.history(key)]) {
-    if (isRetryOf(entry, write, rules)) log.drop(write);
-    if (isBlind(write.operation) || !compacted.includes(write)) continue;
-    if (isIncluded(other, write, rules)) continue;
-    // The peer has compacted this operation, and it had no effect.
-    other = withCausality(other, { summary: withShare(summaryOf(other, rules), write, 0) });
-  }
   const stored = storage.base(key) ?? log.archive.tombstone(key);
   const own = stored && log.withSummary(stored, log.baseVector);
-  const { base, loser = null, isInexact = false } = own === null ? { base: other } : join(own, other, rules);
-  if (loser !== null && isInexact) ledger.lost(loser, loser === own ? other : (own ?? other), 'overwritten');
+  const ours = unfold(own, rules);
+  let other = log.withSummary(entry, compacted);
+  const { floor, writes: trail } = unfold(other, rules);
+  for (const write of [...storage.history(key)]) {
+    if (isRepeat(entry, write) || (floor !== null && isRetryOf(floor, write, rules))) log.drop(write);
+  }
+  if (entry.summary?.trail === undefined) {
+    // The peer has compacted these operations. If its base does not include one, that had no effect there.
+    const isCompacted = (write: Write<Op>): boolean => !isBlind(write.operation) && compacted.includes(write);
+    other = withIneffective(
+      other,
+      mergeWrites(storage.history(key), ours.writes, log.order).filter(isCompacted),
+      rules,
+    );
+  }
+  const { base, loser = null, isInexact = false } = own === null ? { base: other } : joinBases(own, other, rules);
+  const isOurs =
+    loser !== null &&
+    ours.floor !== null &&
+    hasSameStamp(loser, ours.floor) &&
+    loser.operation === ours.floor.operation;
+  if (loser !== null && isInexact) ledger.lost(loser, isOurs ? other : (own ?? other), 'overwritten');
   else if (loser !== null && !isDelete(loser.operation)) {
     // A peer whose own transfer was interrupted holds the winner without claiming what that overwrote.
-    const isNamed = loser.summary === undefined && base.over !== undefined && hasSameStamp(base.over, loser);
-    if (!isNamed && !(loser === own ? theirs : seen).includes(loser)) ledger.overwritten(loser, base);
+    const winner = (isOurs ? floor : ours.floor) ?? base;
+    const isNamed = loser.summary === undefined && winner.over !== undefined && hasSameStamp(winner.over, loser);
+    if (!isNamed && !(isOurs ? theirs : seen).includes(loser)) ledger.overwritten(loser, winner);
+  }
+  if (own !== null && ours.writes.length + trail.length > 0) {
+    // To each side, the operations in the other's trail are late writes.
+    const late = trail.filter((write) => !log.baseVector.includes(write));
+    ledger.joining(own, late, seen);
+    ledger.joining(
+      other,
+      ours.writes.filter((write) => !compacted.includes(write)),
+      theirs,
+    );
+    if (base !== own && base !== other) ledger.joined(base, [own, other]);
   }
   if (base === own) return false;
   // The conflicts that the log shows up to the new base must outlast the removal of their losers from it.
@@ -167,13 +204,17 @@ export function dropForgotten<Op, Value>(log: WriteLog<Op, Value>, page: Snapsho
   return isAny;
 }
 
-/** Drops the writes that `snapshot` covers, because the merged bases include them. */
-export function dropCompacted<Op, Value>(log: WriteLog<Op, Value>, snapshot: VersionVector): void {
+/**
+ * Drops the writes that `snapshot` covers, because the merged bases include them. `isComplete` is false if the log that
+ * follows the snapshot has not arrived.
+ */
+export function dropCompacted<Op, Value>(log: WriteLog<Op, Value>, snapshot: VersionVector, isComplete: boolean): void {
   const keys = new Set<string>();
   for (const [origin, time] of snapshot.entries()) {
     for (const { key } of iterable(log.storage.run(origin, 0, time))) keys.add(key);
   }
   for (const key of keys) {
+    if (!isComplete) keepPruned(log, key, snapshot);
     const stored = log.storage.base(key);
     // The peer sends nothing for a delete whose tombstone it has dropped.
     const isNeeded = (write: Write<Op>, at: number): boolean =>
@@ -195,6 +236,21 @@ export function dropCompacted<Op, Value>(log: WriteLog<Op, Value>, snapshot: Ver
   log.baseVector.merge(snapshot);
   dropAllCopies(log);
   log.truncated();
+}
+
+/**
+ * Makes a put or delete the base of its key if the peer had pruned it. The write that replaced it is in the peer's log,
+ * and may never arrive. Without either, this replica would claim a write and show an older value (invariant 3).
+ */
+function keepPruned<Op, Value>(log: WriteLog<Op, Value>, key: string, snapshot: VersionVector): void {
+  const { storage, archive, histories, rules } = log;
+  const isLast = (write: Write<Op>, at: number): boolean =>
+    snapshot.includes(write) && setsValue(write, rules) && histories.takesEffect(key, at);
+  const last = storage.history(key).findLast(isLast);
+  const base = storage.base(key) ?? archive.tombstone(key);
+  // The peer may instead have deleted it, and dropped the tombstone.
+  if (last === undefined || last.acceptTime <= archive.forgotten.highestTime()) return;
+  if (base === null || log.order(last, latestOf(base, log.order)) > 0) log.setBase(key, anchored(last, rules));
 }
 
 /** Records the writes on a key without a base that leave the log without a tombstone, so that no watch skips them. */
@@ -226,9 +282,9 @@ export class SnapshotPin {
   }
 
   holds(now: number): boolean {
-    if (this.#pinned !== null && now >= Math.min(this.#pinned.until, this.#pinned.since + PIN_MS_MAX)) {
-      this.#pinned = null;
-    }
+    const { until = 0, since = 0 } = this.#pinned ?? {};
+    // A pause that began under a clock which was far ahead would last until that time.
+    if (now >= Math.min(until, since + PIN_MS_MAX) || until - now > PIN_MS_MAX) this.#pinned = null;
     return this.#pinned !== null;
   }
 

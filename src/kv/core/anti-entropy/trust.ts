@@ -57,6 +57,7 @@ export function admitted<Op>(batch: PullBatch<Op>, limits: ReplicaRestrictions):
     seen: partOf(batch.seen, limits),
     report: report === null ? null : reportOf(report, limits),
     horizon: undefined,
+    gaps: batch.gaps?.filter(({ origin }) => limits.isTrustedFor(origin)),
     ...(replaced === undefined ? {} : { replaced: partOf(replaced, limits) }),
   };
   return { batch: part, relayed: writes.slice(0, end).filter((write) => !isTrusted(write)), denied };

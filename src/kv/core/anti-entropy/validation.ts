@@ -3,7 +3,9 @@ import { compareKeys, type Origin, type ReplicaId, replicaIdOf } from '../../../
 import { BATCH_BYTES_MAX, BATCH_PARTS_MAX, ORIGINS_MAX } from '../../../base/limits.js';
 import { type Refused, refused } from '../../../base/outcome.js';
 import { stampsOf } from '../compaction/summary.js';
+import { trailOf } from '../compaction/trail.js';
 import { needsWholeHistory } from '../log/key-history.js';
+import type { KeyRules } from '../log/key-rules.js';
 import type { WriteLog } from '../log/write-log.js';
 import type { Membership } from '../membership/membership.js';
 import { NOBODY } from '../messages/bundle.js';
@@ -137,12 +139,12 @@ export function checkBatch<Op, Value>(
     return broken('has both writes and a snapshot page, or ends with a page');
   }
   if (batch.store !== null) {
-    const page = checkPage(batch.store, broken);
+    const page = checkPage(batch.store, rules, broken);
     if (page !== null) return page;
     if (!batch.seen.dominates(batch.store.vector)) return broken('has a snapshot that its vector does not cover');
   }
   const { page = null, writes: repairs = [] } = batch.comparison ?? {};
-  const repair = page === null ? null : checkPage(page, broken);
+  const repair = page === null ? null : checkPage(page, rules, broken);
   if (repair !== null) return repair;
   const isSound = (write: Write<Op>, i: number): boolean =>
     batch.seen.includes(write) &&
@@ -199,7 +201,35 @@ function checkStamps<Op, Value>(
   return null;
 }
 
-function checkPage<Op>(page: SnapshotPage<Op>, broken: (what: string) => Refused): Refused | null {
+/** True if the trail of a base, if it has one, is a floor and then operations of its key that can be replayed. */
+function hasSoundTrail<Op, Value>(base: Write<Op>, time: number, rules: KeyRules<Op, Value>): boolean {
+  const { isBlind, reads } = rules.machine;
+  try {
+    const { floor = null, writes = [] } = trailOf(base, rules) ?? {};
+    const isSound = (write: Write<Op>, at: number): boolean =>
+      write.key === base.key &&
+      write.acceptTime <= time &&
+      write.summary === undefined &&
+      !isBlind(write.operation) &&
+      reads(write.operation).length === 0 &&
+      (at === 0 || rules.order(writes[at - 1] as Write<Op>, write) < 0);
+    const isFloor =
+      floor === null ||
+      (floor.key === base.key &&
+        floor.summary?.trail === undefined &&
+        stampsOf(floor).every(({ acceptTime }) => acceptTime <= time));
+    return isFloor && writes.every(isSound);
+  } catch (thrown) {
+    if (thrown instanceof RangeError) return false;
+    throw thrown;
+  }
+}
+
+function checkPage<Op, Value>(
+  page: SnapshotPage<Op>,
+  rules: KeyRules<Op, Value>,
+  broken: (what: string) => Refused,
+): Refused | null {
   let previous = page.after;
   for (const entry of page.entries) {
     const { key, origin, acceptTime } = entry;
@@ -210,6 +240,7 @@ function checkPage<Op>(page: SnapshotPage<Op>, broken: (what: string) => Refused
     if (!isCovered || stampsOf(entry).some((stamp) => stamp.acceptTime > page.time)) {
       return broken('has a write that its snapshot does not cover');
     }
+    if (!hasSoundTrail(entry, page.time, rules)) return broken('has an invalid trail');
     previous = key;
   }
   if (page.upTo !== null && page.after !== null && compareKeys(page.upTo, page.after) <= 0) {

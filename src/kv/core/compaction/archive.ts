@@ -1,25 +1,63 @@
-import { compareKeys } from '../../../base/ids.js';
+import { type ClientId, compareKeys } from '../../../base/ids.js';
 import { ARCHIVE_KEYS } from '../../../base/limits.js';
+import type { StateMachine } from '../../../base/state-machine.js';
 import type { ReplicaStorage, Visit } from '../ports.js';
 import type { VersionVector } from '../version-vector.js';
-import type { Write } from '../write.js';
+import type { AcceptStamp, Write } from '../write.js';
+import { NO_WRITES } from './summary.js';
 
 const TOMBSTONES = `${ARCHIVE_KEYS}t`;
 const CONFLICTS = `${ARCHIVE_KEYS}c`;
+const HELD_TRAILS = `${ARCHIVE_KEYS}r`;
 const ARCHIVE_END = `${ARCHIVE_KEYS}z`;
 
-/** Stores compacted tombstones and conflicts as bases under reserved keys, which scans skip. */
+/** The prefixes of the records that are only bytes: the starts of each origin, and staged snapshot pages. */
+const RECORDS = { starts: `${ARCHIVE_KEYS}s`, pages: `${ARCHIVE_KEYS}p` } as const;
+
+type RecordKind = keyof typeof RECORDS;
+
+/** The number of entries in the archive, without conflicts. */
+export interface ArchiveCounts {
+  readonly tombstones: number;
+  /** The tombstones that are those of expired values. */
+  readonly expiries: number;
+  /** The entries that are neither tombstones nor conflicts. */
+  readonly records: number;
+}
+
+/** The progress in dropping the oldest tombstones of one kind. */
+interface Sweep {
+  after: string | null;
+  /** Tombstones up to this accept time are dropped. */
+  readonly upTo: number;
+  /** The oldest tombstone that was kept. */
+  oldest: number;
+}
+
+function sweepUpTo(upTo: number): Sweep {
+  return { after: null, upTo, oldest: Number.POSITIVE_INFINITY };
+}
+
+/** Stores compacted tombstones, conflicts and other records as bases under reserved keys, which scans skip. */
 export class Archive<Op> {
   readonly #storage: ReplicaStorage<Op>;
+  readonly #machine: Pick<StateMachine<Op, unknown>, 'total'>;
   tombstones: number;
+  expiries: number;
+  records: number;
   /** Covers every delete whose tombstone was dropped. */
   readonly forgotten: VersionVector;
-  /** The current sweep: its position, the accept time up to which it drops, and the oldest tombstone it kept. */
-  #sweep = { after: null as string | null, upTo: 0, oldest: Number.POSITIVE_INFINITY };
+  readonly #sweeps = { deletes: sweepUpTo(0), expiries: sweepUpTo(0) };
 
-  constructor(storage: ReplicaStorage<Op>, tombstones: number, forgotten: VersionVector) {
+  constructor(
+    storage: ReplicaStorage<Op>,
+    machine: Pick<StateMachine<Op, unknown>, 'total'>,
+    counts: Partial<ArchiveCounts>,
+    forgotten: VersionVector,
+  ) {
     this.#storage = storage;
-    this.tombstones = tombstones;
+    this.#machine = machine;
+    ({ tombstones: this.tombstones = 0, expiries: this.expiries = 0, records: this.records = 0 } = counts);
     this.forgotten = forgotten.clone();
   }
 
@@ -28,10 +66,13 @@ export class Archive<Op> {
     return kept && { ...kept, key };
   }
 
-  bury(tombstone: Write<Op>): void {
-    const key = TOMBSTONES + tombstone.key;
-    if (this.#storage.base(key) === null) this.tombstones += 1;
-    this.#storage.setBase(key, { ...tombstone, key });
+  /** Replaces the tombstone of a key; null removes it. That of an expired value is marked `replaced`. */
+  bury(key: string, tombstone: Write<Op> | null): void {
+    const before = this.tombstone(key);
+    if (before === null && tombstone === null) return;
+    this.tombstones += Number(tombstone !== null) - Number(before !== null);
+    this.expiries += Number(tombstone?.replaced === true) - Number(before?.replaced === true);
+    this.#storage.setBase(TOMBSTONES + key, tombstone && { ...tombstone, key: TOMBSTONES + key });
   }
 
   /** The deleted keys after `after`, ascending. */
@@ -39,26 +80,94 @@ export class Archive<Op> {
     return this.#under(TOMBSTONES, after);
   }
 
-  /** Above `max` tombstones, examines `count` and drops those in the oldest quarter of time. True if more remain. */
+  isOverfull(max: number): boolean {
+    return Math.max(this.expiries, this.tombstones - this.expiries) > max;
+  }
+
+  /**
+   * Examines `count` tombstones if there are more than `max` of one kind. True if more remain. Deletes and expiries have
+   * separate limits, or a cache of short-lived keys would make the replica forget that a customer was erased.
+   */
   sweep(max: number, count: number, latest: number): boolean {
-    const sweep = this.#sweep;
-    if (this.tombstones <= max && sweep.after === null) return false;
+    return this.#sweep('expiries', max, count, latest) || this.#sweep('deletes', max, count, latest);
+  }
+
+  /** Drops the tombstones of one kind that are in the oldest quarter of time. */
+  #sweep(kind: 'deletes' | 'expiries', max: number, count: number, latest: number): boolean {
+    const sweep = this.#sweeps[kind];
+    const size = (): number => (kind === 'expiries' ? this.expiries : this.tombstones - this.expiries);
+    if (size() <= max && sweep.after === null) return false;
     const keys: string[] = [];
     for (const key of this.deleted(sweep.after)) if (keys.push(key) === count) break;
     for (const key of keys) {
-      const { origin, acceptTime } = this.tombstone(key) as Write<Op>;
-      if (acceptTime > sweep.upTo || this.tombstones <= max / 2) sweep.oldest = Math.min(sweep.oldest, acceptTime);
+      const { origin, acceptTime, replaced } = this.tombstone(key) as Write<Op>;
+      if ((replaced === true) !== (kind === 'expiries')) continue;
+      if (acceptTime > sweep.upTo || size() <= max / 2) sweep.oldest = Math.min(sweep.oldest, acceptTime);
       else {
-        this.#storage.setBase(TOMBSTONES + key, null);
+        this.bury(key, null);
         this.forgotten.raise(origin, acceptTime);
-        this.tombstones -= 1;
       }
     }
     sweep.after = keys.at(-1) ?? null;
     if (keys.length === count) return true;
     const oldest = Math.min(sweep.oldest, latest);
-    this.#sweep = { after: null, upTo: oldest + (latest - oldest) / 4, oldest: Number.POSITIVE_INFINITY };
-    return this.tombstones > max && sweep.oldest <= latest;
+    this.#sweeps[kind] = sweepUpTo(oldest + (latest - oldest) / 4);
+    return size() > max && sweep.oldest <= latest;
+  }
+
+  /** The keys after `after` whose trails are kept for absent members, ascending. */
+  heldTrails(after: string | null): Generator<string, undefined> {
+    return this.#under(HELD_TRAILS, after);
+  }
+
+  /** The size of such a trail, and the accept time of the last operation that it is kept for. */
+  heldTrail(key: string): { readonly acceptTime: number; readonly bytes: number } | null {
+    const kept = this.#storage.base(HELD_TRAILS + key);
+    return kept && { acceptTime: kept.acceptTime, bytes: kept.clientTime };
+  }
+
+  holdTrail(key: string, held: { readonly last: AcceptStamp; readonly bytes: number } | null): void {
+    this.#set(HELD_TRAILS + key, held && { ...this.#entryOf(HELD_TRAILS + key, held.last), clientTime: held.bytes });
+  }
+
+  /** The names of the records of one kind, ascending. */
+  recordNames(kind: RecordKind): readonly string[] {
+    return this.records === 0 ? [] : [...this.#under(RECORDS[kind], null)];
+  }
+
+  record(kind: RecordKind, name: string): Uint8Array | null {
+    return this.#storage.base(RECORDS[kind] + name)?.summary?.trail?.bytes ?? null;
+  }
+
+  /** Replaces a record; null removes it. The storage needs a stamp for it, which has no meaning. */
+  setRecord(
+    kind: RecordKind,
+    name: string,
+    record: { readonly stamp: AcceptStamp; readonly bytes: Uint8Array } | null,
+  ): void {
+    const key = RECORDS[kind] + name;
+    if (record === null) return this.#set(key, null);
+    this.#set(key, {
+      ...this.#entryOf(key, record.stamp),
+      summary: { ...NO_WRITES, trail: { upTo: 1, bytes: record.bytes } },
+    });
+  }
+
+  #entryOf(key: string, { origin, acceptTime }: AcceptStamp): Write<Op> {
+    return {
+      origin,
+      acceptTime,
+      client: '' as ClientId,
+      clientTime: 0,
+      key,
+      operation: this.#machine.total(undefined, null),
+    };
+  }
+
+  #set(key: string, entry: Write<Op> | null): void {
+    const isThere = this.#storage.base(key) !== null;
+    this.records += Number(entry !== null) - Number(isThere);
+    if (isThere || entry !== null) this.#storage.setBase(key, entry);
   }
 
   /** The losing writes, each with its label. */

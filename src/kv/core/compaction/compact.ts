@@ -1,27 +1,30 @@
 import { isDeviceClient, MARK_KEYS } from '../../../base/device-id.js';
-import { assert } from '../../../base/outcome.js';
-import type { Summary } from '../../../base/summary-codec.js';
 import { RunMerge } from '../anti-entropy/batch.js';
 import { dropCopies, Forks } from '../log/device-writes.js';
-import { Effects } from '../log/effects.js';
-import { KeyFold, startAt, startOf } from '../log/key-history.js';
+import { Effects, setsValue } from '../log/effects.js';
+import { startAt, startOf } from '../log/key-history.js';
 import type { KeyRules } from '../log/key-rules.js';
 import { isOverruled, overruled } from '../log/overruling.js';
 import type { WriteLog } from '../log/write-log.js';
 import type { VersionVector } from '../version-vector.js';
-import { marked, stampOf, type Write, withCausality } from '../write.js';
-import { commutes, isIncluded, NO_WRITES, REPEATS_MAX, summaryOf, totalOf, withWrite } from './summary.js';
+import { stampOf, type Write } from '../write.js';
+import { buildBase, expiredBase } from './bases.js';
+import { isIncluded } from './summary.js';
+import { needsReplay, replayOf } from './trail.js';
 
-/**
- * Compacts about `writesMax` claimed writes up to the accept time `upTo`. It stops before a write that `waits` or needs
- * a missing merge procedure. True if more remain.
- */
-export function compactLog<Op, Value>(
-  log: WriteLog<Op, Value>,
-  upTo: number,
-  writesMax: number,
-  waits: (write: Write<Op>) => boolean,
-): boolean {
+/** How far a step may compact. */
+export interface Extent<Op> {
+  readonly upTo: number;
+  /** Operations up to this accept time need no trail, unless they are idempotent. */
+  readonly settled: number;
+  /** True if the write must stay in the log, and with it all later ones. */
+  readonly waits: (write: Write<Op>) => boolean;
+}
+
+/** Compacts the next claimed writes. It stops before one that needs a missing merge procedure. True if more remain. */
+export function compactLog<Op, Value>(log: WriteLog<Op, Value>, { upTo, settled, waits }: Extent<Op>): boolean {
+  const { compactionWrites: writesMax, compactionBytes } = log.limits;
+  const { machine } = log.rules;
   const merge = new RunMerge<Op>(log.order);
   for (const origin of log.storage.origins()) {
     merge.add(log.storage.run(origin, log.emptyUpTo, Math.min(upTo, log.seen.get(origin))));
@@ -29,11 +32,13 @@ export function compactLog<Op, Value>(
   const due: Write<Op>[] = [];
   const forks = new Forks(log);
   let more = false;
+  const rewritten = new Set<string>();
+  let bytes = 0;
   // The accept times that must be compacted together: those of one write, or of a device's mark up to its last fork.
   let [from, to] = [0, 0];
   for (let write = merge.peek(); write !== undefined; merge.advance(), write = merge.peek()) {
     if (write.acceptTime > to) from = write.acceptTime;
-    more = due.length >= writesMax && write.acceptTime > to;
+    more = (due.length >= writesMax || bytes >= compactionBytes) && write.acceptTime > to;
     to = Math.max(to, write.acceptTime, forks.lastOf(write));
     if (more || to > upTo || log.lacking.note(write.operation) || waits(write)) {
       upTo = from - 1;
@@ -41,12 +46,17 @@ export function compactLog<Op, Value>(
       break;
     }
     due.push(write);
+    if (machine.isBlind(write.operation) || rewritten.has(write.key)) continue;
+    // An operation of a few bytes rewrites the whole base, and one flush must hold all that a step changes.
+    rewritten.add(write.key);
+    const base = log.storage.base(write.key);
+    bytes += base === null ? 0 : log.bytesOf(base);
   }
   const compacted = log.baseVector.clone();
   const isClaimed = (write: Write<Op>): boolean => log.seen.includes(write);
   const keys = new Set(due.map((write) => write.key));
   const fold = (rules: KeyRules<Op, Value>): void => {
-    for (const key of keys) compactKey(log, key, upTo, rules, compacted);
+    for (const key of keys) compactKey(log, key, upTo, rules, compacted, settled);
   };
   if (log.dependencies === null) fold(log.rules);
   else log.dependencies.fold(due, log.hasBeyond(log.seen) ? isClaimed : null, fold);
@@ -54,8 +64,13 @@ export function compactLog<Op, Value>(
   if (due.length > 0) log.truncated();
   const expired: Write<Op>[] = [];
   for (const base of log.archive.expiring(upTo)) if (expired.push(base) >= writesMax) break;
-  const operation = log.rules.machine.total(undefined, null);
-  for (const base of expired) log.setBase(base.key, marked({ ...base, operation }, false, false));
+  for (const base of expired) {
+    const isAwaited = needsReplay(base, log.storage.history(base.key)[0], log.rules);
+    log.setBase(
+      base.key,
+      expiredBase(base, startOf(base, log.rules).expires ?? upTo, isAwaited ? 0 : settled, log.rules),
+    );
+  }
   if (due.length + expired.length > 0) log.baseTime = Math.max(log.baseTime, upTo);
   return more || expired.length >= writesMax;
 }
@@ -76,6 +91,7 @@ function compactKey<Op, Value>(
   upTo: number,
   rules: KeyRules<Op, Value>,
   compacted: VersionVector,
+  settled: number,
 ): void {
   const { machine } = rules;
   const history = log.storage.history(key);
@@ -87,6 +103,7 @@ function compactKey<Op, Value>(
   log.ledger.compacting(stored, claimed, due.length);
   const effects = new Effects(claimed, log.rules);
   const effective = due.filter((write) => effects.take(write));
+  const taken = new Set(effective);
   for (const { origin, acceptTime } of due) log.baseVector.raise(origin, acceptTime);
   // A retry of a compacted write would take effect without it.
   const repeats = history.filter(
@@ -95,17 +112,16 @@ function compactKey<Op, Value>(
   // So would a write that a compacted one overrules.
   const losers = history.filter((it) => it.acceptTime > upTo && effects.overrules(it) && !isOverruled(it, machine));
 
-  const valued = effective.filter(({ replaced }) => replaced !== true);
-  const blind = valued.findLastIndex(({ operation }) => machine.isBlind(operation));
-  const before = stored ?? (blind < 0 ? log.archive.tombstone(key) : null);
+  const blind = effective.findLast((write) => setsValue(write, rules));
+  const before = stored ?? (blind === undefined ? log.archive.tombstone(key) : null);
   const explicit = before && log.withSummary(before, compacted);
-  let base = applyAll(startAt(explicit, valued[blind], rules), valued.slice(blind + 1), rules);
+  const retries = [...repeats, ...due.filter((write) => !taken.has(write) && !machine.isBlind(write.operation))];
+  const operations = effective.filter(({ operation }) => !machine.isBlind(operation));
+  // A late write that stays in the log still needs the trail.
+  const staying = history.find((write) => write.acceptTime > upTo || !log.seen.includes(write));
+  const isAwaited = needsReplay(before, staying, rules) || (staying !== undefined && staying.acceptTime <= upTo);
+  let base = nextBase(explicit, { blind, operations, retries, settled: isAwaited ? 0 : settled }, rules);
   if (base === explicit) base = before;
-  if (base !== null && repeats.length > 0) {
-    const summary = summaryOf(base, rules, compacted);
-    const kept = [...summary.repeats.filter(({ acceptTime }) => acceptTime > upTo), ...repeats.map(stampOf)];
-    base = withCausality(base, { summary: { ...summary, repeats: kept.slice(-REPEATS_MAX) } });
-  }
 
   const isPrefix = history[due.length - 1] === due.at(-1);
   for (const write of repeats) log.drop(write);
@@ -117,37 +133,34 @@ function compactKey<Op, Value>(
   }
   if (isPrefix) log.remove(key, 0, due.length);
   else for (const write of due) log.drop(write);
-  if (base !== null && (base !== before || (base === stored && machine.isDelete(base.operation))))
-    log.setBase(key, base);
+  if (base !== before || (base !== null && base === stored && machine.isDelete(base.operation))) log.setBase(key, base);
 }
 
-/** Applies operations that read their key to `start`, and returns the resulting base. */
-function applyAll<Op, Value>(
-  start: Write<Op> | null,
-  writes: readonly Write<Op>[],
+/** The writes on one key that one step compacts. */
+interface Due<Op> {
+  /** The last put or delete that takes effect. */
+  readonly blind: Write<Op> | undefined;
+  /** The operations that read the key and take effect, also those before `blind`. */
+  readonly operations: readonly Write<Op>[];
+  readonly retries: readonly Write<Op>[];
+  readonly settled: number;
+}
+
+function nextBase<Op, Value>(
+  base: Write<Op> | null,
+  { blind, operations, retries, settled }: Due<Op>,
   rules: KeyRules<Op, Value>,
 ): Write<Op> | null {
-  if (writes.length === 0) return start;
-  const { machine, order } = rules;
-  const fold = new KeyFold(start && startOf(start, rules), rules);
-  const initial = start === null ? NO_WRITES : summaryOf(start, rules);
-  let summary: Summary = initial;
-  let part = start?.part;
-  for (const write of writes) {
-    if (isIncluded(start, write, rules)) continue;
-    const { expires } = fold;
-    // An expiry acts as a delete.
-    if (expires !== null && expires <= write.acceptTime) {
-      const { origin, acceptTime: written } = fold.last ?? write;
-      summary = { ...NO_WRITES, anchor: { origin, acceptTime: expires - 1, written } };
-    }
-    if (!fold.take(write)) continue;
-    const isMisplaced = start !== null && order(write, start) < 0 && !commutes(initial, write.operation, machine);
-    summary = withWrite(isMisplaced ? { ...summary, isInexact: true } : summary, write, machine);
-    part ??= write.part;
-  }
-  const folded = fold.folded();
-  assert(folded?.kind !== 'unknown', 'only computable values are compacted');
-  if (folded === null || summary === initial) return start;
-  return totalOf(folded.last, machine.total(folded.value, folded.expires), summary, part);
+  const { order } = rules;
+  const isLate = needsReplay(base, operations[0], rules) || needsReplay(base, blind, rules);
+  if (operations.length + retries.length === 0 && !isLate) return startAt(base, blind, rules);
+  const replay = blind === undefined || isLate ? replayOf(base, operations, rules) : { base, history: operations };
+  const floor = startAt(replay.base, blind, rules);
+  const repeats = [...(base?.summary?.repeats ?? []), ...retries.map(stampOf)];
+  // If the put lost to the floor, the floor does not cover the operations that the put overwrote.
+  const isKept = (write: Write<Op>): boolean =>
+    blind === undefined || order(write, blind) > 0 || isIncluded(floor, write, rules);
+  const contents = { floor, writes: replay.history.filter(isKept), repeats, settled };
+  const isAppended = blind === undefined && !isLate && base?.replaced !== true;
+  return buildBase(contents, rules, isAppended ? { base, added: operations } : undefined);
 }

@@ -1,6 +1,7 @@
-import { isDeviceClient } from '../../../base/device-id.js';
 import { isSameReplica } from '../../../base/ids.js';
+import { TIME_MAX } from '../../../base/limits.js';
 import type { Integration } from '../anti-entropy/integration.js';
+import { acceptTimeSpan } from '../clock.js';
 import type { CoreParts } from '../parts.js';
 import { VersionVector } from '../version-vector.js';
 import type { AcceptStamp, Write } from '../write.js';
@@ -21,7 +22,7 @@ export function compactDue<Op, Value>(
   { plausible, undeliverable }: Holds,
   now: number,
 ): boolean {
-  const { self, log, clock, members, stamps, retention, trust, save } = parts;
+  const { self, log, clock, wall, members, retention, trust, save } = parts;
   const isShort = log.storage.size <= log.limits.aloneWritesMax;
   if (members.alone) clock.advance(now);
   // No peer accepts a snapshot from a restricted replica, so it keeps its writes until they are replicated.
@@ -31,26 +32,35 @@ export function compactDue<Op, Value>(
   claimOrphans(parts, integration, stable, overdue, now);
   // Every retry that could yield to a write must have arrived before that write is compacted.
   const sure = stable - 2 * log.rules.retryWindow;
+  const believed = Math.min(
+    acceptTimeSpan(clock.kind, wall.believed(now)),
+    clock.isWrong(clock.latest, now) ? clock.wallLimit(now) : TIME_MAX,
+  );
   const upTo = Math.min(
     Math.max(sure, Math.min(overdue, clock.reading(now) - 2 * log.rules.retryWindow)),
     retention.retained(now),
+    // Compaction drops expired values and makes stamps final, so it waits while the clock that says so is in doubt.
+    log.storage.size > log.limits.doubtedWritesMax ? TIME_MAX : believed,
     ...undeliverable().map(({ acceptTime }) => acceptTime - 1),
   );
-  if (upTo <= log.emptyUpTo && !hasExpired(log, upTo)) return false;
-  // An unreachable majority may compact too, and then only increments, puts and deletes can be merged. It may also
-  // have its own copy of a device's increment.
-  const { isBlind, effectOf } = log.rules.machine;
-  const isCautious = isShort && upTo > sure && (members.alone || !members.haveMostPassed(upTo));
-  // After an undetected disk rollback, this origin's share would replace the one that a peer has.
-  const unchecked = members.alone ? Number.POSITIVE_INFINITY : stamps.uncheckedAfter;
-  const waits = ({ origin, acceptTime, client, operation }: Write<Op>): boolean =>
-    isCautious &&
+  const heldBytes = log.trails.bytes;
+  const isFolding = log.trails.fold(Math.min(sure, upTo));
+  if (upTo <= log.emptyUpTo && !hasExpired(log, upTo)) {
+    if (heldBytes !== log.trails.bytes) save();
+    return isFolding;
+  }
+  const { isBlind, reads, effectOf } = log.rules.machine;
+  // An unreachable majority of an earlier edition may compact too, and its bases have no trails to merge.
+  const isOutvoted = members.isMixed && !members.haveMostPassed(upTo);
+  // What a trail cannot hold is compacted last: it stays in the log for an absent member until the log is full.
+  const waits = ({ key, acceptTime, operation }: Write<Op>): boolean =>
+    isShort &&
     acceptTime > sure &&
     !isBlind(operation) &&
-    (effectOf(operation) === 'other' || isDeviceClient(client) || (origin === self && acceptTime > unchecked));
-  const more = compactLog(log, upTo, log.limits.compactionWrites, waits);
+    (reads(operation).length > 0 || log.trails.isFull(key) || (isOutvoted && effectOf(operation) === 'other'));
+  const more = compactLog(log, { upTo, settled: log.trails.isSpent ? upTo : sure, waits });
   save();
-  return more || log.archive.tombstones > log.limits.tombstonesMax;
+  return more || isFolding || log.archive.isOverfull(log.limits.tombstonesMax);
 }
 
 /**
@@ -58,22 +68,34 @@ export function compactDue<Op, Value>(
  * has reported since, or it attests a later time without them, or none has arrived within the horizon.
  */
 function claimOrphans<Op, Value>(
-  { self, log, members, transfers, retention, save }: CoreParts<Op, Value>,
+  { self, log, members, transfers, retention, gaps, save }: CoreParts<Op, Value>,
   integration: Integration<Op, Value>,
   stable: number,
   overdue: number,
   now: number,
 ): void {
-  for (const origin of [...log.storage.origins()]) {
-    const first = log.first(origin, log.seen.get(origin));
-    if (first === undefined || origin === self) continue;
-    const isAbandoned = first.acceptTime <= stable || (stable > 0 && members.hasEnded(origin));
-    if (!isAbandoned && (first.acceptTime > overdue || log.first(origin, overdue) !== undefined)) continue;
-    // The snapshot of that transfer may still lack earlier writes.
-    if (integration.awaited !== null || transfers.isDelivering(origin, log.seen)) continue;
-    const orphans = [...iterable(log.storage.run(origin, log.seen.get(origin), Number.POSITIVE_INFINITY))];
-    integration.claim(new VersionVector([[origin, (orphans.at(-1) ?? first).acceptTime]]));
-    retention.arrived(first.acceptTime, now);
-    save();
+  // The snapshot of that transfer may still lack earlier writes.
+  if (integration.awaited !== null) return;
+  const orphans = new VersionVector();
+  const paged = [...(integration.snapshot?.entries() ?? [])].map(([origin]) => origin);
+  for (const origin of new Set([...log.storage.origins(), ...paged])) {
+    const [claimed, inSnapshot] = [log.seen.get(origin), integration.snapshot?.get(origin) ?? 0];
+    const first = log.first(origin, claimed)?.acceptTime ?? inSnapshot;
+    if (first <= claimed || origin === self) continue;
+    const isAbandoned = first <= stable || (stable > 0 && members.hasEnded(origin));
+    if (!isAbandoned && (first > overdue || log.first(origin, overdue) !== undefined)) continue;
+    if (transfers.isDelivering(origin, log.seen)) continue;
+    const writes = [...iterable(log.storage.run(origin, claimed, Number.POSITIVE_INFINITY))];
+    orphans.raise(origin, Math.max(writes.at(-1)?.acceptTime ?? 0, inSnapshot));
+    retention.arrived(first, now);
   }
+  if (orphans.size === 0) return;
+  const before = log.seen.clone();
+  integration.claim(orphans);
+  // The sender may have omitted writes in favour of those that never arrived. The whole history omits none.
+  const { awaited } = log.lineage;
+  if (awaited !== null && !log.options.isWhole) {
+    for (const [origin, upTo] of orphans.entries()) gaps.add({ origin, after: before.get(origin), upTo, awaited });
+  }
+  save();
 }

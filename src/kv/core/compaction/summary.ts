@@ -1,7 +1,8 @@
 import { isDeviceClient } from '../../../base/device-id.js';
 import { compareOrigins } from '../../../base/ids.js';
 import type { StateMachine } from '../../../base/state-machine.js';
-import type { Share, Summary } from '../../../base/summary-codec.js';
+import { RESTARTS_MAX, type Share, type Summary } from '../../../base/summary-codec.js';
+import type { KeyRules } from '../log/key-rules.js';
 import type { VersionVector } from '../version-vector.js';
 import { type AcceptStamp, hasSameStamp, type StampOrder, stampOf, type Write, withCausality } from '../write.js';
 
@@ -10,10 +11,7 @@ import { type AcceptStamp, hasSameStamp, type StampOrder, stampOf, type Write, w
  * were compacted. The merge is deterministic and includes both sides, so replicas converge.
  */
 
-interface Rules<Op, Value> {
-  readonly machine: StateMachine<Op, Value>;
-  readonly order: StampOrder;
-}
+type Rules<Op, Value> = Pick<KeyRules<Op, Value>, 'machine' | 'order' | 'hasRestarted'>;
 
 export const NO_WRITES: Summary = {
   anchor: null,
@@ -26,14 +24,11 @@ export const NO_WRITES: Summary = {
 };
 
 /** A put or delete is its own anchor. A total of an earlier edition includes the writes that `compacted` covers. */
-export function summaryOf<Op, Value>(
-  base: Write<Op>,
-  { machine }: Rules<Op, Value>,
-  compacted?: VersionVector,
-): Summary {
+export function summaryOf<Op, Value>(base: Write<Op>, rules: Rules<Op, Value>, compacted?: VersionVector): Summary {
+  const { machine } = rules;
   const { summary, operation, origin, acceptTime } = base;
   if (summary !== undefined) return summary;
-  if (!machine.isBlind(operation)) return withWrite(NO_WRITES, base, machine);
+  if (!machine.isBlind(operation)) return withWrite(NO_WRITES, base, rules);
   if (!machine.isTotal(operation)) return { ...NO_WRITES, anchor: stampOf(base) };
   const shares = [...new Map([...(compacted?.entries() ?? []), [origin, acceptTime]])].map(([of, time]) => {
     return { origin: of, first: 0, acceptTime: Math.min(time, acceptTime), sum: 0 };
@@ -47,24 +42,58 @@ export function anchored<Op, Value>(write: Write<Op>, { machine }: Rules<Op, Val
   return withCausality(write, { summary: { ...NO_WRITES, anchor: stampOf(write) } });
 }
 
-/** Adds an operation that reads its key, and changed the value. */
-export function withWrite<Op, Value>(summary: Summary, write: Write<Op>, machine: StateMachine<Op, Value>): Summary {
-  const effect = machine.effectOf(write.operation);
-  if (effect === 'seed') return { ...withShare(summary, write, 0), isSeeded: true };
-  const next = withShare(summary, write, typeof effect === 'number' ? effect : 0);
-  const kind = typeof effect === 'number' ? 'sum' : effect;
+/** Adds an operation that reads its key. One without effect still depends on its position, unless it is a seed. */
+export function withWrite<Op, Value>(
+  summary: Summary,
+  write: Write<Op>,
+  rules: Rules<Op, Value>,
+  isEffective = true,
+): Summary {
+  const effect = rules.machine.effectOf(write.operation);
+  const amount = typeof effect === 'number' && isEffective ? effect : 0;
+  const next = withShare(summary, write, amount, rules.hasRestarted);
+  if (effect === 'seed') return isEffective ? { ...next, isSeeded: true } : next;
+  const kind = typeof effect !== 'number' ? effect : isEffective ? 'sum' : 'other';
   const isSame = (summary.kind === 'none' || summary.kind === kind) && next.shares.every(isSafe);
-  return isSame ? { ...next, kind } : { ...next, kind: 'other', shares: next.shares.map((it) => ({ ...it, sum: 0 })) };
+  return isSame ? { ...next, kind } : withoutSums(next);
+}
+
+/** Returns the summary of operations whose effects cannot be separated. */
+export function withoutSums(summary: Summary): Summary {
+  const shares = summary.shares.map(({ origin, first, acceptTime }) => ({ origin, first, acceptTime, sum: 0 }));
+  return { ...summary, kind: 'other', shares };
 }
 
 function isSafe({ sum }: Share): boolean {
   return Number.isSafeInteger(sum);
 }
 
-export function withShare(summary: Summary, { origin, acceptTime }: AcceptStamp, amount: number): Summary {
-  const { first = acceptTime, sum = 0 } = shareOf(summary, origin) ?? {};
+export function withShare(
+  summary: Summary,
+  { origin, acceptTime }: AcceptStamp,
+  amount: number,
+  hasRestarted?: KeyRules<never, never>['hasRestarted'],
+): Summary {
+  const { first = acceptTime, acceptTime: last = 0, sum = 0, restarts = [] } = shareOf(summary, origin) ?? {};
   const others = summary.shares.filter((share) => share.origin !== origin);
-  return { ...summary, shares: [...others, { origin, first, acceptTime, sum: sum + amount }] };
+  // The disk may have gone back before this run, and the sum must then be divided between the branches.
+  const isRestart =
+    last > 0 && last < acceptTime && (sum !== 0 || amount !== 0) && hasRestarted?.(origin, last, acceptTime) === true;
+  const kept = isRestart ? [...restarts, { last, next: acceptTime, sum }].slice(-RESTARTS_MAX) : restarts;
+  const share = { origin, first, acceptTime: Math.max(last, acceptTime), sum: sum + amount };
+  return { ...summary, shares: [...others, kept.length === 0 ? share : { ...share, restarts: kept }] };
+}
+
+/** The stamp of the last write in a base. It follows the base's own if that write had no effect. */
+export function latestOf<Op>(base: Write<Op>, order: StampOrder): AcceptStamp {
+  let latest: AcceptStamp = base;
+  for (const share of base.summary?.shares ?? []) if (share.first > 0 && order(share, latest) > 0) latest = share;
+  return latest;
+}
+
+/** The stamp of the first operation after the anchor; undefined if there is none. */
+export function firstOf({ shares }: Summary, order: StampOrder): AcceptStamp | undefined {
+  return shares.map(({ origin, first }) => ({ origin, acceptTime: first })).sort(order)[0];
 }
 
 function shareOf({ shares }: Pick<Summary, 'shares'>, origin: string): Share | undefined {
@@ -96,9 +125,14 @@ export function isIncluded<Op, Value>(base: Write<Op> | null, write: AcceptStamp
 export function isRetryOf<Op>(base: Write<Op>, write: Write<Op>, rules: { readonly retryWindow: number }): boolean {
   // The copies of a device's batch are dropped whole, by its mark.
   if (isDeviceClient(write.client)) return false;
-  if (base.summary?.repeats.some((stamp) => hasSameStamp(stamp, write)) === true) return true;
+  if (isRepeat(base, write)) return true;
   if (base.client !== write.client || base.clientTime !== write.clientTime || write.resubmitted === true) return false;
   return !hasSameStamp(base, write) && Math.abs(base.acceptTime - write.acceptTime) < rules.retryWindow;
+}
+
+/** True if the base names the write as a retry. */
+export function isRepeat<Op>(base: Write<Op>, write: Write<Op>): boolean {
+  return !isDeviceClient(write.client) && base.summary?.repeats.some((stamp) => hasSameStamp(stamp, write)) === true;
 }
 
 /** The stamps of the last writes in a base, one for each origin. */
@@ -123,7 +157,7 @@ export function join<Op, Value>(a: Write<Op>, b: Write<Op>, rules: Rules<Op, Val
   const [later, earlier] = rank(x, y, rules) >= 0 ? [x, y] : [y, x];
   for (const [one, other] of [[later, earlier] as const, [earlier, later] as const]) {
     const { anchor, shares } = other.summary;
-    const isOver = one.summary.anchor !== null && order(other.base, one.summary.anchor) < 0;
+    const isOver = one.summary.anchor !== null && order(latestOf(other.base, order), one.summary.anchor) < 0;
     const stamps = anchor === null ? shares : [anchor, ...shares];
     if (isOver || stamps.every((stamp) => covers(one.summary, stamp, order))) {
       return { base: one.base, loser: isOver ? other.base : null, isInexact: false };
@@ -192,14 +226,12 @@ function sideOf<Op, Value>(base: Write<Op>, rules: Rules<Op, Value>): Side<Op, V
 /** A deterministic order: by anchor, then exact before inexact, then by the earlier first operation. */
 function rank<Op, Value>(x: Side<Op, Value>, y: Side<Op, Value>, { order }: Rules<Op, Value>): number {
   const [a, b] = [x.summary, y.summary];
-  const firstOf = ({ shares }: Summary): AcceptStamp | undefined =>
-    shares.map(({ origin, first }) => ({ origin, acceptTime: first })).sort(order)[0];
   const compare = (one: AcceptStamp | null = null, other: AcceptStamp | null = null): number =>
     one === null || other === null ? Number(one !== null) - Number(other !== null) : order(one, other);
   return (
     compare(a.anchor, b.anchor) ||
     Number(b.isInexact) - Number(a.isInexact) ||
-    compare(firstOf(b), firstOf(a)) ||
+    compare(firstOf(b, order), firstOf(a, order)) ||
     order(x.base, y.base) ||
     x.digest - y.digest ||
     (x.expires ?? 0) - (y.expires ?? 0)
@@ -238,7 +270,9 @@ function add<Op, Value>(
   let amount = 0;
   for (const { origin, first, sum } of further) {
     const own = shareOf(ours, origin);
-    // Both sums must start at the same write, or the other must include every relevant one.
+    // A share keeps only a sum, so the part of it that `start` lacks is known in three cases. Both shares begin with
+    // the same operation, and the difference is missing. Or this one begins after all that `start` has of the origin.
+    // Or it begins after the anchor, so that no part of it was overwritten. Otherwise an increment would count twice.
     const isAligned = first === 0 ? ours.legacy === theirs.legacy && (own?.first ?? 0) === 0 : first === own?.first;
     const isApart = first > (own?.acceptTime ?? ours.anchor?.acceptTime ?? 0) && first > ours.legacy;
     if (!isAligned && !isApart && !(first > 0 && own?.first !== 0 && isLive({ origin, acceptTime: first })))

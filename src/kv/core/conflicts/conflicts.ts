@@ -68,7 +68,7 @@ export class Conflicts<Op, Value> {
     if (isBehind()) return refused('ERR_BEHIND', 'the replica is catching up');
     if (from.kind === 'cursor') {
       const { cursor } = from;
-      return walk.refusal(cursor.target) ?? this.#nextFrom(prefix, cursor, conflictsMax);
+      return walk.refusal(cursor.target) ?? this.#nextFrom(prefix, walk.rebased(cursor), conflictsMax);
     }
     if (from.kind === 'now') return replyOf([], cursorAt(log.seen), false);
     if (from.kind === 'start') return replyOf([], cursorAt(new VersionVector()), true);
@@ -86,9 +86,9 @@ export class Conflicts<Op, Value> {
     const { keys, end } = begun ?? this.#part(prefix, told, log.seen);
     const known = log.rulesUnder((write) => told.includes(write));
     const claimed = log.rulesUnder((write) => log.seen.includes(write));
-    // A winner from a snapshot page is never claimed if its transfer was interrupted and its replica lost.
+    // A write from a snapshot page is never claimed if its transfer was interrupted and its replica lost.
     const isReported = (vector: VersionVector, { lost, winner }: Conflict<Op>): boolean =>
-      vector.includes(lost.stamp) &&
+      (vector.includes(lost.stamp) || (winner === null && vector.size > 0 && !log.seen.includes(lost.stamp))) &&
       (winner === null || vector.includes(winner.stamp) || !log.seen.includes(winner.stamp));
     const losses = [...keys]
       .flatMap(([key, range]) => this.#lossesOn(key, range, from, end, { known, claimed }))

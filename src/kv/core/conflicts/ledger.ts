@@ -1,6 +1,8 @@
+import { MARK_KEYS } from '../../../base/device-id.js';
 import type { ClientId } from '../../../base/ids.js';
 import type { Archive } from '../compaction/archive.js';
-import { anchored, commutes, isIncluded, join, summaryOf } from '../compaction/summary.js';
+import { anchored, commutes, isIncluded, join, latestOf, summaryOf } from '../compaction/summary.js';
+import { floorUnder, needsReplay, unfold } from '../compaction/trail.js';
 import type { CoreLimits } from '../limits.js';
 import { knows } from '../log/causality.js';
 import { isExpired, startOf } from '../log/key-history.js';
@@ -51,6 +53,8 @@ export class Ledger<Op, Value> {
   #bytes = 0;
   /** By client, the conflicts that it lost. Built on first use after a change. */
   #byLoser: Map<ClientId, Conflict<Op>[]> | null = null;
+  /** The batch parts that arrived too late for their position, since the last call of `completeBatches`. */
+  readonly #misplaced = new Set<string>();
   /** The number of conflicts that were dropped for lack of room since the start. */
   evicted = 0;
 
@@ -106,6 +110,21 @@ export class Ledger<Op, Value> {
     this.evicted += this.#dropWhile(() => this.size > conflictsMax || this.#bytes > conflictBytesMax);
   }
 
+  /** Gives the writes of the conflicts the stamps of their renamed branch. */
+  rename(renamed: (stamp: AcceptStamp) => AcceptStamp): void {
+    for (const conflict of this.all) {
+      const { key, lost, winner } = conflict;
+      const [loser, other] = [renamed(lost.stamp), winner && renamed(winner.stamp)];
+      if (loser === lost.stamp && other === (winner?.stamp ?? null)) continue;
+      this.#remove(nameWrite({ key, ...lost.stamp }));
+      this.add({
+        ...conflict,
+        lost: { ...lost, stamp: loser },
+        winner: winner && other && { ...winner, stamp: other },
+      });
+    }
+  }
+
   /** Drops the conflicts that are too old. True if there were any. */
   expire(): boolean {
     return this.#dropWhile(({ at }) => at + this.#log.limits.conflictMsMax <= this.#uptime()) > 0;
@@ -117,13 +136,15 @@ export class Ledger<Op, Value> {
     const { order } = rules;
     const { isBlind, isPatch, dismissed } = rules.machine;
     const last = history[count - 1] as Write<Op>;
-    if (history.length === 1 && isBlind(last.operation) && !isOverruled(last, rules.machine)) return;
+    const isAlone = history.length === 1 && !needsReplay(base, last, rules);
+    if (isAlone && isBlind(last.operation) && !isOverruled(last, rules.machine)) return;
     const due = history.slice(0, count);
     const ahead = due.some(({ operation }) => isPatch(operation)) ? PATCHES_AHEAD : 0;
     const end = Math.max(count + ahead, history.findLastIndex(({ operation }) => isBlind(operation)) + 1);
     const relevant = history.slice(0, end);
     for (const loser of losersOf(base, relevant, rules, false)) {
-      if (order(loser.write, last) <= 0)
+      // A loser from the trail is shown only while the late write is in the log.
+      if (order(loser.write, last) <= 0 || !relevant.includes(loser.write, count))
         this.add(conflictOf(loser, base, relevant, { order, replaced, told: NOTHING }));
     }
     for (const { key, operation } of due) {
@@ -133,15 +154,19 @@ export class Ledger<Op, Value> {
   }
 
   /** Records the conflicts between an arriving write and the base of its key. */
-  arrived(write: Write<Op>, base: Write<Op>, { isClaimed, isKnown }: Arrival): void {
+  arrived(write: Write<Op>, compacted: Write<Op>, { isClaimed, isKnown }: Arrival): void {
     const { rules, storage } = this.#log;
     const { machine, order } = rules;
+    // The replay shows the conflicts with the operations of a trail.
+    const base = needsReplay(compacted, write, rules) ? floorUnder(compacted, write, rules) : compacted;
+    if (base === null) return;
     const isBlind = machine.isBlind(write.operation);
     if (isOverruled(write, machine)) {
       if (order(write, base) < 0) this.overwritten(write, base);
       return;
     }
-    if (order(write, base) > 0) {
+    if (order(write, latestOf(base, order)) > 0) {
+      // The write follows the base, which loses only to the first put or delete after it, and only if that had not seen it.
       if (!isBlind || isKnown || knows(write, base) || machine.isDelete(base.operation)) return;
       if (isExpired(startOf(base, rules), write.acceptTime)) return;
       const isBetween = (other: Write<Op>): boolean => order(base, other) < 0 && order(other, write) < 0;
@@ -153,15 +178,42 @@ export class Ledger<Op, Value> {
     const summary = summaryOf(base, rules);
     const { anchor } = summary;
     if (anchor !== null && order(write, anchor) < 0) {
+      // An unclaimed base may have overwritten the write knowingly, in a transfer that is still delivering both.
       const isUnseen = base.over !== undefined && order(base.over, write) < 0 && !knows(base, write);
       if (isClaimed || isUnseen) this.overwritten(write, base);
     } else if (isIncluded(base, write, rules)) return;
     else if (isBlind) {
       const late = anchored(write, rules);
-      if (join(base, late, rules).loser === late) this.lost(write, base, 'overwritten');
+      const { loser, isInexact } = join(base, late, rules);
+      if (loser === late) this.#listMisplaced(write, base, 'overwritten');
+      else if (loser !== null && isInexact) this.lost(loser, write, 'overwritten');
     } else if (!commutes(summary, write.operation, machine)) {
-      this.lost(write, base, machine.effectOf(write.operation) === 'seed' ? 'inapplicable' : 'late');
+      // It is applied after the operations that it precedes, so the value may differ from that of the sorted log.
+      this.#listMisplaced(write, base, machine.effectOf(write.operation) === 'seed' ? 'inapplicable' : 'late');
     }
+  }
+
+  /** Records the conflicts between a base and the operations in another replica's trail. `held` are its own writes. */
+  joining(base: Write<Op>, writes: readonly Write<Op>[], held: VersionVector): void {
+    for (const write of writes)
+      if (!held.includes(write)) this.arrived(write, base, { isClaimed: true, isKnown: false });
+  }
+
+  /** Records the losers in the trail of a merged base that had not lost on either side. */
+  joined(base: Write<Op>, sides: readonly Write<Op>[]): void {
+    const { rules, replaced } = this.#log;
+    const losersIn = (of: Write<Op>): readonly Conflict<Op>[] => {
+      const { floor, writes } = unfold(of, rules);
+      const evidence = { order: rules.order, replaced, told: NOTHING };
+      return losersOf(floor, writes, rules, false).map((loser) => conflictOf(loser, floor, writes, evidence));
+    };
+    const listed = new Set(sides.flatMap(losersIn).map(({ lost }) => nameStamp(lost.stamp)));
+    for (const conflict of losersIn(base)) if (!listed.has(nameStamp(conflict.lost.stamp))) this.add(conflict);
+  }
+
+  #listMisplaced(write: Write<Op>, base: Write<Op>, rule: Conflict<Op>['rule']): void {
+    this.lost(write, base, rule);
+    if (write.part === true) this.#misplaced.add(nameWrite(write));
   }
 
   /** Records that `winner` overwrote a write without having seen it, unless that is the same client's. */
@@ -173,6 +225,26 @@ export class Ledger<Op, Value> {
   lost(loser: Write<Op>, winner: Write<Op>, rule: Conflict<Op>['rule']): void {
     const { key, operation } = loser;
     this.add({ key, lost: nameOf(loser), operation, rule, winner: nameOf(winner), concurrent: 'yes' });
+  }
+
+  /**
+   * Lists all parts of the late batches that could not be applied whole. A part that did take effect may be wrong
+   * without the others, as is the receipt of a stocktake whose count was lost (invariant 10).
+   */
+  completeBatches(writes: readonly Write<Op>[]): void {
+    const misplaced = new Map<string, Conflict<Op>>();
+    for (const write of writes) {
+      const name = nameWrite(write);
+      const conflict = write.part === true && this.#misplaced.has(name) ? this.#entries.get(name)?.conflict : undefined;
+      if (conflict !== undefined) misplaced.set(nameStamp(write), conflict);
+    }
+    this.#misplaced.clear();
+    for (const write of misplaced.size === 0 ? [] : writes) {
+      const { winner } = misplaced.get(nameStamp(write)) ?? {};
+      const { key, operation } = write;
+      if (winner === undefined || key.startsWith(MARK_KEYS)) continue;
+      this.add({ key, lost: nameOf(write), operation, rule: 'late', winner, concurrent: 'yes' });
+    }
   }
 
   /** True if the log has a dismissal of the conflict. */

@@ -1,5 +1,6 @@
 import { isDeviceClient } from '../../../base/device-id.js';
 import type { ClientId, Origin } from '../../../base/ids.js';
+import { needsReplay, replayOf, unfold } from '../compaction/trail.js';
 import { knows, SeenWrites } from '../log/causality.js';
 import { positionOf } from '../log/key-history.js';
 import type { KeyRules } from '../log/key-rules.js';
@@ -65,6 +66,20 @@ export function losersOf<Op, Value>(
   rules: KeyRules<Op, Value>,
   isSure: boolean,
 ): readonly Loser<Op>[] {
+  if (!needsReplay(base, history[0], rules)) return losersOver(base, history, rules, isSure);
+  const { floor, writes } = unfold(base, rules);
+  // These were listed when they were compacted, and may have been dismissed since.
+  const listed = new Set(losersOver(floor, writes, rules, false).map(({ write }) => write));
+  const replay = replayOf(base, history, rules);
+  return losersOver(replay.base, replay.history, rules, false).filter(({ write }) => !listed.has(write));
+}
+
+function losersOver<Op, Value>(
+  base: Write<Op> | null,
+  history: readonly Write<Op>[],
+  rules: KeyRules<Op, Value>,
+  isSure: boolean,
+): readonly Loser<Op>[] {
   const { writes: outcomes, overruled } = outcomesOf(base, history, rules, 0, isSure);
   const losers: Loser<Op>[] = [];
   const seenWrites = new SeenWrites();
@@ -78,7 +93,8 @@ export function losersOf<Op, Value>(
     const outcome = outcomes[at] as Fate;
     if (base !== null && isDecidedByBase(base, write, rules)) continue;
     if (outcome.kind === 'no-effect') {
-      const isLost = outcome.rule === 'inapplicable' && machine.dismissed(write.operation) === null;
+      const isLost =
+        outcome.rule === 'inapplicable' && write.replaced !== true && machine.dismissed(write.operation) === null;
       if (isLost) losers.push({ write, rule: 'inapplicable', winner: outcome.by });
       continue;
     }

@@ -1,6 +1,6 @@
 import { isDeviceClient } from '../../../base/device-id.js';
 import type { ClientId } from '../../../base/ids.js';
-import { nameOperation, type Write } from '../write.js';
+import { isMoved, nameOperation, type Write } from '../write.js';
 import type { KeyRules } from './key-rules.js';
 import { isOverrulable, isOverruled, madeOf, overrules } from './overruling.js';
 
@@ -29,7 +29,9 @@ export function yieldsTo<Op, Value>(later: Write<Op>, earlier: Write<Op>, rules:
 }
 
 function isPastRetries<Op>(later: Write<Op>, earlier: Write<Op>, rules: { readonly retryWindow: number }): boolean {
-  return later.acceptTime - earlier.acceptTime >= rules.retryWindow && !isDeviceClient(later.client);
+  if (later.acceptTime - earlier.acceptTime < rules.retryWindow || isDeviceClient(later.client)) return false;
+  // A corrected clock may have moved one copy any distance from the other.
+  return earlier.clientTime !== later.clientTime || !(isMoved(earlier) || isMoved(later));
 }
 
 /**
@@ -91,7 +93,7 @@ export class Effects<Op, Value> {
     if (client === undefined || write.clientTime > client.highest) return false;
     for (let i = client.effective.length - 1; i >= 0; i--) {
       const earlier = client.effective[i] as Write<Op>;
-      if (isPastRetries(write, earlier, this.#rules)) break;
+      if (isPastRetries(write, earlier, this.#rules) && earlier.clientTime < write.clientTime) break;
       if (yieldsTo(write, earlier, this.#rules)) return true;
     }
     return false;

@@ -1,7 +1,8 @@
 import { countBefore } from '../../../base/maps.js';
 import { assert } from '../../../base/outcome.js';
 import type { Folding } from '../../../base/state-machine.js';
-import { anchored, isIncluded, join, stampsOf } from '../compaction/summary.js';
+import { anchored, isIncluded, join, latestOf, stampsOf } from '../compaction/summary.js';
+import { needsReplay, replayOf } from '../compaction/trail.js';
 import type { KeyEntry } from '../ports.js';
 import { VersionVector } from '../version-vector.js';
 import type { AcceptStamp, StampOrder, Write } from '../write.js';
@@ -11,7 +12,8 @@ import type { KeyReading, KeyRules } from './key-rules.js';
 /*
  * A key's history is its writes in the log, in stamp order. Its base is the result of its compacted writes, and its
  * value is the fold of the history over the base. So a late write costs time proportional to its key's history. A write
- * that arrives after later ones were compacted is applied to the base, unless the base includes it.
+ * that arrives after later ones were compacted is replayed with the trail of the base. If it also precedes the floor,
+ * it is applied after that, unless the floor includes it.
  */
 
 /** The position of `stamp` in `history`, or its insertion point. */
@@ -59,6 +61,17 @@ export function foldHistory<Op, Value>(
   rules: KeyRules<Op, Value>,
   end = history.length,
 ): ValueUnder<Op, Value> {
+  if (end === 0 || !needsReplay(base, history[0], rules)) return foldOver(base, history, rules, end);
+  const replay = replayOf(base, history.slice(0, end), rules);
+  return foldOver(replay.base, [...replay.history, ...history.slice(end)], rules, replay.history.length);
+}
+
+function foldOver<Op, Value>(
+  base: Write<Op> | null,
+  history: readonly Write<Op>[],
+  rules: KeyRules<Op, Value>,
+  end: number,
+): ValueUnder<Op, Value> {
   let first = end - 1;
   for (; first >= 0; first--) {
     if (setsValue(history[first] as Write<Op>, rules) && !isSuperseded(history, first, rules)) break;
@@ -71,12 +84,17 @@ export function foldHistory<Op, Value>(
     const effects = new Effects(history, rules);
     for (let i = 0; i < end; i++) {
       const write = history[i] as Write<Op>;
-      if (effects.take(write) && i > first && write.replaced !== true && !isIncluded(compacted, write, rules)) {
+      if (effects.take(write) && i > first && !isDropped(write, rules) && !isIncluded(compacted, write, rules)) {
         fold.take(write);
       }
     }
   }
   return fold.folded();
+}
+
+/** True for a put whose value was dropped. An emptied put-if-absent of an expired value still takes effect. */
+function isDropped<Op, Value>({ replaced, operation }: Write<Op>, { machine }: KeyRules<Op, Value>): boolean {
+  return replaced === true && machine.isBlind(operation);
 }
 
 /** The write that a fold starts with: the last blind write if it follows the base, else the two merged. */
@@ -87,7 +105,7 @@ export function startAt<Op, Value>(
 ): Write<Op> | null {
   if (blind === undefined) return base;
   const write = anchored(blind, rules);
-  return base === null || rules.order(write, base) > 0 ? write : join(base, write, rules).base;
+  return base === null || rules.order(write, latestOf(base, rules.order)) > 0 ? write : join(base, write, rules).base;
 }
 
 /** The fast path for a key with one effective write. */

@@ -1,3 +1,4 @@
+import type { Origin } from '../../../base/ids.js';
 import type { Reading, StateMachine } from '../../../base/state-machine.js';
 import type { CoreLimits } from '../limits.js';
 import type { VersionVector } from '../version-vector.js';
@@ -11,6 +12,8 @@ export interface KeyRules<Op, Value> {
   readonly retryWindow: number;
   /** Set if operations may read other keys. Then nothing is pruned, since a late operation may read any value. */
   readonly readings?: { of(write: Write<Op>): readonly KeyReading<Value>[] };
+  /** True if the origin restarted between two of its writes. Absent: it never did. */
+  readonly hasRestarted?: (origin: Origin, last: number, next: number) => boolean;
   /** Absent: `CORE_LIMITS`. */
   readonly limits?: CoreLimits;
 }

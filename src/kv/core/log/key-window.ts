@@ -1,3 +1,4 @@
+import { needsReplay } from '../compaction/trail.js';
 import { marked, type Write } from '../write.js';
 import type { ValueUnder } from './key-history.js';
 import type { WriteLog } from './write-log.js';
@@ -34,6 +35,7 @@ export function windowOf<Op, Value>(
   const whole = { base: storage.base(key), writes: history, start: 0, isSure: false };
   if (history.length < LONG_MIN || rules.readings !== undefined) return whole;
   if (whole.base !== null && (history[0] as Write<Op>).acceptTime <= whole.base.acceptTime) return whole;
+  if (needsReplay(whole.base, history[0], rules)) return whole;
   const takesEffect = log.histories.surelyTakesEffect(key);
   const isSure = (at: number): boolean => takesEffect(history[at] as Write<Op>);
   const isWall = (at: number): boolean => {

@@ -23,9 +23,16 @@ export class LogWalk<Op, Value> {
 
   /** The reason why this replica cannot resume from the vector `target`; null if it can. */
   refusal(target: VersionVector): { readonly kind: 'missing'; readonly missing: VersionVector } | Refused | null {
-    const missing = this.#log.seen.missing(target);
+    const missing = this.#log.lineage.missing(target);
     if (missing === null) return null;
     return this.#isLost(missing) ? LOST : { kind: 'missing', missing };
+  }
+
+  /** Returns a cursor in terms of the present origins. See `Lineage.rebased`. */
+  rebased<Cursor extends { readonly told: VersionVector; readonly target: VersionVector }>(cursor: Cursor): Cursor {
+    const { lineage } = this.#log;
+    if (lineage.forks.length === 0) return cursor;
+    return { ...cursor, told: lineage.rebased(cursor.told), target: lineage.rebased(cursor.target) };
   }
 
   /** The claims of this replica, up to the stamp. */

@@ -1,5 +1,6 @@
 import type { ClientId } from '../../../base/ids.js';
-import { isIncluded } from '../compaction/summary.js';
+import { isIncluded, latestOf } from '../compaction/summary.js';
+import { needsReplay } from '../compaction/trail.js';
 import { CORE_LIMITS, type CoreLimits } from '../limits.js';
 import type { KeyEntry, ReplicaStorage } from '../ports.js';
 import { hasSameStamp, type Write } from '../write.js';
@@ -240,9 +241,11 @@ export class LongHistories<Op, Value> {
     let from = mark?.position ?? 0;
     let point = mark?.point ?? null;
     const base = this.#storage.base(key);
+    // The marks do not reflect a replay of the trail.
+    if (needsReplay(base, history[0], this.#rules)) return foldHistory(base, history, this.#rules, end);
     for (let at = 0; base !== null && cached.blinds > 0 && at < end; at++) {
       const write = history[at] as Write<Op>;
-      if (this.#rules.order(write, base) > 0) break;
+      if (this.#rules.order(write, latestOf(base, this.#rules.order)) > 0) break;
       // A late put or delete is merged with the base, which the marks do not reflect.
       if (setsValue(write, this.#rules)) return foldHistory(base, history, this.#rules, end);
     }

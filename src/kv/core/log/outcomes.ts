@@ -1,9 +1,10 @@
 import type { ClientId } from '../../../base/ids.js';
-import { anchored, isIncluded, join, summaryOf } from '../compaction/summary.js';
+import { anchored, isIncluded, join, latestOf, summaryOf } from '../compaction/summary.js';
+import { needsReplay, replayOf } from '../compaction/trail.js';
 import type { Fate, WriteName } from '../messages/history.js';
-import { stampOf, type Write } from '../write.js';
+import { hasSameStamp, stampOf, type Write } from '../write.js';
 import { Effects, yieldsTo } from './effects.js';
-import { readingsOf } from './key-history.js';
+import { positionOf, readingsOf } from './key-history.js';
 import type { KeyRules } from './key-rules.js';
 
 const EFFECTIVE: Fate = { kind: 'stands' };
@@ -28,12 +29,32 @@ export function outcomesOf<Op, Value>(
   asOf = 0,
   isSure = false,
 ): KeyOutcomes {
+  if (!needsReplay(base, history[0], rules)) return outcomesOver(base, history, rules, asOf, isSure);
+  const replay = replayOf(base, history, rules);
+  const all = outcomesOver(replay.base, replay.history, rules, asOf, false);
+  const positions = history.map((write) => positionOf(replay.history, write, rules.order));
+  const last = replay.history.findIndex((write) => base !== null && hasSameStamp(write, base));
+  return {
+    base: all.writes[last] ?? all.base,
+    writes: positions.map((at) => all.writes[at] as Fate),
+    overruled: new Set([...positions.keys()].filter((at) => all.overruled.has(positions[at] as number))),
+  };
+}
+
+function outcomesOver<Op, Value>(
+  base: Write<Op> | null,
+  history: readonly Write<Op>[],
+  rules: KeyRules<Op, Value>,
+  asOf: number,
+  isSure: boolean,
+): KeyOutcomes {
   const { machine, order } = rules;
   /** The base, merged with the late puts and deletes so far. */
   let compacted = base;
   const effects = isSure ? null : new Effects(history, rules);
-  /** True after a blind write whose value was dropped, so that the input of later operations is unknown. */
-  let isGone = false;
+  /** True after an expired floor or an overwritten put, whose value was dropped. Later operations have no known input. */
+  let isGone = base?.replaced === true && !machine.isDelete(base.operation);
+  let isOverwritten = false;
   const folding = machine.begin(undefined);
   if (base !== null) folding.apply(base.operation, base.acceptTime);
   /** The last write that changed the value. */
@@ -49,7 +70,9 @@ export function outcomesOf<Op, Value>(
     effectiveAt = [];
   };
   const expireBy = (acceptTime: number): void => {
-    if (folding.expires !== null && folding.expires <= acceptTime) leave(EXPIRED);
+    if (folding.expires === null || folding.expires > acceptTime) return;
+    leave(EXPIRED);
+    isGone &&= isOverwritten;
   };
   for (const [position, write] of history.entries()) {
     if (effects !== null) {
@@ -90,7 +113,7 @@ export function outcomesOf<Op, Value>(
     expireBy(write.acceptTime);
     if (machine.isBlind(write.operation)) {
       leave({ kind: 'overwritten', by: nameOf(write) });
-      isGone = write.replaced === true;
+      [isGone, isOverwritten] = [write.replaced === true, true];
     }
     if (isGone) {
       last = write;
@@ -116,7 +139,9 @@ export function outcomesOf<Op, Value>(
 
 /** True if the base decides the outcome of the write: it includes it, or the write is a put or delete before it. */
 export function isDecidedByBase<Op, Value>(base: Write<Op>, write: Write<Op>, rules: KeyRules<Op, Value>): boolean {
-  return rules.machine.isBlind(write.operation) ? rules.order(write, base) <= 0 : isIncluded(base, write, rules);
+  return rules.machine.isBlind(write.operation)
+    ? rules.order(write, latestOf(base, rules.order)) <= 0
+    : isIncluded(base, write, rules);
 }
 
 /** Explains why a write takes no effect. `own` are the earlier effective writes of its client. */

@@ -5,9 +5,12 @@ import { assert } from '../../../base/outcome.js';
 import type { StateMachine } from '../../../base/state-machine.js';
 import { type BatchLimits, buildBatch, RunMerge } from '../anti-entropy/batch.js';
 import { Archive } from '../compaction/archive.js';
-import { isRetryOf, summaryOf, totalOf } from '../compaction/summary.js';
+import { isRepeat, isRetryOf, summaryOf, totalOf } from '../compaction/summary.js';
+import { floorUnder, needsReplay, trailBytesOf } from '../compaction/trail.js';
+import { TrailBudget } from '../compaction/trail-budget.js';
 import { Ledger } from '../conflicts/ledger.js';
 import { CORE_LIMITS, type CoreLimits } from '../limits.js';
+import { Lineage } from '../membership/lineage.js';
 import type { KeyEntry, ReplicaStorage } from '../ports.js';
 import { VersionVector } from '../version-vector.js';
 import {
@@ -86,6 +89,8 @@ export class WriteLog<Op, Value> {
   /** Null if operations read only the key that they change. */
   readonly dependencies: Dependencies<Op, Value> | null;
   readonly archive: Archive<Op>;
+  readonly lineage: Lineage<Op>;
+  readonly trails: TrailBudget<Op, Value>;
   readonly ledger: Ledger<Op, Value>;
   readonly options: WriteLogOptions;
   /** Keys to prune once their received writes are claimed, with the first accept time. Overflow only costs space. */
@@ -108,13 +113,16 @@ export class WriteLog<Op, Value> {
   /** Grows whenever received writes are claimed. */
   claims = 0;
 
-  constructor(storage: ReplicaStorage<Op>, rules: KeyRules<Op, Value>, options: Partial<WriteLogOptions> = {}) {
-    const { order } = rules;
+  constructor(storage: ReplicaStorage<Op>, given: KeyRules<Op, Value>, options: Partial<WriteLogOptions> = {}) {
+    const { order } = given;
     this.options = { ...DEFAULTS, ...options };
     const { isWhole, uptime } = this.options;
     this.storage = storage;
     this.#storage = storage;
     this.order = order;
+    const hasRestarted = (origin: Origin, last: number, next: number): boolean =>
+      this.lineage.hasRestarted(origin, last, next);
+    const rules = { ...given, hasRestarted };
     this.dependencies = isWhole ? new Dependencies({ storage, order, rules, long: () => this.histories }) : null;
     this.rules = this.dependencies?.rules ?? rules;
     this.limits = rules.limits ?? CORE_LIMITS;
@@ -126,11 +134,10 @@ export class WriteLog<Op, Value> {
     this.baseVector = state?.baseVector.clone() ?? new VersionVector();
     this.replaced = state?.replaced.clone() ?? new VersionVector();
     // Earlier editions kept no tombstones.
-    this.archive = new Archive(
-      storage,
-      state?.compaction?.tombstones ?? 0,
-      state?.compaction?.forgotten ?? this.baseVector,
-    );
+    const stored = state?.compaction;
+    this.archive = new Archive(storage, rules.machine, stored ?? {}, stored?.forgotten ?? this.baseVector);
+    this.lineage = new Lineage(this.archive, this.seen, this.limits.startsMax, stored?.lineage);
+    this.trails = new TrailBudget(this, stored?.trailBytes ?? 0);
     this.ledger = new Ledger(this, uptime);
   }
 
@@ -228,6 +235,7 @@ export class WriteLog<Op, Value> {
     this.#storage.settle(key, true);
     this.histories.removed(write, 0);
     this.dependencies?.removed(write);
+    this.trails.based(key, write);
     this.#baseChanged(key);
   }
 
@@ -235,7 +243,10 @@ export class WriteLog<Op, Value> {
   setBase(key: string, base: Write<Op> | null): void {
     const isTombstone = base !== null && this.rules.machine.isDelete(base.operation);
     const isArchived = isTombstone && this.storage.history(key).length === 0;
-    if (isArchived) this.archive.bury(base.summary === undefined ? tombstoneOf(base) : base);
+    this.trails.based(key, base);
+    if (isArchived) this.archive.bury(key, base.summary === undefined ? tombstoneOf(base) : base);
+    // A tombstone with a trail was the key's last base, and would be taken for it again.
+    else if (base === null && this.archive.tombstone(key)?.summary?.trail !== undefined) this.archive.bury(key, null);
     if (isArchived && this.storage.base(key) === null) return;
     this.options.beforeChange(key, null);
     this.#storage.setBase(key, isArchived ? null : base);
@@ -268,7 +279,7 @@ export class WriteLog<Op, Value> {
 
   /** The part of a session's needs that is neither claimed nor replaced; null if there is none. */
   missing(needs: VersionVector): VersionVector | null {
-    const missing = this.seen.missing(needs);
+    const missing = this.lineage.missing(needs);
     return missing === null ? null : this.replaced.missing(missing);
   }
 
@@ -279,7 +290,7 @@ export class WriteLog<Op, Value> {
       const { key, operation } = write;
       const history = this.storage.history(key);
       const last = history.at(-1);
-      assert(last === undefined || this.order(last, write) < 0, 'an accepted write follows all others');
+      assert(last === undefined || this.order(last, write) < 0, 'invariant 2: an accepted write follows all others');
       if (!isBlind(operation) && !isPatch(operation)) this.insert(write, history.length);
       else {
         const base = this.baseTime === 0 ? null : (this.storage.base(key) ?? this.archive.tombstone(key));
@@ -355,7 +366,9 @@ export class WriteLog<Op, Value> {
     const stored = this.storage.base(key);
     const base = stored ?? (write.acceptTime <= this.baseTime ? this.archive.tombstone(key) : null);
     if (base === null) return true;
-    if (isRetryOf(base, write, this.rules)) return false;
+    // A replay finds the retries within the trail, whichever copy came first.
+    const floor = needsReplay(base, write, this.rules) ? floorUnder(base, write, this.rules) : base;
+    if (isRepeat(base, write) || (floor !== null && isRetryOf(floor, write, this.rules))) return false;
     const isAfter = base.client === write.client && base.summary === undefined && this.order(base, write) < 0;
     if (isAfter && !isDeviceClient(write.client) && yieldsTo(write, base, this.rules)) return false;
     if (stored === null) {
@@ -397,6 +410,7 @@ export class WriteLog<Op, Value> {
       this.#storage.insertAll(key, writes, positions);
       for (const [i, write] of writes.entries()) this.#inserted(write, positions[i] as number);
     }
+    if (this.baseTime > 0) this.ledger.completeBatches(received);
   }
 
   /**
@@ -501,7 +515,7 @@ export class WriteLog<Op, Value> {
   /** About how many bytes a write takes in a batch. */
   bytesOf(write: Write<Op>): number {
     const shares = SHARE_BYTES * (write.summary?.shares.length ?? 0);
-    return STAMP_BYTES + write.key.length + this.rules.machine.sizeOf(write.operation) + shares;
+    return STAMP_BYTES + write.key.length + this.rules.machine.sizeOf(write.operation) + shares + trailBytesOf(write);
   }
 
   /** See `Replica.fingerprint`. */
@@ -570,7 +584,7 @@ export class WriteLog<Op, Value> {
   }
 
   #pruneBefore(write: Write<Op>): void {
-    assert(this.seen.includes(write), 'only claimed writes replace older ones');
+    assert(this.seen.includes(write), 'invariant 3: only claimed writes replace older ones');
     const isAlone = this.storage.history(write.key).length === 1;
     if (isAlone || !this.rules.machine.isBlind(write.operation) || !this.options.prunes()) return;
     // A device's writes are batches, whose parts may stay long after they are replaced. Only the last is newly replaced.

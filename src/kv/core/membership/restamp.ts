@@ -6,10 +6,12 @@ import { iterable } from '../compaction/archive.js';
 import { positionOf } from '../log/key-history.js';
 import type { WriteLog } from '../log/write-log.js';
 import { type AcceptStamp, marked, type Write, withCausality, withOperation } from '../write.js';
+import { skipping } from './starts.js';
 
 /*
- * A write keeps its stamp unless a copy of the replica may have issued it too, or the clock was far ahead. Such writes
- * move to a fresh origin. They keep their client and client time, so a replica with both versions applies one.
+ * A write keeps its stamp unless the clock was wrong, the write was forbidden, or its run cannot be told from that of a
+ * copy. Its own replica then moves it to a fresh origin. It keeps its client and client time, so a replica with both
+ * versions applies one.
  */
 
 /** How far a wrong clock is ahead at the accept time `now`, and the conversion of milliseconds to accept time. */
@@ -17,6 +19,15 @@ export interface Shift {
   readonly by: number;
   readonly now: number;
   readonly span: (ms: number) => number;
+  /** The clock was right until this accept time, as far as known. */
+  readonly floor?: number;
+  /** For a clock that was behind, the accept time from which it was right. */
+  readonly upTo?: number;
+}
+
+/** An origin for the writes of `origin` that no replica runs under. `salt` distinguishes it from that of a copy. */
+export function freshOrigin(origin: Origin, salt: string): Origin {
+  return originOf(quarantineIdOf(replicaIdOf(origin)), hashText(`${origin} ${salt}`) || 1);
 }
 
 /**
@@ -31,7 +42,7 @@ export function moveWrites<Op, Value>(
   shift: Shift | null = null,
 ): Origin {
   const claimed = log.seen.get(origin);
-  const apart = originOf(quarantineIdOf(replicaIdOf(origin)), hashText(`${origin} ${claimed} ${salt}`) || 1);
+  const apart = freshOrigin(origin, `${claimed} ${salt}`);
   const times = new Map<number, number>();
   const moved = (stamp: AcceptStamp): AcceptStamp => {
     if (stamp.origin !== origin || stamp.acceptTime <= after) return stamp;
@@ -39,12 +50,12 @@ export function moveWrites<Op, Value>(
   };
   let last = shift === null ? 0 : lastBefore(log, origin, after);
   const writes = dropWrites(log, origin, after);
-  const errors = shift === null ? [] : clockErrors(writes, shift, last);
+  const errors = shift === null ? [] : clockErrors(writes, shift, Math.max(last, shift.floor ?? 0));
   for (const [i, write] of writes.entries()) {
     const known = [write.over ?? [], write.overToo ?? []].flat().map(moved);
     if (shift !== null && !times.has(write.acceptTime)) {
       // The write stays after those that it knew.
-      const sound = known.map(({ acceptTime }) => acceptTime).filter((time) => time <= after);
+      const sound = known.map(({ acceptTime }) => acceptTime).filter((time) => time <= Math.max(after, shift.now));
       last = Math.max(write.acceptTime - (errors[i] as number), last + 1, ...sound.map((time) => time + 1));
       times.set(write.acceptTime, last);
     }
@@ -78,7 +89,8 @@ export function moveWrites<Op, Value>(
  * Estimates the clock's error at each write. A write that would move to well before the last correct one (`floor`) was
  * made under a smaller error. It is placed as late as possible, so that it still follows the writes that it had seen.
  */
-function clockErrors(writes: readonly AcceptStamp[], { by, now, span }: Shift, floor: number): readonly number[] {
+function clockErrors(writes: readonly AcceptStamp[], { by, now, span, upTo }: Shift, floor: number): readonly number[] {
+  if (upTo !== undefined) return writes.map(({ acceptTime }) => (acceptTime < upTo ? by : 0));
   let next = now;
   const errors = writes.toReversed().map(({ acceptTime }) => {
     if (acceptTime - by < floor - span(WRONG_MS)) by = acceptTime - next + 1;
@@ -98,6 +110,9 @@ function lastBefore<Op, Value>(log: WriteLog<Op, Value>, origin: Origin, upTo: n
 export function dropWrites<Op, Value>(log: WriteLog<Op, Value>, origin: Origin, after: number): readonly Write<Op>[] {
   const writes = [...iterable(log.storage.run(origin, after, Number.POSITIVE_INFINITY))];
   for (const write of writes) log.drop(write);
-  log.lowerSeen(origin, after);
+  // A vector that ends where a start skipped would look like another branch.
+  const last = skipping(log.lineage.startsOf(origin), after)?.after ?? after;
+  log.lineage.truncate(origin, last);
+  log.lowerSeen(origin, last);
   return writes;
 }

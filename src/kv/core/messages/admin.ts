@@ -28,6 +28,14 @@ export interface RetireRequest {
   readonly id: ReplicaId;
 }
 
+/** What a replica did about a clock that was far ahead of its wall clock. */
+export interface ClockRepair {
+  /** How far it was ahead; 0 if there was nothing to repair. */
+  readonly errorMs: number;
+  /** True if the cluster's time skipped ahead; false if the replica restamped its own writes. */
+  readonly isSkipped: boolean;
+}
+
 /** The progress of a pull. */
 export interface Progress {
   /** The number of writes and snapshot entries received so far. */

@@ -3,10 +3,9 @@ import type { Outcome } from '../../../base/outcome.js';
 import type { VersionVector } from '../version-vector.js';
 import type { Write } from '../write.js';
 import type {
+  Announcements,
   ClusterTerms,
   CompactionStatus,
-  Correction,
-  Horizon,
   PullBatch,
   PullRequest,
   Report,
@@ -95,7 +94,7 @@ export interface BundleSignature {
 }
 
 /** The last block of a bundle, with the exporter's vector, compaction status and report. */
-export interface BundleEnd {
+export interface BundleEnd extends Announcements {
   readonly seen: VersionVector;
   readonly standing: CompactionStatus;
   readonly report: Report;
@@ -104,6 +103,4 @@ export interface BundleEnd {
   /** As in a `PullBatch`. */
   readonly replaced?: VersionVector;
   readonly edition?: number;
-  readonly horizon?: Horizon | undefined;
-  readonly corrections?: readonly Correction[] | undefined;
 }

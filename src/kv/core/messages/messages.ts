@@ -1,5 +1,6 @@
 import type { ClientId, Origin, ReplicaId } from '../../../base/ids.js';
 import type { ClockKind } from '../clock.js';
+import type { Start } from '../membership/starts.js';
 import type { VersionVector } from '../version-vector.js';
 import type { AcceptStamp, TieBreak, Write } from '../write.js';
 import type { Conflict } from './conflict.js';
@@ -32,7 +33,7 @@ export const PROTOCOL_VERSION = 5;
  * The feature level within a protocol version. A replica uses a new feature only if it knows that all members support
  * it. Release 0.1.0 is edition 1, and sends no edition.
  */
-export const EDITION = 3;
+export const EDITION = 4;
 
 export interface WriteRequest<Op> {
   readonly client: ClientId;
@@ -118,7 +119,7 @@ export interface PullRequest {
   readonly reportHops?: number | undefined;
   /** The requester issues no more stamps at or below this accept time; 0 if unspecified. */
   readonly clock: number;
-  /** The requester's run number, which grows with each start. It reveals two processes on copies of one disk. */
+  /** The requester's run number, which grows with each start. It tells pipelined requests from those of an earlier process. */
   readonly life: number;
   /** Set by earlier editions while they rejoin. It is ignored. */
   readonly outside: boolean;
@@ -131,11 +132,13 @@ export interface PullRequest {
   readonly bytesMax: number;
   /** The requester's edition; absent: 1. */
   readonly edition?: number;
+  /** True to ask for all starts, since the last excerpts did not suffice to compare the timelines. */
+  readonly wantsStarts?: true;
   /** True to request the batch after the last one sent. Only the limits of this request are meaningful. */
   readonly ahead?: boolean;
 }
 
-export interface PullBatch<Op> {
+export interface PullBatch<Op> extends Announcements {
   readonly from: Origin;
   /** True if the batch continues from `resume.received`; false if it starts from `seen`. */
   readonly resumed: boolean;
@@ -160,13 +163,65 @@ export interface PullBatch<Op> {
   readonly replaced?: VersionVector;
   /** The responder's edition; absent: 1. */
   readonly edition?: number;
-  /** Absent: the default of a new cluster. */
-  readonly horizon?: Horizon | undefined;
-  /** Absent: there are none. */
-  readonly corrections?: readonly Correction[] | undefined;
+  /** A checksum of the runs at the entries that the request's `seen` shares with this one; absent: not checked. */
+  readonly startsDigest?: number | undefined;
   /** Set if the requester's clock is far ahead of the responder's wall clock. */
   readonly isAhead?: true | undefined;
   readonly comparison?: Comparison<Op> | undefined;
+}
+
+/** What a batch, or the end of a bundle, says besides its writes. An absent list is empty. */
+export interface Announcements {
+  /** Absent: the default of a new cluster. */
+  readonly horizon?: Horizon | undefined;
+  readonly corrections?: readonly Correction[] | undefined;
+  readonly starts?: readonly OriginStarts[] | undefined;
+  readonly forks?: readonly Fork[] | undefined;
+  readonly gaps?: readonly Gap[] | undefined;
+  /** Absent if the responder does not judge its clock, or the link is idle. */
+  readonly wall?: WallReport | undefined;
+  /** Absent: the cluster's time is the wall clock. */
+  readonly skip?: ClockSkip | undefined;
+}
+
+/** The last starts of an origin, up to the responder's entry. They begin with the run of the requester's entry. */
+export interface OriginStarts {
+  readonly origin: Origin;
+  readonly starts: readonly Start[];
+  /** True if the responder has no earlier ones to send. */
+  readonly isWhole: boolean;
+}
+
+/** Declares that the run with this start, and all that follow it, are a branch with an origin of its own. */
+export interface Fork extends Start {
+  readonly origin: Origin;
+}
+
+/** The claims to the writes of `origin` in `(after, upTo]` may lack some, which writes in `awaited` replaced. */
+export interface Gap {
+  readonly origin: Origin;
+  readonly after: number;
+  readonly upTo: number;
+  readonly awaited: VersionVector;
+}
+
+/** The responder's wall clock, in milliseconds of the cluster's time. */
+export interface WallReport {
+  readonly now: number;
+  /** The first reading that its storage has seen. */
+  readonly since: number;
+  /** A jump that is not confirmed, and the uptime until it is believed. */
+  readonly jump?: { readonly from: number; readonly to: number; readonly leftMs: number } | undefined;
+}
+
+/** Makes the cluster's time run ahead of all wall clocks, to reach wrong stamps that cannot be corrected. */
+export interface ClockSkip {
+  /** The sum of all skips. The highest wins. */
+  readonly offsetMs: number;
+  /** The accept time at which the last skip was made. Values that were alive then expire later by its length. */
+  readonly from: number;
+  /** Writes from this accept time on were stamped by the wrong clock, and keep their expiry. */
+  readonly until: number;
 }
 
 /** How long a write waits for absent members before it is compacted. The latest setting wins. */
@@ -184,6 +239,8 @@ export interface Correction {
   readonly upTo: number;
   /** The wrong clock showed no lower accept time. A session with a lower one has it from another clock. */
   readonly least?: number;
+  /** How far the writes were moved back. Absent if an earlier edition made the correction. */
+  readonly by?: number;
 }
 
 /** Asks for the digest of the next keys after `after`, or from the first if that is null. */

@@ -1,6 +1,5 @@
 import { expect, test } from 'vitest';
 import { baseIdOf, nextSuffixedId, quarantineIdOf, type ReplicaId } from '../../../src/base/ids.js';
-import { OwnStamps } from '../../../src/kv/core/membership/copies.js';
 import {
   copyOf,
   fold,
@@ -20,32 +19,6 @@ import {
 
 const TERMS = { clock: 'hybrid' } as const;
 const NOW = 1_000_000;
-
-test('a claim that a replica never made reveals a copy, and one that it made shows what was delivered', () => {
-  const stamps = new OwnStamps({ delivered: 5, begun: 10, gaps: [], hasWriteAt: (time) => time === 8 });
-  stamps.claim(20);
-  expect([4, 8, 20].map((time) => [stamps.heard(time), stamps.delivered])).toEqual([
-    [true, 5],
-    [true, 8],
-    [true, 20],
-  ]);
-  stamps.claim(30);
-  expect([stamps.heard(25), stamps.delivered]).toEqual([false, 20]);
-  // The claim of a peer of an earlier edition that has resubmitted the write at 40.
-  const given = new OwnStamps({ delivered: 5, begun: 10, gaps: [], hasWriteAt: (time) => time === 40 });
-  expect([given.heard(39), given.heard(41)]).toEqual([true, false]);
-});
-
-test('a missing write of an earlier process may have been replaced, and is not attributed to a copy', () => {
-  const stamps = new OwnStamps({ delivered: 5, begun: 10, gaps: [], hasWriteAt: () => false });
-  expect([stamps.heard(7), stamps.delivered]).toEqual([true, 5]);
-});
-
-test('a claim between the last stamp before a restart and the first one after it comes from a copy', () => {
-  const stamps = new OwnStamps({ delivered: 5, begun: 30, gaps: [[10, 20]], hasWriteAt: () => false });
-  expect([stamps.heard(25), stamps.forkedAt]).toEqual([true, 30]);
-  expect([stamps.heard(15), stamps.forkedAt]).toEqual([false, 10]);
-});
 
 test('a replica sends the writes that a copy of it has hidden from its peer, and none twice', () => {
   const [hub, till] = [homeOf('hub', TERMS), homeOf('till', TERMS)];
@@ -68,8 +41,10 @@ test('a replica sends the writes that a copy of it has hidden from its peer, and
   expect(till.replica.copied).not.toBeNull();
   till.replica.leave(NOW + 30);
   till.replica = openOver(till.storage, 'till', TERMS, { incarnation: 2, life: 2 });
-  pull(till.replica, hub.replica, LIMITS, NOW + 40);
+  // The hub holds the later branch, which it renames when it hears of the fork.
+  tryPull(till.replica, hub.replica, NOW + 40);
   pull(hub.replica, till.replica, LIMITS, NOW + 40);
+  pull(till.replica, hub.replica, LIMITS, NOW + 40);
   for (const { replica } of [hub, till]) expect(store(replica)).toEqual(['of the copy=w', 'own=v', 'sum=2']);
   expect(get(hub.replica, 'own')).toBe('v');
 });

@@ -1,0 +1,125 @@
+import { compareKeys, type Origin, replicaIdOf } from '../../base/ids.js';
+import { ARCHIVE_KEYS } from '../../base/limits.js';
+import { assert, type Refused, refused } from '../../base/outcome.js';
+import type { Integration } from './anti-entropy/integration.js';
+import { isBatch, partsOf, type Submission } from './calls.js';
+import { acceptOfDevice } from './log/device-writes.js';
+import { needsWholeHistory } from './log/key-history.js';
+import { answerRetry } from './log/retries.js';
+import type { BatchPart, WriteReply } from './messages/messages.js';
+import type { CoreParts } from './parts.js';
+import type { AcceptStamp, Write } from './write.js';
+
+/** Stamps the writes of clients. */
+export class Acceptor<Op, Value> {
+  readonly #parts: CoreParts<Op, Value>;
+  readonly #integration: Integration<Op, Value>;
+  /** Null if the data is never copied, so that starts need not be recorded. */
+  readonly #runId: number | null;
+  /** The number of steps that the wall clock had taken at the last write; null before the first. */
+  #steps: number | null = null;
+  /** The origin of further writes, if the replica has left its own and is not reopened yet; else null. */
+  movedTo: Origin | null = null;
+
+  constructor(parts: CoreParts<Op, Value>, integration: Integration<Op, Value>, runId: number | null) {
+    this.#parts = parts;
+    this.#integration = integration;
+    this.#runId = runId;
+  }
+
+  /** True if the next write continues the run of the last one. */
+  get isInRun(): boolean {
+    return this.#steps === this.#parts.wall.steps;
+  }
+
+  /** Accepts a write or batch whose session's needs are met. */
+  accept(request: Submission<Op>, now: number): WriteReply | Refused {
+    const { self, log, clock, wall, members, delivery, retention, save } = this.#parts;
+    const saw = isBatch(request) ? request.saw : undefined;
+    // A device's retries are recognized by its mark.
+    const again = saw === undefined ? answerRetry(log, request) : null;
+    if (again !== null) return again;
+    const denied = this.#denied(partsOf(request));
+    if (denied !== null) return denied;
+    const known = this.#knownTime(request, now);
+    if (typeof known !== 'number') return known;
+    const acceptTime = clock.next(known, now);
+    if (acceptTime === null) return refused('ERR_CLOCK_EXHAUSTED', `replica ${this.#id} has no accept time left`);
+    assert(acceptTime > members.attested, 'invariant 5: a replica issues no stamp at or below its attested clock');
+    const stamp = { origin: this.movedTo ?? self, acceptTime };
+    const after = (ms: number): number => clock.after(acceptTime, ms, now);
+    const amongReleased = members.hasEarlier;
+    const writes = writesOf(request, stamp, (operation) => log.rules.machine.accepted(operation, after, amongReleased));
+    // A virtual machine that resumes from a snapshot is the same process, but its wall clock takes a step.
+    const begins = !this.isInRun && this.#runId !== null && this.movedTo === null;
+    if (begins) log.lineage.begin(stamp, this.#runId);
+    this.#steps = wall.steps;
+    if (saw === undefined) log.accept(writes, known);
+    else acceptOfDevice(log, writes, Math.min(request.after, acceptTime), saw);
+    if (retention.arrived(acceptTime, now) || begins || delivery.takeStoreTurn(now)) save();
+    return { kind: 'accepted', stamp };
+  }
+
+  get #id(): string {
+    return replicaIdOf(this.#parts.self);
+  }
+
+  /** The accept time that the write must follow; a refusal if the clocks are too far apart to stamp it. */
+  #knownTime({ after, client }: Submission<Op>, now: number): number | Refused {
+    const { self, clock, corrections } = this.#parts;
+    const behind = this.#integration.behindPeer(now);
+    // The write would lose to all that the cluster has, and its time to live would be over on arrival.
+    if (behind !== null) return refused('ERR_CLOCK_DRIFT', `replica ${this.#id} has no data yet, and ${behind}`);
+    if (this.movedTo === null && corrections.all.some(({ origin }) => origin === self)) {
+      return refused(
+        'ERR_CLOCK_DRIFT',
+        `replica ${this.#id} has corrected its clock, and has yet to take a new incarnation`,
+      );
+    }
+    // A session may have observed this clock while it is ahead of the wall clock.
+    if (after <= clock.limit(now) || after <= clock.reading(now)) return after;
+    // The session saw a stamp that was corrected since. Following it would set this clock wrong again.
+    if (corrections.covers(after) && clock.isWrong(after, now)) return 0;
+    const ahead = clock.aheadMs(after, now);
+    return refused(
+      'ERR_CLOCK_DRIFT',
+      `the session of client ${client} is ${ahead} ms ahead of the wall clock of replica ${this.#id}`,
+    );
+  }
+
+  /** The reason to refuse these operations of a client; null if there is none. */
+  #denied(parts: readonly BatchPart<Op>[]): Refused | null {
+    const { rules } = this.#parts.log;
+    for (const { key, operation } of parts) {
+      if (key.startsWith(ARCHIVE_KEYS)) return refused('ERR_INVALID_KEY', `${JSON.stringify(key)} is reserved`);
+      const lacks = rules.machine.lacks(operation);
+      if (lacks !== null) return refused('ERR_PROCEDURE', `replica ${this.#id} has no merge procedure ${lacks}`);
+      if (!needsWholeHistory(operation, rules)) continue;
+      const message = `the merge reads other keys, but replica ${this.#id} does not keep their whole history`;
+      return refused('ERR_PRUNED', message);
+    }
+    for (const { key, operation } of parts) {
+      const why = this.#parts.trust?.refusalOf(key, operation) ?? null;
+      if (why !== null) return refused('ERR_DENIED', why);
+    }
+    return null;
+  }
+}
+
+/** The writes of a request under one stamp, ascending by key. `accepted` converts an operation for the log. */
+export function writesOf<Op>(
+  request: Submission<Op>,
+  { origin, acceptTime }: AcceptStamp,
+  accepted: (operation: Op) => Op,
+): readonly Write<Op>[] {
+  const { client, clientTime } = request;
+  if (!isBatch(request)) {
+    return [{ origin, acceptTime, client, clientTime, key: request.key, operation: accepted(request.operation) }];
+  }
+  return request.parts
+    .map((part) => {
+      const operation = accepted(part.operation);
+      return { origin, acceptTime, client, clientTime, key: part.key, operation, part: true as const };
+    })
+    .sort((a, b) => compareKeys(a.key, b.key));
+}

@@ -1,0 +1,157 @@
+import { isSameReplica, type Origin, type ReplicaId } from '../../../base/ids.js';
+import { ORIGINS_MAX } from '../../../base/limits.js';
+import { assert, type Refused, refused } from '../../../base/outcome.js';
+import type { ReplicaRestrictions } from '../anti-entropy/trust.js';
+import { ASK_AGAIN, type Fork, type Integrated, type PullBatch, type PullRequest } from '../messages/messages.js';
+import type { CoreParts } from '../parts.js';
+import type { VersionVector } from '../version-vector.js';
+import { branchOf } from './lineage.js';
+import { renamedStamp, renaming, rewriteAll } from './rewrite.js';
+import { divergence, hasStart, indexAt, isSameStart, runAt, skipping, type Timeline, UNKNOWN } from './starts.js';
+
+/** The state of unfinished transfers, which names the writes of a branch too. */
+interface Unclaimed {
+  /** The vectors of the snapshot pages that were merged, and are not claimed yet. */
+  readonly vectors: () => readonly VersionVector[];
+  /** Discards the progress of all transfers. */
+  readonly reset: () => void;
+}
+
+/**
+ * Finds the origins that have two histories, and gives the later branch an origin of its own. Any replica may find a
+ * fork, and every holder of the branch renames it in the same way. So no write depends on the survival of its replica.
+ */
+export class ForkResolver<Op, Value> {
+  readonly #parts: CoreParts<Op, Value>;
+  readonly #unclaimed: Unclaimed;
+  /** The peers whose timelines could not be compared from an excerpt. */
+  readonly #unclear = new Set<ReplicaId>();
+  /** Why this replica must not issue further stamps under its origin; null if it may. */
+  fenced: string | null = null;
+
+  constructor(parts: CoreParts<Op, Value>, unclaimed: Unclaimed) {
+    this.#parts = parts;
+    this.#unclaimed = unclaimed;
+  }
+
+  /** True if the next request to the peer asks for all its starts. */
+  isUnclear(peer: ReplicaId): boolean {
+    return this.#unclear.has(peer);
+  }
+
+  /**
+   * Compares the timelines of a batch with the local ones, and adopts them. Returns null if the batch may be applied.
+   * `seen` is its vector, without what this replica would not take from the peer.
+   */
+  take(
+    peer: ReplicaId,
+    request: PullRequest,
+    batch: PullBatch<Op>,
+    seen: VersionVector,
+    limits: ReplicaRestrictions | null,
+  ): Integrated | Refused | null {
+    const { lineage } = this.#parts.log;
+    const forks = (batch.forks ?? []).filter(({ origin }) => limits?.isTrustedFor(origin) !== false);
+    // The request named the old entries, so its reply may lack writes.
+    if (forks.filter((fork) => this.resolve(fork)).length > 0) return ASK_AGAIN;
+    const excerpts = new Map(batch.starts?.map((excerpt) => [excerpt.origin, excerpt]));
+    const timelines: [Origin, Timeline][] = [];
+    let isClear =
+      limits !== null ||
+      batch.startsDigest === undefined ||
+      batch.startsDigest === lineage.digest(request.seen, batch.seen);
+    for (const [origin, reach] of seen.entries()) {
+      const excerpt = excerpts.get(origin);
+      if (reach === 0 || (excerpt === undefined && reach === request.seen.get(origin))) continue;
+      const starts = excerpt?.starts.filter(({ first }) => first <= reach) ?? [];
+      const [own, other] = [lineage.timelineOf(origin), { starts, reach }];
+      if (excerpt?.isWhole === false && !isLinked(own, other)) {
+        isClear = false;
+        continue;
+      }
+      const known = lineage.forks.find((fork) => branchOf(fork) !== origin && hasStart(starts, fork));
+      const start = known ?? (this.#isCut(origin, own, other) ? null : divergence(own, other));
+      if (start === null) timelines.push([origin, other]);
+      else if (
+        this.resolve({ origin, after: start.after, first: start.first, id: start.id }) &&
+        !hasStart(starts, start)
+      )
+        return ASK_AGAIN;
+      else {
+        const message = `the disk of ${origin} went back, and replica ${peer} must first learn of that: sync the other way, then again`;
+        return refused('ERR_BEHIND', message);
+      }
+    }
+    if (!isClear && request.wantsStarts !== true) {
+      this.#unclear.add(peer);
+      return ASK_AGAIN;
+    }
+    if (request.wantsStarts === true) this.#unclear.delete(peer);
+    for (const [origin, timeline] of timelines) lineage.extend(origin, timeline);
+    return null;
+  }
+
+  /** True if one side ends where an earlier edition corrected a clock. No write need have that accept time. */
+  #isCut(origin: Origin, own: Timeline, other: Timeline): boolean {
+    const reach = Math.min(own.reach, other.reach);
+    return this.#parts.corrections.all.some((it) => it.origin === origin && it.after === reach && it.by === undefined);
+  }
+
+  /** Looks for forks in a requester's vector, since a requester of an earlier edition cannot. */
+  check({ seen, edition = 1 }: PullRequest): void {
+    const { log, self } = this.#parts;
+    for (const origin of edition < 4 ? [...log.lineage.origins] : [self]) {
+      const [own, reach] = [log.lineage.timelineOf(origin), seen.get(origin)];
+      const start = skipping(own.starts, reach);
+      if (start === undefined || reach >= start.first - 1 || this.#isCut(origin, own, { starts: [], reach })) continue;
+      this.resolve({ origin, ...start });
+    }
+  }
+
+  /** Records a fork, and renames its branch if this replica holds it. False if the fork was known. */
+  resolve(fork: Fork): boolean {
+    const { log, save } = this.#parts;
+    const { lineage } = log;
+    const isKnown = lineage.forks.some((known) => isSameStart(known, fork));
+    if (isKnown || fork.id === UNKNOWN || lineage.forks.length >= ORIGINS_MAX) return false;
+    lineage.forks = [...lineage.forks, fork];
+    // A fork before this one may have renamed the branch already.
+    for (const origin of [...lineage.origins]) {
+      const starts = lineage.startsOf(origin);
+      if (origin === branchOf(fork) || !isSameReplica(origin, fork.origin) || !hasStart(starts, fork)) continue;
+      this.#rename(origin, { ...fork, after: (starts[indexAt(starts, fork.first)] as Fork).after });
+    }
+    log.addMember(branchOf(fork));
+    save();
+    return true;
+  }
+
+  #rename(origin: Origin, fork: Fork): void {
+    const { log, self, gaps } = this.#parts;
+    const branch = branchOf(fork);
+    const unclaimed = this.#unclaimed.vectors();
+    // Pages that were never claimed may have left bases beyond every vector.
+    const hasBases = log.baseTime >= fork.first;
+    const timeline = log.lineage.truncate(origin, fork.after);
+    rewriteAll(log, renaming(origin, fork), fork.first, hasBases);
+    log.ledger.rename((stamp) => renamedStamp(stamp, origin, fork));
+    for (const vector of [log.baseVector, log.archive.forgotten, ...unclaimed]) {
+      const time = vector.get(origin);
+      if (vector.lower(origin, fork.after)) vector.raise(branch, time);
+    }
+    log.lineage.extend(branch, timeline);
+    const claimed = log.seen.get(origin);
+    if (claimed > fork.after) log.raiseSeen(branch, claimed);
+    log.lowerSeen(origin, fork.after);
+    gaps.rename(origin, fork.after, branch);
+    this.#unclaimed.reset();
+    assert(log.first(origin, fork.after) === undefined, 'invariant 7: no write of a renamed branch keeps its origin');
+    if (origin === self) this.fenced ??= `its disk went back: other replicas hold writes of ${self} that it has lost`;
+  }
+}
+
+/** False if the timelines may part, or the local one may end, before the excerpt of the other begins. */
+function isLinked(own: Timeline, { starts: [first] }: Timeline): boolean {
+  if (first === undefined || hasStart(own.starts, first)) return true;
+  return own.reach >= first.first && (first.id === UNKNOWN || runAt(own.starts, first.first) === undefined);
+}

@@ -1,0 +1,92 @@
+import { decodeStarts, encodeStarts, type Start } from '../../kv/core/membership/starts.js';
+import type {
+  ClockSkip,
+  Correction,
+  Fork,
+  Gap,
+  Horizon,
+  OriginStarts,
+  WallReport,
+} from '../../kv/core/messages/messages.js';
+import { malformed } from '../../net/field-error.js';
+import { bool, type Codec, list, nullable, optional, recordOf, required } from '../codec.js';
+import { bytes, origin, time, versionVector } from '../schema.js';
+
+/* What a batch, or the end of a bundle, says besides its writes. */
+
+export const horizon: Codec<Horizon> = recordOf<Horizon>('Horizon', {
+  ms: nullable(1, time),
+  setAt: required(2, time),
+});
+
+export const corrections: Codec<readonly Correction[]> = list(
+  recordOf<Correction>('Correction', {
+    origin: required(1, origin),
+    after: required(2, time),
+    upTo: required(3, time),
+    least: optional(4, time),
+    by: optional(5, time),
+  }),
+);
+
+const packedStarts: Codec<readonly Start[]> = {
+  shape: bytes.shape,
+  wireType: bytes.wireType,
+  read: (reader) => {
+    try {
+      return decodeStarts(bytes.read(reader));
+    } catch (thrown) {
+      throw thrown instanceof RangeError ? malformed(`invalid starts: ${thrown.message}`) : thrown;
+    }
+  },
+  write: (writer, starts) => writer.bytes(encodeStarts(starts)),
+};
+
+const originStarts = recordOf<OriginStarts>('OriginStarts', {
+  origin: required(1, origin),
+  starts: required(2, packedStarts),
+  isWhole: required(3, bool),
+});
+
+const fork = recordOf<Fork>('Fork', {
+  origin: required(1, origin),
+  after: required(2, time),
+  first: required(3, time),
+  id: required(4, time),
+});
+
+const gap = recordOf<Gap>('Gap', {
+  origin: required(1, origin),
+  after: required(2, time),
+  upTo: required(3, time),
+  awaited: required(4, versionVector),
+});
+
+const clockJump = recordOf<NonNullable<WallReport['jump']>>('ClockJump', {
+  from: required(1, time, 'fromMs'),
+  to: required(2, time, 'toMs'),
+  leftMs: required(3, time),
+});
+
+const wallReport = recordOf<WallReport>('WallReport', {
+  now: required(1, time, 'nowMs'),
+  since: required(2, time, 'sinceMs'),
+  jump: optional(3, clockJump),
+});
+
+const clockSkip = recordOf<ClockSkip>('ClockSkip', {
+  offsetMs: required(1, time),
+  from: required(2, time, 'madeAt'),
+  until: required(3, time, 'wrongFrom'),
+});
+
+/** The five fields that edition 4 adds to both structs, from the field id `first` on. */
+export function announcementsFrom(first: number) {
+  return {
+    starts: optional(first, list(originStarts)),
+    forks: optional(first + 1, list(fork)),
+    gaps: optional(first + 2, list(gap)),
+    wall: optional(first + 3, wallReport),
+    skip: optional(first + 4, clockSkip),
+  };
+}

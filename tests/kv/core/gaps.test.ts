@@ -1,0 +1,96 @@
+import { describe, expect, test } from 'vitest';
+import { Session } from '../../../src/kv/core/session.js';
+import { DAY, DELETE, increment, put, Site, Sites } from './sites.js';
+
+/* A sync that is interrupted for good leaves no claim to a missing write, and no half of a batch. */
+
+describe('writes whose transfer was never completed', () => {
+  /** A session reads `basket`, which is then pruned. The office receives only the write after it. */
+  function interrupted() {
+    const sites = new Sites();
+    const [office, till, b] = sites.cluster('office', 'till', 'b');
+    office.write('basket', put('old'));
+    sites.exchange(office, till, b);
+    const session = new Session('shopper');
+    const write = (key, value) => {
+      const reply = till.replica.accept(session.write(key, put(value)), ++sites.now);
+      return reply.stamp;
+    };
+    const reader = new Session('reader');
+    reader.found('basket', write('basket', 'tea'));
+    reader.found('note', write('note', 'kept'));
+    write('basket', 'tea,soup');
+    office.pullSome(till, 1);
+    office.retire(till);
+    sites.run([office, b]);
+    return { sites, office, till, b, reader };
+  }
+
+  test('replicate, but a session that saw a missing one gets no older value', () => {
+    const { sites, office, b, reader } = interrupted();
+    b.restart();
+    sites.exchange(office, b);
+    for (const { replica } of [office, b]) {
+      expect(replica.read(reader.read('basket'), sites.now)).toMatchObject({ kind: 'missing', lost: true });
+      expect(
+        replica.reader.readMany({ keys: ['basket', 'note'], needs: reader.readMany(['basket', 'note']) }, sites.now)
+          .kind,
+      ).toBe('missing');
+      expect(replica.read(reader.read('note'), sites.now).kind).toBe('found');
+    }
+  });
+
+  test('do not hold up a session that reads them later', () => {
+    const { sites, office, b } = interrupted();
+    const later = new Session('later');
+    const { stamp, basis } = office.replica.read(later.read('note'), sites.now);
+    later.found('note', stamp, undefined, basis);
+    const keys = ['basket', 'note'];
+    expect(b.replica.reader.readMany({ keys, needs: later.readMany(keys) }, sites.now).kind).toBe('values');
+  });
+
+  test('are complete again once their replica returns', () => {
+    const { sites, office, till, b, reader } = interrupted();
+    sites.run([office, till, b]);
+    expect([office.replica.gaps, b.replica.gaps, b.get('basket')]).toEqual([[], [], 'tea,soup']);
+    expect(b.replica.read(reader.read('basket'), sites.now).kind).toBe('found');
+  });
+});
+
+describe('a snapshot transfer that is interrupted', () => {
+  function cut(parts) {
+    const sites = new Sites();
+    const [office, b] = sites.cluster('office', 'b');
+    office.batch({ cellar: put('100'), shelf: put('100') });
+    sites.run([office, b]);
+    office.retire(b);
+    office.batch(parts);
+    sites.run([office]);
+    const fresh = new Site(sites, 'fresh');
+    fresh.pullSome(office, 1);
+    return { sites, office, b, fresh };
+  }
+  const MOVE = { cellar: increment(-30), shelf: increment(30) };
+
+  test('shows no half of a batch once its sender is lost, and lists the part that did arrive', () => {
+    const { sites, office, b, fresh } = cut(MOVE);
+    sites.exchange(b, fresh);
+    b.retire(office);
+    sites.run([b, fresh], DAY);
+    for (const site of [b, fresh]) expect([site.get('cellar'), site.get('shelf')]).toEqual(['100', '100']);
+    expect([fresh.conflicts, fresh.storage.loadState().compaction.staged]).toEqual([['cellar inapplicable 70'], []]);
+  });
+
+  test('shows no half of a batch that deletes', () => {
+    const { sites, b, fresh } = cut({ cellar: DELETE, shelf: put('200') });
+    sites.run([b, fresh]);
+    expect([fresh.get('cellar'), fresh.get('shelf')]).toEqual(['100', '100']);
+  });
+
+  test('resumes after a restart, and then shows all of the batch', () => {
+    const { office, fresh } = cut(MOVE);
+    fresh.restart();
+    fresh.pull(office);
+    expect([fresh.get('cellar'), fresh.get('shelf'), fresh.replica.counts.keys]).toEqual(['70', '130', 2]);
+  });
+});

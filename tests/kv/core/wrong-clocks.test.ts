@@ -1,0 +1,187 @@
+import { describe, expect, test } from 'vitest';
+import { DAY, increment, lasting, MINUTE, put, Site, Sites } from './sites.js';
+
+/* A wrong clock loses and hides nothing. */
+
+const YEAR = 365 * DAY;
+const HOUR = 60 * MINUTE;
+
+/** Lets the replicas run for some minutes, in which they correct what they can. */
+function settle(sites, all) {
+  for (let round = 0; round < 4; round++) sites.run(all, MINUTE);
+}
+
+/** The time for which the key stays at the site, in hours. */
+function hoursLeft(site, key) {
+  const { expires, endsAt = expires } = site.replica.read({ key, needs: null }, site.now);
+  return Math.round((endsAt / 2_048 - site.now) / HOUR);
+}
+
+function boot(site, skewMs) {
+  site.skewMs = skewMs;
+  site.restart();
+}
+
+describe('a lone replica that boots once years ahead', () => {
+  function booted(uptimeMs) {
+    const sites = new Sites();
+    const [till] = sites.cluster('till');
+    till.write('voucher', lasting('20.00', 30 * DAY));
+    boot(till, 10 * YEAR);
+    till.write('sold', increment(1));
+    sites.run([till], uptimeMs);
+    return { sites, till };
+  }
+
+  test('keeps its values, and dates new ones right', () => {
+    const { sites, till } = booted(DAY);
+    boot(till, 0);
+    settle(sites, [till]);
+    till.write('hold', lasting('x', HOUR));
+    expect([
+      till.get('voucher'),
+      till.get('sold'),
+      hoursLeft(till, 'hold'),
+      till.replica.clockErrorMs(till.now),
+    ]).toEqual(['20.00', '1', 1, 0]);
+  });
+
+  test('believes the clock after a week', () => {
+    const { sites, till } = booted(6 * DAY);
+    expect(till.replica.logSize).toBe(1);
+    sites.run([till], 2 * DAY);
+    expect(till.replica.logSize).toBe(0);
+  });
+
+  test('does not restamp for a clock that falls into the past', () => {
+    const { sites, till } = booted(DAY);
+    boot(till, -YEAR);
+    settle(sites, [till]);
+    expect(till.replica.origin).toBe('till#1');
+  });
+});
+
+test('a replica that was off for a month compacts as soon as a peer confirms the time', () => {
+  const sites = new Sites();
+  const [office, till] = sites.cluster('office', 'till');
+  sites.run([office, till]);
+  till.restart(30 * DAY);
+  sites.run([office]);
+  till.write('k', put('v'));
+  sites.run([office, till]);
+  expect([till.replica.logSize, till.replica.clockDoubts(till.now).jumpMs]).toEqual([0, 0]);
+});
+
+describe('a shop whose machines share a wrong clock', () => {
+  test.each([
+    ['a', 'b'],
+    ['b', 'a'],
+  ])('corrects its writes in their order, if %s restarts before %s', (...order) => {
+    const sites = new Sites();
+    const [a, b] = sites.cluster('a', 'b');
+    a.write('voucher', lasting('20.00', 30 * DAY));
+    sites.run([a, b]);
+    for (const site of [a, b]) boot(site, 10 * YEAR);
+    for (const [first, second, key] of [
+      [a, b, 'tea'],
+      [b, a, 'soup'],
+    ]) {
+      first.write(key, put('40'));
+      sites.exchange(a, b);
+      second.write(key, increment(-4));
+    }
+    sites.run([a, b], HOUR);
+    for (const id of order) {
+      sites.now += 10 * MINUTE;
+      boot({ a, b }[id], 0);
+    }
+    const c = new Site(sites, 'c');
+    c.write('sold', increment(1));
+    sites.exchange(a, b);
+    settle(sites, [a, b, c]);
+    for (const site of [a, b, c])
+      expect(['voucher', 'tea', 'soup', 'sold'].map((key) => site.get(key))).toEqual(['20.00', '36', '36', '1']);
+  });
+
+  test('from its first day is repaired by one command, without harm to the values of head office', () => {
+    const sites = new Sites();
+    const [office] = sites.cluster('office');
+    office.write('voucher', lasting('20.00', 30 * DAY));
+    const [a, b] = ['a', 'b'].map((id) => new Site(sites, id, undefined, 10 * YEAR));
+    for (const site of [a, b]) site.write('sold', increment(1));
+    a.write('hold', lasting('x', 100 * HOUR));
+    sites.run([a, b]);
+    expect(a.replica.logSize).toBe(0);
+    for (const site of [a, b]) boot(site, 0);
+    settle(sites, [office, a, b]);
+    expect([office.get('sold'), a.replica.clockErrorMs(a.now) > 9 * YEAR]).toEqual(['absent', true]);
+    expect(a.replica.repairClock(a.now)).toBe('skipped');
+    settle(sites, [office, a, b]);
+    office.write('new', lasting('x', HOUR));
+    sites.exchange(office, a, b);
+    for (const site of [office, a, b]) {
+      expect([site.get('sold'), ...['voucher', 'hold', 'new'].map((key) => hoursLeft(site, key))]).toEqual([
+        '2',
+        720,
+        100,
+        1,
+      ]);
+      expect(site.replica.repairClock(site.now)).toBe('right');
+    }
+  });
+});
+
+test('a lone replica that began with a wrong clock restamps its writes on request', () => {
+  const sites = new Sites({ aloneWritesMax: 100 });
+  const till = new Site(sites, 'till', undefined, YEAR);
+  till.write('hold', lasting('x', HOUR));
+  boot(till, 0);
+  settle(sites, [till]);
+  expect(till.replica.repairClock(till.now)).toBe('restamps');
+  settle(sites, [till]);
+  expect([hoursLeft(till, 'hold'), till.replica.clockErrorMs(till.now)]).toEqual([1, 0]);
+});
+
+describe('a new till whose clock is years behind', () => {
+  function replaced(skewMs) {
+    const sites = new Sites({}, {}, 500 * DAY);
+    const [office] = sites.cluster('office');
+    office.write('stock', put('40'));
+    const till = new Site(sites, 'till', undefined, skewMs);
+    const sell = () => {
+      till.write('stock', increment(-4));
+      till.write('voucher', lasting('20.00', 30 * DAY));
+    };
+    const expectSold = () => {
+      settle(sites, [office, till]);
+      for (const site of [office, till]) expect([site.get('stock'), hoursLeft(site, 'voucher')]).toEqual(['36', 720]);
+    };
+    return { sites, office, till, sell, expectSold };
+  }
+
+  test('takes the time from its peer if the clock is not set', () => {
+    const { sites, office, till, sell, expectSold } = replaced(-900 * DAY);
+    sites.exchange(office, till);
+    sell();
+    expectSold();
+  });
+
+  test.each(['a peer has the time', 'the clock is set'])('restamps what it sold offline once %s', (how) => {
+    const { sites, office, till, sell, expectSold } = replaced(-900 * DAY);
+    sell();
+    sites.run([till]);
+    office.pull(till);
+    expect(office.get('stock')).toBe('40');
+    if (how === 'the clock is set') boot(till, 0);
+    expectSold();
+  });
+
+  test('refuses writes if either clock may be the wrong one', () => {
+    const { sites, office, till, sell, expectSold } = replaced(-400 * DAY);
+    sites.exchange(office, till);
+    expect(sell).toThrow(/ERR_CLOCK_DRIFT.*behind that of replica office/);
+    till.skewMs = 0;
+    sell();
+    expectSold();
+  });
+});

@@ -9,9 +9,14 @@ test.each(Object.keys(WORLDS))(
   'every write counts by its first stamp in the world "%s"',
   { timeout: 600_000 },
   (world) => {
+    const tally = {};
     for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
-      const wrong = runOperators(seed, world);
+      const wrong = runOperators(seed, world, undefined, tally);
       if (wrong !== null) expect.fail(`seed ${seed}: ${wrong}`);
     }
+    const { keys, ...excused } = tally;
+    const reasons = Object.entries(excused).map(([reason, count]) => `${count} ${reason}`);
+    if (SEEDS > 40) process.stdout.write(`${world}: ${keys} keys checked; excused: ${reasons.join(', ') || 'none'}\n`);
+    expect(keys).toBe(3 * SEEDS);
   },
 );

@@ -2,8 +2,9 @@ import { type ClientId, originOf, type ReplicaId } from '../../../src/base/ids.j
 import { type Random, seededRandom } from '../../../src/base/random.js';
 import type { Bundle } from '../../../src/client/bundle/bundle.js';
 import { BundlePeer } from '../../../src/client/bundle/bundle-peer.js';
+import { writesOf } from '../../../src/kv/core/acceptor.js';
 import type { PullBatch, PullRequest } from '../../../src/kv/core/messages/messages.js';
-import { Replica, writesOf } from '../../../src/kv/core/replica.js';
+import { Replica } from '../../../src/kv/core/replica.js';
 import { Session } from '../../../src/kv/core/session.js';
 import { VersionVector } from '../../../src/kv/core/version-vector.js';
 import { type AcceptStamp, stampOrder, type Write } from '../../../src/kv/core/write.js';

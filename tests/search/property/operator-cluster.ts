@@ -1,0 +1,378 @@
+import { type ClientId, originOf, type ReplicaId } from '../../../src/base/ids.js';
+import { ARCHIVE_KEYS } from '../../../src/base/limits.js';
+import { unfold } from '../../../src/kv/core/compaction/trail.js';
+import { Replica } from '../../../src/kv/core/replica.js';
+import { VersionVector } from '../../../src/kv/core/version-vector.js';
+import type { AcceptStamp } from '../../../src/kv/core/write.js';
+import { type KvOperation, kvMachine, kvOperationCodec } from '../../../src/kv/machine/kv.js';
+import { MemoryStorage } from '../../../src/kv/storage/memory.js';
+import { copyOf, type KvReplica, TERMS } from '../../kv/core/replicas.js';
+
+export const WINDOW_MS = 200;
+const YEAR_MS = 365 * 86_400_000;
+const HEAL_ROUNDS = 60;
+const [encoder, decoder] = [new TextEncoder(), new TextDecoder()];
+
+/** The operations on each kind of key. */
+export const USES = {
+  puts: ['put'],
+  deletes: ['put', 'put', 'delete'],
+  counter: ['increment'],
+  stock: ['increment', 'increment', 'increment', 'increment', 'put'],
+  text: ['append'],
+  tags: ['setAdd'],
+  staff: ['join', 'join', 'join', 'leave', 'leave', 'leave', 'delete'],
+  document: ['patch', 'patch', 'patch', 'patch', 'unpatch', 'delete'],
+  coupon: ['putIfAbsent', 'putIfAbsent', 'delete'],
+  mixed: ['increment', 'increment', 'append', 'put', 'delete', 'putIfAbsent', 'setAdd', 'setRemove', 'lasting'],
+} as const;
+
+export function useOf(key: string): keyof typeof USES {
+  return key.slice(0, key.indexOf('-')) as keyof typeof USES;
+}
+
+/** An operation adds 4 to the power of its number on the key, so a sum shows how often each one counts. */
+const INCREMENTS_MAX = 20;
+
+/** A history as explicit steps. Each is the milliseconds that pass, a verb, and its arguments: see `play`. */
+export interface Story {
+  readonly world: string;
+  readonly keys: readonly string[];
+  /** Machines on one side know each other from the start. */
+  readonly sides: readonly number[];
+  /** 0 if the first machine is the hub of the final syncs, 1 if the last is. */
+  readonly hub: number;
+  readonly steps: readonly string[];
+}
+
+export interface Machine {
+  storage: MemoryStorage<KvOperation>;
+  replica: KvReplica;
+  skewMs: number;
+  isPatient: boolean;
+  /** The writes that it accepted or received in a complete pull. This does not rest on any vector. */
+  has: Set<Copy>;
+}
+
+/** An operation under one stamp. */
+export interface Copy extends AcceptStamp {
+  readonly write: Written;
+  /** True if a wrong clock stamped it, so that it is restamped. */
+  readonly isMoved: boolean;
+  /** True if it was on no other disk when its own went back. */
+  isDoubtful: boolean;
+  /** True if a replica without it has folded a later operation on its key for good. */
+  isLate: boolean;
+  /** True if a replica without it has compacted another copy of its operation, and if it has folded that for good. */
+  isOvertaken: boolean;
+  isRepeated: boolean;
+  /** True if a replica without it has dropped the tombstone of a later delete, or the other way round. */
+  isForgotten: boolean;
+}
+
+export interface Written {
+  readonly key: string;
+  readonly client: string;
+  readonly operation: KvOperation;
+  /** In the order of acceptance. There are two if a second replica accepted it too. */
+  readonly copies: Copy[];
+  /** The time at which it was really made. */
+  readonly at: number;
+  readonly knew: VersionVector;
+  /** True if its replica showed more than it claimed. */
+  readonly isJoining: boolean;
+  /** The value that its replica showed. */
+  readonly saw: string | null;
+}
+
+/** Cores that do what the steps of a story say, and the record of what happened to each write. */
+export class OperatorCluster {
+  readonly story: Story;
+  readonly world;
+  readonly machines: Machine[];
+  readonly written: Written[] = [];
+  /** The keys on which a record was destroyed. */
+  readonly damaged = new Set<string>();
+  now = 1_700_000_000_000;
+  readonly #backups: { storage: MemoryStorage<KvOperation>; origin: string; has: Set<Copy> }[] = [];
+  #starts = 0;
+
+  constructor(story: Story, world) {
+    [this.story, this.world] = [story, world];
+    this.machines = story.sides.map((_, i) => {
+      const machine = {
+        storage: new MemoryStorage<KvOperation>(kvOperationCodec),
+        skewMs: world.startsWrong && i < 2 ? YEAR_MS : 0,
+        isPatient: i % 2 === 1,
+        has: new Set(),
+      };
+      return this.#open(machine, this.#newOrigin('abcd'[i]));
+    });
+    for (const [i, { replica }] of this.machines.entries()) {
+      replica.setHorizon(world.horizonMs, 2);
+      for (const [j, other] of this.machines.entries())
+        if (story.sides[i] === story.sides[j]) replica.meet(other.replica.origin);
+    }
+  }
+
+  /** Plays a step, and returns its machine; null if it has none. A shrunk story may name machines that do not exist. */
+  play(step: string): Machine | null {
+    const [ms, verb, index, ...words] = step.split(' ');
+    this.now += Number(ms);
+    const machine = this.machines[index];
+    const peer = this.machines[words[0]];
+    if (verb === 'wait' || machine === undefined) return null;
+    if (verb === 'write') this.#write(machine, words);
+    else if (verb === 'pull') peer && this.#pull(machine, peer, Number(words[1] ?? Number.POSITIVE_INFINITY));
+    else if (verb === 'compact') this.#compact(machine, Number(words[0]));
+    else if (verb === 'restart')
+      this.#open(Object.assign(machine, { isPatient: words[0] === '1' }), machine.replica.origin);
+    else if (verb === 'backup')
+      this.#backups.push({
+        storage: copyOf(machine.storage),
+        origin: machine.replica.origin,
+        has: new Set(machine.has),
+      });
+    else if (verb === 'retire') peer && machine.replica.retire(peer.replica.id);
+    else if (verb === 'restore') this.#restore(machine, Number(words[0]));
+    else if (verb === 'clone') this.#clone(machine);
+    else if (verb === 'clock') this.#setClock(machine, Number(words[0]) * YEAR_MS, words[1] === '1');
+    else if (verb === 'damage') this.#damage(machine, words[0], Number(words[1]));
+    else throw new Error(`unknown step: ${step}`);
+    return machine;
+  }
+
+  /** Sets all clocks right, and syncs until the replicas agree. Returns what went wrong, or null. */
+  heal(): string | null {
+    for (const machine of this.machines) machine.skewMs = 0;
+    const [hub, ...rest] = this.story.hub === 0 ? this.machines : this.machines.toReversed();
+    for (let round = 0; round < HEAL_ROUNDS; round++) {
+      // Finally for long enough that no snapshot is still held for a receiving peer.
+      this.now += round < 4 ? 20 : round < 8 ? WINDOW_MS : 61_000;
+      for (const machine of rest) this.#pull(hub, machine, Number.POSITIVE_INFINITY);
+      for (const machine of rest) this.#pull(machine, hub, Number.POSITIVE_INFINITY);
+      // Without a jump, a replica may have compacted wrong stamps. The operator then does as the status advises.
+      if (this.world.startsWrong && round === 20) this.#repairClocks();
+      for (const machine of this.machines) this.#compact(machine, Number.POSITIVE_INFINITY);
+      // A logical clock does not pass the retry window while nobody writes.
+      const isDone = ({ replica }: Machine): boolean =>
+        (replica.logSize === 0 || this.world.isLogical) && !replica.isBehind;
+      if (round > 8 && this.machines.every(isDone) && new Set(this.machines.map(this.#stateOf)).size === 1) return null;
+    }
+    return 'the replicas do not come to hold the same, with empty logs';
+  }
+
+  shown(replica: KvReplica, key: string): string | null {
+    const reply = replica.read(
+      { key, needs: null },
+      this.now + (this.machines.find((it) => it.replica === replica)?.skewMs ?? 0),
+    );
+    return reply.kind === 'found' ? decoder.decode(reply.value) : null;
+  }
+
+  on(key: string): Written[] {
+    return this.written.filter((write) => write.key === key);
+  }
+
+  explained(wrong: string): string {
+    const states = this.machines.map((it) => `${it.replica.origin} log ${it.replica.logSize}: ${this.#stateOf(it)}`);
+    const key = this.story.keys.find((it) => wrong.includes(it));
+    return [wrong, ...states, ...(key === undefined ? [] : this.on(key).map(nameOf))].join('\n');
+  }
+
+  readonly #stateOf = ({ replica }: Machine): string => {
+    const seen = new VersionVector([...replica.seen().entries()].filter(([, time]) => time > 0));
+    return `${this.story.keys.map((key) => `${key}=${this.shown(replica, key)}`).join(' ')} [${seen}]`;
+  };
+
+  #newOrigin(id: string): string {
+    return originOf(id as ReplicaId, ++this.#starts);
+  }
+
+  #open(machine, origin): Machine {
+    const { tombstonesMax = 1_000, trailBytesMax = 1_000_000, isLogical } = this.world;
+    const aloneWritesMax = machine.isPatient ? 1_000 : 0;
+    machine.replica = new Replica({
+      origin,
+      terms: { ...TERMS, clock: isLogical ? 'logical' : 'hybrid', retryWindowMs: isLogical ? 4 : WINDOW_MS },
+      machine: kvMachine,
+      storage: machine.storage,
+      maxDriftMs: 60_000,
+      steady: () => this.now,
+      life: ++this.#starts,
+      limits: { aloneWritesMax, compactionWrites: 3, compareKeys: 2, tombstonesMax, trailBytesMax },
+    });
+    return machine;
+  }
+
+  #write(machine: Machine, [key, kind, slot, who, second]: readonly string[]): void {
+    const number = this.written.length + 1;
+    const increments = this.on(key).filter(({ operation }) => operation.kind === 'increment').length;
+    if (kind === 'increment' && increments >= INCREMENTS_MAX) return;
+    const value = encoder.encode(`${number * 4 ** INCREMENTS_MAX}`);
+    const patch = (to) => ({
+      kind: 'merge',
+      procedure: 'json-merge-patch@1',
+      expects: null,
+      value: encoder.encode(`{"f${slot}":${to}}`),
+    });
+    const operation = {
+      put: { kind, value },
+      lasting: { kind: 'put', value, ttlMs: 1_000 },
+      putIfAbsent: { kind, value },
+      delete: { kind },
+      increment: { kind, by: 4 ** increments },
+      append: { kind, bytes: encoder.encode(`${number};`) },
+      setAdd: { kind, member: `${number}` },
+      setRemove: { kind, member: `${number - 3}` },
+      join: { kind: 'setAdd', member: slot },
+      leave: { kind: 'setRemove', member: slot },
+      patch: patch(number),
+      unpatch: patch(null),
+    }[kind];
+    const client = `${machine.replica.id}-${who === 'app' ? 'app' : number}` as ClientId;
+    // A session's write follows its earlier ones, wherever a retry is accepted.
+    const earlier = this.written
+      .filter((it) => it.client === client)
+      .flatMap(({ copies }) => copies.filter((it) => !it.isMoved));
+    const after = Math.max(0, ...earlier.map(({ acceptTime }) => acceptTime));
+    const request = { client, clientTime: number, key, operation, after, needs: null };
+    const { isJoining } = machine.replica;
+    const write: Written = {
+      key,
+      client,
+      operation,
+      copies: [],
+      at: this.now,
+      knew: machine.replica.seen(),
+      isJoining,
+      saw: this.shown(machine.replica, key),
+    };
+    // A logical clock gives no bound on the distance between two copies.
+    for (const [delay, at] of [machine, this.world.isLogical ? undefined : this.machines[second]].entries()) {
+      const reply = at?.replica.accept(request, this.now + at.skewMs + delay);
+      if (reply?.kind !== 'accepted') break;
+      const isMoved = reply.stamp.acceptTime > (this.now + YEAR_MS / 2) * 2_048;
+      const flags = { isDoubtful: false, isLate: false, isOvertaken: false, isRepeated: false, isForgotten: false };
+      write.copies.push({ ...reply.stamp, write, isMoved, ...flags });
+      at.has.add(write.copies.at(-1));
+    }
+    if (write.copies.length > 0) this.written.push(write);
+  }
+
+  /** Pulls, and is interrupted after the given number of one-write batches. */
+  #pull(machine: Machine, peer: Machine, batches: number): void {
+    const [to, from] = [machine.replica, peer.replica];
+    if (to === from) return;
+    const limits = { writesMax: Number.isFinite(batches) ? 1 : 100, bytesMax: 1_000_000, report: true, compare: true };
+    for (let left = Math.min(batches, 1_000); left > 0; left--) {
+      const request = to.nextPull(from.id, limits);
+      from.noteSuccessor(request.seen);
+      const batch = from.serve(request, this.now + peer.skewMs);
+      const outcome = 'kind' in batch ? batch : to.integrate(from.id, request, batch, this.now + machine.skewMs);
+      const code = outcome.kind === 'refused' ? outcome.code : null;
+      if (code === 'ERR_PROTOCOL') throw new Error(outcome.message);
+      if (outcome.kind === 'renew') to.noteSuccessor(batch.seen);
+      if (from.copied !== null || from.successor !== null) this.#renew(peer);
+      if (outcome.kind === 'renew' || code === 'ERR_RETIRED' || to.copied !== null) return this.#renew(machine);
+      if (outcome.kind !== 'integrated' || peer.replica !== from) break;
+      if (!outcome.more) {
+        if (batch.store === null) for (const copy of peer.has) machine.has.add(copy);
+        return;
+      }
+      if (left === 1 && batches > 1_000) throw new Error(`the pull of ${to.id} from ${from.id} does not end`);
+    }
+    to.interrupted(from.id);
+  }
+
+  #compact(machine: Machine, steps: number): void {
+    if (machine.replica.renewalDue(this.now + machine.skewMs) !== null) this.#renew(machine);
+    for (let left = steps; left > 0 && machine.replica.compact(this.now + machine.skewMs); left--);
+    this.#noteCompacted(machine);
+  }
+
+  /** Records which of the writes that the machine lacks can no longer take their place there. */
+  #noteCompacted(machine: Machine): void {
+    const { storage, has } = machine;
+    const { baseVector, compaction } = storage.loadState() ?? {};
+    if (baseVector === undefined) return;
+    const missing = this.written.flatMap(({ copies }) => copies).filter((copy) => !has.has(copy));
+    for (const copy of missing) {
+      const { key, copies } = copy.write;
+      const foldedUpTo = foldedUpToAt(storage, key);
+      if (foldedUpTo >= copy.acceptTime) copy.isLate = true;
+      for (const other of copies.filter((it) => it !== copy && baseVector.includes(it))) {
+        copy.isOvertaken = true;
+        if (foldedUpTo >= other.acceptTime || this.on(key).some(({ operation }) => kvMachine.isBlind(operation)))
+          copy.isRepeated = true;
+      }
+      if (compaction.forgotten.highestTime() >= copy.acceptTime) copy.isForgotten = true;
+    }
+  }
+
+  #repairClocks(): void {
+    if (!this.machines.map(({ replica }) => replica.repairClock(this.now)).includes('skipped')) return;
+    // These copies keep their stamps, which are further apart than the retry window.
+    for (const { copies } of this.written) {
+      if (copies.length === 2 && Math.abs(copies[0].acceptTime - copies[1].acceptTime) >= WINDOW_MS * 2_048)
+        copies[0].isRepeated = true;
+    }
+  }
+
+  #renew(machine: Machine): void {
+    machine.replica.leave(this.now + machine.skewMs);
+    this.#open(machine, this.#newOrigin(machine.replica.id));
+  }
+
+  /** Replaces the disk by a backup, or by a snapshot that the replica cannot tell from its own disk. */
+  #restore(machine: Machine, choice: number): void {
+    const { id } = machine.replica;
+    const usable = this.#backups.filter(({ origin }) => this.world.restores || origin.startsWith(`${id}#`));
+    if (usable.length === 0) return;
+    const { storage, origin, has } = usable[choice % usable.length];
+    const lost = machine.has;
+    Object.assign(machine, { storage: copyOf(storage), has: new Set(has) });
+    for (const copy of lost) if (!this.machines.some((other) => other.has.has(copy))) copy.isDoubtful = true;
+    this.#open(machine, this.world.restores ? this.#newOrigin(id) : origin);
+    if (machine.replica.hasLeft) this.#renew(machine);
+    this.#noteCompacted(machine);
+  }
+
+  #clone(machine: Machine): void {
+    const clone = { ...machine, storage: copyOf(machine.storage), has: new Set(machine.has) };
+    this.machines.push(this.#open(clone, this.#newOrigin(`${machine.replica.id}${this.machines.length}`)));
+  }
+
+  #setClock(machine: Machine, skewMs: number, restarts: boolean): void {
+    // The replica has run with the right clock before.
+    machine.replica.compact(this.now + machine.skewMs);
+    machine.skewMs = skewMs;
+    if (restarts) this.#open(machine, machine.replica.origin);
+  }
+
+  /** Loses a write or a base, as a bug or a bad disk would. */
+  #damage(machine: Machine, key: string, choice: number): void {
+    const { storage, replica } = machine;
+    const { length } = storage.history(key);
+    if (length > 0) storage.remove(key, choice % length);
+    else storage.setBase(key, null);
+    this.damaged.add(key);
+    this.#open(machine, replica.origin);
+  }
+}
+
+/** The accept time of the last operation on the key that is compacted without a trail; 0 if there is none. */
+function foldedUpToAt(storage: MemoryStorage<KvOperation>, key: string): number {
+  const base = storage.base(key) ?? storage.base(`${ARCHIVE_KEYS}t${key}`);
+  const { floor } = unfold(base && { ...base, key }, { machine: kvMachine });
+  return Math.max(0, ...(floor?.summary?.shares ?? []).map(({ acceptTime }) => acceptTime));
+}
+
+export function nameOf({ key, operation, copies }: Written): string {
+  const what = operation.by ?? operation.member ?? decoder.decode(operation.value ?? operation.bytes);
+  const stamps = copies.map((copy) => {
+    const flags = Object.keys(copy).filter((name) => copy[name] === true);
+    return `${copy.acceptTime}@${copy.origin} ${flags}`;
+  });
+  return `${key} ${operation.kind} ${what} ${stamps.join(' ')}`;
+}

@@ -1,0 +1,206 @@
+import { VersionVector } from '../../../src/kv/core/version-vector.js';
+import { stampOrder } from '../../../src/kv/core/write.js';
+import { kvMachine } from '../../../src/kv/machine/kv.js';
+import { conflictsOf } from '../../kv/core/replicas.js';
+import { type Copy, type Machine, nameOf, type OperatorCluster, useOf, type Written } from './operator-cluster.js';
+
+const order = stampOrder('higher');
+const decoder = new TextDecoder();
+
+/** The most replays that are tried for one key. */
+const REPLAYS_MAX = 4_096;
+
+/** The number of keys that were judged, and by each reason the number whose value differed from the exact one. */
+export type Tally = Record<string, number>;
+
+/**
+ * Judges a key by the replay of its writes in stamp order. A difference is excused only by an event that the cluster
+ * has recorded for one of these writes, and each operation must then still count once or be listed.
+ */
+export class Judge {
+  readonly #cluster: OperatorCluster;
+  readonly #tally: Tally;
+
+  constructor(cluster: OperatorCluster, tally: Tally = {}) {
+    this.#cluster = cluster;
+    this.#tally = tally;
+  }
+
+  /** A replica that serves a session which has seen a write shows that write, or a later put. */
+  claims({ replica }: Machine): string | null {
+    const cluster = this.#cluster;
+    // Two branches of a logical clock have the same stamps, so a session cannot say which one it has seen.
+    if (cluster.world.isLogical) return null;
+    for (const key of cluster.story.keys) {
+      if (!['counter', 'puts'].includes(useOf(key)) || cluster.damaged.has(key)) continue;
+      const [shown, writes] = [cluster.shown(replica, key), cluster.on(key)];
+      const put = writes.find(({ operation }) => operation.kind === 'put' && decoder.decode(operation.value) === shown);
+      for (const write of writes) {
+        const [copy, retry] = write.copies;
+        const needs = new VersionVector([[copy.origin, copy.acceptTime]]);
+        if (copy.isMoved || retry !== undefined || replica.reader.missing(needs, key) !== null) continue;
+        const isLater = (other: Copy): boolean => other.isMoved || order(other, copy) >= 0;
+        const isShown = useOf(key) === 'counter' ? times(shown, write) > 0 : put?.copies.some(isLater);
+        if (!isShown) return `${replica.origin} claims ${nameOf(write)}, and shows ${key}=${shown}`;
+      }
+    }
+    return null;
+  }
+
+  end(): string | null {
+    const { story, world, machines } = this.#cluster;
+    const isCalm = world.horizonMs === null && !world.hasWrongClocks && !world.revertsDisks;
+    if (isCalm && machines.some(({ replica }) => replica.comparisons.repaired > 0)) return 'a replica needed a repair';
+    return story.keys.map((key) => this.#key(key)).find((wrong) => wrong !== null) ?? null;
+  }
+
+  #count(reason: string): null {
+    this.#tally[reason] = (this.#tally[reason] ?? 0) + 1;
+    return null;
+  }
+
+  #key(key: string): string | null {
+    const cluster = this.#cluster;
+    const { world, machines } = cluster;
+    this.#count('keys');
+    if (cluster.damaged.has(key)) return this.#count('record destroyed');
+    const [shown, all] = [cluster.shown(machines[0].replica, key), cluster.on(key)];
+    const copies = all.flatMap((write) => write.copies);
+    const conflicts = machines.map((it) => conflictsOf(it.replica).filter((conflict) => conflict.key === key));
+    const late = copies.find(({ isLate }) => isLate);
+    const mayFoldEarly = world.retires || world.revertsDisks || world.trailBytesMax;
+    if (late !== undefined && !mayFoldEarly && !copies.some(({ isMoved }) => isMoved))
+      return `${nameOf(late.write)} was not waited for by a trail`;
+    const exact = this.#replay(all.map((write) => write.copies.toSorted(order).slice(0, 1)));
+    if (exact === shown) return this.#listed(all, conflicts);
+    const wrong = `${key} is ${shown}, and its writes come to ${exact}`;
+    const choices = all.map(choicesOf);
+    if (choices.reduce((count, { length }) => count * length, 1) <= REPLAYS_MAX) {
+      for (const chosen of product(choices))
+        if (this.#replay(chosen) === shown) return this.#count('lost disk or overtaken retry');
+    } else return this.#once(all, shown, conflicts) ?? this.#count('too many choices');
+    if (copies.some(({ isMoved }) => isMoved))
+      return this.#once(all, shown, conflicts) ?? this.#last(all, shown) ?? this.#count('restamped');
+    // Of two equal accept times, the origin decides, and a renamed branch has another.
+    const hasTie = copies.some((a) => copies.some((b) => a !== b && a.acceptTime === b.acceptTime));
+    if (hasTie && world.isLogical) return this.#once(all, shown, conflicts) ?? this.#count('renamed tie');
+    if (copies.some(({ isForgotten }) => isForgotten))
+      return this.#once(all, shown, conflicts) ?? this.#count('tombstone dropped');
+    // These need no trail, or keep theirs after a retirement.
+    const isAlwaysExact =
+      ['puts', 'deletes', 'tags'].includes(useOf(key)) ||
+      (!world.trailBytesMax && ['staff', 'document', 'coupon'].includes(useOf(key)));
+    if (late === undefined || isAlwaysExact) return wrong;
+    if (conflicts.flat().length === 0) return `${wrong}, and no conflict is listed`;
+    return this.#once(all, shown, conflicts) ?? this.#count('folded before a late write');
+  }
+
+  /** Each increment, append and addition counts once, unless it was overwritten, or is in a listed value. */
+  #once(all: readonly Written[], shown: string | null, conflicts): string | null {
+    const use = useOf(all[0].key);
+    if (!['counter', 'stock', 'text', 'tags'].includes(use)) return null;
+    const blind = all.filter(({ operation }) => kvMachine.isBlind(operation));
+    const isMoved = all.some(({ copies }) => copies.some((copy) => copy.isMoved));
+    for (const write of all.filter((it) => !blind.includes(it))) {
+      const count = times(shown, write);
+      if (count > (write.copies.some(({ isRepeated }) => isRepeated) ? 2 : 1))
+        return `${nameOf(write)} counts ${count} times in ${shown}`;
+      const mayBeOverwritten = blind.some(
+        (put) =>
+          isMoved ||
+          put.copies.some(({ acceptTime }) => acceptTime >= write.copies[0].acceptTime || put.at + 2 > write.at),
+      );
+      if (count > 0 || mayBeOverwritten || write.copies.every(({ isDoubtful }) => isDoubtful)) continue;
+      const isListed = conflicts
+        .flat()
+        .some(({ operation }) => operation.kind === 'total' && times(decoder.decode(operation.value), write) > 0);
+      if (
+        !isListed ||
+        (!write.copies.some(({ isLate }) => isLate) && !all.some(({ copies }) => copies.some(({ isLate }) => isLate)))
+      )
+        return `${nameOf(write)} is lost from ${shown}`;
+    }
+    return null;
+  }
+
+  /** A wrong clock shows only that a write is later than what its replica held. */
+  #last(all: readonly Written[], shown: string | null): string | null {
+    const last = all.at(-1);
+    const isKnown = (write: Written): boolean =>
+      write.copies.length === 1 && (write === last || last.knew.includes(write.copies[0]));
+    // Another replica's wrong stamps are moved by that replica's estimate of the error.
+    const isOthers = ({ copies: [copy] }: Written): boolean =>
+      copy.isMoved && copy.origin[0] !== last.copies[0].origin[0];
+    if (!kvMachine.isBlind(last.operation) || last.operation.ttlMs || !all.every(isKnown) || all.some(isOthers))
+      return null;
+    const expected = last.operation.kind === 'put' ? decoder.decode(last.operation.value) : null;
+    return shown === expected ? null : `${last.key} is ${shown}, and its last write is ${nameOf(last)}`;
+  }
+
+  /** A put that no later write had seen, and that its client did not overwrite, is listed at every replica. */
+  #listed(all: readonly Written[], conflicts): string | null {
+    const { world } = this.#cluster;
+    if (all.length === 0 || !['puts', 'deletes'].includes(useOf(all[0].key))) return null;
+    // Conflicts are local, so a disk that goes back forgets them. A restamped write is listed under its new stamp.
+    if (world.restores || world.revertsDisks || world.hasWrongClocks || world.tombstonesMax === 0) return null;
+    const sorted = all.toSorted((a, b) => order(a.copies[0], b.copies[0]));
+    for (const [at, write] of sorted.slice(0, -1).entries()) {
+      const later = sorted.slice(at + 1);
+      // The other copy of a retry is made with other knowledge.
+      if ([write, ...later].some(({ copies }) => copies.length > 1)) continue;
+      const [stamp] = write.copies;
+      // A documented limit: a pruned write cannot say what it had seen, and a base does not.
+      const isPruned = ({ client }: Written): boolean => all.filter((it) => it.client === client).length > 1;
+      if (world.horizonMs !== null && later.length > 1 && later.some(isPruned)) continue;
+      const isSeen = later.some(
+        ({ knew, isJoining, saw }) =>
+          isJoining || knew.includes(stamp) || saw === decoder.decode(write.operation.value),
+      );
+      const listings = conflicts.filter((own) => own.some(({ lost }) => order(lost.stamp, stamp) === 0)).length;
+      if (write.operation.kind === 'put' && !isSeen && listings < conflicts.length)
+        return `${nameOf(write)} lost, and is not listed everywhere`;
+      if (listings > 0 && later.every(({ knew }) => knew.includes(stamp)))
+        return `${nameOf(write)} was seen, and is listed`;
+    }
+    return null;
+  }
+
+  /** The value that results from these copies in stamp order. */
+  #replay(chosen: readonly (readonly Copy[])[]): string | null {
+    const { now, world, machines } = this.#cluster;
+    const folding = kvMachine.begin(undefined);
+    for (const { write, acceptTime } of chosen.flat().sort(order)) {
+      folding.apply(
+        kvMachine.accepted(write.operation, (ms) => acceptTime + ms * (world.isLogical ? 1 : 2_048), false),
+        acceptTime,
+      );
+    }
+    const value = folding.value();
+    const isExpired = (folding.expires ?? Number.POSITIVE_INFINITY) <= machines[0].replica.reading(now);
+    return value === undefined || isExpired ? null : decoder.decode(value);
+  }
+}
+
+/** The copies at which an operation may take effect: the first, unless that was lost or compaction overtook it. */
+function choicesOf({ copies }: Written): readonly (readonly Copy[])[] {
+  const [first, second] = copies.toSorted(order);
+  const choices = [[first]];
+  if (copies.every(({ isDoubtful }) => isDoubtful)) choices.push([]);
+  if (second === undefined) return choices;
+  if (first.isDoubtful || first.isOvertaken || second.isOvertaken) choices.push([second]);
+  if (first.isRepeated || second.isRepeated) choices.push([first, second]);
+  return choices;
+}
+
+function* product<T>(choices: readonly (readonly T[])[]): Generator<T[]> {
+  const [first, ...rest] = choices;
+  if (first === undefined) return yield [];
+  for (const tail of product(rest)) for (const head of first) yield [head, ...tail];
+}
+
+/** How often the operation shows in the value. */
+function times(value: string | null, { operation }: Written): number {
+  if (operation.kind === 'increment') return Math.floor(Number(value ?? 0) / operation.by) % 4;
+  if (operation.kind === 'setAdd') return Number(JSON.parse(value ?? '[]').includes(operation.member));
+  return (value ?? '').split(';').filter((part) => `${part};` === decoder.decode(operation.bytes)).length;
+}

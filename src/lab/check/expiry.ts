@@ -10,6 +10,7 @@ import { describeState, type State } from './state.js';
 interface Shown {
   readonly stamped: StampedWrite;
   readonly expires: number | null;
+  readonly at: number;
   describe(): string;
 }
 
@@ -28,14 +29,16 @@ const SLOWEST_RATE = 1 / 16;
  * Checks that no value is shown at or after its expiry. A value expires one time to live after the first stamp of its
  * write, or sooner if the clock was ahead. Other checks find values that disappear too early.
  */
-export function checkExpiry({ states, clients }: Recording, findings: Findings): void {
+export function checkExpiry({ states, clients, incidents }: Recording, findings: Findings): void {
   const check = (shown: Shown, asOf: Reading): void => {
     const { stamped, expires } = shown;
     if (stamped.operation?.ttl == null && expires === null) return;
     findings.looked('expiry');
     if (!isValidExpiry(stamped, expires)) {
-      findings.violated(
+      const isPostponed = incidents.isPostponed(stamped, shown.at) && expires !== null && expires > stamped.time;
+      findings.judge(
         'expiry',
+        isPostponed ? 'repaired-clock' : null,
         () => `${shown.describe()} has ${describeWrite(stamped)} expire ${nameExpiry(expires)}`,
       );
     } else if (expires !== null && expires <= asOf[0]) {
@@ -48,7 +51,10 @@ export function checkExpiry({ states, clients }: Recording, findings: Findings):
   for (const { steps } of clients.values()) {
     for (const step of steps) {
       if (step.kind !== 'read' || step.found === null) continue;
-      check({ stamped: step.found, expires: step.expires, describe: () => describeRead(step) }, step.asOf);
+      check(
+        { stamped: step.found, expires: step.expires, at: momentOf(step).by, describe: () => describeRead(step) },
+        step.asOf,
+      );
     }
   }
 }
@@ -57,10 +63,10 @@ function checkState(state: State, check: (shown: Shown, asOf: Reading) => void):
   const describe = (): string => describeState(state);
   // A log keeps an expired write until it is compacted.
   for (const stamped of state.log) {
-    if (!state.names.has(stamped)) check({ stamped, expires: stamped.expires, describe }, [0, 0]);
+    if (!state.names.has(stamped)) check({ stamped, expires: stamped.expires, at: state.at, describe }, [0, 0]);
   }
   for (const [i, stamped] of state.store.entries())
-    check({ stamped, expires: state.ends[i] ?? null, describe }, state.asOf);
+    check({ stamped, expires: state.ends[i] ?? null, at: state.at, describe }, state.asOf);
 }
 
 /** True if the value of this write may expire at `expires`. */

@@ -163,6 +163,8 @@ export interface StateEvent {
   readonly store: readonly (readonly [key: string, value: string, stamp: Stamp, expires?: number])[];
   /** The replica's clock at that moment; absent: unknown. */
   readonly asOf?: Reading;
+  /** Set if the replica postpones compaction, because its wall clock has jumped or is not set. */
+  readonly doubtsClock?: true;
   /** True once the faults are over and the replicas have had time to converge and to compact their logs. */
   readonly final: boolean;
 }
@@ -251,8 +253,23 @@ export interface LossEvent {
   readonly kept: readonly Vector[];
 }
 
+/** An operator has let the cluster's time skip ahead to `upTo`. The values that were written before expire that much later. */
+export interface SkipEvent {
+  readonly type: 'skip';
+  readonly at: number;
+  readonly upTo: number;
+}
+
 /** The events that only a complete history has. */
-export type InnerEvent = AcceptEvent | CompactionEvent | GapEvent | MoveEvent | LossEvent | RevertEvent | ForkEvent;
+export type InnerEvent =
+  | AcceptEvent
+  | CompactionEvent
+  | GapEvent
+  | MoveEvent
+  | LossEvent
+  | RevertEvent
+  | ForkEvent
+  | SkipEvent;
 
 export type HistoryEvent =
   | InnerEvent

@@ -1,5 +1,5 @@
-import type { CompactionEvent, GapEvent, LossEvent, MoveEvent } from './history.js';
-import { type Claims, covers, type Position } from './operation.js';
+import type { CompactionEvent, GapEvent, LossEvent, MoveEvent, SkipEvent } from './history.js';
+import { type Claims, covers, type Position, type StampedWrite } from './operation.js';
 import type { Origins } from './origins.js';
 
 export interface Compaction extends Pick<CompactionEvent, 'at' | 'base' | 'stable'> {
@@ -26,18 +26,20 @@ export class Incidents {
   readonly losses: Loss[] = [];
   readonly #origins: Origins;
   readonly #gaps: Range[] = [];
+  readonly #skips: SkipEvent[] = [];
   readonly #moves: Range[] = [];
 
   constructor(origins: Origins) {
     this.#origins = origins;
   }
 
-  take(event: CompactionEvent | GapEvent | MoveEvent | LossEvent): void {
+  take(event: CompactionEvent | GapEvent | MoveEvent | LossEvent | SkipEvent): void {
     const origins = this.#origins;
     if (event.type === 'compaction') {
       const { at, base, stable, seen } = event;
       this.compactions.push({ at, base, stable, seen: origins.claims(seen) });
-    } else if (event.type === 'loss') {
+    } else if (event.type === 'skip') this.#skips.push(event);
+    else if (event.type === 'loss') {
       this.losses.push({ ...event, kept: event.kept.map((it) => origins.claims(it)) });
     } else {
       const { replica, incarnation } = origins.issuerOf(event.upTo);
@@ -50,6 +52,15 @@ export class Incidents {
 
   get hasMoves(): boolean {
     return this.#moves.length > 0;
+  }
+
+  get hasSkips(): boolean {
+    return this.#skips.length > 0;
+  }
+
+  /** True if the write has a time to live, and a skip of the cluster's time may have postponed its end by the time `at`. */
+  isPostponed({ operation, time }: StampedWrite, at: number): boolean {
+    return operation?.ttl != null && this.#skips.some((skip) => skip.at <= at && time <= skip.upTo);
   }
 
   /** True if a replica claimed the write by the time `at`, after an interrupted transfer. */

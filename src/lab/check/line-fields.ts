@@ -126,6 +126,7 @@ export const LINES: Readonly<Record<LineType, Fields>> = {
       log: listOf(isLogged, 'writes'),
       store: listOf(isEntry, 'entries: [key, value, stamp], and when it expires'),
       asOf: reading,
+      doubtsClock: marked,
       final: flag,
     },
   },
@@ -152,6 +153,7 @@ export const LINES: Readonly<Record<LineType, Fields>> = {
     },
   },
   revert: { fields: { at: moment, last: stamp } },
+  skip: { fields: { at: moment, upTo: time } },
   fork: { fields: { at: moment, from: stamp, to: stamp } },
   groupChange: {
     fields: {

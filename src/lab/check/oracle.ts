@@ -167,7 +167,7 @@ export function checkTombstones({ states, header }: Recording, findings: Finding
       if (stamped.value !== null || stamped.change !== null) continue;
       findings.looked('deletes');
       if (stamped.time > limit) continue;
-      findings.violated('deletes', () => {
+      findings.judge('deletes', state.doubtsClock ? 'doubted-clock' : null, () => {
         return `${describeState(state)} still has the tombstone ${nameStamp(stamped)} of ${stamped.key}, though the log is stable up to ${state.stable}`;
       });
     }

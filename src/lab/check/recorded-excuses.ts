@@ -33,11 +33,12 @@ export class RecordedExcuses implements Excuses {
   }
 
   ofValue(key: string, holds: Holds, at: number): Excuse | null {
-    const { header, order } = this.#recording;
+    const { header, order, incidents } = this.#recording;
     const held = this.#on(key).filter(holds).sort(order);
     // A put or delete replaces whatever went wrong before it.
     const anchor = effective(held, header.retryWindow).findLast(({ change }) => change === null);
     const relevant = anchor === undefined ? held : held.slice(held.indexOf(anchor));
+    if (relevant.some((stamped) => incidents.isPostponed(stamped, at))) return 'repaired-clock';
     const isOnly = (kind: Operation['change']): boolean => this.#on(key).every(({ change }) => change === kind);
     const commutes = isOnly('increment') || isOnly('setAdd');
     const isLate = (late: StampedWrite, i: number): boolean =>
@@ -112,13 +113,15 @@ export class RecordedExcuses implements Excuses {
 
   /** A put or delete may be missing in a recorded gap, or while the write that replaced it is being moved. */
   #ofSkipped(stamped: StampedWrite, isCovered: Holds, at: number): Excuse | null {
-    const { incidents, keys } = this.#recording;
+    const { incidents, keys, order } = this.#recording;
     const isInGap = incidents.isInGap(stamped, at);
     if (!isInGap && !incidents.hasMoves) return null;
     const operations = keys.get(stamped.key)?.operations ?? [];
     if (isInGap && lacksReplacement(stamped, operations, isCovered, at)) return 'gap';
     const moved = operations.filter(({ stampedWrites }) => stampedWrites.some((it) => incidents.isMoved(it)));
-    return lacksReplacement(stamped, moved, isCovered, at) ? 'moved' : null;
+    // A corrected replacement may also precede a write whose own correction is still to come.
+    const isAfter = (it: StampedWrite): boolean => isCovered(it) && order(stamped, it) < 0;
+    return moved.some((it) => lacksReplacement(stamped, [it], isAfter, at)) ? 'moved' : null;
   }
 
   /** True if a replica compacted `stamped` by the time `at`, so that it could not replay it, while it lacked `late`. */

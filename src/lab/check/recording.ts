@@ -10,6 +10,7 @@ import type {
   LoggedWrite,
   ReadEvent,
   Reading,
+  RevertEvent,
   Stamp,
   StateEvent,
   WriteEvent,
@@ -61,6 +62,7 @@ export class Recording {
   readonly operations: Operation[] = [];
   readonly states: State[] = [];
   readonly lifecycle: LifeEvent[] = [];
+  readonly reverts: RevertEvent[] = [];
   readonly transactions: TransactionEvent[] = [];
   /** The operations on the tree and the keys of a group. */
   readonly ofGroup: GroupHistoryEvent[] = [];
@@ -129,10 +131,12 @@ export class Recording {
       case 'compaction':
       case 'gap':
       case 'loss':
+      case 'skip':
         this.incidents.take(event);
         break;
       case 'revert':
         this.origins.revert(event.last);
+        this.reverts.push(event);
         break;
       case 'fork':
         this.origins.rename(event.from, event.to);
@@ -242,6 +246,7 @@ export class Recording {
       values: event.store.map(([, value]) => value),
       ends: event.store.map(([, , , expires = null]) => expires),
       asOf: event.asOf ?? ANY_TIME,
+      doubtsClock: event.doubtsClock === true,
       final,
     });
   }
@@ -273,7 +278,8 @@ export class Recording {
     // writes.
     const change = isDelete && this.#hadTtl(client, clientTime, key) ? 'total' : (write.change ?? null);
     const stamped = this.#recordWrite(stamp, { key, value, change });
-    stamped.expires = expires;
+    // A skip of the cluster's time postpones it later.
+    if (stamped.expires === null || !this.incidents.hasSkips) stamped.expires = expires;
     if (change !== 'total') {
       const what = { key, value, change, ttl, isPart: part === true };
       const operation = this.#operation(this.#client(client), clientTime, what);

@@ -47,6 +47,8 @@ export type Excuse =
   | 'dropped-tombstone'
   | 'gap'
   | 'moved'
+  | 'doubted-clock'
+  | 'repaired-clock'
   | 'lost-disk'
   | 'reverted-disk'
   | 'given-up'

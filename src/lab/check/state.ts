@@ -20,6 +20,7 @@ export interface State {
   /** The accept times at which the values expire; null for never. */
   readonly ends: readonly (number | null)[];
   readonly asOf: Reading;
+  readonly doubtsClock: boolean;
   readonly final: boolean;
 }
 

@@ -4,7 +4,7 @@ import { effective, fold, isUnknown, mayShow, readsOf } from './fold.js';
 import type { Merges } from './merge.js';
 import type { StampedWrite } from './operation.js';
 import type { Recording } from './recording.js';
-import type { Findings } from './report.js';
+import type { Excuse, Findings } from './report.js';
 import { describeState, type State } from './state.js';
 
 /**
@@ -12,7 +12,7 @@ import { describeState, type State } from './state.js';
  * that takes effect. A write has no effect if a write of the same client, with the same or a later client time, is
  * ordered before it within the retry window. A late write in the log may lose to one that was compacted.
  */
-export function checkStore({ states, header, merges, order }: Recording, findings: Findings): void {
+export function checkStore({ states, header, merges, order, incidents }: Recording, findings: Findings): void {
   for (const state of states) {
     const shown = new Map(state.store.map((stamped) => [stamped.key, stamped]));
     const values = new Map(state.store.map(({ key }, at) => [key, state.values[at]]));
@@ -22,7 +22,15 @@ export function checkStore({ states, header, merges, order }: Recording, finding
       if (writes.some((write) => state.names.has(write))) continue;
       if (writes.some(({ change }) => change !== null)) {
         findings.looked('store');
-        checkFold(state, key, writes, values.get(key) ?? null, { retryWindow: header.retryWindow, merges }, findings);
+        const excuse = writes.some((it) => incidents.isPostponed(it, state.at)) ? 'repaired-clock' : null;
+        checkFold(
+          state,
+          key,
+          writes,
+          values.get(key) ?? null,
+          { retryWindow: header.retryWindow, merges, excuse },
+          findings,
+        );
         continue;
       }
       findings.looked('store');
@@ -45,7 +53,11 @@ function checkFold(
   key: string,
   writes: readonly StampedWrite[],
   shown: string | null,
-  { retryWindow, merges }: { readonly retryWindow: number; readonly merges: Merges },
+  {
+    retryWindow,
+    merges,
+    excuse,
+  }: { readonly retryWindow: number; readonly merges: Merges; readonly excuse: Excuse | null },
   findings: Findings,
 ): void {
   // A total has the id of only one of the writes that it replaces, so it is unknown which writes yield to which.
@@ -57,7 +69,7 @@ function checkFold(
   if (state.base > 0 && (taken.findLast(isBlind)?.time ?? 0) <= state.base) return;
   const folded = fold(taken.slice(Math.max(0, taken.findLastIndex(isBlind))), merges);
   if (mayShow(folded, shown, state.asOf)) return;
-  findings.violated('store', () => {
+  findings.judge('store', excuse, () => {
     const comesTo = folded.value === null ? 'nothing' : quoted(folded.value);
     const has = shown === null ? `shows no ${key}` : `shows ${key} = ${quoted(shown)}`;
     return `${describeState(state)} ${has}, but its log yields ${comesTo}: ${writes.map(describeWrite).join(', ')}`;

@@ -48,6 +48,8 @@ class VectorCheck {
       if (event === 'lost') push(this.#lost, origin, at);
       if (event === 'start') push(this.#starts, replica, { at, origin });
     }
+    // A disk may go back to an earlier incarnation than the one that it had when it was lost.
+    for (const { at, last } of recording.reverts) push(this.#lost, recording.origins.at(last[1], last[2]), at);
   }
 
   run(): void {

@@ -73,6 +73,12 @@ class FaultDraw {
         return this.#clockStep(at, replica);
       case 'clock-corrected':
         return this.#clockCorrected(at);
+      case 'clocks-wrong':
+        return this.#clocksWrong(at, replica);
+      case 'clock-stuck':
+        return this.#clockStuck(at, replica);
+      case 'revert':
+        return this.#revert(at, replica);
       case 'founded-apart':
         return this.#separateClusters(at, replica);
       case 'long-absence':
@@ -185,12 +191,53 @@ class FaultDraw {
     this.#add(at + this.#duration(this.#pick([10_000, 600_000])), { kind: 'clock', replica, skewMs: 0 });
   }
 
-  /** Only one replica of a run gets such a clock: several with the same error could compact their wrong stamps. */
   #clockCorrected(at: number): void {
     if (this.#parts.clock === 'logical') return;
     const replica = this.#wanderer;
     this.#add(at, { kind: 'clock', replica, skewMs: YEAR_MS + this.#random.below(2 * YEAR_MS) });
     this.#add(at + this.#duration(600_000), { kind: 'clock', replica, skewMs: 0 });
+  }
+
+  #clocksWrong(at: number, replica: string): void {
+    if (this.#parts.clock === 'logical') return;
+    const { ids } = this.#parts;
+    const [other, isEverywhere] = [this.#other(replica), this.#random.below(2) === 0];
+    const wrong = ids.filter((id) => id === replica || id === other || isEverywhere || this.#random.below(3) === 0);
+    const shared = this.#random.below(2) === 0 ? this.#clockError() : null;
+    const forMs = this.#duration(600_000);
+    for (const id of wrong) {
+      const from = at + this.#random.below(this.#pick([1, 10_000]));
+      this.#add(from, { kind: 'clock', replica: id, skewMs: shared ?? this.#clockError() });
+      if (this.#random.below(4) === 0) this.#down(from, id, 'power');
+      this.#add(from + forMs + this.#random.below(this.#pick([1, 60_000])), { kind: 'clock', replica: id, skewMs: 0 });
+    }
+  }
+
+  #clockStuck(at: number, replica: string): void {
+    if (this.#parts.clock === 'logical' || this.actions.some(({ action }) => action.kind === 'keepClock')) return;
+    const [from, skewMs] = [this.#pick([0, at]), this.#clockError()];
+    for (const id of this.#random.below(2) === 0 ? this.#parts.ids : [replica]) {
+      this.#add(from, { kind: 'clock', replica: id, skewMs });
+      this.#add(from, { kind: 'keepClock', replica: id });
+    }
+  }
+
+  /** Draws the error of a clock: hours, days or years, mostly ahead. One in eight has lost its time. */
+  #clockError(): number {
+    const byMs = HOUR_MS + this.#random.below(this.#pick([3 * HOUR_MS, 240 * HOUR_MS, 3 * YEAR_MS]));
+    return this.#pick([byMs, byMs, byMs, byMs, byMs, -byMs, -byMs, -10 * YEAR_MS]);
+  }
+
+  /** The checks tell the branches of a reverted origin apart by their accept times, which a logical clock repeats. */
+  #revert(at: number, replica: string): void {
+    if (this.#parts.clock === 'logical') return;
+    const from = Math.max(0, at - this.#duration(this.#pick([10_000, 600_000])));
+    this.#add(from, { kind: 'backup', replica });
+    this.#down(at, replica, 'power', { kind: 'revert', replica });
+    // In a partition, some of the peers get the lost writes, and others the new ones.
+    if (this.#random.below(2) === 0) return;
+    const ways = this.#across(replica).flatMap(([a, b]) => both(a, b));
+    this.#cut(this.#pick([from, at]), at - from + this.#duration(600_000), ways);
   }
 
   #separateClusters(at: number, replica: string): void {

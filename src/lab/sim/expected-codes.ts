@@ -20,6 +20,7 @@ const ALWAYS: readonly ErrorCode[] = [
 /** Error codes that replicas may log after an action of this kind. */
 const AFTER: Readonly<Partial<Record<Action['kind'], readonly ErrorCode[]>>> = {
   restore: ['ERR_COPIED', 'ERR_FORGED_STAMPS'],
+  revert: ['ERR_COPIED', 'ERR_FORGED_STAMPS'],
   clone: ['ERR_COPIED', 'ERR_FORGED_STAMPS'],
   clock: ['ERR_CLOCK_DRIFT'],
   version: ['ERR_VERSION_MISMATCH'],

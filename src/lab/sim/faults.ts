@@ -103,6 +103,12 @@ export const FAULTS = {
   'retired-return': { inRun: 0.2, perHour: 3 },
   /** A wall clock is years ahead, and is then corrected. */
   'clock-corrected': { inRun: 0.15, perHour: 2 },
+  /** A disk goes back in place, and its replica keeps its origin. */
+  revert: { inRun: 0.2, perHour: 3 },
+  /** Several wall clocks are wrong at the same time, by the same amount or by different ones. */
+  'clocks-wrong': { inRun: 0.15, perHour: 2 },
+  /** One wall clock, or all, are still wrong when the run is judged. */
+  'clock-stuck': { inRun: 0.15, perHour: 2 },
 } as const satisfies Readonly<Record<string, Odds>>;
 
 export type FaultName = keyof typeof FAULTS;
@@ -128,3 +134,6 @@ export const STORE_FAULTS: ReadonlySet<FaultName> = new Set([
   'retired-return',
   'clock-corrected',
 ]);
+
+/** Further kinds that concern only the store, with a fourth sequence. */
+export const UNDETECTED_FAULTS: ReadonlySet<FaultName> = new Set(['revert', 'clocks-wrong', 'clock-stuck']);

@@ -2,7 +2,15 @@ import { pickOf, type Random, seededRandom } from '../../base/random.js';
 import { GUARANTEES, type Guarantee } from '../../kv/core/session.js';
 import { drawDeviceWorkload } from './device/workload.js';
 import { drawFaults } from './draw-faults.js';
-import { DRAWN_SEPARATELY, FAULT_NAMES, FAULTS, type FaultName, STORE_FAULTS, THINK_MS } from './faults.js';
+import {
+  DRAWN_SEPARATELY,
+  FAULT_NAMES,
+  FAULTS,
+  type FaultName,
+  STORE_FAULTS,
+  THINK_MS,
+  UNDETECTED_FAULTS,
+} from './faults.js';
 import { drawGroupWorkload } from './group/workload.js';
 import type { MergeSamples } from './merging.js';
 import type { Plan, PlannedAction, PlannedClient } from './plan.js';
@@ -51,6 +59,7 @@ const LASTING = 0x77c;
 const ACROSS = 0xac055;
 const APART = 0xa9a27;
 const OPERATING = 0x09e2a7;
+const UNDETECTED = 0x07de7ec7;
 const GROUPING = 0x6409;
 const DEVICES = 0xde71c;
 const TRANSACTING = 0x50c1;
@@ -117,7 +126,9 @@ export function generatePlan(seed: number, options: GenerateOptions, samples: re
   };
   const faults = draw(
     random,
-    FAULT_NAMES.filter((name) => !DRAWN_SEPARATELY.has(name) && !STORE_FAULTS.has(name)),
+    FAULT_NAMES.filter(
+      (name) => !DRAWN_SEPARATELY.has(name) && !STORE_FAULTS.has(name) && !UNDETECTED_FAULTS.has(name),
+    ),
     [],
   );
   const changing = seededRandom(seed ^ CHANGING);
@@ -159,6 +170,7 @@ export function generatePlan(seed: number, options: GenerateOptions, samples: re
     workload,
   );
   const ofStore = isGroup ? [] : draw(seededRandom(seed ^ OPERATING), [...STORE_FAULTS], workload);
+  const undetected = isGroup ? [] : draw(seededRandom(seed ^ UNDETECTED), [...UNDETECTED_FAULTS], workload);
   const hasFaults = options.faults === 'all' || (options.faults !== 'none' && options.faults.length > 0);
   const ofDevices =
     devices.length === 0
@@ -172,7 +184,7 @@ export function generatePlan(seed: number, options: GenerateOptions, samples: re
     ...(links === null ? {} : { links }),
     ...world,
     actions: inOrder(
-      [...ofGroup, ...transactions, ...workload, ...faults, ...apart, ...ofStore, ...ofDevices],
+      [...ofGroup, ...transactions, ...workload, ...faults, ...apart, ...ofStore, ...undetected, ...ofDevices],
       durationMs,
     ),
   };

@@ -1,4 +1,5 @@
-import { replicaIdOf } from '../../base/ids.js';
+import { baseIdOf, replicaIdOf } from '../../base/ids.js';
+import { ClockKeeper } from './clock-keeper.js';
 import { shownOf } from './observe.js';
 import type { Plan } from './plan.js';
 import type { SimMachine } from './sim-machine.js';
@@ -15,6 +16,8 @@ const SLOW_ROUNDS_MAX = 20;
 const OPERATOR_MS_MAX = 3_600_000;
 /** The rounds after which compaction is complete: stability reports have then crossed the cluster twice. */
 const COMPACTION_ROUNDS = 20;
+/** The rounds for which a clock stays far from the others after the faults have ended. */
+const APART_ROUNDS = 10;
 /** Milliseconds after which a call that a running process has not answered counts as never answered. */
 const ANSWER_MS_MAX = 60_000;
 /** The most keys on which each session is checked. */
@@ -26,8 +29,6 @@ const DEVICES_QUIET_MS = 20_000;
 
 /** The approximate size of a write on the wire, without its key and value. */
 const WRITE_BYTES = 60;
-
-const TICKS_PER_MS = 2_048;
 
 /**
  * Ends all faults, starts every replica, and runs until they converge. Returns the number of rounds; null if it took
@@ -41,21 +42,28 @@ export function converge(world: World, plan: Plan): number | null {
   for (const machine of world.machines.values()) world.startOnOwn(machine);
   for (const { host } of world.clients.values()) host.process.wake();
   for (const device of world.fleet?.devices.values() ?? []) device.heal();
-  setClocksRight(world, plan);
-  const roundMs = Math.max(plan.antiEntropyMs, plan.compactMs);
+  const clocks = new ClockKeeper(world, plan);
+  clocks.setRight();
+  if (!clocks.areAlike) {
+    judgeApart(world, plan);
+    clocks.setAllRight();
+  }
+  const [healedAt, roundMs] = [scheduler.now, Math.max(plan.antiEntropyMs, plan.compactMs)];
   let begun = scheduler.now;
   for (let round = 0; ; ) {
     scheduler.runUntil(scheduler.now + plan.antiEntropyMs, 3_000_000);
+    const ofClocks = clocks.attend();
     // The count restarts whenever the operator had to act, since that delay is not the replicas' fault.
     if (world.operatorActedAt > begun || [...world.machines.values()].some(({ isRunning }) => !isRunning)) {
       begun = scheduler.now;
-      setClocksRight(world, plan);
     }
     round = Math.round((scheduler.now - begun) / plan.antiEntropyMs);
-    const wrong = divergence(world);
+    const wrong = ofClocks ?? divergence(world);
     if (wrong === null) {
       settleDevices(world);
       for (const client of world.clients.values()) client.probe();
+      // A replica notices only in its next compaction that its clock was set back, and counts the retention from then.
+      if (recorder.faults.has('clock')) scheduler.runUntil(scheduler.now + plan.compactMs, 3_000_000);
       // This makes all writes old enough to be compacted.
       for (const machine of world.machines.values()) machine.host.skewMs += 2 * plan.retryWindowMs;
       scheduler.runUntil(scheduler.now + Math.max(ANSWER_MS_MAX, COMPACTION_ROUNDS * roundMs), 3_000_000);
@@ -66,11 +74,22 @@ export function converge(world: World, plan: Plan): number | null {
       return round;
     }
     const max = roundsMax(world, plan);
-    if (round >= max || scheduler.now > plan.durationMs + OPERATOR_MS_MAX + max * plan.antiEntropyMs) {
+    if (round >= max || scheduler.now > healedAt + OPERATOR_MS_MAX + max * plan.antiEntropyMs) {
       recorder.failed(`no agreement after ${round} rounds: ${wrong}`);
       return null;
     }
   }
+}
+
+/**
+ * Runs while some clocks stay too far from the others to sync with them, and records the states that result. Nothing
+ * need converge then, but nothing may be lost either, which the later convergence shows.
+ */
+function judgeApart(world: World, plan: Plan): void {
+  const { scheduler } = world;
+  scheduler.runUntil(scheduler.now + APART_ROUNDS * Math.max(plan.antiEntropyMs, plan.compactMs), 3_000_000);
+  for (const client of world.clients.values()) client.probe();
+  world.observe(Number.POSITIVE_INFINITY);
 }
 
 /** Runs until the devices have sent their writes, and have the state on which the replicas agree. */
@@ -98,19 +117,6 @@ function healMachine(world: World, machine: SimMachine): void {
   machine.protocol = newest;
   if (machine.replica !== null && machine.replica.terms.protocol !== newest) world.end(machine, 'kill');
   world.start(machine);
-}
-
-/** Sets all clocks to the same time, as if so much time had passed that no write is ahead of them. */
-function setClocksRight(world: World, { clock }: Plan): void {
-  const machines = [...world.machines.values()];
-  let skewMs = 0;
-  if (clock === 'hybrid') {
-    for (const machine of machines) {
-      const latest = machine.replica?.seen().highestTime() ?? 0;
-      if (machine.isRunning) skewMs = Math.max(skewMs, latest / TICKS_PER_MS - machine.wallMs + machine.host.skewMs);
-    }
-  }
-  for (const machine of machines) machine.host.skewMs = Math.ceil(skewMs);
 }
 
 /**
@@ -197,7 +203,7 @@ function checkServed({ machines, clients, losers, scheduler, recorder }: World):
         const reply = replica?.read(session.read(key), scheduler.now);
         if (reply?.kind !== 'missing') continue;
         const lacking = [...reply.missing.entries()].filter(
-          ([origin]) => !losers.has(replicaIdOf(origin)) && !losers.has(origin),
+          ([origin]) => !losers.has(baseIdOf(replicaIdOf(origin))) && !losers.has(origin),
         );
         if (lacking.length > 0)
           recorder.failed(`${id} cannot serve ${host.name} ${key}: it lacks ${lacking.join(' ')}`);

@@ -20,6 +20,7 @@ export function stateOf(machine: SimMachine, at: number, final: boolean, hasDevi
     const entry = [key, shownOf(value), stampOf(reply.stamp)] as const;
     return reply.expires === undefined ? entry : ([...entry, reply.expires] as const);
   });
+  const { isUnset, jumpMs } = replica.clockDoubts(wallMs);
   return {
     type: 'state',
     at,
@@ -32,6 +33,7 @@ export function stateOf(machine: SimMachine, at: number, final: boolean, hasDevi
     log: [...replica.log(null)].filter(isShown).map((write) => loggedOf(write, replica.terms.clock)),
     store,
     asOf: [asOf, asOf],
+    ...(isUnset || jumpMs > 0 ? { doubtsClock: true } : {}),
     final,
   };
 }

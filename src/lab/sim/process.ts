@@ -4,6 +4,9 @@ import type { Scheduler } from './scheduler.js';
 /** Wall-clock time at virtual time 0: 2000-01-01. */
 const EPOCH_MS = 946_684_800_000;
 
+/** A wall clock before this time counts as not set: five years before the world begins. */
+export const EARLIEST_MS = EPOCH_MS - 5 * 365 * 86_400_000;
+
 /** Returns the time of a wall clock that is ahead by `skewMs`. */
 export function wallClockAt(now: number, skewMs: number): number {
   return EPOCH_MS + now + skewMs;

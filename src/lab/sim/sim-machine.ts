@@ -1,4 +1,5 @@
 import { BaristaError, messageOf } from '../../base/errors.js';
+import { hashText } from '../../base/hash.js';
 import { type Origin, originOf, type ReplicaId } from '../../base/ids.js';
 import { type Log, type LogFields, SILENT_LOG } from '../../base/log.js';
 import { type Done, fail, succeed, unwrap } from '../../base/outcome.js';
@@ -26,7 +27,7 @@ import { SimDisk } from './disk/sim-disk.js';
 import { type SimGroupSpec, serveGroup } from './group/serve-group.js';
 import { SimGroupDisk } from './group/sim-group-disk.js';
 import { vectorOf } from './observe.js';
-import { type SimProcess, wallClockAt } from './process.js';
+import { EARLIEST_MS, type SimProcess, wallClockAt } from './process.js';
 import type { ReplicaHost, ReplicaNetwork, ReplicaService, SimConnection } from './replica-calls.js';
 import type { SimLimits } from './small-limits.js';
 import type { SimDatabases } from './sqlite/sim-databases.js';
@@ -117,10 +118,12 @@ export class SimMachine {
   /** The protocol version from its next start on. */
   protocol: number;
   byzantineUntil = 0;
+  /** True if its wall clock is not set right when the faults end. */
+  keepsClock = false;
   /** Its own data directory, while it runs on another one; else null. */
   #aside: OwnData | null = null;
   /** The copy of the data directory that `keepBackup` made; null if there is none. */
-  backup: Pick<OwnData, 'disk' | 'witness' | 'groupDisk' | 'incarnation' | 'lastLife'> | null = null;
+  backup: Pick<OwnData, 'disk' | 'witness' | 'groupDisk' | 'incarnation' | 'lastLife' | 'isCopied'> | null = null;
   readonly #parts: SimMachineParts;
   readonly #isClone: boolean;
   #isTwin = false;
@@ -136,6 +139,7 @@ export class SimMachine {
   /** The vector that the replica claimed when it last answered a read. */
   #shown: { readonly seen: VersionVector; readonly vector: Vector } | null = null;
   #disks = 0;
+  #runs = 0;
   #groupDisks = 0;
   readonly #peers = new Map<string, Peer>();
   /** The links that its data directory stores. */
@@ -328,7 +332,14 @@ export class SimMachine {
   keepBackup(): void {
     const groupDisk = this.#newGroupDisk(this.#groupDisk);
     const [disk, witness] = [this.#disk.copy(this.#diskSeed()), this.witness.copy()];
-    this.backup = { disk, witness, groupDisk, incarnation: this.incarnation, lastLife: this.#lastLife };
+    this.backup = {
+      disk,
+      witness,
+      groupDisk,
+      incarnation: this.incarnation,
+      lastLife: this.#lastLife,
+      isCopied: this.isCopied,
+    };
   }
 
   /**
@@ -345,6 +356,18 @@ export class SimMachine {
     this.incarnation = this.backup.incarnation;
     this.isCopied = true;
     return true;
+  }
+
+  /**
+   * Takes the data directory back to the backup in place, as a snapshot of a virtual machine does. Nothing on the disk
+   * shows that. The group's part stays, since no guarantee would hold for it. Call it only while the process is down.
+   */
+  revert(): void {
+    if (this.backup === null) return;
+    this.#disk = this.backup.disk.copy(this.#diskSeed());
+    this.witness = this.backup.witness.copy();
+    this.witness.reverted();
+    ({ incarnation: this.incarnation, lastLife: this.#lastLife, isCopied: this.isCopied } = this.backup);
   }
 
   /** True while it runs on a data directory other than its own. */
@@ -550,6 +573,8 @@ export class SimMachine {
       origin: this.origin,
       machine,
       maxDriftMs,
+      runId: hashText(`${this.host.name} ${++this.#runs}`),
+      earliestMs: EARLIEST_MS,
       limits: limits.core,
       steady: () => this.#parts.network.scheduler.now,
     });

@@ -9,6 +9,8 @@ import type { Plan } from './plan.js';
 const SMALL_CORE: Partial<CoreLimits> = {
   aloneWritesMax: 64,
   compactionWrites: 1,
+  compactionBytes: 500,
+  trailBytesMax: 1_000,
   pruneKeys: 1,
   pruningKeysMax: 3,
   lateWritesMin: 1,

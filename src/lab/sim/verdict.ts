@@ -1,5 +1,6 @@
 import { BaristaError, messageOf } from '../../base/errors.js';
 import { acceptTimeSpan } from '../../kv/core/clock.js';
+import { CORE_LIMITS } from '../../kv/core/limits.js';
 import type { Procedures } from '../../kv/machine/procedures.js';
 import { HistoryChecker } from '../check/check.js';
 import type { Header, HistoryEvent } from '../check/history.js';
@@ -69,15 +70,15 @@ const CRASHED = {
 
 export const checkPlan: PlanChecker = (plan, ports) => {
   const { checksum, procedures = new DeterminismChecker(), onHistory, onMinute, onRan, makeDatabases } = ports;
-  const { tombstonesMax, aloneWritesMax } = SIM_LIMITS[plan.limits].core;
+  const { tombstonesMax, aloneWritesMax, trailBytesMax } = SIM_LIMITS[plan.limits].core;
   const header: Header = {
     type: 'history',
     version: 1,
     complete: true,
-    trailBytesMax: 0,
     tieBreak: plan.tieBreak,
     retryWindow: acceptTimeSpan(plan.clock, plan.retryWindowMs),
     ...(tombstonesMax === undefined ? {} : { tombstonesMax }),
+    trailBytesMax: trailBytesMax ?? CORE_LIMITS.trailBytesMax,
     ...(aloneWritesMax === undefined ? {} : { aloneWritesMax }),
   };
   // The checker takes each event as it comes, since keeping them all would cost more than checking them.

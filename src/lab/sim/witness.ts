@@ -1,5 +1,6 @@
 import { MARK_KEYS } from '../../base/device-id.js';
 import { isQuarantineId, type Origin, replicaIdOf } from '../../base/ids.js';
+import { branchOf } from '../../kv/core/membership/lineage.js';
 import type { Replica } from '../../kv/core/replica.js';
 import { VersionVector } from '../../kv/core/version-vector.js';
 import type { AcceptStamp, Write } from '../../kv/core/write.js';
@@ -26,7 +27,7 @@ export function isDeviceKey(key: string): boolean {
 
 /**
  * Records what the replicas on one disk do unseen by clients: acceptances, compactions, gaps and moves. It compares
- * a replica's state before and after a step, and so does not depend on what the replica says about itself.
+ * a replica's state before and after a step, so a replica cannot obtain an excuse by merely reporting an event.
  */
 export class Witness {
   readonly #parts: WitnessParts;
@@ -36,6 +37,7 @@ export class Witness {
   #hasChanged = false;
   #isReverted = false;
   #lastCompaction = '';
+  #forks = 0;
 
   constructor(parts: WitnessParts) {
     this.#parts = parts;
@@ -61,11 +63,7 @@ export class Witness {
   /** Begins to watch a replica that has just opened the disk. */
   watch(replica: Core, storage: DurableStorage<KvOperation>): void {
     const { recorder } = this.#parts;
-    // A write that was moved has left the vector, but the replica still serves sessions that need it.
-    const survives = ({ origin, acceptTime }: AcceptStamp): boolean =>
-      storage.loadSeen().covers(origin, acceptTime) ||
-      storage.loadState()?.replaced.covers(origin, acceptTime) === true;
-    this.#unflushed = this.#unflushed.filter(({ stamp }) => survives(stamp));
+    this.#unflushed = this.#unflushed.filter(({ stamp }) => hasSurvived(stamp, replica, storage));
     this.#hasChanged = true;
     if (this.#isReverted) {
       this.#isReverted = false;
@@ -73,7 +71,9 @@ export class Witness {
       const last = stampOf({ origin: replica.origin, acceptTime: replica.lastOwn });
       recorder.history({ type: 'revert', at: recorder.now, last });
     }
-    const { accept, integrate, compact, leave } = replica;
+    this.#forks = 0;
+    this.#recordForks(replica);
+    const { accept, integrate, serve, compact, leave, repairClock } = replica;
     replica.accept = (request, now) => {
       const before = replica.seen();
       const reply = accept.call(replica, request, now);
@@ -81,14 +81,26 @@ export class Witness {
       return reply;
     };
     replica.integrate = (...step) => {
+      const outcome = integrate.apply(replica, step);
       this.#hasChanged = true;
-      return integrate.apply(replica, step);
+      this.#recordForks(replica);
+      return outcome;
+    };
+    replica.serve = (...step) => {
+      const reply = serve.apply(replica, step);
+      this.#recordForks(replica);
+      return reply;
     };
     replica.compact = (now) => {
       const before = replica.seen();
       const more = compact.call(replica, now);
       this.#compacted(replica, before);
       return more;
+    };
+    replica.repairClock = (now) => {
+      const outcome = repairClock.call(replica, now);
+      if (outcome === 'skipped') recorder.history({ type: 'skip', at: recorder.now, upTo: replica.reading(now) });
+      return outcome;
     };
     replica.leave = (now) => {
       const before = replica.seen();
@@ -117,6 +129,16 @@ export class Witness {
     const event = { ...head, writes: this.#logged(replica, batch), ...(write === undefined ? {} : { write }) };
     this.#unflushed.push({ stamp, event });
     this.#hasChanged = true;
+  }
+
+  #recordForks({ forks }: Core): void {
+    const { recorder } = this.#parts;
+    for (const fork of forks.slice(this.#forks)) {
+      const from = stampOf({ origin: fork.origin, acceptTime: fork.first });
+      const to = stampOf({ origin: branchOf(fork), acceptTime: fork.first });
+      recorder.history({ type: 'fork', at: recorder.now, from, to });
+    }
+    this.#forks = forks.length;
   }
 
   #compacted(replica: Core, before: VersionVector): void {
@@ -151,6 +173,17 @@ export class Witness {
     const own = this.#parts.nameOf === null ? writes : writes.filter(({ key }) => !isDeviceKey(key));
     return own.map((write) => loggedOf(write, terms.clock));
   }
+}
+
+/** True if the disk has the write, also if that was moved or renamed. */
+function hasSurvived(
+  { origin, acceptTime }: AcceptStamp,
+  replica: Core,
+  storage: DurableStorage<KvOperation>,
+): boolean {
+  const branches = replica.forks.filter((it) => it.origin === origin && it.first <= acceptTime).map(branchOf);
+  if ([origin, ...branches].some((it) => replica.seen().covers(it, acceptTime))) return true;
+  return storage.loadState()?.replaced.covers(origin, acceptTime) === true;
 }
 
 function writesOf(storage: DurableStorage<KvOperation>, origin: Origin, after: number): Batch {

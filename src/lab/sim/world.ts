@@ -31,7 +31,7 @@ const OPERATOR_MS_MAX = 20_000;
 const GROUPING = 0x960c9;
 
 /** Actions that need the replica's own data directory. */
-const DATA_ACTIONS: ReadonlySet<Action['kind']> = new Set(['misstart', 'wipe', 'backup', 'restore', 'clone']);
+const DATA_ACTIONS: ReadonlySet<Action['kind']> = new Set(['misstart', 'wipe', 'backup', 'restore', 'revert', 'clone']);
 
 export interface WorldPorts {
   /** The merge procedures of all replicas. */
@@ -353,12 +353,21 @@ export class World {
         this.lose(machine);
         machine.restore();
         return;
+      case 'revert':
+        if (machine.isRunning || machine.backup === null) return;
+        recorder.fault('revert');
+        this.lose(machine);
+        return machine.revert();
       case 'clone':
       case 'twin':
         return this.#double(machine, action);
       case 'clock':
         recorder.fault('clock');
         machine.host.skewMs = action.skewMs;
+        return;
+      case 'keepClock':
+        recorder.fault('clock-kept');
+        machine.keepsClock = true;
         return;
       case 'horizon':
         recorder.fault('horizon');

@@ -125,6 +125,9 @@ const EFFECTS: Readonly<Record<FaultName, readonly string[]>> = {
   'long-absence': ['horizon', 'cut'],
   'retired-return': ['retire', 'renew'],
   'clock-corrected': ['clock', 'renew'],
+  revert: ['revert', 'condemned', 'renew'],
+  'clocks-wrong': ['clock', 'renew'],
+  'clock-stuck': ['clock', 'clock-kept'],
 };
 
 describe('faults take effect, and do no harm', () => {

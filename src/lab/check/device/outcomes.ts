@@ -122,7 +122,7 @@ class OutcomeCheck {
   #ofAbsence(write: RecordedWrite): Excuse | null {
     const record = this.#record;
     const ofLoss = this.#excuses.ofLost(write);
-    if (write.tab === undefined) return ofLoss;
+    if (write.tab === undefined || ofLoss === 'copied-device') return ofLoss;
     // A backup of a device lacks later refusals, and a device does not send the writes of its former ID again.
     if (record.wasCopied(write.by) && (ofLoss !== null || allowedSends(write) < write.sends.length))
       return 'copied-device';

@@ -119,15 +119,20 @@ export class DeviceRecord {
    * Between the two, the higher number wins, and no conflict is listed.
    */
   hasRival(write: RecordedWrite, key: string): boolean {
+    return this.rivalsOf(write).some(({ parts }) => parts.some(([it]) => it === key));
+  }
+
+  /** The writes that a copy of the write's device has sent under the same device ID. */
+  rivalsOf(write: RecordedWrite): readonly RecordedWrite[] {
     // A device sends no write again under a new ID if a replica has accepted it.
     const id = write.sends.at(-1)?.id;
-    if (id === undefined || !this.wasCopied(write.by)) return false;
+    if (id === undefined || !this.wasCopied(write.by)) return [];
     const isRival = (other: RecordedWrite): boolean =>
       other.sends.at(-1)?.id === id &&
       other.tab !== write.tab &&
       !this.#follows(other, write) &&
       !this.#follows(write, other);
-    return this.keys.get(key)?.some(([other]) => isRival(other)) === true;
+    return [...this.writes.values()].filter(isRival);
   }
 
   /** True if `later` was appended to the same storage as `earlier`, which was not replaced in between. */

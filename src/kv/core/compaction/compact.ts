@@ -2,7 +2,7 @@ import { isDeviceClient, MARK_KEYS } from '../../../base/device-id.js';
 import { RunMerge } from '../anti-entropy/batch.js';
 import { dropCopies, Forks } from '../log/device-writes.js';
 import { Effects, setsValue } from '../log/effects.js';
-import { startAt, startOf } from '../log/key-history.js';
+import { positionOf, startAt, startOf } from '../log/key-history.js';
 import type { KeyRules } from '../log/key-rules.js';
 import { isOverruled, overruled } from '../log/overruling.js';
 import type { WriteLog } from '../log/write-log.js';
@@ -125,7 +125,7 @@ function compactKey<Op, Value>(
 
   const isPrefix = history[due.length - 1] === due.at(-1);
   for (const write of repeats) log.drop(write);
-  for (const write of losers) log.exchange(overruled(write), log.storage.history(key).indexOf(write));
+  for (const write of losers) log.exchange(overruled(write), positionOf(log.storage.history(key), write, log.order));
   // A base that is the last of these writes is not stored a second time.
   if (isPrefix && base !== null && base === due.at(-1) && !machine.isDelete(base.operation)) {
     if (due.length > 1) log.remove(key, 0, due.length - 1);

@@ -138,6 +138,7 @@ export class Replica<Op, Value> {
       isWhole: terms.history === 'whole',
       uptime: () => retention.uptime,
       areMembersCurrent: () => this.membership.areCurrent,
+      mayRestamp: () => wall.jump !== null,
       prunes: () => !trust?.own(),
       beforeChange: (key, write) => {
         this.reader.changing(key, write);

@@ -59,6 +59,8 @@ interface WriteLogOptions {
   readonly isWhole: boolean;
   /** True if no member runs edition 1, which neither names overwritten writes nor drops values. */
   readonly areMembersCurrent: () => boolean;
+  /** True while a jump of the clock is in doubt. A correction could then move a write before one that it overwrote. */
+  readonly mayRestamp: () => boolean;
   /** False while pruning is forbidden. */
   readonly prunes: () => boolean;
   /** Called before a key changes, with the arriving write; null for any other change. */
@@ -70,6 +72,7 @@ interface WriteLogOptions {
 const DEFAULTS: WriteLogOptions = {
   isWhole: false,
   areMembersCurrent: () => true,
+  mayRestamp: () => false,
   prunes: () => true,
   beforeChange: () => undefined,
   uptime: () => 0,
@@ -565,7 +568,7 @@ export class WriteLog<Op, Value> {
     const history = this.storage.history(key);
     if (history.length < 2 || this.rules.readings !== undefined) return;
     const positions = overwrittenSince(history, from, this.seen, this.rules);
-    if (positions.length === 0 || !this.options.areMembersCurrent()) return;
+    if (positions.length === 0 || !this.options.areMembersCurrent() || this.options.mayRestamp()) return;
     for (const position of positions) {
       const write = history[position] as Write<Op>;
       this.exchange({ ...write, operation: this.rules.machine.emptied(write.operation), replaced: true }, position);

@@ -87,7 +87,7 @@ export class ClockCorrection<Op, Value> {
 
   /** True if the replica must take a new incarnation, to correct its stamps. */
   isDue(now: number): boolean {
-    const { clock, wall } = this.#parts;
+    const { clock, wall, members } = this.#parts;
     if (this.hasUnsetStamps) return true;
     wall.setBy = 0;
     if (!clock.isWrong(clock.latest, now)) {
@@ -95,7 +95,10 @@ export class ClockCorrection<Op, Value> {
       if (wall.hasReturned(now)) wall.corrected(now);
       return false;
     }
-    const isProven = this.#isDisputed || this.#isOrdered || wall.hasReturned(now);
+    // A replica that has ended may never move its stamps, and the writes that followed them would then lose to them.
+    // It also had this replica's time, so the peer that disputes it may be the wrong one.
+    const isConfirmed = this.#isDisputed && !this.#wrongOrigins(now).others.some((it) => members.hasEnded(it));
+    const isProven = isConfirmed || this.#isOrdered || wall.hasReturned(now);
     return isProven && this.canCorrect(now) && !this.#waitsForPeers(now) && this.#isTurn(now);
   }
 

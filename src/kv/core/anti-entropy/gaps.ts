@@ -46,12 +46,14 @@ export class Gaps {
   }
 
   /** Takes over the gaps of a peer whose vector `theirs` is about to be claimed, and closes those that it fills. */
-  claiming(seen: VersionVector, theirs: VersionVector, gaps: readonly Gap[]): boolean {
+  claiming(seen: VersionVector, theirs: VersionVector, gaps: readonly Gap[], renamed: VersionVector): boolean {
+    // No vector covers a stamp again that was corrected or renamed, so a gap that awaited it would stay open for ever.
+    const delivered = theirs.join(renamed);
     let isChanged = false;
     for (const { origin, awaited } of this.#gaps.values()) {
       // The peer has sent every replacement, unless one of them is in a gap of its own.
       const isFilled =
-        theirs.dominates(awaited) && !gaps.some((gap) => gap.origin === origin || awaited.has(gap.origin));
+        delivered.dominates(awaited) && !gaps.some((gap) => gap.origin === origin || awaited.has(gap.origin));
       if (isFilled) isChanged = this.#gaps.delete(origin);
     }
     for (const gap of gaps) {

@@ -5,6 +5,7 @@ import { acceptTimeSpan } from '../clock.js';
 import { INHERITED_HORIZON } from '../compaction/retention.js';
 import type { ClockCorrection } from '../membership/clock-correction.js';
 import { ForkResolver } from '../membership/forks.js';
+import { branchOf } from '../membership/lineage.js';
 import { dropWrites } from '../membership/restamp.js';
 import { postponing, rewriteBase } from '../membership/rewrite.js';
 import {
@@ -20,7 +21,7 @@ import {
 } from '../messages/messages.js';
 import type { CoreParts } from '../parts.js';
 import type { AwaitedSnapshot, CompactionState, SnapshotProgress } from '../ports.js';
-import type { VersionVector } from '../version-vector.js';
+import { VersionVector } from '../version-vector.js';
 import type { Write } from '../write.js';
 import { dropCompacted, dropForgotten, joinPage } from './snapshot-transfer.js';
 import { type StagedSnapshot, Staging } from './staging.js';
@@ -332,7 +333,7 @@ export class Integration<Op, Value> {
     // A new replica stops waiting for the source of its snapshot once it has synced with another peer.
     if (this.isBehind && !this.isJoining && this.#isNew) this.awaited &&= { ...this.awaited, isBehind: false };
     if (!gaps.isEmpty || batch.gaps !== undefined)
-      isChanged = gaps.claiming(log.seen, batch.seen, batch.gaps ?? []) || isChanged;
+      isChanged = gaps.claiming(log.seen, batch.seen, batch.gaps ?? [], formerStamps(batch)) || isChanged;
     const fresh = this.claim(batch.seen);
     transfers.finish(peer, log.seen);
     if (this.pages !== null && log.seen.dominates(this.pages.vector)) [this.pages, this.#pagesPeer] = [null, null];
@@ -385,4 +386,11 @@ export class Integration<Op, Value> {
     save();
     return ASK_AGAIN;
   }
+}
+
+/** Covers the former stamps of the writes that the sender of a batch has under new ones. */
+function formerStamps<Op>({ seen, replaced, forks = [] }: PullBatch<Op>): VersionVector {
+  const former = replaced?.clone() ?? new VersionVector();
+  for (const fork of forks) former.raise(fork.origin, seen.get(branchOf(fork)));
+  return former;
 }

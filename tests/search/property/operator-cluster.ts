@@ -272,6 +272,8 @@ export class OperatorCluster {
       const outcome = 'kind' in batch ? batch : to.integrate(from.id, request, batch, this.now + machine.skewMs);
       const code = outcome.kind === 'refused' ? outcome.code : null;
       if (code === 'ERR_PROTOCOL') throw new Error(outcome.message);
+      // Merging two trails may exceed the limit of one.
+      if (outcome.kind !== 'refused' && (batch.store ?? batch.comparison?.page)) this.#noteCompacted(machine);
       if (outcome.kind === 'renew') to.noteSuccessor(batch.seen);
       if (from.copied !== null || from.successor !== null) this.#renew(peer);
       if (outcome.kind === 'renew' || code === 'ERR_RETIRED' || to.copied !== null) return this.#renew(machine);
@@ -297,9 +299,10 @@ export class OperatorCluster {
     const { baseVector, compaction } = storage.loadState() ?? {};
     if (baseVector === undefined) return;
     const missing = this.written.flatMap(({ copies }) => copies).filter((copy) => !has.has(copy));
+    const folded = new Map(this.story.keys.map((key) => [key, missing.length && foldedUpToAt(storage, key)]));
     for (const copy of missing) {
       const { key, copies } = copy.write;
-      const foldedUpTo = foldedUpToAt(storage, key);
+      const foldedUpTo = folded.get(key);
       if (foldedUpTo >= copy.acceptTime) copy.isLate = true;
       for (const other of copies.filter((it) => it !== copy && baseVector.includes(it))) {
         copy.isOvertaken = true;

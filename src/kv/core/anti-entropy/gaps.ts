@@ -7,7 +7,7 @@ import type { AcceptStamp } from '../write.js';
 /*
  * A peer omits a write that a later one has replaced, and sends the later one in its turn. If the transfer stops in
  * between for good, the writes that did arrive must still be claimed, or they would never replicate. Such a claim has a
- * gap: it may cover a write that is here neither itself nor through its replacement (invariant 3).
+ * gap: it may cover a write that is here neither itself nor through its replacement (invariant 1).
  */
 
 /**

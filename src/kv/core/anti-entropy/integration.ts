@@ -312,7 +312,7 @@ export class Integration<Op, Value> {
   claim(target: VersionVector): boolean {
     const { log, save } = this.#parts;
     const { snapshot } = this;
-    assert(!this.staging.isInstalling, 'invariant 3: a snapshot is claimed only once all its entries are merged');
+    assert(!this.staging.isInstalling, 'invariant 1: a snapshot is claimed only once all its entries are merged');
     if (snapshot === null) return log.claim(target);
     const claimed = snapshot.meet(log.seen.join(target));
     const isComplete = log.lineage.awaited === null || target.dominates(log.lineage.awaited);

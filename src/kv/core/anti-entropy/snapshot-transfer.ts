@@ -1,10 +1,11 @@
 import { compareKeys } from '../../../base/ids.js';
 import { iterable } from '../compaction/archive.js';
 import { joinBases, withIneffective } from '../compaction/bases.js';
-import { anchored, isRepeat, isRetryOf, latestOf, stampsOf, summaryOf } from '../compaction/summary.js';
+import { anchored, isRepeat, isRetryOf, latestOf, stampsOf, summaryOf, withRepeat } from '../compaction/summary.js';
 import { mergeWrites, unfold } from '../compaction/trail.js';
 import { dropAllCopies, recordOverruled } from '../log/device-writes.js';
 import { setsValue } from '../log/effects.js';
+import { startOf } from '../log/key-history.js';
 import type { WriteLog } from '../log/write-log.js';
 import type { Conflict } from '../messages/conflict.js';
 import type { SnapshotPage } from '../messages/messages.js';
@@ -125,7 +126,10 @@ function joinEntry<Op, Value>(
   let other = log.withSummary(entry, compacted);
   const { floor, writes: trail } = unfold(other, rules);
   for (const write of [...storage.history(key)]) {
-    if (isRepeat(entry, write) || (floor !== null && isRetryOf(floor, write, rules))) log.drop(write);
+    const isNamed = isRepeat(entry, write);
+    if (!isNamed && (floor === null || !isRetryOf(floor, write, rules))) continue;
+    log.drop(write);
+    if (!isNamed && !isBlind(write.operation)) other = withRepeat(other, write, rules);
   }
   if (entry.summary?.trail === undefined) {
     // The peer has compacted these operations. If its base does not include one, that had no effect there.
@@ -216,9 +220,10 @@ export function dropCompacted<Op, Value>(log: WriteLog<Op, Value>, snapshot: Ver
   for (const key of keys) {
     if (!isComplete) keepPruned(log, key, snapshot);
     const stored = log.storage.base(key);
-    // The peer sends nothing for a delete whose tombstone it has dropped.
+    // The peer sends nothing for a delete, or an expired put, whose tombstone it has dropped.
     const isNeeded = (write: Write<Op>, at: number): boolean =>
-      log.rules.machine.isDelete(write.operation) &&
+      setsValue(write, log.rules) &&
+      (log.rules.machine.isDelete(write.operation) || startOf(write, log.rules).expires !== null) &&
       stored !== null &&
       log.order(stored, write) < 0 &&
       log.histories.takesEffect(key, at);
@@ -240,7 +245,7 @@ export function dropCompacted<Op, Value>(log: WriteLog<Op, Value>, snapshot: Ver
 
 /**
  * Makes a put or delete the base of its key if the peer had pruned it. The write that replaced it is in the peer's log,
- * and may never arrive. Without either, this replica would claim a write and show an older value (invariant 3).
+ * and may never arrive. Without either, this replica would claim a write and show an older value (invariant 1).
  */
 function keepPruned<Op, Value>(log: WriteLog<Op, Value>, key: string, snapshot: VersionVector): void {
   const { storage, archive, histories, rules } = log;

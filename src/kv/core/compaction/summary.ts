@@ -135,6 +135,17 @@ export function isRepeat<Op>(base: Write<Op>, write: Write<Op>): boolean {
   return !isDeviceClient(write.client) && base.summary?.repeats.some((stamp) => hasSameStamp(stamp, write)) === true;
 }
 
+/**
+ * Records a retry in the base. The base has the name of its last operation only, so after the next one, a replica that
+ * still has the retry could not recognize it otherwise.
+ */
+export function withRepeat<Op, Value>(base: Write<Op>, retry: AcceptStamp, rules: Rules<Op, Value>): Write<Op> {
+  const summary = summaryOf(base, rules);
+  return withCausality(base, {
+    summary: { ...summary, repeats: [...summary.repeats, stampOf(retry)].slice(-REPEATS_MAX) },
+  });
+}
+
 /** The stamps of the last writes in a base, one for each origin. */
 export function stampsOf<Op>(base: Write<Op>): readonly AcceptStamp[] {
   const { anchor, shares, legacy } = base.summary ?? NO_WRITES;

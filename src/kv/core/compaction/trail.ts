@@ -8,7 +8,7 @@ import { decodeWrites, encodeWrites, type Reference } from './write-codec.js';
 /*
  * A value alone cannot say where a late write belongs: a removal from last month must lose to yesterday's addition. So
  * a base may keep a trail: its last operations, and the floor, which is the base before them. A write that sorts among
- * these operations is replayed with them, exactly as if they were still in the log (invariant 9).
+ * these operations is replayed with them, exactly as if they were still in the log (invariant 6).
  */
 
 /** A base, taken apart. */

@@ -5,7 +5,7 @@ import { assert } from '../../../base/outcome.js';
 import type { StateMachine } from '../../../base/state-machine.js';
 import { type BatchLimits, buildBatch, RunMerge } from '../anti-entropy/batch.js';
 import { Archive } from '../compaction/archive.js';
-import { isRepeat, isRetryOf, summaryOf, totalOf } from '../compaction/summary.js';
+import { isRepeat, isRetryOf, summaryOf, totalOf, withRepeat } from '../compaction/summary.js';
 import { floorUnder, needsReplay, trailBytesOf } from '../compaction/trail.js';
 import { TrailBudget } from '../compaction/trail-budget.js';
 import { Ledger } from '../conflicts/ledger.js';
@@ -293,7 +293,7 @@ export class WriteLog<Op, Value> {
       const { key, operation } = write;
       const history = this.storage.history(key);
       const last = history.at(-1);
-      assert(last === undefined || this.order(last, write) < 0, 'invariant 2: an accepted write follows all others');
+      assert(last === undefined || this.order(last, write) < 0, 'invariant 4: an accepted write follows all others');
       if (!isBlind(operation) && !isPatch(operation)) this.insert(write, history.length);
       else {
         const base = this.baseTime === 0 ? null : (this.storage.base(key) ?? this.archive.tombstone(key));
@@ -371,7 +371,11 @@ export class WriteLog<Op, Value> {
     if (base === null) return true;
     // A replay finds the retries within the trail, whichever copy came first.
     const floor = needsReplay(base, write, this.rules) ? floorUnder(base, write, this.rules) : base;
-    if (isRepeat(base, write) || (floor !== null && isRetryOf(floor, write, this.rules))) return false;
+    if (isRepeat(base, write)) return false;
+    if (floor !== null && isRetryOf(floor, write, this.rules)) {
+      if (!this.rules.machine.isBlind(write.operation)) this.setBase(key, withRepeat(base, write, this.rules));
+      return false;
+    }
     const isAfter = base.client === write.client && base.summary === undefined && this.order(base, write) < 0;
     if (isAfter && !isDeviceClient(write.client) && yieldsTo(write, base, this.rules)) return false;
     if (stored === null) {
@@ -587,7 +591,7 @@ export class WriteLog<Op, Value> {
   }
 
   #pruneBefore(write: Write<Op>): void {
-    assert(this.seen.includes(write), 'invariant 3: only claimed writes replace older ones');
+    assert(this.seen.includes(write), 'invariant 1: only claimed writes replace older ones');
     const isAlone = this.storage.history(write.key).length === 1;
     if (isAlone || !this.rules.machine.isBlind(write.operation) || !this.options.prunes()) return;
     // A device's writes are batches, whose parts may stay long after they are replaced. Only the last is newly replaced.

@@ -145,7 +145,7 @@ export class ForkResolver<Op, Value> {
     log.lowerSeen(origin, fork.after);
     gaps.rename(origin, fork.after, branch);
     this.#unclaimed.reset();
-    assert(log.first(origin, fork.after) === undefined, 'invariant 7: no write of a renamed branch keeps its origin');
+    assert(log.first(origin, fork.after) === undefined, 'invariant 9: no write of a renamed branch keeps its origin');
     if (origin === self) this.fenced ??= `its disk went back: other replicas hold writes of ${self} that it has lost`;
   }
 }

@@ -80,7 +80,7 @@ export class Lineage<Op> {
   /** Records that a run of this replica issues its first stamp. It must be stored together with that write. */
   begin({ origin, acceptTime: first }: AcceptStamp, runId: number): void {
     const after = this.#seen.get(origin);
-    assert(after < first, 'invariant 1: the stamps of an origin increase');
+    assert(after < first, 'invariant 4: the stamps of an origin increase');
     const starts = this.startsOf(origin).filter((start) => start.first <= after);
     this.#set(origin, [...starts, { after, first, id: hashText(`${runId} ${first}`) % 2 ** 35 || 1 }]);
   }

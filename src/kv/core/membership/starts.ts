@@ -5,7 +5,7 @@ import { countBefore } from '../../../base/maps.js';
 /*
  * A vector entry says "every write of this origin up to here", which is true only while the origin has one history. A
  * disk that goes back begins a second one, and nothing on that disk shows it. So each run records where it began, and
- * replicas compare these starts before they trust each other's entries (invariant 7). PostgreSQL's timelines and
+ * replicas compare these starts before they trust each other's entries (invariant 9). PostgreSQL's timelines and
  * Couchbase's failover log work in the same way.
  */
 

@@ -1,0 +1,55 @@
+import { expect, test } from 'vitest';
+import { append, DAY, increment, Site, Sites } from './sites.js';
+
+/* A peer of edition 3 relays no starts, and compacts without trails. */
+
+/** The site as a source that announces no more than edition 3 does. */
+function earlier(site) {
+  const serve = (request, now) => {
+    const { starts, startsDigest, forks, gaps, wall, skip, ...batch } = site.replica.serve(request, now);
+    return { ...batch, report: null, edition: 3 };
+  };
+  return { now: site.now, replica: { id: site.replica.id, serve } };
+}
+
+test('a minority keeps its appends in the log, since the majority may compact them without a trail', () => {
+  const sites = new Sites({ aloneWritesMax: 100 });
+  const [away, a] = sites.cluster('away', 'a', 'b');
+  away.pull(earlier(a));
+  away.write('n', increment(1));
+  away.write('k', append('x'));
+  sites.run([away], 32 * DAY);
+  expect([...away.replica.log(null)].map(({ key }) => key)).toEqual(['k']);
+});
+
+test('a reverted replica does not send again what such a peer has compacted', () => {
+  const sites = new Sites();
+  const [till, hub] = sites.cluster('till', 'hub');
+  for (const by of [1, 10]) till.write('sold', increment(by));
+  const snapshot = till.snapshot();
+  sites.run([till, hub]);
+  till.write('sold', increment(100));
+  hub.pull(till);
+  till.revert(snapshot);
+  till.pull(earlier(hub));
+  expect(till.replica.origin).toBe('till#2');
+  sites.run([till, hub]);
+  expect([till.get('sold'), hub.get('sold')]).toEqual(['111', '111']);
+});
+
+test('writes that such a peer relays may be of runs that it has not named', () => {
+  const sites = new Sites();
+  const [till, hub, office] = sites.cluster('till', 'hub', 'office');
+  till.write('sold', increment(1));
+  office.pull(till);
+  till.restart();
+  till.write('sold', increment(10));
+  hub.pull(till);
+  office.pull(earlier(hub));
+  const fresh = new Site(sites, 'fresh');
+  fresh.pull(earlier(hub));
+  till.write('sold', increment(100));
+  const all = [office, fresh, till, hub];
+  sites.run(all);
+  for (const site of all) expect([site.get('sold'), site.replica.forks]).toEqual(['111', []]);
+});

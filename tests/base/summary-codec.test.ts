@@ -3,7 +3,13 @@ import { expect, test } from 'vitest';
 import { ByteReader, ByteWriter } from '../../src/base/byte-codec.js';
 import type { Origin } from '../../src/base/ids.js';
 import { ORIGINS_MAX } from '../../src/base/limits.js';
-import { readSummary, type Summary, writeSummary } from '../../src/base/summary-codec.js';
+import {
+  readExtension,
+  readSummary,
+  type Summary,
+  writeExtension,
+  writeSummary,
+} from '../../src/base/summary-codec.js';
 import { summaryOf } from '../rpc/arbitraries.js';
 
 const summaries = summaryOf(fc.nat({ max: 3 }).map((ordinal) => `r#${ordinal}` as Origin));
@@ -11,12 +17,16 @@ const summaries = summaryOf(fc.nat({ max: 3 }).map((ordinal) => `r#${ordinal}` a
 function encode(summary: Summary): Uint8Array {
   const writer = new ByteWriter();
   writeSummary(writer, summary, (origin) => writer.number(Number(origin.slice(2))));
+  writeExtension(writer, summary);
   return writer.take();
 }
 
 function decode(bytes: Uint8Array): Summary {
   const reader = new ByteReader(bytes);
-  return readSummary(reader, () => `r#${reader.number()}` as Origin);
+  return readExtension(
+    reader,
+    readSummary(reader, () => `r#${reader.number()}` as Origin),
+  );
 }
 
 test('a summary decodes to what was encoded', () => {

@@ -3,7 +3,7 @@ import { utf8Length } from '../../src/base/byte-codec.js';
 import { BaristaError, ERROR_CODES } from '../../src/base/errors.js';
 import { type ClientId, type Origin, originOf, type ReplicaId } from '../../src/base/ids.js';
 import { fail, succeed } from '../../src/base/outcome.js';
-import type { Summary } from '../../src/base/summary-codec.js';
+import { RESTARTS_MAX, type Summary } from '../../src/base/summary-codec.js';
 import { VersionVector } from '../../src/kv/core/version-vector.js';
 import type { Write } from '../../src/kv/core/write.js';
 import type { KvOperation } from '../../src/kv/machine/kv.js';
@@ -47,10 +47,19 @@ const orAbsent = <T>(values: fc.Arbitrary<T>): fc.Arbitrary<T | undefined> => fc
 
 export function summaryOf(origins: fc.Arbitrary<Origin>): fc.Arbitrary<Summary> {
   const stamps = fc.record({ origin: origins, acceptTime: time });
-  const share = fc.tuple(stamps, time, fc.maxSafeInteger()).map(([last, first, sum]) => {
-    return { ...last, first: Math.min(first, last.acceptTime), sum };
-  });
+  const restart = fc.tuple(fromOne, fromOne, fc.maxSafeInteger());
+  const share = fc
+    .tuple(stamps, time, fc.maxSafeInteger(), fc.array(restart, { maxLength: RESTARTS_MAX }))
+    .map(([stamp, first, sum, drawn]) => {
+      const { acceptTime } = stamp;
+      const restarts = drawn.map(([last, next, sum]) => {
+        return { last: Math.min(last, next, acceptTime), next: Math.min(next, acceptTime), sum };
+      });
+      const hasRestarts = acceptTime > 0 && restarts.length > 0;
+      return { ...stamp, first: Math.min(first, acceptTime), sum, ...(hasRestarts && { restarts }) };
+    });
   return fc.record({
+    trail: orAbsent(fc.record({ upTo: fromOne, bytes: fc.uint8Array({ maxLength: 40 }) })),
     anchor: orNull(fc.oneof(stamps, fc.record({ origin: origins, acceptTime: time, written: time }))),
     shares: fc.array(share, { maxLength: 3 }),
     repeats: fc.array(stamps, { maxLength: 2 }),
@@ -294,6 +303,7 @@ export const pullRequest = fc.record({
   life: time,
   outside: fc.boolean(),
   compacted: orAbsent(time),
+  wantsStarts: orAbsent(fc.constant(true as const)),
   compare: orAbsent(fc.record({ after: orNull(key), keysMax: count })),
   writesMax: count,
   bytesMax: fc.integer({ min: 1, max: 2 ** 31 - 1 }),
@@ -348,7 +358,29 @@ const storePage = fc.record({
   lost: orAbsent(fc.array(conflict, { maxLength: 2 })),
 });
 const horizon = fc.record({ ms: orNull(time), setAt: time });
-const corrections = fc.array(fc.record({ origin, after: time, upTo: time }), { maxLength: 3 });
+const correction = fc.record({ origin, after: time, upTo: time, least: orAbsent(time), by: orAbsent(time) });
+const corrections = fc.array(correction, { maxLength: 3 });
+const few = <T>(values: fc.Arbitrary<T>): fc.Arbitrary<T[]> => fc.array(values, { maxLength: 3 });
+const span = fc.nat().map((units) => units * 2 ** 18);
+const starts = few(fc.tuple(span, span, time)).map((runs) => {
+  let first = 0;
+  return runs.map(([ran, skipped, id]) => {
+    const after = first + ran;
+    first = after + skipped + 1;
+    return { after, first, id };
+  });
+});
+const announcements = {
+  horizon: orAbsent(horizon),
+  corrections: orAbsent(corrections),
+  starts: orAbsent(few(fc.record({ origin, starts, isWhole: fc.boolean() }))),
+  forks: orAbsent(few(fc.record({ origin, after: time, first: time, id: time }))),
+  gaps: orAbsent(few(fc.record({ origin, after: time, upTo: time, awaited: vector }))),
+  wall: orAbsent(
+    fc.record({ now: time, since: time, jump: orAbsent(fc.record({ from: time, to: time, leftMs: time })) }),
+  ),
+  skip: orAbsent(fc.record({ offsetMs: time, from: time, until: time })),
+};
 const comparison = fc.record({
   upTo: orNull(key),
   digest: orNull(time),
@@ -372,8 +404,8 @@ export const pullBatch = fc.record({
   store: orNull(storePage),
   left: orNull(time),
   report: orNull(report),
-  horizon: orAbsent(horizon),
-  corrections: orAbsent(corrections),
+  ...announcements,
+  startsDigest: orAbsent(time),
   isAhead: orAbsent(fc.constant(true as const)),
   comparison: orAbsent(comparison),
 });
@@ -408,6 +440,7 @@ const message = fc.string({ unit: 'grapheme' });
 export const linkRequest = fc.record({ peer: replicaId, address, incarnation: orNull(fromOne) });
 export const unlinkRequest = fc.record({ peer: replicaId });
 export const retireRequest = fc.record({ id: replicaId });
+export const clockRepair = fc.record({ errorMs: time, isSkipped: fc.boolean() });
 const drift = fc.record({ origin, aheadMs: time });
 const progress = fc.record({ done: time, total: time, perSecond: time });
 const earlierStatus = fc.record({
@@ -487,6 +520,5 @@ export const bundleEnd = fc.record({
   standing,
   report,
   entries: time,
-  horizon: orAbsent(horizon),
-  corrections: orAbsent(corrections),
+  ...announcements,
 });

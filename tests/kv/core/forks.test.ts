@@ -1,7 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { decodeStarts, divergence, encodeStarts } from '../../../src/kv/core/membership/starts.js';
 import { VersionVector } from '../../../src/kv/core/version-vector.js';
-import { DAY, DELETE, increment, MINUTE, put, Sites } from './sites.js';
+import { Feed } from '../../../src/kv/feed/feed.js';
+import { DAY, DELETE, increment, MINUTE, put, Site, Sites } from './sites.js';
 
 /* A disk that goes back in place loses no write that another replica has. */
 
@@ -173,4 +174,61 @@ test('a step of the wall clock begins a run, since a virtual machine may have re
     return starts();
   });
   expect(counts).toEqual([1, 1, 2, 2]);
+});
+
+/** The keys that a feed reports after a cursor, and the next cursor. */
+function followed({ replica, now }, cursor) {
+  const recent = { position: () => [0, 0], since: () => null };
+  const feed = new Feed({ prefixes: ['order/'], cursor }, replica.reader.claimed, recent, () => undefined);
+  const keys = [];
+  for (;;) {
+    const page = feed.next(1_000_000, now);
+    keys.push(...page.changes.map(({ key }) => key));
+    if (page.cursor !== null) return { keys, cursor: page.cursor };
+  }
+}
+
+test('a feed that followed the new branch receives the writes of the lost one', () => {
+  const { sites, office, a, b } = reverted();
+  const { keys, cursor } = followed(b, null);
+  sites.exchange(office, a, b);
+  expect([keys, followed(b, cursor).keys]).toEqual([['order/2'], ['order/1', 'order/2']]);
+});
+
+test('a holder of the later branch learns of the fork from a replica that has renamed it', () => {
+  const { sites, office, a, b } = reverted();
+  const c = new Site(sites, 'c');
+  c.pull(office);
+  sites.exchange(a, b);
+  c.pull(b);
+  expectAll(c);
+});
+
+test('a replica that joins later serves a session that saw the renamed branch', () => {
+  const { sites, office, a, b, made } = reverted();
+  sites.run([office, a, b]);
+  const c = new Site(sites, 'c');
+  c.pull(a);
+  expect(c.replica.read({ key: 'order/2', needs: needsOf(made) }, sites.now).kind).toBe('found');
+});
+
+test('a fork is found although both branches have restarted since', () => {
+  const sites = new Sites();
+  const [office, a, b] = sites.cluster('office', 'a', 'b');
+  office.write('n', increment(1));
+  const snapshot = office.snapshot();
+  for (const [till, by] of [
+    [a, 10],
+    [b, 100],
+  ]) {
+    office.revert(snapshot);
+    for (let run = 0; run < 3; run++) {
+      office.write('n', increment(by));
+      office.restart();
+    }
+    till.pull(office);
+  }
+  // The last starts of A's branch do not reach back to the fork.
+  b.pull(a);
+  expect(b.get('n')).toBe('331');
 });

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { Session } from '../../../src/kv/core/session.js';
-import { DAY, DELETE, increment, put, Site, Sites } from './sites.js';
+import { DAY, DELETE, increment, MINUTE, put, Site, Sites } from './sites.js';
 
 /* A sync that is interrupted for good leaves no claim to a missing write, and no half of a batch. */
 
@@ -93,4 +93,46 @@ describe('a snapshot transfer that is interrupted', () => {
     fresh.pull(office);
     expect([fresh.get('cellar'), fresh.get('shelf'), fresh.replica.counts.keys]).toEqual(['70', '130', 2]);
   });
+});
+
+test('a put that its lost replica had pruned stays, although the snapshot has no base for it', () => {
+  const sites = Object.assign(new Sites(), { horizonMs: MINUTE });
+  const [till, office] = sites.cluster('till', 'office');
+  const session = new Session('shopper');
+  const write = (key, text) => till.replica.accept(session.write(key, put(text)), ++sites.now).stamp;
+  office.write('basket', put('old'));
+  sites.run([till, office]);
+  write('basket', 'tea');
+  write('note', 'first');
+  office.pullSome(till, 1);
+  till.compact();
+  sites.now += 10 * MINUTE;
+  write('basket', 'tea,soup');
+  till.compact();
+  expect(till.replica.logSize).toBe(1);
+  office.pullSome(till, 100);
+  office.retire(till);
+  for (let round = 0; round < 2; round++) sites.run([office]);
+  expect([office.get('note'), office.get('basket')]).toEqual(['first', 'tea']);
+});
+
+test('no read shows half of a batch while a complete snapshot is installed in steps', () => {
+  const sites = new Sites({ basePageEntriesMax: 1 });
+  const [office, b] = sites.cluster('office', 'b');
+  const keys = ['a', 'b', 'c', 'd'];
+  const putAll = (text) => office.batch(Object.fromEntries(keys.map((key) => [key, put(text)])));
+  putAll('old');
+  sites.run([office, b]);
+  office.retire(b);
+  office.batch({ a: DELETE, b: put('new'), c: put('new'), d: DELETE });
+  sites.run([office]);
+  const fresh = new Site(sites, 'fresh');
+  fresh.pull(b);
+  const shown = new Set();
+  for (let step = 0; step < 12; step++) {
+    fresh.pullSome(office, 1);
+    const reply = fresh.replica.reader.readMany({ keys: ['a', 'c'], needs: null }, sites.now);
+    shown.add(reply.kind === 'values' ? `${fresh.get('a')} ${fresh.get('c')}` : reply.kind);
+  }
+  expect([...shown].filter((it) => it.includes(' '))).toEqual(['old old', 'absent new']);
 });

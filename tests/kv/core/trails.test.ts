@@ -1,4 +1,7 @@
 import { describe, expect, test } from 'vitest';
+import { decodeWrites, encodeWrites } from '../../../src/kv/core/compaction/write-codec.js';
+import { kvMachine } from '../../../src/kv/machine/kv.js';
+import { LIMITS } from './replicas.js';
 import {
   append,
   DELETE,
@@ -277,4 +280,79 @@ test('expiries do not push out the tombstone of a delete', () => {
   expect(office.replica.counts.tombstones).toBeLessThanOrEqual(5);
   sites.run([office, ship]);
   expect([office.get('customer'), ship.get('customer')]).toEqual(['absent', 'absent']);
+});
+
+test('a late write keeps the trail for as long as it is in the log', () => {
+  const sites = shortSites();
+  const [office, ship] = sites.cluster('office', 'ship');
+  office.write('stock', put('100'));
+  sites.run([office, ship]);
+  for (const [at, operation] of STOCKTAKE) ({ office, ship })[at].write('stock', operation);
+  sites.run([office], 5 * MINUTE);
+  sites.exchange(office, ship);
+  // All members hold every write now, and the stocktake has only just arrived.
+  for (let round = 0; round < 4; round++) {
+    sites.run([office, ship], 0);
+    expect([office.get('stock'), office.conflicts]).toEqual(['47', ship.conflicts]);
+  }
+});
+
+test('a thinned trail still places a late write among the operations on a member', () => {
+  const sites = shortSites();
+  const [office, ship] = sites.cluster('office', 'ship');
+  office.retire(ship);
+  office.write('k', setAdd('card'));
+  ship.write('k', setRemove('card'));
+  for (let i = 0; i < 200; i++) office.write('k', setAdd('card'));
+  sites.run([office]);
+  expect(office.storage.base('k').summary.trail.bytes.length).toBeLessThan(512);
+  sites.run([office, ship]);
+  expect([office.get('k'), ship.get('k')]).toEqual(['["card"]', '["card"]']);
+});
+
+test('the trail of one key stays within its limit', () => {
+  const sites = shortSites({ trailBytesMax: 300 });
+  const [office] = sites.cluster('office', 'ship');
+  for (let i = 0; i < 100; i++) office.write('k', increment(1));
+  sites.run([office], 5 * MINUTE);
+  expect([office.get('k'), office.storage.base('k').summary.trail.bytes.length < 400]).toEqual(['100', true]);
+});
+
+test('the trails stop growing once their budget is spent', () => {
+  const sites = shortSites({ trailsBytesMax: 200 });
+  const [office] = sites.cluster('office', 'ship');
+  for (let i = 0; i < 30; i++) {
+    office.write(`k${i}`, increment(1));
+    sites.run([office], 5 * MINUTE);
+  }
+  expect([office.replica.logSize, office.storage.loadState().compaction.trailBytes < 300]).toEqual([0, true]);
+});
+
+test.each([
+  ['is malformed', ({ bytes }) => bytes.subarray(0, -1)],
+  ['is out of order', (_, writes, encode) => encode(writes.toReversed())],
+  ['has a write on another key', (_, [first, last], encode) => encode([first, { ...last, key: 'other' }])],
+  ['has a write after the snapshot', (_, [first, last], encode) => encode([first, { ...last, acceptTime: 2 ** 52 }])],
+  ['has a put among its operations', (_, [first, last], encode) => encode([first, { ...last, operation: put('') }])],
+])("a peer's snapshot is refused if a trail %s", (_, damaged) => {
+  const sites = shortSites();
+  const [office] = sites.cluster('office');
+  for (const member of ['ann', 'bob']) office.write('k', setAdd(member));
+  sites.run([office]);
+  const [{ replica }] = sites.cluster('fresh');
+  const request = replica.nextPull(office.replica.id, LIMITS);
+  const batch = office.replica.serve(request, sites.now);
+  const [base] = batch.store.entries;
+  const { trail } = base.summary;
+  const reference = { key: 'k', body: kvMachine.bytes.bodyOf(base.operation) };
+  const encode = (writes) => encodeWrites(writes, kvMachine.bytes, reference);
+  const bytes = damaged(trail, decodeWrites(trail.bytes, kvMachine.bytes, reference), encode);
+  const entries = [{ ...base, summary: { ...base.summary, trail: { ...trail, bytes } } }];
+  const outcome = replica.integrate(
+    office.replica.id,
+    request,
+    { ...batch, store: { ...batch.store, entries } },
+    sites.now,
+  );
+  expect([outcome.message, replica.counts.keys]).toEqual([expect.stringContaining('invalid trail'), 0]);
 });

@@ -185,3 +185,32 @@ describe('a new till whose clock is years behind', () => {
     expectSold();
   });
 });
+
+test('a retry counts once although a correction moves one copy far from the other', () => {
+  const sites = new Sites();
+  const [office, till] = sites.cluster('office', 'till');
+  const request = { client: 'app', clientTime: 1, key: 'sold', operation: increment(1), after: 0, needs: null };
+  boot(till, 10 * YEAR);
+  for (const site of [till, office]) site.replica.accept(request, site.now);
+  // The clock comes back to another error, so the estimate is off by more than the retry window.
+  boot(till, 10 * YEAR + HOUR);
+  till.write('other', put('v'));
+  boot(till, 0);
+  for (let round = 0; round < 2; round++) sites.exchange(office, till);
+  settle(sites, [office, till]);
+  expect([till.replica.origin, office.get('sold'), till.get('sold')]).toEqual(['till#2', '1', '1']);
+});
+
+test('a replica that is created under the wrong clock of its peer shares the doubt', () => {
+  const sites = new Sites();
+  const [a] = sites.cluster('a');
+  a.write('voucher', lasting('20.00', 30 * DAY));
+  sites.run([a]);
+  boot(a, 10 * YEAR);
+  const b = new Site(sites, 'b', undefined, 10 * YEAR);
+  b.write('sold', increment(1));
+  sites.run([a, b], HOUR);
+  for (const site of [a, b]) boot(site, 0);
+  settle(sites, [a, b]);
+  for (const site of [a, b]) expect([site.get('voucher'), site.get('sold')]).toEqual(['20.00', '1']);
+});

@@ -218,17 +218,9 @@ export function dropCompacted<Op, Value>(log: WriteLog<Op, Value>, snapshot: Ver
     for (const { key } of iterable(log.storage.run(origin, 0, time))) keys.add(key);
   }
   for (const key of keys) {
-    if (!isComplete) keepPruned(log, key, snapshot);
-    const stored = log.storage.base(key);
-    // The peer sends nothing for a delete, or an expired put, whose tombstone it has dropped.
-    const isNeeded = (write: Write<Op>, at: number): boolean =>
-      setsValue(write, log.rules) &&
-      (log.rules.machine.isDelete(write.operation) || startOf(write, log.rules).expires !== null) &&
-      stored !== null &&
-      log.order(stored, write) < 0 &&
-      log.histories.takesEffect(key, at);
-    if (stored === null) noteForgotten(log, key, snapshot);
-    const isKept = log.storage.history(key).map((it, at) => !snapshot.includes(it) || isNeeded(it, at));
+    keepOmitted(log, key, snapshot, isComplete);
+    if (log.storage.base(key) === null) noteForgotten(log, key, snapshot);
+    const isKept = log.storage.history(key).map((write) => !snapshot.includes(write));
     for (let end = isKept.lastIndexOf(false) + 1; end > 0; end = isKept.lastIndexOf(false, end - 1) + 1) {
       const start = isKept.lastIndexOf(true, end - 1) + 1;
       log.remove(key, start, end - start);
@@ -243,19 +235,26 @@ export function dropCompacted<Op, Value>(log: WriteLog<Op, Value>, snapshot: Ver
   log.truncated();
 }
 
-/**
- * Makes a put or delete the base of its key if the peer had pruned it. The write that replaced it is in the peer's log,
- * and may never arrive. Without either, this replica would claim a write and show an older value (invariant 1).
- */
-function keepPruned<Op, Value>(log: WriteLog<Op, Value>, key: string, snapshot: VersionVector): void {
+/** Makes the last put or delete of a key its base, if the peer has compacted it and yet sent no base with it. */
+function keepOmitted<Op, Value>(
+  log: WriteLog<Op, Value>,
+  key: string,
+  snapshot: VersionVector,
+  isComplete: boolean,
+): void {
   const { storage, archive, histories, rules } = log;
   const isLast = (write: Write<Op>, at: number): boolean =>
     snapshot.includes(write) && setsValue(write, rules) && histories.takesEffect(key, at);
   const last = storage.history(key).findLast(isLast);
-  const base = storage.base(key) ?? archive.tombstone(key);
-  // The peer may instead have deleted it, and dropped the tombstone.
-  if (last === undefined || last.acceptTime <= archive.forgotten.highestTime()) return;
-  if (base === null || log.order(last, latestOf(base, log.order)) > 0) log.setBase(key, anchored(last, rules));
+  const stored = storage.base(key);
+  const base = stored ?? archive.tombstone(key);
+  if (last === undefined || (base !== null && log.order(last, latestOf(base, log.order)) <= 0)) return;
+  // The peer has dropped the tombstone of a delete or an expired put. The older base would show again (invariant 8).
+  const hides = stored !== null && (rules.machine.isDelete(last.operation) || startOf(last, rules).expires !== null);
+  // The peer has pruned it, and the write that replaced it may never arrive (invariant 1). Unless the peer may have
+  // deleted it and dropped the tombstone.
+  const isPruned = !isComplete && last.acceptTime > archive.forgotten.highestTime();
+  if (hides || isPruned) log.setBase(key, anchored(last, rules));
 }
 
 /** Records the writes on a key without a base that leave the log without a tombstone, so that no watch skips them. */

@@ -247,12 +247,15 @@ export function joinBases<Op, Value>(own: Write<Op>, other: Write<Op>, rules: Ke
   const repeats = [...known, ...(other.summary?.repeats ?? [])];
   const replay = replayOf(floors.base, mergeWrites(ours.writes, theirs.writes, order), rules);
   const contents = { floor: replay.base, writes: replay.history, repeats, settled: 0 };
-  const { writes } = withoutRepeats(contents, rules);
-  const isSameAs = (side: Unfolded<Op>): boolean =>
+  const { writes, repeats: all } = withoutRepeats(contents, rules);
+  // The side that lacks a retry must still learn of it, or it would take it for new once the first copy is folded.
+  const open = all.filter((stamp) => !isIncluded(replay.base, stamp, rules));
+  const isSameAs = (side: Unfolded<Op>, { summary }: Write<Op>): boolean =>
     side.floor === replay.base &&
     side.writes.length === writes.length &&
-    writes.every((write, at) => hasSameStamp(write, side.writes[at] as Write<Op>));
-  const base = isSameAs(ours) ? own : isSameAs(theirs) ? other : buildBase(contents, rules);
+    writes.every((write, at) => hasSameStamp(write, side.writes[at] as Write<Op>)) &&
+    open.every((stamp) => summary?.repeats.some((known) => hasSameStamp(known, stamp)));
+  const base = isSameAs(ours, own) ? own : isSameAs(theirs, other) ? other : buildBase(contents, rules);
   return { ...floors, base: base ?? own };
 }
 

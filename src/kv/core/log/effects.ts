@@ -46,6 +46,7 @@ export class Effects<Op, Value> {
   readonly #clients = new Map<ClientId, { highest: number; readonly effective: Write<Op>[] }>();
   /** Of the puts and deletes so far that take effect, the one that was made last. */
   #newest: Write<Op> | null = null;
+  #hasMoved = false;
 
   /** `history` contains all writes that may affect the result, in order. */
   constructor(history: readonly Write<Op>[], rules: KeyRules<Op, Value>) {
@@ -77,6 +78,7 @@ export class Effects<Op, Value> {
   takeName(write: Write<Op>): boolean {
     if (this.yields(write)) return false;
     if (this.#isResubmitted(write)) return setsValue(write, this.#rules);
+    this.#hasMoved ||= isMoved(write);
     const client = this.#clients.get(write.client);
     if (client === undefined) this.#clients.set(write.client, { highest: write.clientTime, effective: [write] });
     else {
@@ -93,7 +95,8 @@ export class Effects<Op, Value> {
     if (client === undefined || write.clientTime > client.highest) return false;
     for (let i = client.effective.length - 1; i >= 0; i--) {
       const earlier = client.effective[i] as Write<Op>;
-      if (isPastRetries(write, earlier, this.#rules) && earlier.clientTime < write.clientTime) break;
+      // The earlier ones are further away still. Only a moved copy counts at any distance.
+      if (isPastRetries(write, earlier, this.#rules) && !this.#hasMoved && !isMoved(write)) break;
       if (yieldsTo(write, earlier, this.#rules)) return true;
     }
     return false;

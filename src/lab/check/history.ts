@@ -163,6 +163,8 @@ export interface StateEvent {
   readonly store: readonly (readonly [key: string, value: string, stamp: Stamp, expires?: number])[];
   /** The replica's clock at that moment; absent: unknown. */
   readonly asOf?: Reading;
+  /** The keys on which it lists conflicts; absent if that is unknown, or it has dropped some. */
+  readonly conflicts?: readonly string[];
   /** Set if the replica postpones compaction, because its wall clock has jumped or is not set. */
   readonly doubtsClock?: true;
   /** True once the faults are over and the replicas have had time to converge and to compact their logs. */

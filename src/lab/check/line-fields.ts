@@ -126,6 +126,7 @@ export const LINES: Readonly<Record<LineType, Fields>> = {
       log: listOf(isLogged, 'writes'),
       store: listOf(isEntry, 'entries: [key, value, stamp], and when it expires'),
       asOf: reading,
+      conflicts: optional(texts),
       doubtsClock: marked,
       final: flag,
     },

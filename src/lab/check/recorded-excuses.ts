@@ -44,7 +44,7 @@ export class RecordedExcuses implements Excuses {
     const isLate = (late: StampedWrite, i: number): boolean =>
       this.#missedBy(late).length > 0 &&
       relevant.slice(i + 1).some((it) => it.change !== null && this.#wasFoldedWithout(it, late, at));
-    if (!commutes && relevant.some(isLate)) return 'late-write';
+    if (!commutes && relevant.some(isLate) && !this.#isUnlisted(key, at)) return 'late-write';
     for (const stamped of held) {
       const copies = stamped.operation?.stampedWrites ?? [];
       const excuse =
@@ -103,6 +103,14 @@ export class RecordedExcuses implements Excuses {
     // A replica ignores any time of a session that a correction covers, also that of a write which is lost.
     const isIgnored = known.time - next.time > CORRECTION_MIN;
     return isIgnored && incidents.wasOnlyOnLostDisk([known], known.operation?.begin ?? 0) ? 'lost-disk' : null;
+  }
+
+  /** True if the run is over, and no replica lists a conflict on the key, although none can have been dropped. */
+  #isUnlisted(key: string, at: number): boolean {
+    const { states, incidents } = this.#recording;
+    const finals = states.filter(({ final }) => final);
+    if (!finals.some((state) => state.at <= at) || incidents.losses.some(({ cause }) => cause === 'lost')) return false;
+    return finals.every(({ conflicts }) => conflicts !== null && !conflicts.includes(key));
   }
 
   /** A session names a write by its origin and accept time, which the other branch of a reverted disk may reach too. */
@@ -172,8 +180,10 @@ export class RecordedExcuses implements Excuses {
 
 /** True for an operation that a base can replay even after it is stable. */
 function staysInTrail({ change, value }: StampedWrite): boolean {
-  if (change === 'merge') return carriedByMerge(value ?? '')?.procedure.startsWith('json-merge-patch') === true;
-  return change === 'setAdd' || change === 'setRemove' || change === 'putIfAbsent';
+  if (change !== 'merge') return change === 'setAdd' || change === 'setRemove' || change === 'putIfAbsent';
+  // A patch with a precondition reads the whole value, like any other merge.
+  const merge = carriedByMerge(value ?? '');
+  return merge?.procedure.startsWith('json-merge-patch') === true && merge.expects === undefined;
 }
 
 function firstOf<T>(items: readonly T[], excuseOf: (item: T) => Excuse | null): Excuse | null {

@@ -246,6 +246,7 @@ export class Recording {
       values: event.store.map(([, value]) => value),
       ends: event.store.map(([, , , expires = null]) => expires),
       asOf: event.asOf ?? ANY_TIME,
+      conflicts: event.conflicts ?? null,
       doubtsClock: event.doubtsClock === true,
       final,
     });

@@ -20,6 +20,8 @@ export interface State {
   /** The accept times at which the values expire; null for never. */
   readonly ends: readonly (number | null)[];
   readonly asOf: Reading;
+  /** The keys with listed conflicts; null if unknown. */
+  readonly conflicts: readonly string[] | null;
   readonly doubtsClock: boolean;
   readonly final: boolean;
 }

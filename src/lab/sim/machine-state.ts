@@ -1,4 +1,6 @@
-import { assert } from '../../base/outcome.js';
+import { assert, type Refused } from '../../base/outcome.js';
+import type { Conflict, ConflictsFrom, ConflictsReply } from '../../kv/core/messages/conflict.js';
+import type { KvOperation } from '../../kv/machine/kv.js';
 import type { StateEvent } from '../check/history.js';
 import { loggedOf, shownOf, stampOf, vectorOf } from './observe.js';
 import type { SimMachine } from './sim-machine.js';
@@ -20,6 +22,7 @@ export function stateOf(machine: SimMachine, at: number, final: boolean, hasDevi
     const entry = [key, shownOf(value), stampOf(reply.stamp)] as const;
     return reply.expires === undefined ? entry : ([...entry, reply.expires] as const);
   });
+  const listsAll = final && machine.keepsConflicts;
   const { isUnset, jumpMs } = replica.clockDoubts(wallMs);
   return {
     type: 'state',
@@ -33,7 +36,25 @@ export function stateOf(machine: SimMachine, at: number, final: boolean, hasDevi
     log: [...replica.log(null)].filter(isShown).map((write) => loggedOf(write, replica.terms.clock)),
     store,
     asOf: [asOf, asOf],
+    ...(listsAll ? { conflicts: [...new Set(conflictsAt(machine, '').map(({ key }) => key))] } : {}),
     ...(isUnset || jumpMs > 0 ? { doubtsClock: true } : {}),
     final,
   };
+}
+
+/** Returns the conflicts that the machine's replica lists under a prefix. */
+export function conflictsAt({ replica }: SimMachine, prefix: string): readonly Conflict<KvOperation>[] {
+  const conflicts: Conflict<KvOperation>[] = [];
+  for (let from: ConflictsFrom = { kind: 'start' }; ; ) {
+    const reply: ConflictsReply<KvOperation> | Refused | undefined = replica?.reader.conflicts({
+      prefix,
+      from,
+      needs: null,
+      conflictsMax: 100,
+    });
+    if (reply?.kind !== 'conflicts') return conflicts;
+    conflicts.push(...reply.conflicts);
+    if (!reply.more) return conflicts;
+    from = { kind: 'cursor', cursor: reply.cursor };
+  }
 }

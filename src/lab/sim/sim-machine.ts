@@ -193,6 +193,11 @@ export class SimMachine {
     this.start();
   }
 
+  /** False if its limits are so small that it may drop conflicts within a run. */
+  get keepsConflicts(): boolean {
+    return this.#parts.limits.core.conflictsMax === undefined;
+  }
+
   get isRunning(): boolean {
     return this.#running !== null;
   }

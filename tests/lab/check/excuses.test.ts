@@ -43,6 +43,15 @@ describe('an operation that is applied out of order', () => {
     expect(history.state(wrong).judged()).toEqual(['excused: late-write']);
   });
 
+  test('must be listed as a conflict', () => {
+    const judged = (...conflicts: readonly string[]) =>
+      written()
+        .inner(compaction([A3], 3, 3))
+        .state({ ...wrong, conflicts })
+        .judged();
+    expect([judged('k'), judged('other')]).toEqual([['excused: late-write'], ['changes']]);
+  });
+
   test('is not excused by a compaction that included it, or that stopped before the later one', () => {
     for (const event of [compaction([A3, B2], 3, 3), compaction([A3], 2, 3)])
       expect(written().inner(event).state(wrong).judged()).toEqual(['changes']);

@@ -1,16 +1,16 @@
 import { MARK_KEYS } from '../../../base/device-id.js';
 import type { ClientId } from '../../../base/ids.js';
 import { type Log, SILENT_LOG } from '../../../base/log.js';
-import { type Refused, succeed } from '../../../base/outcome.js';
+import { succeed } from '../../../base/outcome.js';
 import { seededRandom } from '../../../base/random.js';
 import type { Channel, DeviceMessage, ServerMessage } from '../../../device/protocol/messages.js';
 import { fromWire } from '../../../device/protocol/values.js';
 import type { Grant } from '../../../device/service/ports.js';
 import { DeviceService } from '../../../device/service/service.js';
-import type { ConflictsFrom, ConflictsReply } from '../../../kv/core/messages/conflict.js';
 import type { Write } from '../../../kv/core/write.js';
 import type { Driver } from '../../../kv/driver/driver.js';
 import type { KvOperation } from '../../../kv/machine/kv.js';
+import { conflictsAt } from '../machine-state.js';
 import { shownOf } from '../observe.js';
 import type { Plan } from '../plan.js';
 import { replicasOf } from '../plan-names.js';
@@ -155,19 +155,8 @@ export class Fleet {
 }
 
 /** The losing puts on the keys of devices that a replica lists. */
-function losersAt({ replica }: SimMachine): readonly (readonly [string, string])[] {
-  const losers: [string, string][] = [];
-  for (let from: ConflictsFrom = { kind: 'start' }; ; ) {
-    const reply: ConflictsReply<KvOperation> | Refused | undefined = replica?.reader.conflicts({
-      prefix: DEVICE_KEYS,
-      from,
-      needs: null,
-      conflictsMax: 100,
-    });
-    if (reply?.kind !== 'conflicts') return losers;
-    for (const { key, operation } of reply.conflicts)
-      if (operation.kind === 'put') losers.push([key, nameIn(operation.value)]);
-    if (!reply.more) return losers;
-    from = { kind: 'cursor', cursor: reply.cursor };
-  }
+function losersAt(machine: SimMachine): readonly (readonly [string, string])[] {
+  return conflictsAt(machine, DEVICE_KEYS).flatMap(({ key, operation }) =>
+    operation.kind === 'put' ? [[key, nameIn(operation.value)] as const] : [],
+  );
 }

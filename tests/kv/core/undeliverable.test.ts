@@ -189,15 +189,24 @@ describe('a replica that discards its forbidden write', () => {
     expect(get(office.replica, 'plan', needsOf(first))).toBe('first');
   });
 
-  test('gets its own earlier write back with the next pull', () => {
+  test('gets its own earlier write back by repair', () => {
     const [shore, office] = cluster('shore', 'office');
     office.put('ana', 'plan', 'first');
     shore.pull(office);
     office.put('ana', 'plan', 'forbidden');
     prefixes['office'] = 'office/';
-    office.pull(shore);
-    const request = office.replica.nextPull(shore.replica.id, LIMITS);
-    office.replica.integrate(shore.replica.id, request, serve(shore.replica, request, now), now);
+    converge([[shore, office]]);
     expect(get(office.replica, 'plan')).toBe('first');
+  });
+
+  test('passes its replicated writes on, to a replica that learns of the discarded one', () => {
+    const [shore, office, ship] = cluster('shore', 'office', 'ship');
+    const first = office.put('ana', 'plan', 'first');
+    shore.pull(office);
+    office.put('bob', 'menu', 'forbidden');
+    prefixes['office'] = 'plan';
+    office.pull(shore);
+    ship.pull(office);
+    expect(get(ship.replica, 'plan', needsOf(first))).toBe('first');
   });
 });

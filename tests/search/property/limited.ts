@@ -137,14 +137,17 @@ export function playLimited(
   /** The writes that the office claimed when it last believed that it was unrestricted, and so pruned. */
   let pruning = new VersionVector();
   /**
-   * True if a replica may claim the write without having it, until its next pulls from the shore. That needs a write of
-   * the office which it may have discarded, or has pruned for a write that others no longer accept from it.
+   * True if a replica may claim the write without having it, until a sync or repair: a write of the office that it may
+   * have discarded, or one that the office pruned while it was unrestricted, with those that this one had pruned.
    */
   const mayBeHidden = ({ writes }: Client, key: string, stamp: AcceptStamp): boolean => {
-    if (![...views.values()].includes(LATER) || replicaIdOf(stamp.origin) !== 'office') return false;
+    if (![...views.values()].includes(LATER)) return false;
+    const isOfOffice = ({ origin }: AcceptStamp): boolean => replicaIdOf(origin) === 'office';
     const isAtShore = delivered.has(nameStamp(stamp)) && core('shore').seen().includes(stamp);
-    if (!isAtShore && !limitsOf(LATER, 'office').mayWrite(key)) return true;
-    return writes.some((it) => it.key === key && ORDER(stamp, it.stamp) < 0 && pruning.includes(it.stamp));
+    if (isOfOffice(stamp) && !isAtShore && !limitsOf(LATER, 'office').mayWrite(key)) return true;
+    const since = writes.filter((it) => it.key === key && ORDER(stamp, it.stamp) <= 0).map((it) => it.stamp);
+    const own = since.find(isOfOffice);
+    return own !== undefined && since.some((later) => ORDER(own, later) < 0 && pruning.includes(later));
   };
   const core = (id: string): Core => cores.get(id) as Core;
   let now = 1_000;

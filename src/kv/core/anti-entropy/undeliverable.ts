@@ -1,11 +1,12 @@
 import { type Origin, type ReplicaId, replicaIdOf } from '../../../base/ids.js';
+import { ORIGINS_MAX } from '../../../base/limits.js';
 import { iterable } from '../compaction/archive.js';
 import { isIncluded, stampsOf } from '../compaction/summary.js';
 import { nameOf } from '../log/outcomes.js';
 import type { WriteLog } from '../log/write-log.js';
 import { dropWrites } from '../membership/restamp.js';
 import type { CoreParts } from '../parts.js';
-import type { VersionVector } from '../version-vector.js';
+import { VersionVector } from '../version-vector.js';
 import { type AcceptStamp, hasSameStamp, type Write } from '../write.js';
 import type { Concede } from './comparison.js';
 
@@ -17,6 +18,8 @@ export class Undeliverable<Op, Value> {
   readonly #parts: CoreParts<Op, Value>;
   /** The last vector of each unrestricted peer. */
   readonly #elsewhere = new Map<ReplicaId, VersionVector>();
+  /** Covers the writes that any peer has claimed while it counted as unrestricted. */
+  readonly #vouched = new VersionVector();
   /** The origins whose dropped writes have made this replica pull the log again. */
   readonly #repulledFor = new Set<Origin>();
 
@@ -25,7 +28,9 @@ export class Undeliverable<Op, Value> {
   }
 
   note(peer: ReplicaId, vector: VersionVector): void {
-    if (this.#parts.trust?.own()) this.#elsewhere.set(peer, vector);
+    if (!this.#parts.trust?.own()) return;
+    this.#elsewhere.set(peer, vector);
+    if (this.#vouched.sizeWith(vector) <= ORIGINS_MAX) this.#vouched.merge(vector);
   }
 
   /** The first undeliverable write of each origin. */
@@ -59,11 +64,9 @@ export class Undeliverable<Op, Value> {
     const times = new Set(own.filter(({ key }) => !trust?.own()?.mayWrite(key)).map(({ acceptTime }) => acceptTime));
     this.#dropped(own.filter((write) => times.has(write.acceptTime) && log.drop(write)));
     // They may have pruned earlier writes, so everything that is not known to be replicated moves.
-    const replicated = Math.max(...[log.baseVector, ...this.#elsewhere.values()].map((seen) => seen.get(self)));
-    // The replicated ones may have been pruned too. The next incarnation pulls them again, as any ended origin's.
-    log.replaced.raise(self, log.seen.get(self));
-    log.lowerSeen(self, log.baseVector.get(self));
-    return replicated;
+    // The claim to the replicated ones stays, and repair restores any that were pruned. Otherwise this replica would
+    // pass `replaced` on without them, and peers that lack them would serve the sessions that need them.
+    return Math.max(...[log.baseVector, ...this.#elsewhere.values()].map((seen) => seen.get(self)));
   }
 
   /**
@@ -75,7 +78,10 @@ export class Undeliverable<Op, Value> {
     listDropped(log, writes);
     // A transfer in progress may have delivered some of them, and would go on to claim them.
     transfers.reset();
-    const pruning = writes.find(({ operation }) => log.rules.machine.isBlind(operation));
+    // A restricted peer's claims about other origins were never adopted, so its writes hide nothing.
+    const pruning = writes.find(
+      (write) => log.rules.machine.isBlind(write.operation) && (write.origin === self || this.#vouched.includes(write)),
+    );
     // A faulty peer can send such writes again and again, which must not keep this replica from compacting.
     if (pruning === undefined || this.#repulledFor.has(pruning.origin)) return;
     this.#repulledFor.add(pruning.origin);

@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { decodeStarts, divergence, encodeStarts } from '../../../src/kv/core/membership/starts.js';
 import { VersionVector } from '../../../src/kv/core/version-vector.js';
 import { Feed } from '../../../src/kv/feed/feed.js';
+import { conflictsOf } from './replicas.js';
 import { DAY, DELETE, increment, MINUTE, put, Site, Sites } from './sites.js';
 
 /* A disk that goes back in place loses no write that another replica has. */
@@ -231,4 +232,26 @@ test('a fork is found although both branches have restarted since', () => {
   // The last starts of A's branch do not reach back to the fork.
   b.pull(a);
   expect(b.get('n')).toBe('331');
+});
+
+test('a replica accepts no write under its origin once its own branch is renamed', () => {
+  const { sites, office, a, b } = reverted();
+  sites.exchange(a, b);
+  office.pullSome(b, 1);
+  expect(() => office.write('sold', increment(1))).toThrow('ERR_COPIED');
+});
+
+test('a retained conflict names its write under the origin of the renamed branch', () => {
+  const { sites, office, a, b } = reverted();
+  office.write('price', put('4'));
+  b.write('price', put('5'));
+  sites.run([office, b], 40 * DAY);
+  expect(b.replica.logSize).toBe(0);
+  // A replica counts its uptime when it compacts, and 40 days at once would expire the conflict.
+  a.compact();
+  sites.run([office, a, b]);
+  for (const { replica } of [office, a, b]) {
+    const { stamp } = replica.read({ key: 'order/2', needs: null }, sites.now);
+    expect(conflictsOf(replica).map(({ lost }) => lost.stamp.origin)).toEqual([stamp.origin]);
+  }
 });

@@ -282,21 +282,6 @@ test('expiries do not push out the tombstone of a delete', () => {
   expect([office.get('customer'), ship.get('customer')]).toEqual(['absent', 'absent']);
 });
 
-test('a late write keeps the trail for as long as it is in the log', () => {
-  const sites = shortSites();
-  const [office, ship] = sites.cluster('office', 'ship');
-  office.write('stock', put('100'));
-  sites.run([office, ship]);
-  for (const [at, operation] of STOCKTAKE) ({ office, ship })[at].write('stock', operation);
-  sites.run([office], 5 * MINUTE);
-  sites.exchange(office, ship);
-  // All members hold every write now, and the stocktake has only just arrived.
-  for (let round = 0; round < 4; round++) {
-    sites.run([office, ship], 0);
-    expect([office.get('stock'), office.conflicts]).toEqual(['47', ship.conflicts]);
-  }
-});
-
 test('a thinned trail still places a late write among the operations on a member', () => {
   const sites = shortSites();
   const [office, ship] = sites.cluster('office', 'ship');

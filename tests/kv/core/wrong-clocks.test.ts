@@ -193,7 +193,7 @@ test('a retry counts once although a correction moves one copy far from the othe
   boot(till, 10 * YEAR);
   for (const site of [till, office]) site.replica.accept(request, site.now);
   // The clock comes back to another error, so the estimate is off by more than the retry window.
-  boot(till, 10 * YEAR + HOUR);
+  boot(till, 10 * YEAR + 10 * MINUTE);
   till.write('other', put('v'));
   boot(till, 0);
   for (let round = 0; round < 2; round++) sites.exchange(office, till);
@@ -213,4 +213,41 @@ test('a replica that is created under the wrong clock of its peer shares the dou
   for (const site of [a, b]) boot(site, 0);
   settle(sites, [a, b]);
   for (const site of [a, b]) expect([site.get('voucher'), site.get('sold')]).toEqual(['20.00', '1']);
+});
+
+test('a clock that falls from a jump into the past shortens no time to live', () => {
+  const sites = new Sites({ aloneWritesMax: 100 });
+  const [till] = sites.cluster('till');
+  till.write('voucher', lasting('20.00', 30 * DAY));
+  for (const skewMs of [10 * YEAR, -YEAR, 0]) {
+    boot(till, skewMs);
+    settle(sites, [till]);
+  }
+  expect([till.get('voucher'), hoursLeft(till, 'voucher')]).toEqual(['20.00', 720]);
+});
+
+test('a replica that has skipped ahead postpones the expiries of a peer that has yet to follow', () => {
+  const sites = new Sites();
+  const [office] = sites.cluster('office');
+  office.write('compacted', lasting('20.00', 30 * DAY));
+  sites.run([office]);
+  office.write('logged', lasting('20.00', 30 * DAY));
+  const till = new Site(sites, 'till', undefined, YEAR);
+  till.write('sold', increment(1));
+  sites.run([till]);
+  boot(till, 0);
+  expect(till.replica.repairClock(till.now)).toBe('skipped');
+  till.pull(office);
+  expect([hoursLeft(till, 'compacted'), hoursLeft(till, 'logged')]).toEqual([720, 720]);
+});
+
+test('a peer takes the writes of an unset clock only once they are restamped', () => {
+  const sites = new Sites({}, {}, 500 * DAY);
+  const [office] = sites.cluster('office');
+  const till = new Site(sites, 'till', undefined, -900 * DAY);
+  till.write('sold', increment(1));
+  office.pull(till);
+  expect(office.get('sold')).toBe('absent');
+  settle(sites, [office, till]);
+  expect([office.get('sold'), till.get('sold')]).toEqual(['1', '1']);
 });

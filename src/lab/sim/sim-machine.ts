@@ -218,7 +218,8 @@ export class SimMachine {
 
   /** True if a crash could not undo anything that the replica shows. */
   get isSettled(): boolean {
-    return this.#running !== null && !this.#running.storage.dirty && !this.#disk.isSyncing;
+    const storage = this.#running?.storage;
+    return storage !== undefined && !storage.dirty && !storage.failed && !this.#disk.isSyncing;
   }
 
   /** The wall clock of its process; 0 if none runs. */

@@ -1,14 +1,11 @@
 import type { Address } from '../../base/address.js';
 import type { Origin, ReplicaId } from '../../base/ids.js';
 import type { Done } from '../../base/outcome.js';
-import type { StagedSnapshot } from './anti-entropy/staging.js';
 import type { Answering, Asking } from './calls.js';
-import type { ArchiveCounts } from './compaction/archive.js';
 import type { RetentionState } from './compaction/retention.js';
-import type { LineageState } from './membership/lineage.js';
 import type { LinkAsker } from './messages/admin.js';
 import type { BundleOffer } from './messages/bundle.js';
-import type { Correction, Gap, Resume, SnapshotCursor } from './messages/messages.js';
+import type { Correction, Fork, Gap, Resume, SnapshotCursor } from './messages/messages.js';
 import type { VersionVector } from './version-vector.js';
 import type { WallState } from './wall-clock.js';
 import type { Write } from './write.js';
@@ -126,8 +123,38 @@ export interface CompactionState extends Partial<ArchiveCounts> {
   readonly gaps?: readonly Gap[];
   readonly lineage?: LineageState;
   readonly wall?: WallState;
-  /** True if a member may run an earlier edition. */
+  /** True if a member may run edition 1 or 2. */
   readonly isMixed: boolean;
+}
+
+/** The staged entries of one snapshot transfer. */
+export interface StagedSnapshot {
+  /** The sender of the last page, and its vector. */
+  readonly from: Origin;
+  readonly target: VersionVector;
+  /** Covers the compacted writes that every page reflects. */
+  readonly vector: VersionVector;
+  /** The numbers of its records, from `first` up to before `end`. */
+  readonly first: number;
+  readonly end: number;
+  /** True once the last page has arrived. */
+  readonly isComplete: boolean;
+}
+
+/** The part of the lineage that is stored with the replica's state. The starts are in the archive. */
+export interface LineageState {
+  readonly forks: readonly Fork[];
+  /** The entries of `Lineage.reach` that are beyond `seen`. */
+  readonly reach: VersionVector;
+}
+
+/** The number of entries in the archive, without conflicts. */
+export interface ArchiveCounts {
+  readonly tombstones: number;
+  /** The tombstones that are those of expired values. */
+  readonly expiries: number;
+  /** The entries that are neither tombstones nor conflicts. */
+  readonly records: number;
 }
 
 export interface SnapshotProgress extends SnapshotCursor {

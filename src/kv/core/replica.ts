@@ -625,6 +625,11 @@ export class Replica<Op, Value> {
     return this.#integration.forks.fenced;
   }
 
+  /** True if the trails that are kept for absent members have used up their budget. */
+  get areTrailsFull(): boolean {
+    return this.#log.trails.isSpent;
+  }
+
   /** The branches that were renamed, because their origin's disk went back. */
   get forks(): readonly Fork[] {
     return this.#log.lineage.forks;

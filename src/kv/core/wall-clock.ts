@@ -7,6 +7,8 @@ const JUMP_MS = DAY_MS;
 const DOUBT_MS_MAX = 7 * DAY_MS;
 /** A wall clock that leaves the monotonic clock by more than this was set, or the machine was suspended. */
 const STEP_MS = 10_000;
+/** The reading is stored at least this often. */
+const STORED_MS = JUMP_MS / 4;
 /** The two clocks are compared at most this often. */
 const CHECK_MS = 1_000;
 
@@ -96,7 +98,9 @@ export class WallClock {
   observe(now: number): boolean {
     if (this.#parts.steady === null || Math.abs(now - this.#lastNow) < CHECK_MS) return false;
     this.#lastNow = now;
-    return this.#reach(this.at(now));
+    const before = this.#last;
+    // After a restart, all the time since the stored reading counts as a jump.
+    return this.#reach(this.at(now)) || Math.floor(before / STORED_MS) !== Math.floor(this.#last / STORED_MS);
   }
 
   /** Takes the time from a peer if the machine has none. True if the state must be stored. */

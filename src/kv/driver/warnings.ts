@@ -67,6 +67,7 @@ export class Notices {
     for (const [topic, text] of clockNotices(core, this.#parts.links.values(), this.#parts.clock.now()))
       add(topic, text);
     add('gaps', gapsNotice(core));
+    add('trails', trailsNotice(core));
     const outdated = core.membership.outdated.map(replicaIdOf).join(', ');
     if (outdated !== '')
       add(
@@ -168,6 +169,12 @@ function gapsNotice({ gaps, membership }: Core): string | null {
   const awaited = new Set(gaps.map(({ origin }) => origin).filter((origin) => membership.isMember(origin)));
   if (awaited.size === 0) return null;
   return `a sync of the writes of ${[...awaited].map(replicaIdOf).join(', ')} was never completed, so some values may be outdated. Bring that replica back, or retire it`;
+}
+
+function trailsNotice({ areTrailsFull, membership }: Core): string | null {
+  if (!areTrailsFull) return null;
+  const absent = membership.waitsFor().map(replicaIdOf).join(', ');
+  return `the operations that are kept for absent replicas (${absent}) have used up their budget, so late writes of those may become conflicts. Bring them back, or retire them`;
 }
 
 function copiedNotice({ id, copied }: Core): string | null {

@@ -82,6 +82,7 @@ const ROWS = {
   unlink: { admits: ADMINS },
   stabilize: { admits: ADMINS },
   retire: { admits: ADMINS },
+  repairClock: { admits: ADMINS },
   store: { admits: 'admin', with: () => ({ after: null, entriesMax: 100 }) },
   log: { admits: 'admin', with: () => ({ after: null, writesMax: 100 }) },
   digest: { admits: 'admin' },

@@ -20,11 +20,11 @@ import {
   type SnapshotPage,
 } from '../messages/messages.js';
 import type { CoreParts } from '../parts.js';
-import type { AwaitedSnapshot, CompactionState, SnapshotProgress } from '../ports.js';
+import type { AwaitedSnapshot, CompactionState, SnapshotProgress, StagedSnapshot } from '../ports.js';
 import { VersionVector } from '../version-vector.js';
 import type { Write } from '../write.js';
 import { dropCompacted, dropForgotten, joinPage } from './snapshot-transfer.js';
-import { type StagedSnapshot, Staging } from './staging.js';
+import { Staging } from './staging.js';
 import { admitted, partOf, type ReplicaRestrictions } from './trust.js';
 import { concession } from './undeliverable.js';
 import { checkBatch, firstAhead } from './validation.js';

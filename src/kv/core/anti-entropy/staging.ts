@@ -4,23 +4,10 @@ import { decodeWrites, encodeWrites, NO_REFERENCE } from '../compaction/write-co
 import { nameOf } from '../log/outcomes.js';
 import type { WriteLog } from '../log/write-log.js';
 import type { SnapshotPage } from '../messages/messages.js';
+import type { StagedSnapshot } from '../ports.js';
 import type { VersionVector } from '../version-vector.js';
 import type { Write } from '../write.js';
 import { joinEntries } from './snapshot-transfer.js';
-
-/** The staged entries of one snapshot transfer. */
-export interface StagedSnapshot {
-  /** The sender of the last page, and its vector. */
-  readonly from: Origin;
-  readonly target: VersionVector;
-  /** Covers the compacted writes that every page reflects. */
-  readonly vector: VersionVector;
-  /** The numbers of its records, from `first` up to before `end`. */
-  readonly first: number;
-  readonly end: number;
-  /** True once the last page has arrived. */
-  readonly isComplete: boolean;
-}
 
 /**
  * Holds back the parts of batches until a snapshot has arrived whole. Pages come in key order, so the parts of one

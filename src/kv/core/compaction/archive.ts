@@ -1,7 +1,7 @@
 import { type ClientId, compareKeys } from '../../../base/ids.js';
 import { ARCHIVE_KEYS } from '../../../base/limits.js';
 import type { StateMachine } from '../../../base/state-machine.js';
-import type { ReplicaStorage, Visit } from '../ports.js';
+import type { ArchiveCounts, ReplicaStorage, Visit } from '../ports.js';
 import type { VersionVector } from '../version-vector.js';
 import type { AcceptStamp, Write } from '../write.js';
 import { NO_WRITES } from './summary.js';
@@ -15,15 +15,6 @@ const ARCHIVE_END = `${ARCHIVE_KEYS}z`;
 const RECORDS = { starts: `${ARCHIVE_KEYS}s`, pages: `${ARCHIVE_KEYS}p` } as const;
 
 type RecordKind = keyof typeof RECORDS;
-
-/** The number of entries in the archive, without conflicts. */
-export interface ArchiveCounts {
-  readonly tombstones: number;
-  /** The tombstones that are those of expired values. */
-  readonly expiries: number;
-  /** The entries that are neither tombstones nor conflicts. */
-  readonly records: number;
-}
 
 /** The progress in dropping the oldest tombstones of one kind. */
 interface Sweep {
@@ -132,7 +123,7 @@ export class Archive<Op> {
 
   /** The names of the records of one kind, ascending. */
   recordNames(kind: RecordKind): readonly string[] {
-    return this.records === 0 ? [] : [...this.#under(RECORDS[kind], null)];
+    return [...this.#under(RECORDS[kind], null)];
   }
 
   record(kind: RecordKind, name: string): Uint8Array | null {

@@ -51,7 +51,7 @@ export function compactDue<Op, Value>(
   }
   const { isBlind, reads, effectOf } = log.rules.machine;
   // An unreachable majority of an earlier edition may compact too, and its bases have no trails to merge.
-  const isOutvoted = members.isMixed && !members.haveMostPassed(upTo);
+  const isOutvoted = (members.isMixed || members.outdated.length > 0) && !members.haveMostPassed(upTo);
   // What a trail cannot hold is compacted last: it stays in the log for an absent member until the log is full.
   const waits = ({ key, acceptTime, operation }: Write<Op>): boolean =>
     isShort &&

@@ -50,7 +50,7 @@ export class ForkResolver<Op, Value> {
     seen: VersionVector,
     limits: ReplicaRestrictions | null,
   ): Integrated | Refused | null {
-    const { lineage } = this.#parts.log;
+    const { lineage, archive } = this.#parts.log;
     const forks = (batch.forks ?? []).filter(({ origin }) => limits?.isTrustedFor(origin) !== false);
     // The request named the old entries, so its reply may lack writes.
     if (forks.filter((fork) => this.resolve(fork)).length > 0) return ASK_AGAIN;
@@ -87,7 +87,9 @@ export class ForkResolver<Op, Value> {
       return ASK_AGAIN;
     }
     if (request.wantsStarts === true) this.#unclear.delete(peer);
+    const { records } = archive;
     for (const [origin, timeline] of timelines) lineage.extend(origin, timeline);
+    if (records !== archive.records) this.#parts.save();
     return null;
   }
 

@@ -10,6 +10,7 @@ import {
 import { assert } from '../../../base/outcome.js';
 import type { Archive } from '../compaction/archive.js';
 import type { Fork, OriginStarts, PullRequest } from '../messages/messages.js';
+import type { LineageState } from '../ports.js';
 import { VersionVector } from '../version-vector.js';
 import type { AcceptStamp } from '../write.js';
 import { decodeStarts, encodeStarts, extended, indexAt, runAt, type Start, skipping, type Timeline } from './starts.js';
@@ -22,13 +23,6 @@ const NONE: readonly Start[] = [];
 /** The origin that the writes of a renamed branch have. No replica runs under it. */
 export function branchOf({ origin, first, id }: Fork): Origin {
   return originOf(quarantineIdOf(replicaIdOf(origin)), hashText(`${first} ${id}`) || 1);
-}
-
-/** The part of the lineage that is stored with the replica's state. The starts are in the archive. */
-export interface LineageState {
-  readonly forks: readonly Fork[];
-  /** The entries of `Lineage.reach` that are beyond `seen`. */
-  readonly reach: VersionVector;
 }
 
 /** The starts of each origin whose writes this replica holds, and the forks that were found among them. */

@@ -162,7 +162,7 @@ export class Membership {
     this.#editions.set(origin, edition);
     if (edition < 2) this.#current.delete(origin);
     else this.#current.add(origin);
-    this.#isMixed ||= edition < EDITION;
+    this.#isMixed ||= edition < 3;
     return true;
   }
 
@@ -176,9 +176,9 @@ export class Membership {
     return this.view().filter((member) => (this.#editions.get(member) ?? EDITION) < EDITION);
   }
 
-  /** True if a member may run an earlier edition. */
+  /** True if a member may run edition 1 or 2, whose writes do not name the bases that they overwrite. */
   get isMixed(): boolean {
-    this.#isMixed &&= this.view().some((it) => it !== this.#self && (this.#editions.get(it) ?? 0) < EDITION);
+    this.#isMixed &&= this.view().some((it) => it !== this.#self && (this.#editions.get(it) ?? 0) < 3);
     return this.#isMixed;
   }
 

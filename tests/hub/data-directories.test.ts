@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import { connect } from '../../src/client/library.js';
 import { MISSING } from '../group/postgres/installed.js';
 import { CLI } from '../support/barista.js';
-import { releaseWithGroups } from '../system/releases/released-groups.js';
+import { releaseWithGroups } from '../system/releases/released.js';
 import { Chain } from './chain.js';
 import { PostgresServer, sql } from './postgres-server.js';
 import { Daemon } from './processes.js';

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { releaseWithGroups } from '../../system/releases/released-groups.js';
+import { releaseWithGroups } from '../../system/releases/released.js';
 import { IDS, Site } from '../../system/runbooks/site.js';
 
 /* Version 2 of a group beside members of the first release with groups. */

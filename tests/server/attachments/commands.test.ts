@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { execa } from 'execa';
 import { expect, onTestFinished, test } from 'vitest';
 import { CLI } from '../../support/barista.js';
-import { releaseWithGroups } from '../../system/releases/released-groups.js';
+import { releaseWithGroups } from '../../system/releases/released.js';
 import { codeOf } from '../access/shop.js';
 import { at, client, contentsIn, expectBytes, folder, MIB, noise, photos, replica, until } from './support.js';
 

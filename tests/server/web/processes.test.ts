@@ -9,7 +9,7 @@ import { openDevice } from '../../../src/device/node/library.js';
 import { runHere } from '../../cli/here.js';
 import { CLI } from '../../support/barista.js';
 import { freePort } from '../../support/ports.js';
-import { releaseWithGroups } from '../../system/releases/released-groups.js';
+import { releaseWithGroups } from '../../system/releases/released.js';
 import { call, eventually, hello, SECRET, scratch, socketTo, tokenOf } from './site.js';
 
 /** Runs the command line until the test ends, and returns its first line of JSON. */

@@ -64,6 +64,7 @@ const SERVICES: Readonly<Record<MethodName, ServiceName>> = {
   store: 'admin',
   log: 'admin',
   retire: 'admin',
+  repairClock: 'admin',
   digest: 'admin',
   exportBatch: 'admin',
   beginImport: 'admin',

@@ -193,6 +193,7 @@ export const REQUESTS: Readonly<Record<MethodName, Fields>> = {
     }),
     3: struct({ 1: text('ERR_BUNDLE'), 2: text('what'), 3: text('why') }),
   },
+  repairClock: {},
   shutdown: {},
   change: CHANGE,
   changeMany: { 1: list(WireType.struct, [struct(CHANGE)]), 2: i32(1) },

@@ -13,6 +13,7 @@ import { initFolder } from '../../../src/net/tls/authority.js';
 import { runHere } from '../../cli/here.js';
 import { CLI } from '../../support/barista.js';
 import { freePort } from '../../support/ports.js';
+import { releaseWithFormat3, releaseWithGroups } from './released.js';
 
 /*
  * A cluster of release 0.1.0 that is upgraded, one replica after the other, while clients write. `release-0.1.0/barista.mjs.gz` is the
@@ -33,7 +34,7 @@ function releasedProgram() {
   return program;
 }
 
-async function start(program, id, port, dataDir, peers) {
+async function start(program, id, port, dataDir, peers, options = []) {
   const words = [
     '--id',
     id,
@@ -42,6 +43,7 @@ async function start(program, id, port, dataDir, peers) {
     '--data-dir',
     dataDir,
     ...peers.flatMap((peer) => ['--peer', peer]),
+    ...options,
   ];
   const server = execa(process.execPath, [program, 'server', ...words], { reject: false, stderr: 'ignore' });
   onTestFinished(async () => {
@@ -77,6 +79,8 @@ test('release 0.1.0 takes a signed bundle like any other', async () => {
 
 test.each([
   ['release 0.1.0', releasedProgram],
+  ['release c795b88', releaseWithGroups],
+  ['release 63b92299', releaseWithFormat3],
   ['this version', () => CLI],
 ])('from %s loses nothing, and no client notices', async (_, programOf) => {
   const folder = mkdtempSync(join(tmpdir(), 'barista-upgrade-'));
@@ -109,7 +113,7 @@ test.each([
     const others = replicas.filter((other) => other.id !== id);
     replicas[i] = await start(CLI, id, port, dataDir, others.map(peerOf));
     await count(written.length + 20);
-    if (i !== 1 || released === CLI) continue;
+    if (i !== 1 || programOf !== releasedProgram) continue;
     const { status, error } = await runHere(['verify', '--at', at(replicas[0])]);
     expect([status, error]).toEqual([
       2,
@@ -134,4 +138,53 @@ test.each([
       expect(store.get(`count/${name}`)).toBe(`${written.filter((key) => key.startsWith(name)).length}`);
     }
   }
+});
+
+test('what release 63b92299 compacted opens whole, and merges with the writes of a replica that was away', async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'barista-upgrade-'));
+  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
+  const released = releaseWithFormat3();
+  const options = ['--retry-window', '1s', '--anti-entropy', '300ms'];
+  const run = async (replica, ...words) => {
+    const { status, out, error } = await runHere([...words, '--timeout', '20s', '--at', at(replica)]);
+    expect(status, error).toBe(0);
+    return out;
+  };
+  const stop = async ({ server }) => {
+    server.kill('SIGTERM');
+    expect((await server).exitCode).toBe(0);
+  };
+  const restart = (program, { id, port, dataDir }) => start(program, id, port, dataDir, [], options);
+  const eventually = (read) => expect.poll(read, { timeout: PATIENCE_MS, interval: 500 });
+
+  let office = await start(released, 'office', 0, join(folder, 'office'), [], [...options, '--horizon', '2s']);
+  let ship = await start(released, 'ship', 0, join(folder, 'ship'), [peerOf(office)], options);
+  // That release compacts without a member only where a majority has the writes. The desk is never upgraded.
+  const desk = await start(released, 'desk', 0, join(folder, 'desk'), [peerOf(office)], options);
+  await run(office, 'put', 'gone', 'soon');
+  for (const replica of [ship, desk]) await eventually(() => run(replica, 'store')).toBe('gone:soon\n');
+  await stop(office);
+  await run(ship, 'increment', 'sold', '5');
+  await run(ship, 'add-to-set', 'blocked', 'card-2');
+  await run(ship, 'put', 'gone', 'older than its delete');
+  await stop(ship);
+
+  office = await restart(released, office);
+  await run(office, 'increment', 'sold', '2');
+  await run(office, 'add-to-set', 'blocked', 'card-1');
+  await run(office, 'append', 'notes', 'first');
+  await run(office, 'delete', 'gone');
+  // It compacts, and fails because the ship is unreachable.
+  await eventually(async () => (await runHere(['compact', '--at', at(office)])).out).toMatch(/^writes \d+ 0$/m);
+  await run(office, 'put', 'recent', 'in the log');
+  const before = await run(office, 'store');
+  await stop(office);
+
+  office = await restart(CLI, office);
+  expect(await run(office, 'store')).toBe(before);
+  await run(office, 'append', 'notes', ', second');
+  ship = await restart(CLI, ship);
+  const merged = 'blocked:["card-1","card-2"]\nnotes:first, second\nrecent:in the log\nsold:7\n';
+  for (const replica of [office, ship, desk]) await eventually(() => run(replica, 'store')).toBe(merged);
+  expect(await run(office, 'verify', '--patience', '30s')).toMatch(/^equal up to /m);
 });

@@ -2,7 +2,7 @@ import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { MISSING } from '../../group/postgres/installed.js';
-import { releaseWithGroups } from '../releases/released-groups.js';
+import { releaseWithGroups } from '../releases/released.js';
 import { expectAll, expectWorking, filledSite, writeAll } from './kinds.js';
 import { IDS } from './site.js';
 

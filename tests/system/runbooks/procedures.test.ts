@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { execa } from 'execa';
 import { describe, expect, test } from 'vitest';
 import { isLong, onlyLong } from '../../support/length.js';
-import { releaseWithGroups } from '../releases/released-groups.js';
+import { releaseWithGroups } from '../releases/released.js';
 import { expectWorking, filledSite, writeAll } from './kinds.js';
 import { IDS } from './site.js';
 

@@ -1,0 +1,29 @@
+import { execFileSync } from 'node:child_process';
+import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { onTestFinished } from 'vitest';
+
+const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
+
+/**
+ * Unpacks the command line of a release where it finds its dependencies. Returns its path.
+ * The archive has that release's `main.cjs` and `main-code.cjs` of `dist/src/bin`, and for c795b88 `sql-process.js`.
+ */
+function unpacked(commit: string): string {
+  mkdirSync(join(ROOT, 'dist/earlier'), { recursive: true });
+  const folder = mkdtempSync(join(ROOT, `dist/earlier/${commit}-`));
+  execFileSync('tar', ['-xzf', join(ROOT, `tests/system/releases/release-${commit}/barista.tar.gz`), '-C', folder]);
+  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
+  return join(folder, 'dist/src/bin/main.cjs');
+}
+
+/** Release c795b88, the first with groups. */
+export function releaseWithGroups(): string {
+  return unpacked('c795b88');
+}
+
+/** Release 63b92299, the first with data directory format 3, and the last without trails and histories of starts. */
+export function releaseWithFormat3(): string {
+  return unpacked('63b92299');
+}

@@ -43,10 +43,8 @@ export class Incidents {
       this.losses.push({ ...event, kept: event.kept.map((it) => origins.claims(it)) });
     } else {
       const { replica, incarnation } = origins.issuerOf(event.upTo);
-      const range = { at: event.at, replica, incarnation, after: event.after };
-      if (event.type === 'gap') this.#gaps.push({ ...range, upTo: event.upTo[0] });
-      // The origin ends with the move, so later writes on a disk that was lost are void too.
-      else this.#moves.push({ ...range, upTo: Number.POSITIVE_INFINITY });
+      const range = { at: event.at, replica, incarnation, after: event.after, upTo: event.upTo[0] };
+      (event.type === 'gap' ? this.#gaps : this.#moves).push(range);
     }
   }
 
@@ -70,7 +68,13 @@ export class Incidents {
 
   /** True if the write's replica withdrew this stamp. */
   isMoved(position: Position): boolean {
-    return this.#moves.some((move) => includes(move, position));
+    // The origin ends with the move, so later stamps on a disk that was lost are void too.
+    return this.#moves.some((move) => includes({ ...move, upTo: Number.POSITIVE_INFINITY }, position));
+  }
+
+  /** True if some replica has withdrawn a range of its stamps that includes this accept time. */
+  isCorrectedTime(time: number): boolean {
+    return this.#moves.some(({ after, upTo }) => after < time && time <= upTo);
   }
 
   /** True if a disk was lost at or after `since`, and no other disk is known to have had any of these stamps then. */

@@ -156,7 +156,7 @@ class Oracle {
 const ALONE_WRITES_MAX = 65_536;
 
 /** Checks that a tombstone is freed once it has been stable for long enough (invariant 8). */
-export function checkTombstones({ states, header }: Recording, findings: Findings): void {
+export function checkTombstones({ states, header, incidents }: Recording, findings: Findings): void {
   for (const state of states) {
     if (!state.final || state.stable === 0) continue;
     // A replica that has never had a peer postpones its first compaction, so that it can join a cluster exactly.
@@ -167,7 +167,9 @@ export function checkTombstones({ states, header }: Recording, findings: Finding
       if (stamped.value !== null || stamped.change !== null) continue;
       findings.looked('deletes');
       if (stamped.time > limit) continue;
-      findings.judge('deletes', state.doubtsClock ? 'doubted-clock' : null, () => {
+      // A skip makes a tombstone look old at once, but its retention still counts from its arrival.
+      const ofSkip = incidents.hasSkips ? 'repaired-clock' : null;
+      findings.judge('deletes', state.doubtsClock ? 'doubted-clock' : ofSkip, () => {
         return `${describeState(state)} still has the tombstone ${nameStamp(stamped)} of ${stamped.key}, though the log is stable up to ${state.stable}`;
       });
     }

@@ -86,7 +86,9 @@ export class RecordedExcuses implements Excuses {
 
   ofShrinking(index: number, time: number): Excuse | null {
     const { origins, incidents } = this.#recording;
-    return incidents.isMoved({ origin: origins.all[index] as Origin, time: time + 1 }) ? 'moved' : null;
+    const origin = origins.all[index] as Origin;
+    // A branch has no writes up to its root.
+    return incidents.isMoved({ origin, time: Math.max(time, origin.root?.time ?? 0) + 1 }) ? 'moved' : null;
   }
 
   ofUncovered(needed: StampedWrite, seen: Claims | null): Excuse | null {
@@ -100,8 +102,9 @@ export class RecordedExcuses implements Excuses {
   ofUnordered(known: StampedWrite, next: StampedWrite): Excuse | null {
     const { incidents } = this.#recording;
     if (incidents.isMoved(known)) return 'moved';
-    // A replica ignores any time of a session that a correction covers, also that of a write which is lost.
+    // A replica ignores any time of a session that a correction covers, also that of another origin or a lost write.
     const isIgnored = known.time - next.time > CORRECTION_MIN;
+    if (isIgnored && incidents.isCorrectedTime(known.time)) return 'moved';
     return isIgnored && incidents.wasOnlyOnLostDisk([known], known.operation?.begin ?? 0) ? 'lost-disk' : null;
   }
 

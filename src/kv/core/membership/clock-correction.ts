@@ -188,12 +188,13 @@ export class ClockCorrection<Op, Value> {
 
   /** Replicas that shared a wrong clock go in the order of their ids, so that all can use the first one's estimate. */
   #waitsForPeers(now: number): boolean {
-    const { self, wall } = this.#parts;
+    const { self, wall, members } = this.#parts;
     if (!wall.hasReturned(now) || this.#isOrdered) return false;
     this.#noticedAt ??= now;
     if (Math.abs(now - this.#noticedAt) >= PEERS_WAIT_MS) return false;
     const isFirst = this.#own.length > 0 || this.#wrongOrigins(now).others.every((it) => compareOrigins(self, it) < 0);
-    return this.#isUnheard(now) || !isFirst;
+    // After a restore, a peer may have later writes of this replica, which the correction would drop.
+    return (this.#compactedElsewhere === null && !members.alone) || this.#isUnheard(now) || !isFirst;
   }
 
   /** Replicas that hold each other's wrong stamps would deadlock, so each goes first, with exponential backoff. */

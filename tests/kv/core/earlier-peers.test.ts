@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { append, DAY, increment, Site, Sites } from './sites.js';
+import { append, DAY, increment, put, Site, Sites } from './sites.js';
 
 /* A peer of edition 3 relays no starts, and compacts without trails. */
 
@@ -52,4 +52,20 @@ test('writes that such a peer relays may be of runs that it has not named', () =
   const all = [office, fresh, till, hub];
   sites.run(all);
   for (const site of all) expect([site.get('sold'), site.replica.forks]).toEqual(['111', []]);
+});
+
+test('a replica that had merged half of a batch before its upgrade does not show that half', () => {
+  const sites = new Sites();
+  const [office, till] = sites.cluster('office', 'till');
+  office.batch({ cellar: put('100'), shelf: put('100') });
+  sites.run([office, till]);
+  office.batch({ cellar: put('70'), shelf: put('130') });
+  sites.run([office], 40 * DAY);
+  // Edition 3 staged nothing.
+  till.storage.setBase('cellar', office.storage.base('cellar'));
+  till.restart();
+  const read = () => till.replica.reader.readMany({ keys: ['cellar', 'shelf'], needs: null }, sites.now);
+  expect(read()).toMatchObject({ code: 'ERR_BEHIND' });
+  till.pull(office);
+  expect([read().kind, till.get('cellar'), till.get('shelf')]).toEqual(['values', '70', '130']);
 });

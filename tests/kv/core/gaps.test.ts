@@ -136,3 +136,16 @@ test('no read shows half of a batch while a complete snapshot is installed in st
   }
   expect([...shown].filter((it) => it.includes(' '))).toEqual(['old old', 'absent new']);
 });
+
+test('a snapshot whose sender was lost before its log reaches other replicas', () => {
+  const sites = Object.assign(new Sites(), { horizonMs: MINUTE });
+  const [till, office] = sites.cluster('till', 'office');
+  till.write('note', put('kept'));
+  sites.run([till], 5 * MINUTE);
+  office.pullSome(till, 100);
+  office.retire(till);
+  sites.run([office]);
+  const fresh = new Site(sites, 'fresh');
+  for (let step = 0; step < 3; step++) fresh.pullSome(office, 100);
+  expect(fresh.get('note')).toBe('kept');
+});

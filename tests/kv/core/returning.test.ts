@@ -243,8 +243,8 @@ test('compacted state never depends on unclaimed writes', () => {
   const unclaimed = { ...write, origin: stranger, acceptTime: 50, resubmitted: true } as const;
   log.insertAllReceived([{ ...write, origin: member, acceptTime: 1 }, unclaimed]);
   log.raiseSeen(member, 1);
-  compactLog(log, 1, 10, () => false);
-  compactLog(log, 50, 10, () => false);
+  for (const upTo of [1, 50]) compactLog(log, { upTo, settled: upTo, waits: () => false });
+  expect(log.storage.size).toBe(1);
   log.drop(unclaimed);
   expect(log.read('k')).toMatchObject({ value: new TextEncoder().encode('1') });
 });

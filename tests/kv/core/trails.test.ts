@@ -341,3 +341,13 @@ test.each([
   );
   expect([outcome.message, replica.counts.keys]).toEqual([expect.stringContaining('invalid trail'), 0]);
 });
+
+test('two sets that were compacted without trails are united', () => {
+  const steps = [
+    ['ship', setAdd('bob')],
+    ['office', setAdd('eve')],
+  ];
+  expect(apart('retirement, both compact', [setAdd('ann')], steps, { trailBytesMax: 0 }).value).toBe(
+    '["ann","bob","eve"]',
+  );
+});

@@ -185,3 +185,23 @@ function drain<T>(items: Iterator<T>): T[] {
   for (let next = items.next(); next.done !== true; next = items.next()) found.push(next.value);
   return found;
 }
+
+test.each([1, 2])('a crash after %i of the parts of a checkpoint repeats no change', (stored) => {
+  const [directory, table] = [new FaultyDirectory(1), new MemoryTable()];
+  const limits = { checkpointLogBytes: 1, commitKeys: 1 };
+  const config = { directory, table, codec: kvOperationCodec, checksum: (bytes) => crc32(bytes), limits };
+  const storage = new DurableStorage(config);
+  table.holdCommits = true;
+  for (const [i, key] of KEYS.entries()) {
+    const operation = { kind: 'increment', by: 1 };
+    storage.insert({ origin: ORIGINS[0], acceptTime: i + 1, client: 'c', clientTime: i + 1, key, operation }, 0);
+  }
+  const before = dump(storage);
+  storage.flush(() => undefined);
+  for (let part = 0; part < stored; part++) table.held.shift()();
+  expect(table.held).toHaveLength(1);
+  directory.kill();
+  table.crash();
+  directory.heal();
+  expect(dump(new DurableStorage(config))).toBe(before);
+});

@@ -505,6 +505,10 @@ export class Replica<Op, Value> {
       retention.arrived(log.first(movedTo, 0)?.acceptTime ?? after, now);
       if (origin === this.origin) acceptor.movedTo = movedTo;
     };
+    // A disk may have gone back to before a correction of this origin, which would drop the writes of this run too.
+    const run = acceptor.isInRun && this.successor !== null ? log.lineage.startsOf(this.origin).at(-1) : undefined;
+    if (run !== undefined && acceptor.movedTo === null && this.#conflatedAfter === null && this.clockErrorMs(now) > 0)
+      this.#integration.forks.resolve({ origin: this.origin, ...run });
     if (acceptor.movedTo === null) {
       if (this.#conflatedAfter !== null)
         move(this.origin, Math.max(this.#conflatedAfter, log.baseVector.get(this.origin)));

@@ -105,7 +105,9 @@ export class Witness {
     replica.leave = (now) => {
       const before = replica.seen();
       leave.call(replica, now);
-      this.#left(replica, storage, before);
+      // The writes of a renamed branch keep their accept times, so they have not moved.
+      if (replica.forks.length === this.#forks) this.#left(replica, storage, before);
+      else this.#recordForks(replica);
     };
   }
 

@@ -255,7 +255,9 @@ export function joinBases<Op, Value>(own: Write<Op>, other: Write<Op>, rules: Ke
     side.writes.length === writes.length &&
     writes.every((write, at) => hasSameStamp(write, side.writes[at] as Write<Op>)) &&
     open.every((stamp) => summary?.repeats.some((known) => hasSameStamp(known, stamp)));
-  const base = isSameAs(ours, own) ? own : isSameAs(theirs, other) ? other : buildBase(contents, rules);
+  // After a skip of the cluster's time, a value may live on here that has expired there. Both sides must agree.
+  const hasExpired = other.replaced === true && own.replaced !== true && isSameAs(theirs, other);
+  const base = isSameAs(ours, own) && !hasExpired ? own : isSameAs(theirs, other) ? other : buildBase(contents, rules);
   return { ...floors, base: base ?? own };
 }
 

@@ -197,7 +197,9 @@ export function join<Op, Value>(a: Write<Op>, b: Write<Op>, rules: Rules<Op, Val
     return { base, loser: isLost || isOutbid ? other.base : null, isInexact: isLost || isOutbid };
   }
   const base = build(last, last.value, { kind: 'other', isInexact: true });
-  return { base, loser: lost.digest === last.digest ? null : lost.base, isInexact: true };
+  // Equal values prove nothing unless they come from one retried operation: two equal appends should both count.
+  const isRetry = lost.base.client === last.base.client && lost.base.clientTime === last.base.clientTime;
+  return { base, loser: isRetry && lost.digest === last.digest ? null : lost.base, isInexact: true };
 }
 
 /** The most retries that a base remembers. */

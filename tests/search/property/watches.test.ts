@@ -41,14 +41,15 @@ test.each(MIXES.filter((_, i) => isLong || i !== 1))(
   },
 );
 
-/** After the horizon, only these kinds of keys have the same value at all replicas that hold the same writes. */
-const EXACT = ['puts', 'deletes', 'counter', 'tags'];
+/** These merge exactly even after a tombstone was dropped. */
+const ORDERLESS = ['puts', 'deletes', 'counter', 'tags'];
+/** Every kind of key but `mixed`, where a late put that expires can leave no trace: a known issue. */
+const EXACT = [...ORDERLESS, 'stock', 'text', 'staff', 'document', 'coupon'];
 
 test.each([
-  // Without `mixed`, where a late put that expires can leave no trace: a known issue.
-  ['near', [...EXACT, 'stock', 'text']],
+  ['near', EXACT],
   ['away', EXACT],
-  ['forgetful', EXACT],
+  ['forgetful', ORDERLESS],
 ] as const)(
   'a cache that a watch maintains equals the store in the world "%s"',
   { timeout: 600_000 },

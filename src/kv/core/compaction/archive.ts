@@ -4,7 +4,7 @@ import type { StateMachine } from '../../../base/state-machine.js';
 import type { ArchiveCounts, ReplicaStorage, Visit } from '../ports.js';
 import type { VersionVector } from '../version-vector.js';
 import type { AcceptStamp, Write } from '../write.js';
-import { NO_WRITES } from './summary.js';
+import { NO_WRITES, stampsOf } from './summary.js';
 
 const TOMBSTONES = `${ARCHIVE_KEYS}t`;
 const CONFLICTS = `${ARCHIVE_KEYS}c`;
@@ -36,7 +36,7 @@ export class Archive<Op> {
   tombstones: number;
   expiries: number;
   records: number;
-  /** Covers every delete whose tombstone was dropped. */
+  /** Covers every write whose tombstone was dropped. */
   readonly forgotten: VersionVector;
   readonly #sweeps = { deletes: sweepUpTo(0), expiries: sweepUpTo(0) };
 
@@ -91,12 +91,15 @@ export class Archive<Op> {
     const keys: string[] = [];
     for (const key of this.deleted(sweep.after)) if (keys.push(key) === count) break;
     for (const key of keys) {
-      const { origin, acceptTime, replaced } = this.tombstone(key) as Write<Op>;
-      if ((replaced === true) !== (kind === 'expiries')) continue;
+      const tombstone = this.tombstone(key) as Write<Op>;
+      if ((tombstone.replaced === true) !== (kind === 'expiries')) continue;
+      // It also stands for later operations that left the key absent, such as the removal of a member.
+      const stamps = stampsOf(tombstone);
+      const acceptTime = stamps.reduce((last, stamp) => Math.max(last, stamp.acceptTime), 0);
       if (acceptTime > sweep.upTo || size() <= max / 2) sweep.oldest = Math.min(sweep.oldest, acceptTime);
       else {
         this.bury(key, null);
-        this.forgotten.raise(origin, acceptTime);
+        for (const stamp of stamps) this.forgotten.raise(stamp.origin, stamp.acceptTime);
       }
     }
     sweep.after = keys.at(-1) ?? null;

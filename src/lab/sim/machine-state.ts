@@ -1,5 +1,6 @@
 import { assert, type Refused } from '../../base/outcome.js';
 import type { Conflict, ConflictsFrom, ConflictsReply } from '../../kv/core/messages/conflict.js';
+import { VersionVector } from '../../kv/core/version-vector.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import type { StateEvent } from '../check/history.js';
 import { loggedOf, shownOf, stampOf, vectorOf } from './observe.js';
@@ -16,24 +17,32 @@ export function stateOf(machine: SimMachine, at: number, final: boolean, hasDevi
   const asOf = replica.reading(wallMs);
   // The checks of devices judge their keys.
   const isShown = ({ key }: { readonly key: string }): boolean => !hasDevices || !isDeviceKey(key);
+  const [seen, log] = [replica.seen(), [...replica.log(null)]];
+  const logged = new VersionVector();
+  for (const { origin, acceptTime } of log) logged.raise(origin, acceptTime);
+  const held = seen.join(logged);
+  let showsUnclaimed = false;
   const store = [...replica.reader.entries(null, wallMs)].filter(isShown).map(({ key, value }) => {
     const reply = replica.read({ key, needs: null }, wallMs);
     assert(reply.kind === 'found', 'a listed key can be read');
+    showsUnclaimed ||= !held.includes(reply.stamp) || (reply.basis != null && !held.dominates(reply.basis));
     const entry = [key, shownOf(value), stampOf(reply.stamp)] as const;
     return reply.expires === undefined ? entry : ([...entry, reply.expires] as const);
   });
   const listsAll = final && machine.keepsConflicts;
+  // A replica may have given up on the source of a snapshot, and keep its pages unclaimed.
+  if (showsUnclaimed && !final) return null;
   const { isUnset, jumpMs } = replica.clockDoubts(wallMs);
   return {
     type: 'state',
     at,
     replica: machine.id,
     incarnation: machine.incarnation,
-    seen: vectorOf(replica.seen()),
+    seen: vectorOf(seen),
     received: replica.received.map(vectorOf),
     base: replica.base,
     stable: replica.stable,
-    log: [...replica.log(null)].filter(isShown).map((write) => loggedOf(write, replica.terms.clock)),
+    log: log.filter(isShown).map((write) => loggedOf(write, replica.terms.clock)),
     store,
     asOf: [asOf, asOf],
     ...(listsAll ? { conflicts: [...new Set(conflictsAt(machine, '').map(({ key }) => key))] } : {}),

@@ -66,7 +66,7 @@ export interface Copy extends AcceptStamp {
   /** True if a replica without it has compacted another copy of its operation, and if it has folded that for good. */
   isOvertaken: boolean;
   isRepeated: boolean;
-  /** True if a replica without it has dropped the tombstone of a later delete, or the other way round. */
+  /** True if a replica without it has dropped the tombstone of a later delete or expiry, or the other way round. */
   isForgotten: boolean;
 }
 
@@ -96,6 +96,8 @@ export class OperatorCluster {
   now = 1_700_000_000_000;
   readonly #backups: { storage: MemoryStorage<KvOperation>; origin: string; has: Set<Copy> }[] = [];
   #starts = 0;
+  /** True if a clock went from one wrong time to another, which its replica may have taken for the correction. */
+  #isMiscorrected = false;
 
   constructor(story: Story, world) {
     [this.story, this.world] = [story, world];
@@ -152,7 +154,7 @@ export class OperatorCluster {
       for (const machine of rest) this.#pull(hub, machine, Number.POSITIVE_INFINITY);
       for (const machine of rest) this.#pull(machine, hub, Number.POSITIVE_INFINITY);
       // Without a jump, a replica may have compacted wrong stamps. The operator then does as the status advises.
-      if (this.world.startsWrong && round === 20) this.#repairClocks();
+      if ((this.world.startsWrong || this.#isMiscorrected) && round === 20) this.#repairClocks();
       for (const machine of this.machines) this.#compact(machine, Number.POSITIVE_INFINITY);
       // A logical clock does not pass the retry window while nobody writes.
       const isDone = ({ replica }: Machine): boolean =>
@@ -298,6 +300,11 @@ export class OperatorCluster {
     const { storage, has } = machine;
     const { baseVector, compaction } = storage.loadState() ?? {};
     if (baseVector === undefined) return;
+    // Copies that are further apart than the retry window are recognized only if the first is there when one is restamped.
+    for (const { key, copies } of this.written.filter(isSpread)) {
+      const first = Math.min(...copies.map(({ acceptTime }) => acceptTime));
+      if (foldedUpToAt(storage, key) >= first) copies[0].isRepeated = true;
+    }
     const missing = this.written.flatMap(({ copies }) => copies).filter((copy) => !has.has(copy));
     const folded = new Map(this.story.keys.map((key) => [key, missing.length && foldedUpToAt(storage, key)]));
     for (const copy of missing) {
@@ -309,17 +316,19 @@ export class OperatorCluster {
         if (foldedUpTo >= other.acceptTime || this.on(key).some(({ operation }) => kvMachine.isBlind(operation)))
           copy.isRepeated = true;
       }
-      if (compaction.forgotten.highestTime() >= copy.acceptTime) copy.isForgotten = true;
+      const isExpiredLater = ({ operation, copies: all }: Written): boolean =>
+        all.some(
+          (it) => compaction.forgotten.includes(it) && it.acceptTime + operation.ttlMs * 2_048 > copy.acceptTime,
+        );
+      if (compaction.forgotten.highestTime() >= copy.acceptTime || this.on(key).some(isExpiredLater))
+        copy.isForgotten = true;
     }
   }
 
   #repairClocks(): void {
     if (!this.machines.map(({ replica }) => replica.repairClock(this.now)).includes('skipped')) return;
     // These copies keep their stamps, which are further apart than the retry window.
-    for (const { copies } of this.written) {
-      if (copies.length === 2 && Math.abs(copies[0].acceptTime - copies[1].acceptTime) >= WINDOW_MS * 2_048)
-        copies[0].isRepeated = true;
-    }
+    for (const { copies } of this.written.filter(isSpread)) copies[0].isRepeated = true;
   }
 
   #renew(machine: Machine): void {
@@ -349,6 +358,7 @@ export class OperatorCluster {
   #setClock(machine: Machine, skewMs: number, restarts: boolean): void {
     // The replica has run with the right clock before.
     machine.replica.compact(this.now + machine.skewMs);
+    this.#isMiscorrected ||= skewMs !== 0 && skewMs < machine.skewMs;
     machine.skewMs = skewMs;
     if (restarts) this.#open(machine, machine.replica.origin);
   }
@@ -362,6 +372,11 @@ export class OperatorCluster {
     this.damaged.add(key);
     this.#open(machine, replica.origin);
   }
+}
+
+/** True if two replicas accepted the write, with stamps that are further apart than the retry window. */
+function isSpread({ copies: [first, second] }: Written): boolean {
+  return second !== undefined && Math.abs(first.acceptTime - second.acceptTime) >= WINDOW_MS * 2_048;
 }
 
 /** The accept time of the last operation on the key that is compacted without a trail; 0 if there is none. */

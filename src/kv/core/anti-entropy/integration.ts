@@ -340,13 +340,21 @@ export class Integration<Op, Value> {
     if (report !== null) isChanged = members.adopt(report) || isChanged;
     const horizon = batch.horizon ?? (edition < 3 ? INHERITED_HORIZON : undefined);
     if (horizon !== undefined) isChanged = retention.adopt(horizon) || isChanged;
-    const { awaited } = this;
-    // The source has nothing more to send, or has ended.
-    const isOver =
-      awaited !== null && !this.isJoining && (awaited.from === batch.from || members.hasEnded(awaited.from));
-    if (awaited !== null && (isOver || log.seen.dominates(awaited.vector))) this.awaited = null;
+    if (this.awaited !== null && this.#isOver(this.awaited, batch.from)) this.awaited = null;
     if (isChanged || [transfers.latest, this.pages, this.awaited].some((it, i) => it !== before[i])) save();
     return { kind: 'integrated', more: false, fresh };
+  }
+
+  /** True if no more of a snapshot's writes can be expected, now that a transfer from `peer` is complete. */
+  #isOver({ from, vector }: AwaitedSnapshot, peer: Origin): boolean {
+    const { log, members, clock } = this.#parts;
+    const missing = [...vector.entries()].filter(([origin, time]) => !log.seen.covers(origin, time));
+    if (missing.length === 0) return true;
+    if (this.isJoining) return false;
+    // The source has nothing more to send, or has ended.
+    if (from === peer || members.hasEnded(from)) return true;
+    // The vector also covers earlier transfers. Their source may be lost, and the last one never pulled from again.
+    return missing.every(([origin]) => members.hasEnded(origin)) && members.stable(clock.latest) > 0;
   }
 
   #mergePage(

@@ -1,4 +1,5 @@
 import type { Summary } from '../../../base/summary-codec.js';
+import { acceptTimeSpan, WRONG_MS } from '../clock.js';
 import type { KeyRules } from '../log/key-rules.js';
 import type { KeyEntry } from '../ports.js';
 import { isMoved, type StampOrder, type Write, withCausality } from '../write.js';
@@ -84,7 +85,9 @@ export function needsReplay<Op, Value>(
   if (base?.summary === undefined || write === undefined) return false;
   const { trail } = base.summary;
   if (trail === undefined) return withEarlierSeed(base, write, rules) !== base;
-  return write.acceptTime <= trail.upTo + rules.retryWindow || isMoved(write);
+  if (write.acceptTime <= trail.upTo + rules.retryWindow || isMoved(write)) return true;
+  // The first copy may have been restamped, while its retry still has the stamp of a wrong clock.
+  return write.acceptTime > trail.upTo + acceptTimeSpan('hybrid', WRONG_MS) && base.summary.shares.some(isMoved);
 }
 
 /** The entry that has the same writes, with the trail of the base back among those of the history. */

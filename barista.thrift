@@ -1105,6 +1105,26 @@ struct Horizon {
   2: required i64 setAt
 }
 
+/** The writes of one run that a correction moved. */
+struct RestampedRun {
+  /** The id of the run's start. */
+  1: required i64 id
+  /** The wrong stamps were between these accept times, inclusive. */
+  2: required i64 first
+  3: required i64 last
+  /** The new stamps follow those of the previous run, up to this accept time. */
+  4: required i64 upTo
+}
+
+/** Of two corrections of one run, the earlier stands. The writes of that run under the other's origin are dropped. */
+struct Restamping {
+  /** The origin of the new stamps. */
+  1: required Origin origin
+  /** The accept time that the corrected clock showed. */
+  2: required i64 at
+  3: required list<RestampedRun> runs
+}
+
 /**
  * States that the accept times of `origin` after `after`, up to `upTo`, came from a wrong clock. Those writes have new
  * stamps.
@@ -1117,6 +1137,8 @@ struct Correction {
   4: optional i64 least
   /** How far the writes were moved back. Absent if edition 3 made the correction. */
   5: optional i64 by
+  /** Absent if edition 3 made or relayed the correction, or it spans more than 32 runs. */
+  6: optional Restamping moved
 }
 
 /** The last starts of an origin, up to the responder's entry. They begin with the run of the requester's entry. */

@@ -358,7 +358,9 @@ const storePage = fc.record({
   lost: orAbsent(fc.array(conflict, { maxLength: 2 })),
 });
 const horizon = fc.record({ ms: orNull(time), setAt: time });
-const correction = fc.record({ origin, after: time, upTo: time, least: orAbsent(time), by: orAbsent(time) });
+const runs = fc.array(fc.record({ id: time, first: time, last: time, upTo: time }), { maxLength: 2 });
+const moved = orAbsent(fc.record({ origin, at: time, runs }));
+const correction = fc.record({ origin, after: time, upTo: time, least: orAbsent(time), by: orAbsent(time), moved });
 const corrections = fc.array(correction, { maxLength: 3 });
 const few = <T>(values: fc.Arbitrary<T>): fc.Arbitrary<T[]> => fc.array(values, { maxLength: 3 });
 const span = fc.nat().map((units) => units * 2 ** 18);

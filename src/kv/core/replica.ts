@@ -498,12 +498,13 @@ export class Replica<Op, Value> {
   leave(now: number): void {
     const { log, retention } = this.#parts;
     const [acceptor, salt] = [this.#acceptor, `${this.life} ${this.#runId} ${now}`];
-    const move = (origin: Origin, after: number | null, shift: Shift | null = null): void => {
-      if (after === null) return;
+    const move = (origin: Origin, after: number | null, shift: Shift | null = null): Origin => {
+      if (after === null) return origin;
       const movedTo = moveWrites(log, origin, after, salt, shift);
       this.membership.retire(movedTo);
       retention.arrived(log.first(movedTo, 0)?.acceptTime ?? after, now);
       if (origin === this.origin) acceptor.movedTo = movedTo;
+      return movedTo;
     };
     // A disk may have gone back to before a correction of this origin, which would drop the writes of this run too.
     const run = acceptor.isInRun && this.successor !== null ? log.lineage.startsOf(this.origin).at(-1) : undefined;

@@ -1,3 +1,4 @@
+import { WRONG_MS } from './clock.js';
 import type { ClockSkip, WallReport } from './messages/messages.js';
 
 const DAY_MS = 86_400_000;
@@ -20,6 +21,11 @@ interface Jump {
   readonly until: number;
 }
 
+interface Span {
+  readonly from: number;
+  readonly to: number;
+}
+
 export interface WallState {
   /** The first and the last reading of this storage's wall clock. */
   readonly since: number;
@@ -27,6 +33,10 @@ export interface WallState {
   readonly jump: Jump | null;
   /** How far an unset clock was behind, while the writes that it stamped are not corrected; else 0. */
   readonly setBy: number;
+  /** The time from which the replica has counted on without a set clock; 0 if it has one. */
+  readonly guessedFrom?: number;
+  /** The times that `setBy` applies to, if they were counted on from a known time. */
+  readonly guessed?: Span | null;
   readonly skip: ClockSkip | null;
 }
 
@@ -53,6 +63,10 @@ export class WallClock {
   #skip: ClockSkip | null = null;
   jump: Jump | null;
   setBy: number;
+  #guessedFrom: number;
+  #guessed: Span | null;
+  /** True if a peer has reported its time in this run. */
+  #hasHeard = false;
   /** The number of steps in this run. A virtual machine that resumes from a snapshot takes one. */
   steps = 0;
 
@@ -60,10 +74,17 @@ export class WallClock {
     this.#parts = parts;
     ({ since: this.#since = 0, last: this.#last = 0, jump: this.jump = null, setBy: this.setBy = 0 } = stored ?? {});
     [this.#skip, this.#offsetMs] = [stored?.skip ?? null, stored?.skip?.offsetMs ?? 0];
+    [this.#guessedFrom, this.#guessed] = [stored?.guessedFrom ?? 0, stored?.guessed ?? null];
   }
 
   get state(): WallState {
-    return { since: this.#since, last: this.#last, jump: this.jump, setBy: this.setBy, skip: this.#skip };
+    const guess = { guessedFrom: this.#guessedFrom, guessed: this.#guessed };
+    return { since: this.#since, last: this.#last, jump: this.jump, setBy: this.setBy, skip: this.#skip, ...guess };
+  }
+
+  /** The times of the stamps that are behind by `setBy`. */
+  get unsetTimes(): Span {
+    return this.#guessed ?? { from: 0, to: this.earliestMs };
   }
 
   get skip(): ClockSkip | null {
@@ -98,9 +119,17 @@ export class WallClock {
   observe(now: number): boolean {
     if (this.#parts.steady === null || Math.abs(now - this.#lastNow) < CHECK_MS) return false;
     this.#lastNow = now;
-    const before = this.#last;
+    const [before, guessedFrom] = [this.#last, this.#guessedFrom];
     // After a restart, all the time since the stored reading counts as a jump.
-    return this.#reach(this.at(now)) || Math.floor(before / STORED_MS) !== Math.floor(this.#last / STORED_MS);
+    const isChanged = this.#reach(this.at(now));
+    if (!this.isUnset(now) || this.isUnknown(now)) this.#guessedFrom = 0;
+    // The last write before may have the stored time.
+    else if (guessedFrom === 0) this.#guessedFrom = ++this.#last;
+    return (
+      isChanged ||
+      guessedFrom !== this.#guessedFrom ||
+      Math.floor(before / STORED_MS) !== Math.floor(this.#last / STORED_MS)
+    );
   }
 
   /** Takes the time from a peer if the machine has none. True if the state must be stored. */
@@ -110,6 +139,8 @@ export class WallClock {
     this.#reach(ms);
     // The peer has lived through the time that this replica has missed.
     this.jump = jump;
+    // The report may be from an old bundle, or be counted on itself.
+    this.#guessedFrom = ms;
     return true;
   }
 
@@ -132,7 +163,9 @@ export class WallClock {
     const uptime = this.#parts.uptime();
     if (this.jump !== null && uptime >= this.jump.until && !this.hasReturned(now)) this.jump = null;
     if (this.setBy > 0 || (this.isUnknown(now) && uptime < DOUBT_MS_MAX)) return 0;
-    return this.jump?.from ?? Number.POSITIVE_INFINITY;
+    // The machine may have been off for long. Its writes then move ahead once the clock is set.
+    const isGuessing = this.#guessedFrom > 0 && !this.#hasHeard && uptime < DOUBT_MS_MAX;
+    return this.jump?.from ?? (isGuessing ? this.#guessedFrom : Number.POSITIVE_INFINITY);
   }
 
   report(now: number): WallReport | undefined {
@@ -146,6 +179,7 @@ export class WallClock {
   /** Compares with the clock of a trusted peer. True if the state must be stored. */
   compare({ now: theirs, since, jump }: WallReport, now: number): boolean {
     const before = this.jump;
+    this.#hasHeard = true;
     const isAlike = Math.abs(theirs - this.at(now)) < JUMP_MS;
     // The peer has seen the time pass that this replica has skipped.
     if (before !== null && isAlike && jump === undefined && since < before.to - JUMP_MS && !this.hasReturned(now))
@@ -174,8 +208,10 @@ export class WallClock {
     [this.#last, this.#lastAt] = [Math.max(ms, 1), steady?.() ?? null];
     if (isFirst || this.#since > this.#last) this.#since = this.#last;
     if (isFirst) return true;
-    if (expected >= earliestMs || ms < earliestMs) return this.#jumped(expected, ms);
-    [this.setBy, this.#since, this.jump] = [ms - expected, ms, null];
+    const isLate = this.#guessedFrom > 0 && this.setBy === 0 && ms - expected > WRONG_MS;
+    if (isLate) [this.setBy, this.#guessed] = [ms - expected, { from: this.#guessedFrom, to: expected + WRONG_MS }];
+    if (expected >= earliestMs || ms < earliestMs) return this.#jumped(expected, ms) || isLate;
+    [this.setBy, this.#guessed, this.#since, this.jump] = [ms - expected, null, ms, null];
     return true;
   }
 

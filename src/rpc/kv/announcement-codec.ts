@@ -6,6 +6,8 @@ import type {
   Gap,
   Horizon,
   OriginStarts,
+  RestampedRun,
+  Restamping,
   WallReport,
 } from '../../kv/core/messages/messages.js';
 import { malformed } from '../../net/field-error.js';
@@ -19,6 +21,19 @@ export const horizon: Codec<Horizon> = recordOf<Horizon>('Horizon', {
   setAt: required(2, time),
 });
 
+const restampedRun = recordOf<RestampedRun>('RestampedRun', {
+  id: required(1, time),
+  first: required(2, time),
+  last: required(3, time),
+  upTo: required(4, time),
+});
+
+const restamping = recordOf<Restamping>('Restamping', {
+  origin: required(1, origin),
+  at: required(2, time),
+  runs: required(3, list(restampedRun)),
+});
+
 export const corrections: Codec<readonly Correction[]> = list(
   recordOf<Correction>('Correction', {
     origin: required(1, origin),
@@ -26,6 +41,7 @@ export const corrections: Codec<readonly Correction[]> = list(
     upTo: required(3, time),
     least: optional(4, time),
     by: optional(5, time),
+    moved: optional(6, restamping),
   }),
 );
 

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { DAY, increment, lasting, MINUTE, put, Site, Sites } from './sites.js';
+import { DAY, DELETE, increment, lasting, MINUTE, put, Site, Sites } from './sites.js';
 
 /* A wrong clock loses and hides nothing. */
 
@@ -250,4 +250,83 @@ test('a peer takes the writes of an unset clock only once they are restamped', (
   expect(office.get('sold')).toBe('absent');
   settle(sites, [office, till]);
   expect([office.get('sold'), till.get('sold')]).toEqual(['1', '1']);
+});
+
+describe('a replica whose battery died while it was off for ten days', () => {
+  function booted() {
+    const sites = new Sites({}, {}, 500 * DAY);
+    const [office, till] = sites.cluster('office', 'till');
+    till.write('menu', put('before the shutdown'));
+    sites.now += 5 * DAY;
+    office.write('price', put('five days old'));
+    office.write('menu', put('five days old'));
+    sites.now += 5 * DAY;
+    till.skewMs = -900 * DAY;
+    till.restart();
+    till.write('price', put('today'));
+    till.write('voucher', lasting('20.00', 7 * DAY));
+    till.write('sold', increment(1));
+    sites.run([till], HOUR);
+    return { sites, office, till };
+  }
+
+  test.each(['its clock is set', 'a peer tells it the time'])('dates its writes right once %s', (how) => {
+    const { sites, office, till } = booted();
+    if (how === 'its clock is set') {
+      till.skewMs = 0;
+      settle(sites, [till]);
+    } else till.pull(office);
+    settle(sites, [till, office]);
+    for (const site of [office, till]) {
+      expect(['price', 'menu', 'sold'].map((key) => site.get(key))).toEqual(['today', 'five days old', '1']);
+    }
+    expect(hoursLeft(office, 'voucher')).toBe(7 * 24 - 1);
+  });
+});
+
+describe.each([
+  ['ahead', 400 * DAY],
+  ['unset', -900 * DAY],
+])('a disk that goes back to before the correction of a clock that was %s', (kind, skewMs) => {
+  function reverted() {
+    // As by default, a replica that has never had a peer keeps its log.
+    const sites = new Sites({ aloneWritesMax: 1_000 }, {}, 500 * DAY);
+    const [office] = sites.cluster('office');
+    const till = new Site(sites, 'till', undefined, kind === 'unset' ? skewMs : 0);
+    if (kind === 'ahead') {
+      sites.run([office, till]);
+      boot(till, skewMs);
+    }
+    till.write('sold', increment(5));
+    till.write('price', put('old'));
+    till.write('card', put('valid'));
+    const image = till.snapshot();
+    boot(till, 0);
+    settle(sites, [till]);
+    return { sites, office, till, image };
+  }
+
+  test.each(['at once', 'later'])('applies each write once, if it meets its peer %s', (when) => {
+    const { sites, office, till, image } = reverted();
+    settle(sites, [office, till]);
+    office.write('price', put('new'));
+    office.write('card', DELETE);
+    settle(sites, [office, till]);
+    expect(office.replica.logSize).toBe(0);
+    till.revert(image);
+    till.write('sold', increment(10));
+    if (when === 'later') settle(sites, [till]);
+    settle(sites, [office, till]);
+    for (const site of [office, till])
+      expect(['sold', 'price', 'card'].map((key) => site.get(key))).toEqual(['15', 'new', 'absent']);
+  });
+
+  test('keeps the second copies if the first never left it', () => {
+    const { sites, office, till, image } = reverted();
+    office.pullSome(till, 1);
+    till.revert(image);
+    settle(sites, [till]);
+    settle(sites, [office, till]);
+    for (const site of [office, till]) expect(['sold', 'price'].map((key) => site.get(key))).toEqual(['5', 'old']);
+  });
 });

@@ -1158,6 +1158,29 @@ declare class Horizon {
   }
 
 /**
+ * The writes of one run that a correction moved.
+ */
+declare class RestampedRun {
+    public id: Int64;
+    public first: Int64;
+    public last: Int64;
+    public upTo: Int64;
+
+      constructor(args?: { id: Int64; first: Int64; last: Int64; upTo: Int64; });
+  }
+
+/**
+ * Of two corrections of one run, the earlier stands. The writes of that run under the other's origin are dropped.
+ */
+declare class Restamping {
+    public origin: Origin;
+    public at: Int64;
+    public runs: RestampedRun[];
+
+      constructor(args?: { origin: Origin; at: Int64; runs: RestampedRun[]; });
+  }
+
+/**
  * States that the accept times of `origin` after `after`, up to `upTo`, came from a wrong clock. Those writes have new
  * stamps.
  */
@@ -1167,8 +1190,9 @@ declare class Correction {
     public upTo: Int64;
     public least?: Int64;
     public by?: Int64;
+    public moved?: Restamping;
 
-      constructor(args?: { origin: Origin; after: Int64; upTo: Int64; least?: Int64; by?: Int64; });
+      constructor(args?: { origin: Origin; after: Int64; upTo: Int64; least?: Int64; by?: Int64; moved?: Restamping; });
   }
 
 /**

@@ -8605,6 +8605,215 @@ const Horizon = module.exports.Horizon = class {
   }
 
 };
+const RestampedRun = module.exports.RestampedRun = class {
+  constructor(args) {
+    this.id = null;
+    this.first = null;
+    this.last = null;
+    this.upTo = null;
+    if (args) {
+      if (args.id !== undefined && args.id !== null) {
+        this.id = args.id;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field id is unset!');
+      }
+      if (args.first !== undefined && args.first !== null) {
+        this.first = args.first;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field first is unset!');
+      }
+      if (args.last !== undefined && args.last !== null) {
+        this.last = args.last;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field last is unset!');
+      }
+      if (args.upTo !== undefined && args.upTo !== null) {
+        this.upTo = args.upTo;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field upTo is unset!');
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.I64) {
+          this.id = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 2:
+        if (ftype == Thrift.Type.I64) {
+          this.first = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 3:
+        if (ftype == Thrift.Type.I64) {
+          this.last = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 4:
+        if (ftype == Thrift.Type.I64) {
+          this.upTo = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('RestampedRun');
+    if (this.id !== null && this.id !== undefined) {
+      output.writeFieldBegin('id', Thrift.Type.I64, 1);
+      output.writeI64(this.id);
+      output.writeFieldEnd();
+    }
+    if (this.first !== null && this.first !== undefined) {
+      output.writeFieldBegin('first', Thrift.Type.I64, 2);
+      output.writeI64(this.first);
+      output.writeFieldEnd();
+    }
+    if (this.last !== null && this.last !== undefined) {
+      output.writeFieldBegin('last', Thrift.Type.I64, 3);
+      output.writeI64(this.last);
+      output.writeFieldEnd();
+    }
+    if (this.upTo !== null && this.upTo !== undefined) {
+      output.writeFieldBegin('upTo', Thrift.Type.I64, 4);
+      output.writeI64(this.upTo);
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
+const Restamping = module.exports.Restamping = class {
+  constructor(args) {
+    this.origin = null;
+    this.at = null;
+    this.runs = null;
+    if (args) {
+      if (args.origin !== undefined && args.origin !== null) {
+        this.origin = new ttypes.Origin(args.origin);
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field origin is unset!');
+      }
+      if (args.at !== undefined && args.at !== null) {
+        this.at = args.at;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field at is unset!');
+      }
+      if (args.runs !== undefined && args.runs !== null) {
+        this.runs = Thrift.copyList(args.runs, [ttypes.RestampedRun]);
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field runs is unset!');
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.STRUCT) {
+          this.origin = new ttypes.Origin();
+          this.origin.read(input);
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 2:
+        if (ftype == Thrift.Type.I64) {
+          this.at = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 3:
+        if (ftype == Thrift.Type.LIST) {
+          this.runs = [];
+          const _rtmp3191 = input.readListBegin();
+          const _size190 = _rtmp3191.size || 0;
+          for (let _i192 = 0; _i192 < _size190; ++_i192) {
+            let elem193 = null;
+            elem193 = new ttypes.RestampedRun();
+            elem193.read(input);
+            this.runs.push(elem193);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('Restamping');
+    if (this.origin !== null && this.origin !== undefined) {
+      output.writeFieldBegin('origin', Thrift.Type.STRUCT, 1);
+      this.origin.write(output);
+      output.writeFieldEnd();
+    }
+    if (this.at !== null && this.at !== undefined) {
+      output.writeFieldBegin('at', Thrift.Type.I64, 2);
+      output.writeI64(this.at);
+      output.writeFieldEnd();
+    }
+    if (this.runs !== null && this.runs !== undefined) {
+      output.writeFieldBegin('runs', Thrift.Type.LIST, 3);
+      output.writeListBegin(Thrift.Type.STRUCT, this.runs.length);
+      for (let iter194 in this.runs) {
+        if (this.runs.hasOwnProperty(iter194)) {
+          iter194 = this.runs[iter194];
+          iter194.write(output);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
 const Correction = module.exports.Correction = class {
   constructor(args) {
     this.origin = null;
@@ -8612,6 +8821,7 @@ const Correction = module.exports.Correction = class {
     this.upTo = null;
     this.least = null;
     this.by = null;
+    this.moved = null;
     if (args) {
       if (args.origin !== undefined && args.origin !== null) {
         this.origin = new ttypes.Origin(args.origin);
@@ -8633,6 +8843,9 @@ const Correction = module.exports.Correction = class {
       }
       if (args.by !== undefined && args.by !== null) {
         this.by = args.by;
+      }
+      if (args.moved !== undefined && args.moved !== null) {
+        this.moved = new ttypes.Restamping(args.moved);
       }
     }
   }
@@ -8683,6 +8896,14 @@ const Correction = module.exports.Correction = class {
           input.skip(ftype);
         }
         break;
+        case 6:
+        if (ftype == Thrift.Type.STRUCT) {
+          this.moved = new ttypes.Restamping();
+          this.moved.read(input);
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -8717,6 +8938,11 @@ const Correction = module.exports.Correction = class {
     if (this.by !== null && this.by !== undefined) {
       output.writeFieldBegin('by', Thrift.Type.I64, 5);
       output.writeI64(this.by);
+      output.writeFieldEnd();
+    }
+    if (this.moved !== null && this.moved !== undefined) {
+      output.writeFieldBegin('moved', Thrift.Type.STRUCT, 6);
+      this.moved.write(output);
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -8984,13 +9210,13 @@ const Gap = module.exports.Gap = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.awaited = [];
-          const _rtmp3191 = input.readListBegin();
-          const _size190 = _rtmp3191.size || 0;
-          for (let _i192 = 0; _i192 < _size190; ++_i192) {
-            let elem193 = null;
-            elem193 = new ttypes.VectorEntry();
-            elem193.read(input);
-            this.awaited.push(elem193);
+          const _rtmp3196 = input.readListBegin();
+          const _size195 = _rtmp3196.size || 0;
+          for (let _i197 = 0; _i197 < _size195; ++_i197) {
+            let elem198 = null;
+            elem198 = new ttypes.VectorEntry();
+            elem198.read(input);
+            this.awaited.push(elem198);
           }
           input.readListEnd();
         } else {
@@ -9026,10 +9252,10 @@ const Gap = module.exports.Gap = class {
     if (this.awaited !== null && this.awaited !== undefined) {
       output.writeFieldBegin('awaited', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.awaited.length);
-      for (let iter194 in this.awaited) {
-        if (this.awaited.hasOwnProperty(iter194)) {
-          iter194 = this.awaited[iter194];
-          iter194.write(output);
+      for (let iter199 in this.awaited) {
+        if (this.awaited.hasOwnProperty(iter199)) {
+          iter199 = this.awaited[iter199];
+          iter199.write(output);
         }
       }
       output.writeListEnd();
@@ -9571,13 +9797,13 @@ const Report = module.exports.Report = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.attestations = [];
-          const _rtmp3196 = input.readListBegin();
-          const _size195 = _rtmp3196.size || 0;
-          for (let _i197 = 0; _i197 < _size195; ++_i197) {
-            let elem198 = null;
-            elem198 = new ttypes.Attestation();
-            elem198.read(input);
-            this.attestations.push(elem198);
+          const _rtmp3201 = input.readListBegin();
+          const _size200 = _rtmp3201.size || 0;
+          for (let _i202 = 0; _i202 < _size200; ++_i202) {
+            let elem203 = null;
+            elem203 = new ttypes.Attestation();
+            elem203.read(input);
+            this.attestations.push(elem203);
           }
           input.readListEnd();
         } else {
@@ -9587,13 +9813,13 @@ const Report = module.exports.Report = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.retired = [];
-          const _rtmp3200 = input.readListBegin();
-          const _size199 = _rtmp3200.size || 0;
-          for (let _i201 = 0; _i201 < _size199; ++_i201) {
-            let elem202 = null;
-            elem202 = new ttypes.Origin();
-            elem202.read(input);
-            this.retired.push(elem202);
+          const _rtmp3205 = input.readListBegin();
+          const _size204 = _rtmp3205.size || 0;
+          for (let _i206 = 0; _i206 < _size204; ++_i206) {
+            let elem207 = null;
+            elem207 = new ttypes.Origin();
+            elem207.read(input);
+            this.retired.push(elem207);
           }
           input.readListEnd();
         } else {
@@ -9614,10 +9840,10 @@ const Report = module.exports.Report = class {
     if (this.attestations !== null && this.attestations !== undefined) {
       output.writeFieldBegin('attestations', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.attestations.length);
-      for (let iter203 in this.attestations) {
-        if (this.attestations.hasOwnProperty(iter203)) {
-          iter203 = this.attestations[iter203];
-          iter203.write(output);
+      for (let iter208 in this.attestations) {
+        if (this.attestations.hasOwnProperty(iter208)) {
+          iter208 = this.attestations[iter208];
+          iter208.write(output);
         }
       }
       output.writeListEnd();
@@ -9626,10 +9852,10 @@ const Report = module.exports.Report = class {
     if (this.retired !== null && this.retired !== undefined) {
       output.writeFieldBegin('retired', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.retired.length);
-      for (let iter204 in this.retired) {
-        if (this.retired.hasOwnProperty(iter204)) {
-          iter204 = this.retired[iter204];
-          iter204.write(output);
+      for (let iter209 in this.retired) {
+        if (this.retired.hasOwnProperty(iter209)) {
+          iter209 = this.retired[iter209];
+          iter209.write(output);
         }
       }
       output.writeListEnd();
@@ -9787,13 +10013,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3206 = input.readListBegin();
-          const _size205 = _rtmp3206.size || 0;
-          for (let _i207 = 0; _i207 < _size205; ++_i207) {
-            let elem208 = null;
-            elem208 = new ttypes.VectorEntry();
-            elem208.read(input);
-            this.seen.push(elem208);
+          const _rtmp3211 = input.readListBegin();
+          const _size210 = _rtmp3211.size || 0;
+          for (let _i212 = 0; _i212 < _size210; ++_i212) {
+            let elem213 = null;
+            elem213 = new ttypes.VectorEntry();
+            elem213.read(input);
+            this.seen.push(elem213);
           }
           input.readListEnd();
         } else {
@@ -9841,13 +10067,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 10:
         if (ftype == Thrift.Type.LIST) {
           this.replaced = [];
-          const _rtmp3210 = input.readListBegin();
-          const _size209 = _rtmp3210.size || 0;
-          for (let _i211 = 0; _i211 < _size209; ++_i211) {
-            let elem212 = null;
-            elem212 = new ttypes.VectorEntry();
-            elem212.read(input);
-            this.replaced.push(elem212);
+          const _rtmp3215 = input.readListBegin();
+          const _size214 = _rtmp3215.size || 0;
+          for (let _i216 = 0; _i216 < _size214; ++_i216) {
+            let elem217 = null;
+            elem217 = new ttypes.VectorEntry();
+            elem217.read(input);
+            this.replaced.push(elem217);
           }
           input.readListEnd();
         } else {
@@ -9886,13 +10112,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 15:
         if (ftype == Thrift.Type.LIST) {
           this.corrections = [];
-          const _rtmp3214 = input.readListBegin();
-          const _size213 = _rtmp3214.size || 0;
-          for (let _i215 = 0; _i215 < _size213; ++_i215) {
-            let elem216 = null;
-            elem216 = new ttypes.Correction();
-            elem216.read(input);
-            this.corrections.push(elem216);
+          const _rtmp3219 = input.readListBegin();
+          const _size218 = _rtmp3219.size || 0;
+          for (let _i220 = 0; _i220 < _size218; ++_i220) {
+            let elem221 = null;
+            elem221 = new ttypes.Correction();
+            elem221.read(input);
+            this.corrections.push(elem221);
           }
           input.readListEnd();
         } else {
@@ -9917,13 +10143,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 18:
         if (ftype == Thrift.Type.LIST) {
           this.starts = [];
-          const _rtmp3218 = input.readListBegin();
-          const _size217 = _rtmp3218.size || 0;
-          for (let _i219 = 0; _i219 < _size217; ++_i219) {
-            let elem220 = null;
-            elem220 = new ttypes.OriginStarts();
-            elem220.read(input);
-            this.starts.push(elem220);
+          const _rtmp3223 = input.readListBegin();
+          const _size222 = _rtmp3223.size || 0;
+          for (let _i224 = 0; _i224 < _size222; ++_i224) {
+            let elem225 = null;
+            elem225 = new ttypes.OriginStarts();
+            elem225.read(input);
+            this.starts.push(elem225);
           }
           input.readListEnd();
         } else {
@@ -9933,13 +10159,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 19:
         if (ftype == Thrift.Type.LIST) {
           this.forks = [];
-          const _rtmp3222 = input.readListBegin();
-          const _size221 = _rtmp3222.size || 0;
-          for (let _i223 = 0; _i223 < _size221; ++_i223) {
-            let elem224 = null;
-            elem224 = new ttypes.Fork();
-            elem224.read(input);
-            this.forks.push(elem224);
+          const _rtmp3227 = input.readListBegin();
+          const _size226 = _rtmp3227.size || 0;
+          for (let _i228 = 0; _i228 < _size226; ++_i228) {
+            let elem229 = null;
+            elem229 = new ttypes.Fork();
+            elem229.read(input);
+            this.forks.push(elem229);
           }
           input.readListEnd();
         } else {
@@ -9949,13 +10175,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 20:
         if (ftype == Thrift.Type.LIST) {
           this.gaps = [];
-          const _rtmp3226 = input.readListBegin();
-          const _size225 = _rtmp3226.size || 0;
-          for (let _i227 = 0; _i227 < _size225; ++_i227) {
-            let elem228 = null;
-            elem228 = new ttypes.Gap();
-            elem228.read(input);
-            this.gaps.push(elem228);
+          const _rtmp3231 = input.readListBegin();
+          const _size230 = _rtmp3231.size || 0;
+          for (let _i232 = 0; _i232 < _size230; ++_i232) {
+            let elem233 = null;
+            elem233 = new ttypes.Gap();
+            elem233.read(input);
+            this.gaps.push(elem233);
           }
           input.readListEnd();
         } else {
@@ -10014,10 +10240,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter229 in this.seen) {
-        if (this.seen.hasOwnProperty(iter229)) {
-          iter229 = this.seen[iter229];
-          iter229.write(output);
+      for (let iter234 in this.seen) {
+        if (this.seen.hasOwnProperty(iter234)) {
+          iter234 = this.seen[iter234];
+          iter234.write(output);
         }
       }
       output.writeListEnd();
@@ -10051,10 +10277,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.replaced !== null && this.replaced !== undefined) {
       output.writeFieldBegin('replaced', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRUCT, this.replaced.length);
-      for (let iter230 in this.replaced) {
-        if (this.replaced.hasOwnProperty(iter230)) {
-          iter230 = this.replaced[iter230];
-          iter230.write(output);
+      for (let iter235 in this.replaced) {
+        if (this.replaced.hasOwnProperty(iter235)) {
+          iter235 = this.replaced[iter235];
+          iter235.write(output);
         }
       }
       output.writeListEnd();
@@ -10083,10 +10309,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.corrections !== null && this.corrections !== undefined) {
       output.writeFieldBegin('corrections', Thrift.Type.LIST, 15);
       output.writeListBegin(Thrift.Type.STRUCT, this.corrections.length);
-      for (let iter231 in this.corrections) {
-        if (this.corrections.hasOwnProperty(iter231)) {
-          iter231 = this.corrections[iter231];
-          iter231.write(output);
+      for (let iter236 in this.corrections) {
+        if (this.corrections.hasOwnProperty(iter236)) {
+          iter236 = this.corrections[iter236];
+          iter236.write(output);
         }
       }
       output.writeListEnd();
@@ -10105,10 +10331,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.starts !== null && this.starts !== undefined) {
       output.writeFieldBegin('starts', Thrift.Type.LIST, 18);
       output.writeListBegin(Thrift.Type.STRUCT, this.starts.length);
-      for (let iter232 in this.starts) {
-        if (this.starts.hasOwnProperty(iter232)) {
-          iter232 = this.starts[iter232];
-          iter232.write(output);
+      for (let iter237 in this.starts) {
+        if (this.starts.hasOwnProperty(iter237)) {
+          iter237 = this.starts[iter237];
+          iter237.write(output);
         }
       }
       output.writeListEnd();
@@ -10117,10 +10343,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.forks !== null && this.forks !== undefined) {
       output.writeFieldBegin('forks', Thrift.Type.LIST, 19);
       output.writeListBegin(Thrift.Type.STRUCT, this.forks.length);
-      for (let iter233 in this.forks) {
-        if (this.forks.hasOwnProperty(iter233)) {
-          iter233 = this.forks[iter233];
-          iter233.write(output);
+      for (let iter238 in this.forks) {
+        if (this.forks.hasOwnProperty(iter238)) {
+          iter238 = this.forks[iter238];
+          iter238.write(output);
         }
       }
       output.writeListEnd();
@@ -10129,10 +10355,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.gaps !== null && this.gaps !== undefined) {
       output.writeFieldBegin('gaps', Thrift.Type.LIST, 20);
       output.writeListBegin(Thrift.Type.STRUCT, this.gaps.length);
-      for (let iter234 in this.gaps) {
-        if (this.gaps.hasOwnProperty(iter234)) {
-          iter234 = this.gaps[iter234];
-          iter234.write(output);
+      for (let iter239 in this.gaps) {
+        if (this.gaps.hasOwnProperty(iter239)) {
+          iter239 = this.gaps[iter239];
+          iter239.write(output);
         }
       }
       output.writeListEnd();
@@ -10201,13 +10427,13 @@ const Survey = module.exports.Survey = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.writes = [];
-          const _rtmp3236 = input.readListBegin();
-          const _size235 = _rtmp3236.size || 0;
-          for (let _i237 = 0; _i237 < _size235; ++_i237) {
-            let elem238 = null;
-            elem238 = new ttypes.VectorEntry();
-            elem238.read(input);
-            this.writes.push(elem238);
+          const _rtmp3241 = input.readListBegin();
+          const _size240 = _rtmp3241.size || 0;
+          for (let _i242 = 0; _i242 < _size240; ++_i242) {
+            let elem243 = null;
+            elem243 = new ttypes.VectorEntry();
+            elem243.read(input);
+            this.writes.push(elem243);
           }
           input.readListEnd();
         } else {
@@ -10217,13 +10443,13 @@ const Survey = module.exports.Survey = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.whole = [];
-          const _rtmp3240 = input.readListBegin();
-          const _size239 = _rtmp3240.size || 0;
-          for (let _i241 = 0; _i241 < _size239; ++_i241) {
-            let elem242 = null;
-            elem242 = new ttypes.VectorEntry();
-            elem242.read(input);
-            this.whole.push(elem242);
+          const _rtmp3245 = input.readListBegin();
+          const _size244 = _rtmp3245.size || 0;
+          for (let _i246 = 0; _i246 < _size244; ++_i246) {
+            let elem247 = null;
+            elem247 = new ttypes.VectorEntry();
+            elem247.read(input);
+            this.whole.push(elem247);
           }
           input.readListEnd();
         } else {
@@ -10249,10 +10475,10 @@ const Survey = module.exports.Survey = class {
     if (this.writes !== null && this.writes !== undefined) {
       output.writeFieldBegin('writes', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.writes.length);
-      for (let iter243 in this.writes) {
-        if (this.writes.hasOwnProperty(iter243)) {
-          iter243 = this.writes[iter243];
-          iter243.write(output);
+      for (let iter248 in this.writes) {
+        if (this.writes.hasOwnProperty(iter248)) {
+          iter248 = this.writes[iter248];
+          iter248.write(output);
         }
       }
       output.writeListEnd();
@@ -10261,10 +10487,10 @@ const Survey = module.exports.Survey = class {
     if (this.whole !== null && this.whole !== undefined) {
       output.writeFieldBegin('whole', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.whole.length);
-      for (let iter244 in this.whole) {
-        if (this.whole.hasOwnProperty(iter244)) {
-          iter244 = this.whole[iter244];
-          iter244.write(output);
+      for (let iter249 in this.whole) {
+        if (this.whole.hasOwnProperty(iter249)) {
+          iter249 = this.whole[iter249];
+          iter249.write(output);
         }
       }
       output.writeListEnd();
@@ -10332,13 +10558,13 @@ const SurveyAnswer = module.exports.SurveyAnswer = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.holds = [];
-          const _rtmp3246 = input.readListBegin();
-          const _size245 = _rtmp3246.size || 0;
-          for (let _i247 = 0; _i247 < _size245; ++_i247) {
-            let elem248 = null;
-            elem248 = new ttypes.VectorEntry();
-            elem248.read(input);
-            this.holds.push(elem248);
+          const _rtmp3251 = input.readListBegin();
+          const _size250 = _rtmp3251.size || 0;
+          for (let _i252 = 0; _i252 < _size250; ++_i252) {
+            let elem253 = null;
+            elem253 = new ttypes.VectorEntry();
+            elem253.read(input);
+            this.holds.push(elem253);
           }
           input.readListEnd();
         } else {
@@ -10348,13 +10574,13 @@ const SurveyAnswer = module.exports.SurveyAnswer = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.beyond = [];
-          const _rtmp3250 = input.readListBegin();
-          const _size249 = _rtmp3250.size || 0;
-          for (let _i251 = 0; _i251 < _size249; ++_i251) {
-            let elem252 = null;
-            elem252 = new ttypes.VectorEntry();
-            elem252.read(input);
-            this.beyond.push(elem252);
+          const _rtmp3255 = input.readListBegin();
+          const _size254 = _rtmp3255.size || 0;
+          for (let _i256 = 0; _i256 < _size254; ++_i256) {
+            let elem257 = null;
+            elem257 = new ttypes.VectorEntry();
+            elem257.read(input);
+            this.beyond.push(elem257);
           }
           input.readListEnd();
         } else {
@@ -10385,10 +10611,10 @@ const SurveyAnswer = module.exports.SurveyAnswer = class {
     if (this.holds !== null && this.holds !== undefined) {
       output.writeFieldBegin('holds', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.holds.length);
-      for (let iter253 in this.holds) {
-        if (this.holds.hasOwnProperty(iter253)) {
-          iter253 = this.holds[iter253];
-          iter253.write(output);
+      for (let iter258 in this.holds) {
+        if (this.holds.hasOwnProperty(iter258)) {
+          iter258 = this.holds[iter258];
+          iter258.write(output);
         }
       }
       output.writeListEnd();
@@ -10397,10 +10623,10 @@ const SurveyAnswer = module.exports.SurveyAnswer = class {
     if (this.beyond !== null && this.beyond !== undefined) {
       output.writeFieldBegin('beyond', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.beyond.length);
-      for (let iter254 in this.beyond) {
-        if (this.beyond.hasOwnProperty(iter254)) {
-          iter254 = this.beyond[iter254];
-          iter254.write(output);
+      for (let iter259 in this.beyond) {
+        if (this.beyond.hasOwnProperty(iter259)) {
+          iter259 = this.beyond[iter259];
+          iter259.write(output);
         }
       }
       output.writeListEnd();
@@ -10494,13 +10720,13 @@ const NewsRequest = module.exports.NewsRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.fresh = [];
-          const _rtmp3256 = input.readListBegin();
-          const _size255 = _rtmp3256.size || 0;
-          for (let _i257 = 0; _i257 < _size255; ++_i257) {
-            let elem258 = null;
-            elem258 = new ttypes.VectorEntry();
-            elem258.read(input);
-            this.fresh.push(elem258);
+          const _rtmp3261 = input.readListBegin();
+          const _size260 = _rtmp3261.size || 0;
+          for (let _i262 = 0; _i262 < _size260; ++_i262) {
+            let elem263 = null;
+            elem263 = new ttypes.VectorEntry();
+            elem263.read(input);
+            this.fresh.push(elem263);
           }
           input.readListEnd();
         } else {
@@ -10510,12 +10736,12 @@ const NewsRequest = module.exports.NewsRequest = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.told = [];
-          const _rtmp3260 = input.readListBegin();
-          const _size259 = _rtmp3260.size || 0;
-          for (let _i261 = 0; _i261 < _size259; ++_i261) {
-            let elem262 = null;
-            elem262 = input.readString();
-            this.told.push(elem262);
+          const _rtmp3265 = input.readListBegin();
+          const _size264 = _rtmp3265.size || 0;
+          for (let _i266 = 0; _i266 < _size264; ++_i266) {
+            let elem267 = null;
+            elem267 = input.readString();
+            this.told.push(elem267);
           }
           input.readListEnd();
         } else {
@@ -10525,13 +10751,13 @@ const NewsRequest = module.exports.NewsRequest = class {
         case 6:
         if (ftype == Thrift.Type.LIST) {
           this.surveys = [];
-          const _rtmp3264 = input.readListBegin();
-          const _size263 = _rtmp3264.size || 0;
-          for (let _i265 = 0; _i265 < _size263; ++_i265) {
-            let elem266 = null;
-            elem266 = new ttypes.Survey();
-            elem266.read(input);
-            this.surveys.push(elem266);
+          const _rtmp3269 = input.readListBegin();
+          const _size268 = _rtmp3269.size || 0;
+          for (let _i270 = 0; _i270 < _size268; ++_i270) {
+            let elem271 = null;
+            elem271 = new ttypes.Survey();
+            elem271.read(input);
+            this.surveys.push(elem271);
           }
           input.readListEnd();
         } else {
@@ -10541,13 +10767,13 @@ const NewsRequest = module.exports.NewsRequest = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.surveyAnswers = [];
-          const _rtmp3268 = input.readListBegin();
-          const _size267 = _rtmp3268.size || 0;
-          for (let _i269 = 0; _i269 < _size267; ++_i269) {
-            let elem270 = null;
-            elem270 = new ttypes.SurveyAnswer();
-            elem270.read(input);
-            this.surveyAnswers.push(elem270);
+          const _rtmp3273 = input.readListBegin();
+          const _size272 = _rtmp3273.size || 0;
+          for (let _i274 = 0; _i274 < _size272; ++_i274) {
+            let elem275 = null;
+            elem275 = new ttypes.SurveyAnswer();
+            elem275.read(input);
+            this.surveyAnswers.push(elem275);
           }
           input.readListEnd();
         } else {
@@ -10590,10 +10816,10 @@ const NewsRequest = module.exports.NewsRequest = class {
     if (this.fresh !== null && this.fresh !== undefined) {
       output.writeFieldBegin('fresh', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.fresh.length);
-      for (let iter271 in this.fresh) {
-        if (this.fresh.hasOwnProperty(iter271)) {
-          iter271 = this.fresh[iter271];
-          iter271.write(output);
+      for (let iter276 in this.fresh) {
+        if (this.fresh.hasOwnProperty(iter276)) {
+          iter276 = this.fresh[iter276];
+          iter276.write(output);
         }
       }
       output.writeListEnd();
@@ -10602,10 +10828,10 @@ const NewsRequest = module.exports.NewsRequest = class {
     if (this.told !== null && this.told !== undefined) {
       output.writeFieldBegin('told', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRING, this.told.length);
-      for (let iter272 in this.told) {
-        if (this.told.hasOwnProperty(iter272)) {
-          iter272 = this.told[iter272];
-          output.writeString(iter272);
+      for (let iter277 in this.told) {
+        if (this.told.hasOwnProperty(iter277)) {
+          iter277 = this.told[iter277];
+          output.writeString(iter277);
         }
       }
       output.writeListEnd();
@@ -10614,10 +10840,10 @@ const NewsRequest = module.exports.NewsRequest = class {
     if (this.surveys !== null && this.surveys !== undefined) {
       output.writeFieldBegin('surveys', Thrift.Type.LIST, 6);
       output.writeListBegin(Thrift.Type.STRUCT, this.surveys.length);
-      for (let iter273 in this.surveys) {
-        if (this.surveys.hasOwnProperty(iter273)) {
-          iter273 = this.surveys[iter273];
-          iter273.write(output);
+      for (let iter278 in this.surveys) {
+        if (this.surveys.hasOwnProperty(iter278)) {
+          iter278 = this.surveys[iter278];
+          iter278.write(output);
         }
       }
       output.writeListEnd();
@@ -10626,10 +10852,10 @@ const NewsRequest = module.exports.NewsRequest = class {
     if (this.surveyAnswers !== null && this.surveyAnswers !== undefined) {
       output.writeFieldBegin('surveyAnswers', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.surveyAnswers.length);
-      for (let iter274 in this.surveyAnswers) {
-        if (this.surveyAnswers.hasOwnProperty(iter274)) {
-          iter274 = this.surveyAnswers[iter274];
-          iter274.write(output);
+      for (let iter279 in this.surveyAnswers) {
+        if (this.surveyAnswers.hasOwnProperty(iter279)) {
+          iter279 = this.surveyAnswers[iter279];
+          iter279.write(output);
         }
       }
       output.writeListEnd();
@@ -11304,13 +11530,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3276 = input.readListBegin();
-          const _size275 = _rtmp3276.size || 0;
-          for (let _i277 = 0; _i277 < _size275; ++_i277) {
-            let elem278 = null;
-            elem278 = new ttypes.VectorEntry();
-            elem278.read(input);
-            this.seen.push(elem278);
+          const _rtmp3281 = input.readListBegin();
+          const _size280 = _rtmp3281.size || 0;
+          for (let _i282 = 0; _i282 < _size280; ++_i282) {
+            let elem283 = null;
+            elem283 = new ttypes.VectorEntry();
+            elem283.read(input);
+            this.seen.push(elem283);
           }
           input.readListEnd();
         } else {
@@ -11341,13 +11567,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.waitsFor = [];
-          const _rtmp3280 = input.readListBegin();
-          const _size279 = _rtmp3280.size || 0;
-          for (let _i281 = 0; _i281 < _size279; ++_i281) {
-            let elem282 = null;
-            elem282 = new ttypes.Origin();
-            elem282.read(input);
-            this.waitsFor.push(elem282);
+          const _rtmp3285 = input.readListBegin();
+          const _size284 = _rtmp3285.size || 0;
+          for (let _i286 = 0; _i286 < _size284; ++_i286) {
+            let elem287 = null;
+            elem287 = new ttypes.Origin();
+            elem287.read(input);
+            this.waitsFor.push(elem287);
           }
           input.readListEnd();
         } else {
@@ -11357,13 +11583,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 8:
         if (ftype == Thrift.Type.LIST) {
           this.retired = [];
-          const _rtmp3284 = input.readListBegin();
-          const _size283 = _rtmp3284.size || 0;
-          for (let _i285 = 0; _i285 < _size283; ++_i285) {
-            let elem286 = null;
-            elem286 = new ttypes.Origin();
-            elem286.read(input);
-            this.retired.push(elem286);
+          const _rtmp3289 = input.readListBegin();
+          const _size288 = _rtmp3289.size || 0;
+          for (let _i290 = 0; _i290 < _size288; ++_i290) {
+            let elem291 = null;
+            elem291 = new ttypes.Origin();
+            elem291.read(input);
+            this.retired.push(elem291);
           }
           input.readListEnd();
         } else {
@@ -11373,13 +11599,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 9:
         if (ftype == Thrift.Type.LIST) {
           this.links = [];
-          const _rtmp3288 = input.readListBegin();
-          const _size287 = _rtmp3288.size || 0;
-          for (let _i289 = 0; _i289 < _size287; ++_i289) {
-            let elem290 = null;
-            elem290 = new ttypes.LinkStatus();
-            elem290.read(input);
-            this.links.push(elem290);
+          const _rtmp3293 = input.readListBegin();
+          const _size292 = _rtmp3293.size || 0;
+          for (let _i294 = 0; _i294 < _size292; ++_i294) {
+            let elem295 = null;
+            elem295 = new ttypes.LinkStatus();
+            elem295.read(input);
+            this.links.push(elem295);
           }
           input.readListEnd();
         } else {
@@ -11389,12 +11615,12 @@ const StatusReply = module.exports.StatusReply = class {
         case 10:
         if (ftype == Thrift.Type.LIST) {
           this.lacks = [];
-          const _rtmp3292 = input.readListBegin();
-          const _size291 = _rtmp3292.size || 0;
-          for (let _i293 = 0; _i293 < _size291; ++_i293) {
-            let elem294 = null;
-            elem294 = input.readString();
-            this.lacks.push(elem294);
+          const _rtmp3297 = input.readListBegin();
+          const _size296 = _rtmp3297.size || 0;
+          for (let _i298 = 0; _i298 < _size296; ++_i298) {
+            let elem299 = null;
+            elem299 = input.readString();
+            this.lacks.push(elem299);
           }
           input.readListEnd();
         } else {
@@ -11404,12 +11630,12 @@ const StatusReply = module.exports.StatusReply = class {
         case 11:
         if (ftype == Thrift.Type.LIST) {
           this.unmet = [];
-          const _rtmp3296 = input.readListBegin();
-          const _size295 = _rtmp3296.size || 0;
-          for (let _i297 = 0; _i297 < _size295; ++_i297) {
-            let elem298 = null;
-            elem298 = input.readString();
-            this.unmet.push(elem298);
+          const _rtmp3301 = input.readListBegin();
+          const _size300 = _rtmp3301.size || 0;
+          for (let _i302 = 0; _i302 < _size300; ++_i302) {
+            let elem303 = null;
+            elem303 = input.readString();
+            this.unmet.push(elem303);
           }
           input.readListEnd();
         } else {
@@ -11419,12 +11645,12 @@ const StatusReply = module.exports.StatusReply = class {
         case 12:
         if (ftype == Thrift.Type.LIST) {
           this.notices = [];
-          const _rtmp3300 = input.readListBegin();
-          const _size299 = _rtmp3300.size || 0;
-          for (let _i301 = 0; _i301 < _size299; ++_i301) {
-            let elem302 = null;
-            elem302 = input.readString();
-            this.notices.push(elem302);
+          const _rtmp3305 = input.readListBegin();
+          const _size304 = _rtmp3305.size || 0;
+          for (let _i306 = 0; _i306 < _size304; ++_i306) {
+            let elem307 = null;
+            elem307 = input.readString();
+            this.notices.push(elem307);
           }
           input.readListEnd();
         } else {
@@ -11491,10 +11717,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter303 in this.seen) {
-        if (this.seen.hasOwnProperty(iter303)) {
-          iter303 = this.seen[iter303];
-          iter303.write(output);
+      for (let iter308 in this.seen) {
+        if (this.seen.hasOwnProperty(iter308)) {
+          iter308 = this.seen[iter308];
+          iter308.write(output);
         }
       }
       output.writeListEnd();
@@ -11518,10 +11744,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.waitsFor !== null && this.waitsFor !== undefined) {
       output.writeFieldBegin('waitsFor', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.waitsFor.length);
-      for (let iter304 in this.waitsFor) {
-        if (this.waitsFor.hasOwnProperty(iter304)) {
-          iter304 = this.waitsFor[iter304];
-          iter304.write(output);
+      for (let iter309 in this.waitsFor) {
+        if (this.waitsFor.hasOwnProperty(iter309)) {
+          iter309 = this.waitsFor[iter309];
+          iter309.write(output);
         }
       }
       output.writeListEnd();
@@ -11530,10 +11756,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.retired !== null && this.retired !== undefined) {
       output.writeFieldBegin('retired', Thrift.Type.LIST, 8);
       output.writeListBegin(Thrift.Type.STRUCT, this.retired.length);
-      for (let iter305 in this.retired) {
-        if (this.retired.hasOwnProperty(iter305)) {
-          iter305 = this.retired[iter305];
-          iter305.write(output);
+      for (let iter310 in this.retired) {
+        if (this.retired.hasOwnProperty(iter310)) {
+          iter310 = this.retired[iter310];
+          iter310.write(output);
         }
       }
       output.writeListEnd();
@@ -11542,10 +11768,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.links !== null && this.links !== undefined) {
       output.writeFieldBegin('links', Thrift.Type.LIST, 9);
       output.writeListBegin(Thrift.Type.STRUCT, this.links.length);
-      for (let iter306 in this.links) {
-        if (this.links.hasOwnProperty(iter306)) {
-          iter306 = this.links[iter306];
-          iter306.write(output);
+      for (let iter311 in this.links) {
+        if (this.links.hasOwnProperty(iter311)) {
+          iter311 = this.links[iter311];
+          iter311.write(output);
         }
       }
       output.writeListEnd();
@@ -11554,10 +11780,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.lacks !== null && this.lacks !== undefined) {
       output.writeFieldBegin('lacks', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRING, this.lacks.length);
-      for (let iter307 in this.lacks) {
-        if (this.lacks.hasOwnProperty(iter307)) {
-          iter307 = this.lacks[iter307];
-          output.writeString(iter307);
+      for (let iter312 in this.lacks) {
+        if (this.lacks.hasOwnProperty(iter312)) {
+          iter312 = this.lacks[iter312];
+          output.writeString(iter312);
         }
       }
       output.writeListEnd();
@@ -11566,10 +11792,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.unmet !== null && this.unmet !== undefined) {
       output.writeFieldBegin('unmet', Thrift.Type.LIST, 11);
       output.writeListBegin(Thrift.Type.STRING, this.unmet.length);
-      for (let iter308 in this.unmet) {
-        if (this.unmet.hasOwnProperty(iter308)) {
-          iter308 = this.unmet[iter308];
-          output.writeString(iter308);
+      for (let iter313 in this.unmet) {
+        if (this.unmet.hasOwnProperty(iter313)) {
+          iter313 = this.unmet[iter313];
+          output.writeString(iter313);
         }
       }
       output.writeListEnd();
@@ -11578,10 +11804,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.notices !== null && this.notices !== undefined) {
       output.writeFieldBegin('notices', Thrift.Type.LIST, 12);
       output.writeListBegin(Thrift.Type.STRING, this.notices.length);
-      for (let iter309 in this.notices) {
-        if (this.notices.hasOwnProperty(iter309)) {
-          iter309 = this.notices[iter309];
-          output.writeString(iter309);
+      for (let iter314 in this.notices) {
+        if (this.notices.hasOwnProperty(iter314)) {
+          iter314 = this.notices[iter314];
+          output.writeString(iter314);
         }
       }
       output.writeListEnd();
@@ -11653,12 +11879,12 @@ const StabilizeRequest = module.exports.StabilizeRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.peers = [];
-          const _rtmp3311 = input.readListBegin();
-          const _size310 = _rtmp3311.size || 0;
-          for (let _i312 = 0; _i312 < _size310; ++_i312) {
-            let elem313 = null;
-            elem313 = input.readString();
-            this.peers.push(elem313);
+          const _rtmp3316 = input.readListBegin();
+          const _size315 = _rtmp3316.size || 0;
+          for (let _i317 = 0; _i317 < _size315; ++_i317) {
+            let elem318 = null;
+            elem318 = input.readString();
+            this.peers.push(elem318);
           }
           input.readListEnd();
         } else {
@@ -11693,10 +11919,10 @@ const StabilizeRequest = module.exports.StabilizeRequest = class {
     if (this.peers !== null && this.peers !== undefined) {
       output.writeFieldBegin('peers', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRING, this.peers.length);
-      for (let iter314 in this.peers) {
-        if (this.peers.hasOwnProperty(iter314)) {
-          iter314 = this.peers[iter314];
-          output.writeString(iter314);
+      for (let iter319 in this.peers) {
+        if (this.peers.hasOwnProperty(iter319)) {
+          iter319 = this.peers[iter319];
+          output.writeString(iter319);
         }
       }
       output.writeListEnd();
@@ -11850,13 +12076,13 @@ const StabilizeReply = module.exports.StabilizeReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.outcomes = [];
-          const _rtmp3316 = input.readListBegin();
-          const _size315 = _rtmp3316.size || 0;
-          for (let _i317 = 0; _i317 < _size315; ++_i317) {
-            let elem318 = null;
-            elem318 = new ttypes.PullOutcome();
-            elem318.read(input);
-            this.outcomes.push(elem318);
+          const _rtmp3321 = input.readListBegin();
+          const _size320 = _rtmp3321.size || 0;
+          for (let _i322 = 0; _i322 < _size320; ++_i322) {
+            let elem323 = null;
+            elem323 = new ttypes.PullOutcome();
+            elem323.read(input);
+            this.outcomes.push(elem323);
           }
           input.readListEnd();
         } else {
@@ -11866,13 +12092,13 @@ const StabilizeReply = module.exports.StabilizeReply = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3320 = input.readListBegin();
-          const _size319 = _rtmp3320.size || 0;
-          for (let _i321 = 0; _i321 < _size319; ++_i321) {
-            let elem322 = null;
-            elem322 = new ttypes.VectorEntry();
-            elem322.read(input);
-            this.seen.push(elem322);
+          const _rtmp3325 = input.readListBegin();
+          const _size324 = _rtmp3325.size || 0;
+          for (let _i326 = 0; _i326 < _size324; ++_i326) {
+            let elem327 = null;
+            elem327 = new ttypes.VectorEntry();
+            elem327.read(input);
+            this.seen.push(elem327);
           }
           input.readListEnd();
         } else {
@@ -11893,10 +12119,10 @@ const StabilizeReply = module.exports.StabilizeReply = class {
     if (this.outcomes !== null && this.outcomes !== undefined) {
       output.writeFieldBegin('outcomes', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.outcomes.length);
-      for (let iter323 in this.outcomes) {
-        if (this.outcomes.hasOwnProperty(iter323)) {
-          iter323 = this.outcomes[iter323];
-          iter323.write(output);
+      for (let iter328 in this.outcomes) {
+        if (this.outcomes.hasOwnProperty(iter328)) {
+          iter328 = this.outcomes[iter328];
+          iter328.write(output);
         }
       }
       output.writeListEnd();
@@ -11905,10 +12131,10 @@ const StabilizeReply = module.exports.StabilizeReply = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter324 in this.seen) {
-        if (this.seen.hasOwnProperty(iter324)) {
-          iter324 = this.seen[iter324];
-          iter324.write(output);
+      for (let iter329 in this.seen) {
+        if (this.seen.hasOwnProperty(iter329)) {
+          iter329 = this.seen[iter329];
+          iter329.write(output);
         }
       }
       output.writeListEnd();
@@ -12087,13 +12313,13 @@ const StoreReply = module.exports.StoreReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.entries = [];
-          const _rtmp3326 = input.readListBegin();
-          const _size325 = _rtmp3326.size || 0;
-          for (let _i327 = 0; _i327 < _size325; ++_i327) {
-            let elem328 = null;
-            elem328 = new ttypes.StoreEntry();
-            elem328.read(input);
-            this.entries.push(elem328);
+          const _rtmp3331 = input.readListBegin();
+          const _size330 = _rtmp3331.size || 0;
+          for (let _i332 = 0; _i332 < _size330; ++_i332) {
+            let elem333 = null;
+            elem333 = new ttypes.StoreEntry();
+            elem333.read(input);
+            this.entries.push(elem333);
           }
           input.readListEnd();
         } else {
@@ -12121,10 +12347,10 @@ const StoreReply = module.exports.StoreReply = class {
     if (this.entries !== null && this.entries !== undefined) {
       output.writeFieldBegin('entries', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.entries.length);
-      for (let iter329 in this.entries) {
-        if (this.entries.hasOwnProperty(iter329)) {
-          iter329 = this.entries[iter329];
-          iter329.write(output);
+      for (let iter334 in this.entries) {
+        if (this.entries.hasOwnProperty(iter334)) {
+          iter334 = this.entries[iter334];
+          iter334.write(output);
         }
       }
       output.writeListEnd();
@@ -12413,13 +12639,13 @@ const LogReply = module.exports.LogReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.entries = [];
-          const _rtmp3331 = input.readListBegin();
-          const _size330 = _rtmp3331.size || 0;
-          for (let _i332 = 0; _i332 < _size330; ++_i332) {
-            let elem333 = null;
-            elem333 = new ttypes.LogEntry();
-            elem333.read(input);
-            this.entries.push(elem333);
+          const _rtmp3336 = input.readListBegin();
+          const _size335 = _rtmp3336.size || 0;
+          for (let _i337 = 0; _i337 < _size335; ++_i337) {
+            let elem338 = null;
+            elem338 = new ttypes.LogEntry();
+            elem338.read(input);
+            this.entries.push(elem338);
           }
           input.readListEnd();
         } else {
@@ -12447,10 +12673,10 @@ const LogReply = module.exports.LogReply = class {
     if (this.entries !== null && this.entries !== undefined) {
       output.writeFieldBegin('entries', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.entries.length);
-      for (let iter334 in this.entries) {
-        if (this.entries.hasOwnProperty(iter334)) {
-          iter334 = this.entries[iter334];
-          iter334.write(output);
+      for (let iter339 in this.entries) {
+        if (this.entries.hasOwnProperty(iter339)) {
+          iter339 = this.entries[iter339];
+          iter339.write(output);
         }
       }
       output.writeListEnd();
@@ -12516,13 +12742,13 @@ const ExportRequest = module.exports.ExportRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.since = [];
-          const _rtmp3336 = input.readListBegin();
-          const _size335 = _rtmp3336.size || 0;
-          for (let _i337 = 0; _i337 < _size335; ++_i337) {
-            let elem338 = null;
-            elem338 = new ttypes.VectorEntry();
-            elem338.read(input);
-            this.since.push(elem338);
+          const _rtmp3341 = input.readListBegin();
+          const _size340 = _rtmp3341.size || 0;
+          for (let _i342 = 0; _i342 < _size340; ++_i342) {
+            let elem343 = null;
+            elem343 = new ttypes.VectorEntry();
+            elem343.read(input);
+            this.since.push(elem343);
           }
           input.readListEnd();
         } else {
@@ -12580,10 +12806,10 @@ const ExportRequest = module.exports.ExportRequest = class {
     if (this.since !== null && this.since !== undefined) {
       output.writeFieldBegin('since', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.since.length);
-      for (let iter339 in this.since) {
-        if (this.since.hasOwnProperty(iter339)) {
-          iter339 = this.since[iter339];
-          iter339.write(output);
+      for (let iter344 in this.since) {
+        if (this.since.hasOwnProperty(iter344)) {
+          iter344 = this.since[iter344];
+          iter344.write(output);
         }
       }
       output.writeListEnd();
@@ -12754,13 +12980,13 @@ const ImportRequest = module.exports.ImportRequest = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.since = [];
-          const _rtmp3341 = input.readListBegin();
-          const _size340 = _rtmp3341.size || 0;
-          for (let _i342 = 0; _i342 < _size340; ++_i342) {
-            let elem343 = null;
-            elem343 = new ttypes.VectorEntry();
-            elem343.read(input);
-            this.since.push(elem343);
+          const _rtmp3346 = input.readListBegin();
+          const _size345 = _rtmp3346.size || 0;
+          for (let _i347 = 0; _i347 < _size345; ++_i347) {
+            let elem348 = null;
+            elem348 = new ttypes.VectorEntry();
+            elem348.read(input);
+            this.since.push(elem348);
           }
           input.readListEnd();
         } else {
@@ -12770,13 +12996,13 @@ const ImportRequest = module.exports.ImportRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3345 = input.readListBegin();
-          const _size344 = _rtmp3345.size || 0;
-          for (let _i346 = 0; _i346 < _size344; ++_i346) {
-            let elem347 = null;
-            elem347 = new ttypes.VectorEntry();
-            elem347.read(input);
-            this.seen.push(elem347);
+          const _rtmp3350 = input.readListBegin();
+          const _size349 = _rtmp3350.size || 0;
+          for (let _i351 = 0; _i351 < _size349; ++_i351) {
+            let elem352 = null;
+            elem352 = new ttypes.VectorEntry();
+            elem352.read(input);
+            this.seen.push(elem352);
           }
           input.readListEnd();
         } else {
@@ -12814,10 +13040,10 @@ const ImportRequest = module.exports.ImportRequest = class {
     if (this.since !== null && this.since !== undefined) {
       output.writeFieldBegin('since', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.since.length);
-      for (let iter348 in this.since) {
-        if (this.since.hasOwnProperty(iter348)) {
-          iter348 = this.since[iter348];
-          iter348.write(output);
+      for (let iter353 in this.since) {
+        if (this.since.hasOwnProperty(iter353)) {
+          iter353 = this.since[iter353];
+          iter353.write(output);
         }
       }
       output.writeListEnd();
@@ -12826,10 +13052,10 @@ const ImportRequest = module.exports.ImportRequest = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter349 in this.seen) {
-        if (this.seen.hasOwnProperty(iter349)) {
-          iter349 = this.seen[iter349];
-          iter349.write(output);
+      for (let iter354 in this.seen) {
+        if (this.seen.hasOwnProperty(iter354)) {
+          iter354 = this.seen[iter354];
+          iter354.write(output);
         }
       }
       output.writeListEnd();
@@ -13056,13 +13282,13 @@ const BundleHead = module.exports.BundleHead = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.since = [];
-          const _rtmp3351 = input.readListBegin();
-          const _size350 = _rtmp3351.size || 0;
-          for (let _i352 = 0; _i352 < _size350; ++_i352) {
-            let elem353 = null;
-            elem353 = new ttypes.VectorEntry();
-            elem353.read(input);
-            this.since.push(elem353);
+          const _rtmp3356 = input.readListBegin();
+          const _size355 = _rtmp3356.size || 0;
+          for (let _i357 = 0; _i357 < _size355; ++_i357) {
+            let elem358 = null;
+            elem358 = new ttypes.VectorEntry();
+            elem358.read(input);
+            this.since.push(elem358);
           }
           input.readListEnd();
         } else {
@@ -13093,10 +13319,10 @@ const BundleHead = module.exports.BundleHead = class {
     if (this.since !== null && this.since !== undefined) {
       output.writeFieldBegin('since', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.since.length);
-      for (let iter354 in this.since) {
-        if (this.since.hasOwnProperty(iter354)) {
-          iter354 = this.since[iter354];
-          iter354.write(output);
+      for (let iter359 in this.since) {
+        if (this.since.hasOwnProperty(iter359)) {
+          iter359 = this.since[iter359];
+          iter359.write(output);
         }
       }
       output.writeListEnd();
@@ -13139,12 +13365,12 @@ const BundleSignature = module.exports.BundleSignature = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.certificates = [];
-          const _rtmp3356 = input.readListBegin();
-          const _size355 = _rtmp3356.size || 0;
-          for (let _i357 = 0; _i357 < _size355; ++_i357) {
-            let elem358 = null;
-            elem358 = input.readBinary();
-            this.certificates.push(elem358);
+          const _rtmp3361 = input.readListBegin();
+          const _size360 = _rtmp3361.size || 0;
+          for (let _i362 = 0; _i362 < _size360; ++_i362) {
+            let elem363 = null;
+            elem363 = input.readBinary();
+            this.certificates.push(elem363);
           }
           input.readListEnd();
         } else {
@@ -13172,10 +13398,10 @@ const BundleSignature = module.exports.BundleSignature = class {
     if (this.certificates !== null && this.certificates !== undefined) {
       output.writeFieldBegin('certificates', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRING, this.certificates.length);
-      for (let iter359 in this.certificates) {
-        if (this.certificates.hasOwnProperty(iter359)) {
-          iter359 = this.certificates[iter359];
-          output.writeBinary(iter359);
+      for (let iter364 in this.certificates) {
+        if (this.certificates.hasOwnProperty(iter364)) {
+          iter364 = this.certificates[iter364];
+          output.writeBinary(iter364);
         }
       }
       output.writeListEnd();
@@ -13479,13 +13705,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3361 = input.readListBegin();
-          const _size360 = _rtmp3361.size || 0;
-          for (let _i362 = 0; _i362 < _size360; ++_i362) {
-            let elem363 = null;
-            elem363 = new ttypes.VectorEntry();
-            elem363.read(input);
-            this.seen.push(elem363);
+          const _rtmp3366 = input.readListBegin();
+          const _size365 = _rtmp3366.size || 0;
+          for (let _i367 = 0; _i367 < _size365; ++_i367) {
+            let elem368 = null;
+            elem368 = new ttypes.VectorEntry();
+            elem368.read(input);
+            this.seen.push(elem368);
           }
           input.readListEnd();
         } else {
@@ -13518,13 +13744,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.replaced = [];
-          const _rtmp3365 = input.readListBegin();
-          const _size364 = _rtmp3365.size || 0;
-          for (let _i366 = 0; _i366 < _size364; ++_i366) {
-            let elem367 = null;
-            elem367 = new ttypes.VectorEntry();
-            elem367.read(input);
-            this.replaced.push(elem367);
+          const _rtmp3370 = input.readListBegin();
+          const _size369 = _rtmp3370.size || 0;
+          for (let _i371 = 0; _i371 < _size369; ++_i371) {
+            let elem372 = null;
+            elem372 = new ttypes.VectorEntry();
+            elem372.read(input);
+            this.replaced.push(elem372);
           }
           input.readListEnd();
         } else {
@@ -13549,13 +13775,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 8:
         if (ftype == Thrift.Type.LIST) {
           this.corrections = [];
-          const _rtmp3369 = input.readListBegin();
-          const _size368 = _rtmp3369.size || 0;
-          for (let _i370 = 0; _i370 < _size368; ++_i370) {
-            let elem371 = null;
-            elem371 = new ttypes.Correction();
-            elem371.read(input);
-            this.corrections.push(elem371);
+          const _rtmp3374 = input.readListBegin();
+          const _size373 = _rtmp3374.size || 0;
+          for (let _i375 = 0; _i375 < _size373; ++_i375) {
+            let elem376 = null;
+            elem376 = new ttypes.Correction();
+            elem376.read(input);
+            this.corrections.push(elem376);
           }
           input.readListEnd();
         } else {
@@ -13565,13 +13791,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 9:
         if (ftype == Thrift.Type.LIST) {
           this.starts = [];
-          const _rtmp3373 = input.readListBegin();
-          const _size372 = _rtmp3373.size || 0;
-          for (let _i374 = 0; _i374 < _size372; ++_i374) {
-            let elem375 = null;
-            elem375 = new ttypes.OriginStarts();
-            elem375.read(input);
-            this.starts.push(elem375);
+          const _rtmp3378 = input.readListBegin();
+          const _size377 = _rtmp3378.size || 0;
+          for (let _i379 = 0; _i379 < _size377; ++_i379) {
+            let elem380 = null;
+            elem380 = new ttypes.OriginStarts();
+            elem380.read(input);
+            this.starts.push(elem380);
           }
           input.readListEnd();
         } else {
@@ -13581,13 +13807,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 10:
         if (ftype == Thrift.Type.LIST) {
           this.forks = [];
-          const _rtmp3377 = input.readListBegin();
-          const _size376 = _rtmp3377.size || 0;
-          for (let _i378 = 0; _i378 < _size376; ++_i378) {
-            let elem379 = null;
-            elem379 = new ttypes.Fork();
-            elem379.read(input);
-            this.forks.push(elem379);
+          const _rtmp3382 = input.readListBegin();
+          const _size381 = _rtmp3382.size || 0;
+          for (let _i383 = 0; _i383 < _size381; ++_i383) {
+            let elem384 = null;
+            elem384 = new ttypes.Fork();
+            elem384.read(input);
+            this.forks.push(elem384);
           }
           input.readListEnd();
         } else {
@@ -13597,13 +13823,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 11:
         if (ftype == Thrift.Type.LIST) {
           this.gaps = [];
-          const _rtmp3381 = input.readListBegin();
-          const _size380 = _rtmp3381.size || 0;
-          for (let _i382 = 0; _i382 < _size380; ++_i382) {
-            let elem383 = null;
-            elem383 = new ttypes.Gap();
-            elem383.read(input);
-            this.gaps.push(elem383);
+          const _rtmp3386 = input.readListBegin();
+          const _size385 = _rtmp3386.size || 0;
+          for (let _i387 = 0; _i387 < _size385; ++_i387) {
+            let elem388 = null;
+            elem388 = new ttypes.Gap();
+            elem388.read(input);
+            this.gaps.push(elem388);
           }
           input.readListEnd();
         } else {
@@ -13640,10 +13866,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter384 in this.seen) {
-        if (this.seen.hasOwnProperty(iter384)) {
-          iter384 = this.seen[iter384];
-          iter384.write(output);
+      for (let iter389 in this.seen) {
+        if (this.seen.hasOwnProperty(iter389)) {
+          iter389 = this.seen[iter389];
+          iter389.write(output);
         }
       }
       output.writeListEnd();
@@ -13667,10 +13893,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.replaced !== null && this.replaced !== undefined) {
       output.writeFieldBegin('replaced', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.replaced.length);
-      for (let iter385 in this.replaced) {
-        if (this.replaced.hasOwnProperty(iter385)) {
-          iter385 = this.replaced[iter385];
-          iter385.write(output);
+      for (let iter390 in this.replaced) {
+        if (this.replaced.hasOwnProperty(iter390)) {
+          iter390 = this.replaced[iter390];
+          iter390.write(output);
         }
       }
       output.writeListEnd();
@@ -13689,10 +13915,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.corrections !== null && this.corrections !== undefined) {
       output.writeFieldBegin('corrections', Thrift.Type.LIST, 8);
       output.writeListBegin(Thrift.Type.STRUCT, this.corrections.length);
-      for (let iter386 in this.corrections) {
-        if (this.corrections.hasOwnProperty(iter386)) {
-          iter386 = this.corrections[iter386];
-          iter386.write(output);
+      for (let iter391 in this.corrections) {
+        if (this.corrections.hasOwnProperty(iter391)) {
+          iter391 = this.corrections[iter391];
+          iter391.write(output);
         }
       }
       output.writeListEnd();
@@ -13701,10 +13927,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.starts !== null && this.starts !== undefined) {
       output.writeFieldBegin('starts', Thrift.Type.LIST, 9);
       output.writeListBegin(Thrift.Type.STRUCT, this.starts.length);
-      for (let iter387 in this.starts) {
-        if (this.starts.hasOwnProperty(iter387)) {
-          iter387 = this.starts[iter387];
-          iter387.write(output);
+      for (let iter392 in this.starts) {
+        if (this.starts.hasOwnProperty(iter392)) {
+          iter392 = this.starts[iter392];
+          iter392.write(output);
         }
       }
       output.writeListEnd();
@@ -13713,10 +13939,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.forks !== null && this.forks !== undefined) {
       output.writeFieldBegin('forks', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRUCT, this.forks.length);
-      for (let iter388 in this.forks) {
-        if (this.forks.hasOwnProperty(iter388)) {
-          iter388 = this.forks[iter388];
-          iter388.write(output);
+      for (let iter393 in this.forks) {
+        if (this.forks.hasOwnProperty(iter393)) {
+          iter393 = this.forks[iter393];
+          iter393.write(output);
         }
       }
       output.writeListEnd();
@@ -13725,10 +13951,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.gaps !== null && this.gaps !== undefined) {
       output.writeFieldBegin('gaps', Thrift.Type.LIST, 11);
       output.writeListBegin(Thrift.Type.STRUCT, this.gaps.length);
-      for (let iter389 in this.gaps) {
-        if (this.gaps.hasOwnProperty(iter389)) {
-          iter389 = this.gaps[iter389];
-          iter389.write(output);
+      for (let iter394 in this.gaps) {
+        if (this.gaps.hasOwnProperty(iter394)) {
+          iter394 = this.gaps[iter394];
+          iter394.write(output);
         }
       }
       output.writeListEnd();
@@ -13813,12 +14039,12 @@ const DigestRequest = module.exports.DigestRequest = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.ends = [];
-          const _rtmp3391 = input.readListBegin();
-          const _size390 = _rtmp3391.size || 0;
-          for (let _i392 = 0; _i392 < _size390; ++_i392) {
-            let elem393 = null;
-            elem393 = input.readString();
-            this.ends.push(elem393);
+          const _rtmp3396 = input.readListBegin();
+          const _size395 = _rtmp3396.size || 0;
+          for (let _i397 = 0; _i397 < _size395; ++_i397) {
+            let elem398 = null;
+            elem398 = input.readString();
+            this.ends.push(elem398);
           }
           input.readListEnd();
         } else {
@@ -13870,10 +14096,10 @@ const DigestRequest = module.exports.DigestRequest = class {
     if (this.ends !== null && this.ends !== undefined) {
       output.writeFieldBegin('ends', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRING, this.ends.length);
-      for (let iter394 in this.ends) {
-        if (this.ends.hasOwnProperty(iter394)) {
-          iter394 = this.ends[iter394];
-          output.writeString(iter394);
+      for (let iter399 in this.ends) {
+        if (this.ends.hasOwnProperty(iter399)) {
+          iter399 = this.ends[iter399];
+          output.writeString(iter399);
         }
       }
       output.writeListEnd();
@@ -13937,13 +14163,13 @@ const StoredKey = module.exports.StoredKey = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.writes = [];
-          const _rtmp3396 = input.readListBegin();
-          const _size395 = _rtmp3396.size || 0;
-          for (let _i397 = 0; _i397 < _size395; ++_i397) {
-            let elem398 = null;
-            elem398 = new ttypes.VectorEntry();
-            elem398.read(input);
-            this.writes.push(elem398);
+          const _rtmp3401 = input.readListBegin();
+          const _size400 = _rtmp3401.size || 0;
+          for (let _i402 = 0; _i402 < _size400; ++_i402) {
+            let elem403 = null;
+            elem403 = new ttypes.VectorEntry();
+            elem403.read(input);
+            this.writes.push(elem403);
           }
           input.readListEnd();
         } else {
@@ -13969,10 +14195,10 @@ const StoredKey = module.exports.StoredKey = class {
     if (this.writes !== null && this.writes !== undefined) {
       output.writeFieldBegin('writes', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.writes.length);
-      for (let iter399 in this.writes) {
-        if (this.writes.hasOwnProperty(iter399)) {
-          iter399 = this.writes[iter399];
-          iter399.write(output);
+      for (let iter404 in this.writes) {
+        if (this.writes.hasOwnProperty(iter404)) {
+          iter404 = this.writes[iter404];
+          iter404.write(output);
         }
       }
       output.writeListEnd();
@@ -14123,13 +14349,13 @@ const DigestReply = module.exports.DigestReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.ranges = [];
-          const _rtmp3401 = input.readListBegin();
-          const _size400 = _rtmp3401.size || 0;
-          for (let _i402 = 0; _i402 < _size400; ++_i402) {
-            let elem403 = null;
-            elem403 = new ttypes.RangeDigest();
-            elem403.read(input);
-            this.ranges.push(elem403);
+          const _rtmp3406 = input.readListBegin();
+          const _size405 = _rtmp3406.size || 0;
+          for (let _i407 = 0; _i407 < _size405; ++_i407) {
+            let elem408 = null;
+            elem408 = new ttypes.RangeDigest();
+            elem408.read(input);
+            this.ranges.push(elem408);
           }
           input.readListEnd();
         } else {
@@ -14139,13 +14365,13 @@ const DigestReply = module.exports.DigestReply = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3405 = input.readListBegin();
-          const _size404 = _rtmp3405.size || 0;
-          for (let _i406 = 0; _i406 < _size404; ++_i406) {
-            let elem407 = null;
-            elem407 = new ttypes.VectorEntry();
-            elem407.read(input);
-            this.seen.push(elem407);
+          const _rtmp3410 = input.readListBegin();
+          const _size409 = _rtmp3410.size || 0;
+          for (let _i411 = 0; _i411 < _size409; ++_i411) {
+            let elem412 = null;
+            elem412 = new ttypes.VectorEntry();
+            elem412.read(input);
+            this.seen.push(elem412);
           }
           input.readListEnd();
         } else {
@@ -14173,10 +14399,10 @@ const DigestReply = module.exports.DigestReply = class {
     if (this.ranges !== null && this.ranges !== undefined) {
       output.writeFieldBegin('ranges', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.ranges.length);
-      for (let iter408 in this.ranges) {
-        if (this.ranges.hasOwnProperty(iter408)) {
-          iter408 = this.ranges[iter408];
-          iter408.write(output);
+      for (let iter413 in this.ranges) {
+        if (this.ranges.hasOwnProperty(iter413)) {
+          iter413 = this.ranges[iter413];
+          iter413.write(output);
         }
       }
       output.writeListEnd();
@@ -14185,10 +14411,10 @@ const DigestReply = module.exports.DigestReply = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter409 in this.seen) {
-        if (this.seen.hasOwnProperty(iter409)) {
-          iter409 = this.seen[iter409];
-          iter409.write(output);
+      for (let iter414 in this.seen) {
+        if (this.seen.hasOwnProperty(iter414)) {
+          iter414 = this.seen[iter414];
+          iter414.write(output);
         }
       }
       output.writeListEnd();
@@ -14917,13 +15143,13 @@ const ChangeRequest = module.exports.ChangeRequest = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.changes = [];
-          const _rtmp3411 = input.readListBegin();
-          const _size410 = _rtmp3411.size || 0;
-          for (let _i412 = 0; _i412 < _size410; ++_i412) {
-            let elem413 = null;
-            elem413 = new ttypes.NodeChange();
-            elem413.read(input);
-            this.changes.push(elem413);
+          const _rtmp3416 = input.readListBegin();
+          const _size415 = _rtmp3416.size || 0;
+          for (let _i417 = 0; _i417 < _size415; ++_i417) {
+            let elem418 = null;
+            elem418 = new ttypes.NodeChange();
+            elem418.read(input);
+            this.changes.push(elem418);
           }
           input.readListEnd();
         } else {
@@ -14971,10 +15197,10 @@ const ChangeRequest = module.exports.ChangeRequest = class {
     if (this.changes !== null && this.changes !== undefined) {
       output.writeFieldBegin('changes', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.changes.length);
-      for (let iter414 in this.changes) {
-        if (this.changes.hasOwnProperty(iter414)) {
-          iter414 = this.changes[iter414];
-          iter414.write(output);
+      for (let iter419 in this.changes) {
+        if (this.changes.hasOwnProperty(iter419)) {
+          iter419 = this.changes[iter419];
+          iter419.write(output);
         }
       }
       output.writeListEnd();
@@ -15189,13 +15415,13 @@ const ChangeReply = module.exports.ChangeReply = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.nodes = [];
-          const _rtmp3416 = input.readListBegin();
-          const _size415 = _rtmp3416.size || 0;
-          for (let _i417 = 0; _i417 < _size415; ++_i417) {
-            let elem418 = null;
-            elem418 = new ttypes.ChangedNode();
-            elem418.read(input);
-            this.nodes.push(elem418);
+          const _rtmp3421 = input.readListBegin();
+          const _size420 = _rtmp3421.size || 0;
+          for (let _i422 = 0; _i422 < _size420; ++_i422) {
+            let elem423 = null;
+            elem423 = new ttypes.ChangedNode();
+            elem423.read(input);
+            this.nodes.push(elem423);
           }
           input.readListEnd();
         } else {
@@ -15229,10 +15455,10 @@ const ChangeReply = module.exports.ChangeReply = class {
     if (this.nodes !== null && this.nodes !== undefined) {
       output.writeFieldBegin('nodes', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.nodes.length);
-      for (let iter419 in this.nodes) {
-        if (this.nodes.hasOwnProperty(iter419)) {
-          iter419 = this.nodes[iter419];
-          iter419.write(output);
+      for (let iter424 in this.nodes) {
+        if (this.nodes.hasOwnProperty(iter424)) {
+          iter424 = this.nodes[iter424];
+          iter424.write(output);
         }
       }
       output.writeListEnd();
@@ -15280,13 +15506,13 @@ const ChangeManyRequest = module.exports.ChangeManyRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.requests = [];
-          const _rtmp3421 = input.readListBegin();
-          const _size420 = _rtmp3421.size || 0;
-          for (let _i422 = 0; _i422 < _size420; ++_i422) {
-            let elem423 = null;
-            elem423 = new ttypes.ChangeRequest();
-            elem423.read(input);
-            this.requests.push(elem423);
+          const _rtmp3426 = input.readListBegin();
+          const _size425 = _rtmp3426.size || 0;
+          for (let _i427 = 0; _i427 < _size425; ++_i427) {
+            let elem428 = null;
+            elem428 = new ttypes.ChangeRequest();
+            elem428.read(input);
+            this.requests.push(elem428);
           }
           input.readListEnd();
         } else {
@@ -15314,10 +15540,10 @@ const ChangeManyRequest = module.exports.ChangeManyRequest = class {
     if (this.requests !== null && this.requests !== undefined) {
       output.writeFieldBegin('requests', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.requests.length);
-      for (let iter424 in this.requests) {
-        if (this.requests.hasOwnProperty(iter424)) {
-          iter424 = this.requests[iter424];
-          iter424.write(output);
+      for (let iter429 in this.requests) {
+        if (this.requests.hasOwnProperty(iter429)) {
+          iter429 = this.requests[iter429];
+          iter429.write(output);
         }
       }
       output.writeListEnd();
@@ -15359,13 +15585,13 @@ const ChangeManyReply = module.exports.ChangeManyReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.replies = [];
-          const _rtmp3426 = input.readListBegin();
-          const _size425 = _rtmp3426.size || 0;
-          for (let _i427 = 0; _i427 < _size425; ++_i427) {
-            let elem428 = null;
-            elem428 = new ttypes.ChangeReply();
-            elem428.read(input);
-            this.replies.push(elem428);
+          const _rtmp3431 = input.readListBegin();
+          const _size430 = _rtmp3431.size || 0;
+          for (let _i432 = 0; _i432 < _size430; ++_i432) {
+            let elem433 = null;
+            elem433 = new ttypes.ChangeReply();
+            elem433.read(input);
+            this.replies.push(elem433);
           }
           input.readListEnd();
         } else {
@@ -15389,10 +15615,10 @@ const ChangeManyReply = module.exports.ChangeManyReply = class {
     if (this.replies !== null && this.replies !== undefined) {
       output.writeFieldBegin('replies', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.replies.length);
-      for (let iter429 in this.replies) {
-        if (this.replies.hasOwnProperty(iter429)) {
-          iter429 = this.replies[iter429];
-          iter429.write(output);
+      for (let iter434 in this.replies) {
+        if (this.replies.hasOwnProperty(iter434)) {
+          iter434 = this.replies[iter434];
+          iter434.write(output);
         }
       }
       output.writeListEnd();
@@ -16013,12 +16239,12 @@ const NodeReply = module.exports.NodeReply = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.children = [];
-          const _rtmp3431 = input.readListBegin();
-          const _size430 = _rtmp3431.size || 0;
-          for (let _i432 = 0; _i432 < _size430; ++_i432) {
-            let elem433 = null;
-            elem433 = input.readString();
-            this.children.push(elem433);
+          const _rtmp3436 = input.readListBegin();
+          const _size435 = _rtmp3436.size || 0;
+          for (let _i437 = 0; _i437 < _size435; ++_i437) {
+            let elem438 = null;
+            elem438 = input.readString();
+            this.children.push(elem438);
           }
           input.readListEnd();
         } else {
@@ -16042,13 +16268,13 @@ const NodeReply = module.exports.NodeReply = class {
         case 10:
         if (ftype == Thrift.Type.LIST) {
           this.nodes = [];
-          const _rtmp3435 = input.readListBegin();
-          const _size434 = _rtmp3435.size || 0;
-          for (let _i436 = 0; _i436 < _size434; ++_i436) {
-            let elem437 = null;
-            elem437 = new ttypes.ListedNode();
-            elem437.read(input);
-            this.nodes.push(elem437);
+          const _rtmp3440 = input.readListBegin();
+          const _size439 = _rtmp3440.size || 0;
+          for (let _i441 = 0; _i441 < _size439; ++_i441) {
+            let elem442 = null;
+            elem442 = new ttypes.ListedNode();
+            elem442.read(input);
+            this.nodes.push(elem442);
           }
           input.readListEnd();
         } else {
@@ -16099,10 +16325,10 @@ const NodeReply = module.exports.NodeReply = class {
     if (this.children !== null && this.children !== undefined) {
       output.writeFieldBegin('children', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRING, this.children.length);
-      for (let iter438 in this.children) {
-        if (this.children.hasOwnProperty(iter438)) {
-          iter438 = this.children[iter438];
-          output.writeString(iter438);
+      for (let iter443 in this.children) {
+        if (this.children.hasOwnProperty(iter443)) {
+          iter443 = this.children[iter443];
+          output.writeString(iter443);
         }
       }
       output.writeListEnd();
@@ -16121,10 +16347,10 @@ const NodeReply = module.exports.NodeReply = class {
     if (this.nodes !== null && this.nodes !== undefined) {
       output.writeFieldBegin('nodes', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRUCT, this.nodes.length);
-      for (let iter439 in this.nodes) {
-        if (this.nodes.hasOwnProperty(iter439)) {
-          iter439 = this.nodes[iter439];
-          iter439.write(output);
+      for (let iter444 in this.nodes) {
+        if (this.nodes.hasOwnProperty(iter444)) {
+          iter444 = this.nodes[iter444];
+          iter444.write(output);
         }
       }
       output.writeListEnd();
@@ -16403,13 +16629,13 @@ const WatchNodesReply = module.exports.WatchNodesReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.events = [];
-          const _rtmp3441 = input.readListBegin();
-          const _size440 = _rtmp3441.size || 0;
-          for (let _i442 = 0; _i442 < _size440; ++_i442) {
-            let elem443 = null;
-            elem443 = new ttypes.NodeEvent();
-            elem443.read(input);
-            this.events.push(elem443);
+          const _rtmp3446 = input.readListBegin();
+          const _size445 = _rtmp3446.size || 0;
+          for (let _i447 = 0; _i447 < _size445; ++_i447) {
+            let elem448 = null;
+            elem448 = new ttypes.NodeEvent();
+            elem448.read(input);
+            this.events.push(elem448);
           }
           input.readListEnd();
         } else {
@@ -16451,10 +16677,10 @@ const WatchNodesReply = module.exports.WatchNodesReply = class {
     if (this.events !== null && this.events !== undefined) {
       output.writeFieldBegin('events', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.events.length);
-      for (let iter444 in this.events) {
-        if (this.events.hasOwnProperty(iter444)) {
-          iter444 = this.events[iter444];
-          iter444.write(output);
+      for (let iter449 in this.events) {
+        if (this.events.hasOwnProperty(iter449)) {
+          iter449 = this.events[iter449];
+          iter449.write(output);
         }
       }
       output.writeListEnd();
@@ -16843,12 +17069,12 @@ const PostgresState = module.exports.PostgresState = class {
         case 13:
         if (ftype == Thrift.Type.LIST) {
           this.pendingRestart = [];
-          const _rtmp3446 = input.readListBegin();
-          const _size445 = _rtmp3446.size || 0;
-          for (let _i447 = 0; _i447 < _size445; ++_i447) {
-            let elem448 = null;
-            elem448 = input.readString();
-            this.pendingRestart.push(elem448);
+          const _rtmp3451 = input.readListBegin();
+          const _size450 = _rtmp3451.size || 0;
+          for (let _i452 = 0; _i452 < _size450; ++_i452) {
+            let elem453 = null;
+            elem453 = input.readString();
+            this.pendingRestart.push(elem453);
           }
           input.readListEnd();
         } else {
@@ -16865,12 +17091,12 @@ const PostgresState = module.exports.PostgresState = class {
         case 15:
         if (ftype == Thrift.Type.LIST) {
           this.voters = [];
-          const _rtmp3450 = input.readListBegin();
-          const _size449 = _rtmp3450.size || 0;
-          for (let _i451 = 0; _i451 < _size449; ++_i451) {
-            let elem452 = null;
-            elem452 = input.readI64();
-            this.voters.push(elem452);
+          const _rtmp3455 = input.readListBegin();
+          const _size454 = _rtmp3455.size || 0;
+          for (let _i456 = 0; _i456 < _size454; ++_i456) {
+            let elem457 = null;
+            elem457 = input.readI64();
+            this.voters.push(elem457);
           }
           input.readListEnd();
         } else {
@@ -16951,10 +17177,10 @@ const PostgresState = module.exports.PostgresState = class {
     if (this.pendingRestart !== null && this.pendingRestart !== undefined) {
       output.writeFieldBegin('pendingRestart', Thrift.Type.LIST, 13);
       output.writeListBegin(Thrift.Type.STRING, this.pendingRestart.length);
-      for (let iter453 in this.pendingRestart) {
-        if (this.pendingRestart.hasOwnProperty(iter453)) {
-          iter453 = this.pendingRestart[iter453];
-          output.writeString(iter453);
+      for (let iter458 in this.pendingRestart) {
+        if (this.pendingRestart.hasOwnProperty(iter458)) {
+          iter458 = this.pendingRestart[iter458];
+          output.writeString(iter458);
         }
       }
       output.writeListEnd();
@@ -16968,10 +17194,10 @@ const PostgresState = module.exports.PostgresState = class {
     if (this.voters !== null && this.voters !== undefined) {
       output.writeFieldBegin('voters', Thrift.Type.LIST, 15);
       output.writeListBegin(Thrift.Type.I64, this.voters.length);
-      for (let iter454 in this.voters) {
-        if (this.voters.hasOwnProperty(iter454)) {
-          iter454 = this.voters[iter454];
-          output.writeI64(iter454);
+      for (let iter459 in this.voters) {
+        if (this.voters.hasOwnProperty(iter459)) {
+          iter459 = this.voters[iter459];
+          output.writeI64(iter459);
         }
       }
       output.writeListEnd();
@@ -17132,13 +17358,13 @@ const DormantState = module.exports.DormantState = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3456 = input.readListBegin();
-          const _size455 = _rtmp3456.size || 0;
-          for (let _i457 = 0; _i457 < _size455; ++_i457) {
-            let elem458 = null;
-            elem458 = new ttypes.GroupMember();
-            elem458.read(input);
-            this.members.push(elem458);
+          const _rtmp3461 = input.readListBegin();
+          const _size460 = _rtmp3461.size || 0;
+          for (let _i462 = 0; _i462 < _size460; ++_i462) {
+            let elem463 = null;
+            elem463 = new ttypes.GroupMember();
+            elem463.read(input);
+            this.members.push(elem463);
           }
           input.readListEnd();
         } else {
@@ -17195,10 +17421,10 @@ const DormantState = module.exports.DormantState = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter459 in this.members) {
-        if (this.members.hasOwnProperty(iter459)) {
-          iter459 = this.members[iter459];
-          iter459.write(output);
+      for (let iter464 in this.members) {
+        if (this.members.hasOwnProperty(iter464)) {
+          iter464 = this.members[iter464];
+          iter464.write(output);
         }
       }
       output.writeListEnd();
@@ -17433,13 +17659,13 @@ const GroupState = module.exports.GroupState = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3461 = input.readListBegin();
-          const _size460 = _rtmp3461.size || 0;
-          for (let _i462 = 0; _i462 < _size460; ++_i462) {
-            let elem463 = null;
-            elem463 = new ttypes.GroupMember();
-            elem463.read(input);
-            this.members.push(elem463);
+          const _rtmp3466 = input.readListBegin();
+          const _size465 = _rtmp3466.size || 0;
+          for (let _i467 = 0; _i467 < _size465; ++_i467) {
+            let elem468 = null;
+            elem468 = new ttypes.GroupMember();
+            elem468.read(input);
+            this.members.push(elem468);
           }
           input.readListEnd();
         } else {
@@ -17456,13 +17682,13 @@ const GroupState = module.exports.GroupState = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.progress = [];
-          const _rtmp3465 = input.readListBegin();
-          const _size464 = _rtmp3465.size || 0;
-          for (let _i466 = 0; _i466 < _size464; ++_i466) {
-            let elem467 = null;
-            elem467 = new ttypes.MemberProgress();
-            elem467.read(input);
-            this.progress.push(elem467);
+          const _rtmp3470 = input.readListBegin();
+          const _size469 = _rtmp3470.size || 0;
+          for (let _i471 = 0; _i471 < _size469; ++_i471) {
+            let elem472 = null;
+            elem472 = new ttypes.MemberProgress();
+            elem472.read(input);
+            this.progress.push(elem472);
           }
           input.readListEnd();
         } else {
@@ -17508,12 +17734,12 @@ const GroupState = module.exports.GroupState = class {
         case 13:
         if (ftype == Thrift.Type.LIST) {
           this.copying = [];
-          const _rtmp3469 = input.readListBegin();
-          const _size468 = _rtmp3469.size || 0;
-          for (let _i470 = 0; _i470 < _size468; ++_i470) {
-            let elem471 = null;
-            elem471 = input.readString();
-            this.copying.push(elem471);
+          const _rtmp3474 = input.readListBegin();
+          const _size473 = _rtmp3474.size || 0;
+          for (let _i475 = 0; _i475 < _size473; ++_i475) {
+            let elem476 = null;
+            elem476 = input.readString();
+            this.copying.push(elem476);
           }
           input.readListEnd();
         } else {
@@ -17583,10 +17809,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter472 in this.members) {
-        if (this.members.hasOwnProperty(iter472)) {
-          iter472 = this.members[iter472];
-          iter472.write(output);
+      for (let iter477 in this.members) {
+        if (this.members.hasOwnProperty(iter477)) {
+          iter477 = this.members[iter477];
+          iter477.write(output);
         }
       }
       output.writeListEnd();
@@ -17600,10 +17826,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.progress !== null && this.progress !== undefined) {
       output.writeFieldBegin('progress', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.progress.length);
-      for (let iter473 in this.progress) {
-        if (this.progress.hasOwnProperty(iter473)) {
-          iter473 = this.progress[iter473];
-          iter473.write(output);
+      for (let iter478 in this.progress) {
+        if (this.progress.hasOwnProperty(iter478)) {
+          iter478 = this.progress[iter478];
+          iter478.write(output);
         }
       }
       output.writeListEnd();
@@ -17637,10 +17863,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.copying !== null && this.copying !== undefined) {
       output.writeFieldBegin('copying', Thrift.Type.LIST, 13);
       output.writeListBegin(Thrift.Type.STRING, this.copying.length);
-      for (let iter474 in this.copying) {
-        if (this.copying.hasOwnProperty(iter474)) {
-          iter474 = this.copying[iter474];
-          output.writeString(iter474);
+      for (let iter479 in this.copying) {
+        if (this.copying.hasOwnProperty(iter479)) {
+          iter479 = this.copying[iter479];
+          output.writeString(iter479);
         }
       }
       output.writeListEnd();
@@ -17740,13 +17966,13 @@ const FoundRequest = module.exports.FoundRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3476 = input.readListBegin();
-          const _size475 = _rtmp3476.size || 0;
-          for (let _i477 = 0; _i477 < _size475; ++_i477) {
-            let elem478 = null;
-            elem478 = new ttypes.GroupMember();
-            elem478.read(input);
-            this.members.push(elem478);
+          const _rtmp3481 = input.readListBegin();
+          const _size480 = _rtmp3481.size || 0;
+          for (let _i482 = 0; _i482 < _size480; ++_i482) {
+            let elem483 = null;
+            elem483 = new ttypes.GroupMember();
+            elem483.read(input);
+            this.members.push(elem483);
           }
           input.readListEnd();
         } else {
@@ -17789,10 +18015,10 @@ const FoundRequest = module.exports.FoundRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter479 in this.members) {
-        if (this.members.hasOwnProperty(iter479)) {
-          iter479 = this.members[iter479];
-          iter479.write(output);
+      for (let iter484 in this.members) {
+        if (this.members.hasOwnProperty(iter484)) {
+          iter484 = this.members[iter484];
+          iter484.write(output);
         }
       }
       output.writeListEnd();
@@ -17834,13 +18060,13 @@ const MembersRequest = module.exports.MembersRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3481 = input.readListBegin();
-          const _size480 = _rtmp3481.size || 0;
-          for (let _i482 = 0; _i482 < _size480; ++_i482) {
-            let elem483 = null;
-            elem483 = new ttypes.GroupMember();
-            elem483.read(input);
-            this.members.push(elem483);
+          const _rtmp3486 = input.readListBegin();
+          const _size485 = _rtmp3486.size || 0;
+          for (let _i487 = 0; _i487 < _size485; ++_i487) {
+            let elem488 = null;
+            elem488 = new ttypes.GroupMember();
+            elem488.read(input);
+            this.members.push(elem488);
           }
           input.readListEnd();
         } else {
@@ -17864,10 +18090,10 @@ const MembersRequest = module.exports.MembersRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter484 in this.members) {
-        if (this.members.hasOwnProperty(iter484)) {
-          iter484 = this.members[iter484];
-          iter484.write(output);
+      for (let iter489 in this.members) {
+        if (this.members.hasOwnProperty(iter489)) {
+          iter489 = this.members[iter489];
+          iter489.write(output);
         }
       }
       output.writeListEnd();
@@ -18267,13 +18493,13 @@ const MemberProbe = module.exports.MemberProbe = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.addresses = [];
-          const _rtmp3486 = input.readListBegin();
-          const _size485 = _rtmp3486.size || 0;
-          for (let _i487 = 0; _i487 < _size485; ++_i487) {
-            let elem488 = null;
-            elem488 = new ttypes.MemberAddress();
-            elem488.read(input);
-            this.addresses.push(elem488);
+          const _rtmp3491 = input.readListBegin();
+          const _size490 = _rtmp3491.size || 0;
+          for (let _i492 = 0; _i492 < _size490; ++_i492) {
+            let elem493 = null;
+            elem493 = new ttypes.MemberAddress();
+            elem493.read(input);
+            this.addresses.push(elem493);
           }
           input.readListEnd();
         } else {
@@ -18283,12 +18509,12 @@ const MemberProbe = module.exports.MemberProbe = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.unreachable = [];
-          const _rtmp3490 = input.readListBegin();
-          const _size489 = _rtmp3490.size || 0;
-          for (let _i491 = 0; _i491 < _size489; ++_i491) {
-            let elem492 = null;
-            elem492 = input.readI64();
-            this.unreachable.push(elem492);
+          const _rtmp3495 = input.readListBegin();
+          const _size494 = _rtmp3495.size || 0;
+          for (let _i496 = 0; _i496 < _size494; ++_i496) {
+            let elem497 = null;
+            elem497 = input.readI64();
+            this.unreachable.push(elem497);
           }
           input.readListEnd();
         } else {
@@ -18328,10 +18554,10 @@ const MemberProbe = module.exports.MemberProbe = class {
     if (this.addresses !== null && this.addresses !== undefined) {
       output.writeFieldBegin('addresses', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.addresses.length);
-      for (let iter493 in this.addresses) {
-        if (this.addresses.hasOwnProperty(iter493)) {
-          iter493 = this.addresses[iter493];
-          iter493.write(output);
+      for (let iter498 in this.addresses) {
+        if (this.addresses.hasOwnProperty(iter498)) {
+          iter498 = this.addresses[iter498];
+          iter498.write(output);
         }
       }
       output.writeListEnd();
@@ -18340,10 +18566,10 @@ const MemberProbe = module.exports.MemberProbe = class {
     if (this.unreachable !== null && this.unreachable !== undefined) {
       output.writeFieldBegin('unreachable', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.I64, this.unreachable.length);
-      for (let iter494 in this.unreachable) {
-        if (this.unreachable.hasOwnProperty(iter494)) {
-          iter494 = this.unreachable[iter494];
-          output.writeI64(iter494);
+      for (let iter499 in this.unreachable) {
+        if (this.unreachable.hasOwnProperty(iter499)) {
+          iter499 = this.unreachable[iter499];
+          output.writeI64(iter499);
         }
       }
       output.writeListEnd();
@@ -18623,13 +18849,13 @@ const ResumeRequest = module.exports.ResumeRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3496 = input.readListBegin();
-          const _size495 = _rtmp3496.size || 0;
-          for (let _i497 = 0; _i497 < _size495; ++_i497) {
-            let elem498 = null;
-            elem498 = new ttypes.GroupMember();
-            elem498.read(input);
-            this.members.push(elem498);
+          const _rtmp3501 = input.readListBegin();
+          const _size500 = _rtmp3501.size || 0;
+          for (let _i502 = 0; _i502 < _size500; ++_i502) {
+            let elem503 = null;
+            elem503 = new ttypes.GroupMember();
+            elem503.read(input);
+            this.members.push(elem503);
           }
           input.readListEnd();
         } else {
@@ -18672,10 +18898,10 @@ const ResumeRequest = module.exports.ResumeRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter499 in this.members) {
-        if (this.members.hasOwnProperty(iter499)) {
-          iter499 = this.members[iter499];
-          iter499.write(output);
+      for (let iter504 in this.members) {
+        if (this.members.hasOwnProperty(iter504)) {
+          iter504 = this.members[iter504];
+          iter504.write(output);
         }
       }
       output.writeListEnd();
@@ -19490,13 +19716,13 @@ const SqlAnswer = module.exports.SqlAnswer = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.columns = [];
-          const _rtmp3501 = input.readListBegin();
-          const _size500 = _rtmp3501.size || 0;
-          for (let _i502 = 0; _i502 < _size500; ++_i502) {
-            let elem503 = null;
-            elem503 = new ttypes.SqlColumn();
-            elem503.read(input);
-            this.columns.push(elem503);
+          const _rtmp3506 = input.readListBegin();
+          const _size505 = _rtmp3506.size || 0;
+          for (let _i507 = 0; _i507 < _size505; ++_i507) {
+            let elem508 = null;
+            elem508 = new ttypes.SqlColumn();
+            elem508.read(input);
+            this.columns.push(elem508);
           }
           input.readListEnd();
         } else {
@@ -19506,21 +19732,21 @@ const SqlAnswer = module.exports.SqlAnswer = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.rows = [];
-          const _rtmp3505 = input.readListBegin();
-          const _size504 = _rtmp3505.size || 0;
-          for (let _i506 = 0; _i506 < _size504; ++_i506) {
-            let elem507 = null;
-            elem507 = [];
-            const _rtmp3509 = input.readListBegin();
-            const _size508 = _rtmp3509.size || 0;
-            for (let _i510 = 0; _i510 < _size508; ++_i510) {
-              let elem511 = null;
-              elem511 = new ttypes.SqlValue();
-              elem511.read(input);
-              elem507.push(elem511);
+          const _rtmp3510 = input.readListBegin();
+          const _size509 = _rtmp3510.size || 0;
+          for (let _i511 = 0; _i511 < _size509; ++_i511) {
+            let elem512 = null;
+            elem512 = [];
+            const _rtmp3514 = input.readListBegin();
+            const _size513 = _rtmp3514.size || 0;
+            for (let _i515 = 0; _i515 < _size513; ++_i515) {
+              let elem516 = null;
+              elem516 = new ttypes.SqlValue();
+              elem516.read(input);
+              elem512.push(elem516);
             }
             input.readListEnd();
-            this.rows.push(elem507);
+            this.rows.push(elem512);
           }
           input.readListEnd();
         } else {
@@ -19571,10 +19797,10 @@ const SqlAnswer = module.exports.SqlAnswer = class {
     if (this.columns !== null && this.columns !== undefined) {
       output.writeFieldBegin('columns', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.columns.length);
-      for (let iter512 in this.columns) {
-        if (this.columns.hasOwnProperty(iter512)) {
-          iter512 = this.columns[iter512];
-          iter512.write(output);
+      for (let iter517 in this.columns) {
+        if (this.columns.hasOwnProperty(iter517)) {
+          iter517 = this.columns[iter517];
+          iter517.write(output);
         }
       }
       output.writeListEnd();
@@ -19583,14 +19809,14 @@ const SqlAnswer = module.exports.SqlAnswer = class {
     if (this.rows !== null && this.rows !== undefined) {
       output.writeFieldBegin('rows', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.LIST, this.rows.length);
-      for (let iter513 in this.rows) {
-        if (this.rows.hasOwnProperty(iter513)) {
-          iter513 = this.rows[iter513];
-          output.writeListBegin(Thrift.Type.STRUCT, iter513.length);
-          for (let iter514 in iter513) {
-            if (iter513.hasOwnProperty(iter514)) {
-              iter514 = iter513[iter514];
-              iter514.write(output);
+      for (let iter518 in this.rows) {
+        if (this.rows.hasOwnProperty(iter518)) {
+          iter518 = this.rows[iter518];
+          output.writeListBegin(Thrift.Type.STRUCT, iter518.length);
+          for (let iter519 in iter518) {
+            if (iter518.hasOwnProperty(iter519)) {
+              iter519 = iter518[iter519];
+              iter519.write(output);
             }
           }
           output.writeListEnd();
@@ -19745,13 +19971,13 @@ const SqlRequest = module.exports.SqlRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.parameters = [];
-          const _rtmp3516 = input.readListBegin();
-          const _size515 = _rtmp3516.size || 0;
-          for (let _i517 = 0; _i517 < _size515; ++_i517) {
-            let elem518 = null;
-            elem518 = new ttypes.SqlParameter();
-            elem518.read(input);
-            this.parameters.push(elem518);
+          const _rtmp3521 = input.readListBegin();
+          const _size520 = _rtmp3521.size || 0;
+          for (let _i522 = 0; _i522 < _size520; ++_i522) {
+            let elem523 = null;
+            elem523 = new ttypes.SqlParameter();
+            elem523.read(input);
+            this.parameters.push(elem523);
           }
           input.readListEnd();
         } else {
@@ -19872,10 +20098,10 @@ const SqlRequest = module.exports.SqlRequest = class {
     if (this.parameters !== null && this.parameters !== undefined) {
       output.writeFieldBegin('parameters', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.parameters.length);
-      for (let iter519 in this.parameters) {
-        if (this.parameters.hasOwnProperty(iter519)) {
-          iter519 = this.parameters[iter519];
-          iter519.write(output);
+      for (let iter524 in this.parameters) {
+        if (this.parameters.hasOwnProperty(iter524)) {
+          iter524 = this.parameters[iter524];
+          iter524.write(output);
         }
       }
       output.writeListEnd();
@@ -20404,13 +20630,13 @@ const SqlDatabases = module.exports.SqlDatabases = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.databases = [];
-          const _rtmp3521 = input.readListBegin();
-          const _size520 = _rtmp3521.size || 0;
-          for (let _i522 = 0; _i522 < _size520; ++_i522) {
-            let elem523 = null;
-            elem523 = new ttypes.SqlDatabaseState();
-            elem523.read(input);
-            this.databases.push(elem523);
+          const _rtmp3526 = input.readListBegin();
+          const _size525 = _rtmp3526.size || 0;
+          for (let _i527 = 0; _i527 < _size525; ++_i527) {
+            let elem528 = null;
+            elem528 = new ttypes.SqlDatabaseState();
+            elem528.read(input);
+            this.databases.push(elem528);
           }
           input.readListEnd();
         } else {
@@ -20434,10 +20660,10 @@ const SqlDatabases = module.exports.SqlDatabases = class {
     if (this.databases !== null && this.databases !== undefined) {
       output.writeFieldBegin('databases', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.databases.length);
-      for (let iter524 in this.databases) {
-        if (this.databases.hasOwnProperty(iter524)) {
-          iter524 = this.databases[iter524];
-          iter524.write(output);
+      for (let iter529 in this.databases) {
+        if (this.databases.hasOwnProperty(iter529)) {
+          iter529 = this.databases[iter529];
+          iter529.write(output);
         }
       }
       output.writeListEnd();

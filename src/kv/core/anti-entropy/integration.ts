@@ -2,12 +2,15 @@ import type { Origin, ReplicaId } from '../../../base/ids.js';
 import { ARCHIVE_KEYS, ORIGINS_MAX } from '../../../base/limits.js';
 import { assert, type Refused, refused } from '../../../base/outcome.js';
 import { acceptTimeSpan } from '../clock.js';
+import { iterable } from '../compaction/archive.js';
 import { INHERITED_HORIZON } from '../compaction/retention.js';
 import type { ClockCorrection } from '../membership/clock-correction.js';
+import { withoutRepeated } from '../membership/corrections.js';
 import { ForkResolver } from '../membership/forks.js';
 import { branchOf } from '../membership/lineage.js';
 import { dropWrites } from '../membership/restamp.js';
 import { postponing, rewriteBase } from '../membership/rewrite.js';
+import { type Start, UNKNOWN } from '../membership/starts.js';
 import {
   ASK_AGAIN,
   type Correction,
@@ -155,7 +158,7 @@ export class Integration<Op, Value> {
     if (this.#correct(whole.corrections ?? [], limits, now)) return ASK_AGAIN;
     const compacted = (origin: Origin): number =>
       Math.max(log.baseVector.get(origin), this.awaited?.vector.get(origin) ?? 0);
-    const batch = this.#inClusterTime(this.#parts.corrections.filter(whole, compacted));
+    const batch = this.#inClusterTime(this.#parts.corrections.filter(this.#dropRepeated(whole, limits), compacted));
     const successor = limits === null ? members.successorIn(batch.seen) : null;
     if (successor !== null) {
       return { kind: 'renew', message: `${peer} knows of ${successor}, which is later than ${self}` };
@@ -238,17 +241,33 @@ export class Integration<Op, Value> {
       (it) => !corrections.has(it) && it.origin !== self && limits?.isTrustedFor(it.origin) !== false,
     );
     if (fresh.length === 0 || corrections.all.length + fresh.length > ORIGINS_MAX) return false;
-    for (const { origin, after, least = 0 } of fresh) {
+    for (const { origin, after, least = 0, moved } of fresh) {
       const { starts, reach } = log.lineage.timelineOf(origin);
       const start = starts.find(({ first }) => first > after);
       // These writes are neither wrong nor known to the correcting replica: its disk went back to before the correction.
       if (start !== undefined && reach < least && !clock.isWrong(reach, now)) this.forks.resolve({ origin, ...start });
+      // Nor did it move a run that it does not list, so that must not be dropped either.
+      const isMoved = ({ id }: Start): boolean => id === UNKNOWN || moved?.runs.some((run) => run.id === id) !== false;
+      const unmoved = starts.find((it) => it.first > after && !isMoved(it));
+      if (unmoved !== undefined) this.forks.resolve({ origin, ...unmoved });
       dropWrites(log, origin, Math.max(after, log.baseVector.get(origin)));
     }
     corrections.add(...fresh);
     transfers.reset();
     save();
     return true;
+  }
+
+  /** Drops the writes that were restamped a second time, from the log and from the batch. */
+  #dropRepeated(batch: PullBatch<Op>, limits: ReplicaRestrictions | null): PullBatch<Op> {
+    const { log, corrections } = this.#parts;
+    const runs = corrections.repeated(
+      (stamp) => log.seen.includes(stamp) || (limits === null && batch.seen.includes(stamp)),
+    );
+    for (const { origin, after, upTo } of runs) {
+      for (const write of [...iterable(log.storage.run(origin, after, upTo))]) log.drop(write);
+    }
+    return withoutRepeated(batch, runs);
   }
 
   /** Applies the writes that a restricted peer may relay. */

@@ -4,7 +4,7 @@ import { acceptTimeSpan, HYBRID_TICKS_PER_MS } from '../clock.js';
 import { iterable } from '../compaction/archive.js';
 import type { ClockSkip, Correction, PullBatch, PullRequest } from '../messages/messages.js';
 import type { CoreParts } from '../parts.js';
-import type { Shift } from './restamp.js';
+import { recordingRuns, type Shift } from './restamp.js';
 import { postponing, rewriteAll } from './rewrite.js';
 import { skipping } from './starts.js';
 
@@ -17,8 +17,8 @@ const PEERS_WAIT_MS = 30_000;
 
 const span = (ms: number): number => acceptTimeSpan('hybrid', ms);
 
-/** Moves the writes of an origin after an accept time to a new origin, with corrected stamps. */
-type Move = (origin: Origin, after: number, shift: Shift) => void;
+/** Moves the writes of an origin after an accept time to a new origin, with corrected stamps. Returns that. */
+type Move = (origin: Origin, after: number, shift: Shift) => Origin;
 
 /**
  * Detects that this replica's clock was wrong, and corrects the stamps that it issued meanwhile. Being ahead of the
@@ -82,7 +82,7 @@ export class ClockCorrection<Op, Value> {
   /** True while the replica has writes from before its clock was set, which no peer may take as they are. */
   get hasUnsetStamps(): boolean {
     const { log, wall } = this.#parts;
-    return wall.setBy > 0 && log.baseTime === 0 && this.#unsetOrigins.length > 0;
+    return wall.setBy > 0 && (log.baseTime === 0 || wall.unsetTimes.from > 0) && this.#unsetOrigins.length > 0;
   }
 
   /** True if the replica must take a new incarnation, to correct its stamps. */
@@ -121,8 +121,9 @@ export class ClockCorrection<Op, Value> {
       const first = log.first(origin, threshold)?.acceptTime ?? upTo;
       // A vector that ends where a start skipped would look like another branch.
       const after = skipping(log.lineage.startsOf(origin), threshold)?.after ?? threshold;
-      move(origin, after, { by, now: time, span, floor: Math.min(span(wall.jump?.from ?? 0), time) });
-      corrections.add({ origin, after, upTo, least: Math.max(threshold, first - span(MARGIN_MS)), by });
+      const shift = { by, now: time, span, floor: Math.min(span(wall.jump?.from ?? 0), time) };
+      const moved = recordingRuns(log, origin, after, time, () => move(origin, after, shift));
+      corrections.add({ origin, after, upTo, least: Math.max(threshold, first - span(MARGIN_MS)), by, ...moved });
     }
     clock.reset(this.highestTime);
   }
@@ -155,11 +156,12 @@ export class ClockCorrection<Op, Value> {
 
   /** Moves the writes that an unset clock stamped forward by its error. */
   #applyUnset(now: number, move: Move): void {
-    const { clock, wall, corrections } = this.#parts;
-    const [by, upTo] = [-span(wall.setBy), span(wall.earliestMs)];
+    const { log, clock, wall, corrections } = this.#parts;
+    const [by, upTo, time] = [-span(wall.setBy), span(wall.unsetTimes.to), span(wall.at(now))];
     for (const origin of this.#unsetOrigins) {
-      move(origin, 0, { by, now: span(wall.at(now)), span, upTo });
-      corrections.add({ origin, after: 0, upTo, least: 0, by: 0 });
+      const after = skipping(log.lineage.startsOf(origin), this.#unsetAfter)?.after ?? this.#unsetAfter;
+      const moved = recordingRuns(log, origin, after, time, () => move(origin, after, { by, now: time, span, upTo }));
+      corrections.add({ origin, after, upTo, least: this.#unsetAfter, by: 0, ...moved });
     }
     wall.setBy = 0;
     clock.observe(this.highestTime);
@@ -168,8 +170,16 @@ export class ClockCorrection<Op, Value> {
   get #unsetOrigins(): readonly Origin[] {
     const { self, log, wall } = this.#parts;
     const isUnset = (origin: Origin): boolean =>
-      isSameReplica(origin, self) && (log.first(origin, 0)?.acceptTime ?? TIME_MAX) < span(wall.earliestMs);
+      isSameReplica(origin, self) &&
+      (log.first(origin, this.#unsetAfter)?.acceptTime ?? TIME_MAX) < span(wall.unsetTimes.to);
     return [...log.storage.origins()].filter(isUnset);
+  }
+
+  /** Peers accept stamps that were counted on from a known time, and may compact them. Those keep their place. */
+  get #unsetAfter(): number {
+    const { log, wall, delivery } = this.#parts;
+    const { from } = wall.unsetTimes;
+    return from === 0 ? 0 : Math.max(span(from) - 1, log.baseTime, delivery.upTo);
   }
 
   /** The origins whose claimed stamps are wrong: those of this replica, and those of others. */

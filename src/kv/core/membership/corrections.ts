@@ -1,12 +1,26 @@
-import type { Origin } from '../../../base/ids.js';
-import type { Correction, PullBatch } from '../messages/messages.js';
+import { isSameReplica, type Origin } from '../../../base/ids.js';
+import type { Correction, PullBatch, RestampedRun } from '../messages/messages.js';
+import type { AcceptStamp } from '../write.js';
+
+/** The new stamps of one run. */
+export interface RepeatedRun {
+  readonly origin: Origin;
+  readonly after: number;
+  readonly upTo: number;
+}
+
+/** The new stamps of a run that an earlier correction has moved too, and the last stamp that it gave the run. */
+interface Repetition extends RepeatedRun {
+  readonly earlier: AcceptStamp;
+}
 
 /** The corrections of wrong clocks that this replica knows of. They are never forgotten. */
 export class Corrections {
-  all: readonly Correction[];
+  all: readonly Correction[] = [];
+  #repetitions: readonly Repetition[] = [];
 
   constructor(stored: readonly Correction[] = []) {
-    this.all = stored;
+    this.add(...stored);
   }
 
   /** True if the accept time came from a clock that was corrected since. */
@@ -14,12 +28,22 @@ export class Corrections {
     return this.all.some(({ least = 0, upTo }) => least <= acceptTime && acceptTime <= upTo);
   }
 
-  has({ origin, after }: Correction): boolean {
-    return this.all.some((known) => known.origin === origin && known.after <= after);
+  has({ origin, after, moved }: Correction): boolean {
+    const isSameMove = (known: Correction): boolean => moved === undefined || known.moved?.origin === moved.origin;
+    return this.all.some((known) => known.origin === origin && known.after <= after && isSameMove(known));
   }
 
   add(...corrections: readonly Correction[]): void {
     this.all = [...this.all, ...corrections];
+    this.#repetitions = repetitionsIn(this.all);
+  }
+
+  /**
+   * The runs that were moved a second time, after their disk went back. They would count twice, and come back over later
+   * writes. `isHeld` says which stamps are here or on their way: if the first move was lost, the second is all there is.
+   */
+  repeated(isHeld: (stamp: AcceptStamp) => boolean): readonly RepeatedRun[] {
+    return this.#repetitions.filter(({ earlier }) => isHeld(earlier));
   }
 
   /**
@@ -34,4 +58,32 @@ export class Corrections {
     for (const { origin, after } of stale) seen.lower(origin, Math.max(after, compacted(origin)));
     return { ...batch, seen, writes: batch.writes.filter((stamp) => seen.includes(stamp)) };
   }
+}
+
+/** Omits the writes of repeated runs. They are still claimed, like pruned writes. */
+export function withoutRepeated<Op>(batch: PullBatch<Op>, runs: readonly RepeatedRun[]): PullBatch<Op> {
+  if (runs.length === 0) return batch;
+  const isRepeated = ({ origin, acceptTime }: AcceptStamp): boolean =>
+    runs.some((run) => run.origin === origin && run.after < acceptTime && acceptTime <= run.upTo);
+  return { ...batch, writes: batch.writes.filter((write) => !isRepeated(write)) };
+}
+
+function repetitionsIn(all: readonly Correction[]): readonly Repetition[] {
+  const moves = new Map<number, (RestampedRun & RepeatedRun & { readonly at: number })[]>();
+  for (const { origin: source, moved } of all) {
+    // A restricted replica must not have the writes of another dropped.
+    if (moved === undefined || !isSameReplica(moved.origin, source)) continue;
+    for (const [i, run] of moved.runs.entries()) {
+      const move = { ...run, origin: moved.origin, at: moved.at, after: moved.runs[i - 1]?.upTo ?? 0 };
+      moves.set(run.id, [...(moves.get(run.id) ?? []), move]);
+    }
+  }
+  return [...moves.values()].flatMap((same) =>
+    same.flatMap((move) =>
+      same
+        .filter(({ origin, at }) => at < move.at && origin !== move.origin && isSameReplica(origin, move.origin))
+        .filter(({ first, last }) => first <= move.first && last >= move.last)
+        .map(({ origin, upTo }) => ({ ...move, earlier: { origin, acceptTime: upTo } })),
+    ),
+  );
 }

@@ -1,18 +1,24 @@
 import { isDeviceClient } from '../../../base/device-id.js';
 import { hashText } from '../../../base/hash.js';
 import { type Origin, originOf, quarantineIdOf, replicaIdOf } from '../../../base/ids.js';
+import { TIME_MAX } from '../../../base/limits.js';
+import { countBefore } from '../../../base/maps.js';
 import { WRONG_MS } from '../clock.js';
 import { iterable } from '../compaction/archive.js';
 import { positionOf } from '../log/key-history.js';
 import type { WriteLog } from '../log/write-log.js';
+import type { Correction } from '../messages/messages.js';
 import { type AcceptStamp, marked, type Write, withCausality, withOperation } from '../write.js';
-import { skipping } from './starts.js';
+import { skipping, UNKNOWN } from './starts.js';
 
 /*
  * A write keeps its stamp unless the clock was wrong, the write was forbidden, or its run cannot be told from that of a
  * copy. Its own replica then moves it to a fresh origin. It keeps its client and client time, so a replica with both
  * versions applies one.
  */
+
+/** The most runs that a correction lists. Every batch has all corrections. */
+const RUNS_MAX = 32;
 
 /** How far a wrong clock is ahead at the accept time `now`, and the conversion of milliseconds to accept time. */
 export interface Shift {
@@ -83,6 +89,31 @@ export function moveWrites<Op, Value>(
   // Sessions need these writes by their first stamps.
   log.replaced.raise(origin, claimed);
   return apart;
+}
+
+/** Calls `move`, which restamps the writes of `origin` after `after`, and records which runs went where. */
+export function recordingRuns<Op, Value>(
+  log: WriteLog<Op, Value>,
+  origin: Origin,
+  after: number,
+  at: number,
+  move: () => Origin,
+): Pick<Correction, 'moved'> {
+  const timesOf = (of: Origin, from: number): readonly number[] => [
+    ...new Set(Array.from(iterable(log.storage.run(of, from, Number.POSITIVE_INFINITY)), (it) => it.acceptTime)),
+  ];
+  const [starts, claimed, before] = [log.lineage.startsOf(origin), log.seen.get(origin), timesOf(origin, after)];
+  const to = move();
+  const moved = timesOf(to, 0);
+  const runs = starts
+    .map(({ id, first }, i) => {
+      const last = starts[i + 1]?.after ?? claimed;
+      const count = countBefore(before.length, (at) => (before[at] as number) <= last);
+      return { id, first: Math.max(first, after + 1), last, upTo: moved[count - 1] ?? 0 };
+    })
+    .filter(({ first, last }) => first <= last);
+  const isComplete = runs.every(({ id }) => id !== UNKNOWN) && (before[0] ?? claimed) >= (runs[0]?.first ?? TIME_MAX);
+  return isComplete && runs.length <= RUNS_MAX ? { moved: { origin: to, at, runs } } : {};
 }
 
 /**

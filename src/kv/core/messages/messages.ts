@@ -241,6 +241,27 @@ export interface Correction {
   readonly least?: number;
   /** How far the writes were moved back. Absent if an earlier edition made the correction. */
   readonly by?: number;
+  /** Absent if an earlier edition made or relayed the correction, or it spans too many runs. */
+  readonly moved?: Restamping;
+}
+
+/** Says which runs a correction moved. A disk that goes back may have the same runs corrected a second time. */
+export interface Restamping {
+  /** The origin of the new stamps. */
+  readonly origin: Origin;
+  /** The accept time that the corrected clock showed. */
+  readonly at: number;
+  readonly runs: readonly RestampedRun[];
+}
+
+export interface RestampedRun {
+  /** The id of its start. */
+  readonly id: number;
+  /** The wrong stamps were between these accept times, inclusive. */
+  readonly first: number;
+  readonly last: number;
+  /** The new stamps follow those of the previous run, up to this accept time. */
+  readonly upTo: number;
 }
 
 /** Asks for the digest of the next keys after `after`, or from the first if that is null. */

@@ -170,7 +170,9 @@ export class WallClock {
 
   report(now: number): WallReport | undefined {
     if (this.#parts.steady === null) return undefined;
-    const report = { now: Math.max(this.at(now), 0), since: this.#since };
+    const time = Math.max(this.at(now), 0);
+    // Without a clock of its own, a replica would only confirm a peer's jump with the time that it took from that peer.
+    const report = { now: time, since: this.isUnset(now) ? time : this.#since };
     if (this.jump === null) return report;
     const { from, to, until } = this.jump;
     return { ...report, jump: { from, to, leftMs: Math.max(until - this.#parts.uptime(), 0) } };
@@ -185,7 +187,10 @@ export class WallClock {
     if (before !== null && isAlike && jump === undefined && since < before.to - JUMP_MS && !this.hasReturned(now))
       this.jump = null;
     // A replica that was created after a peer's jump may have the same wrong clock.
-    if (before === null && isAlike && jump !== undefined && jump.leftMs > 0 && this.#since >= jump.to - JUMP_MS) {
+    // So has one that takes its time from that peer.
+    const isAdopted = this.isUnset(now) && theirs > this.at(now) + JUMP_MS;
+    const isShared = jump !== undefined && (isAdopted || (isAlike && this.#since >= jump.to - JUMP_MS));
+    if (before === null && isShared && jump.leftMs > 0) {
       this.jump = { from: jump.from, to: jump.to, until: this.#parts.uptime() + Math.min(jump.leftMs, DOUBT_MS_MAX) };
     }
     return this.learn(theirs, now) || this.jump !== before;

@@ -1,3 +1,4 @@
+import { isQuarantineId, type ReplicaId } from '../../base/ids.js';
 import { countBefore } from '../../base/maps.js';
 import { describeWrite } from './describe.js';
 import type { Excuses } from './excuses.js';
@@ -63,6 +64,7 @@ class StateCheck {
     const { base, seen, at } = this.#state;
     if (stamped.time <= base || this.#log.has(stamped) || this.#isReplaced(stamped) || this.#mayHaveYielded(stamped))
       return;
+    if (this.#isRestampedAgain(stamped)) return;
     const excuse = this.#isReplacedByMoved(stamped) ? 'presumed' : this.#excuses.ofMissing(stamped, seen, at);
     this.#findings.judge('prefix', excuse, () => {
       return `${describeState(this.#state)} covers ${describeWrite(stamped)}, but holds neither it nor its replacement`;
@@ -103,6 +105,14 @@ class StateCheck {
       const isLater = client === operation.client && clientTime > operation.clientTime && change === null;
       return isLater && stampedWrites.some((stamped) => this.#stamps.isWithdrawn(stamped));
     });
+  }
+
+  /** True if the write is the second restamped copy of an operation, and the replica covers the first. */
+  #isRestampedAgain(stamped: StampedWrite): boolean {
+    const isMoved = ({ origin }: StampedWrite): boolean => isQuarantineId(origin.replica as ReplicaId);
+    const isFirst = (other: StampedWrite): boolean =>
+      other.origin !== stamped.origin && isMoved(other) && covers(this.#state.seen, other);
+    return isMoved(stamped) && stamped.operation?.stampedWrites.some(isFirst) === true;
   }
 
   /** True if the write may be a duplicate that left the log because the write it yields to was compacted. */

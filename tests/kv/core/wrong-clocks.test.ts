@@ -330,3 +330,23 @@ describe.each([
     for (const site of [office, till]) expect(['sold', 'price'].map((key) => site.get(key))).toEqual(['5', 'old']);
   });
 });
+
+test('a replica without a clock does not confirm the jump of the peer whose time it took', () => {
+  const sites = new Sites({}, {}, 500 * DAY);
+  const [office, till] = sites.cluster('office', 'till');
+  sites.run([office, till]);
+  boot(office, 10 * YEAR);
+  boot(till, -900 * DAY);
+  office.write('sold', increment(1));
+  settle(sites, [office, till]);
+  expect([office.replica.logSize, till.replica.logSize]).toEqual([1, 1]);
+  // The till believes the jump first, because it has run for longer.
+  for (let day = 0; day < 8; day++) {
+    sites.now += DAY;
+    till.compact();
+    if (day < 7) boot(office, 10 * YEAR);
+  }
+  till.compact();
+  office.pull(till);
+  expect(office.replica.clockDoubts(office.now).jumpMs).toBeGreaterThan(9 * YEAR);
+});

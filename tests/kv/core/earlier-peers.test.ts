@@ -1,5 +1,6 @@
-import { expect, test } from 'vitest';
-import { append, DAY, increment, put, Site, Sites } from './sites.js';
+import { describe, expect, test } from 'vitest';
+import { withoutTrail } from '../../../src/kv/core/compaction/trail.js';
+import { append, DAY, increment, put, putIfAbsent, Site, Sites, setAdd, setRemove } from './sites.js';
 
 /* A peer of edition 3 relays no starts, and compacts without trails. */
 
@@ -68,4 +69,45 @@ test('a replica that had merged half of a batch before its upgrade does not show
   expect(read()).toMatchObject({ code: 'ERR_BEHIND' });
   till.pull(office);
   expect([read().kind, till.get('cellar'), till.get('shelf')]).toEqual(['values', '70', '130']);
+});
+
+describe('a base that such a peer has built in the order of arrival', () => {
+  /** The van's writes come first, but reach the hub after it has compacted its own. The till stays away. */
+  function returned() {
+    const sites = new Sites();
+    const [hub, van, till] = sites.cluster('hub', 'van', 'till');
+    van.write('cards', setAdd('x'));
+    van.write('seat', putIfAbsent('van'));
+    van.write('log', append('1'));
+    hub.write('cards', setAdd('y'));
+    hub.write('cards', setRemove('x'));
+    hub.write('seat', putIfAbsent('hub'));
+    hub.write('log', append('2'));
+    sites.run([hub, till], 40 * DAY);
+    for (const key of KEYS) till.storage.setBase(key, withoutTrail(till.storage.base(key)));
+    till.restart();
+    return { sites, hub, van, till };
+  }
+  const KEYS = ['cards', 'seat', 'log'];
+  const EXACT = ['["y"]', 'van', '12'];
+  const shown = (site) => KEYS.map((key) => site.get(key));
+
+  test.each([
+    ['in the log', false, false],
+    ['in the log, and compacted by the peer', false, true],
+    ['compacted', true, true],
+  ])('yields to an exact one, with the late writes %s', (_, isCompacted, isCompactedThere) => {
+    const { sites, hub, van, till } = returned();
+    for (const site of [hub, till]) site.pull(van);
+    if (isCompacted) sites.run([hub], 40 * DAY);
+    if (isCompactedThere) sites.run([till], 40 * DAY);
+    expect([shown(hub), shown(till)]).toEqual([EXACT, ['["x","y"]', 'hub', '21']]);
+    for (let round = 0; round < 20; round++) {
+      sites.now += 1_000;
+      hub.pull(till);
+    }
+    expect(shown(hub)).toEqual(EXACT);
+    for (let round = 0; round < 3; round++) sites.run([hub, van, till]);
+    expect([hub, van, till].map(shown)).toEqual([EXACT, EXACT, EXACT]);
+  });
 });

@@ -188,3 +188,41 @@ test('what release 63b92299 compacted opens whole, and merges with the writes of
   for (const replica of [office, ship, desk]) await eventually(() => run(replica, 'store')).toBe(merged);
   expect(await run(office, 'verify', '--patience', '30s')).toMatch(/^equal up to /m);
 });
+
+test('a replica of release 63b92299 does not overwrite the exact values of upgraded ones', async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'barista-upgrade-'));
+  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
+  const options = ['--retry-window', '1s', '--anti-entropy', '300ms'];
+  const run = async (replica, ...words) => (await runHere([...words, '--timeout', '20s', '--at', at(replica)])).out;
+  const stop = async ({ server }) => {
+    server.kill('SIGTERM');
+    await server;
+  };
+  const restart = ({ id, port, dataDir }) => start(CLI, id, port, dataDir, [], options);
+  const eventually = (read) => expect.poll(read, { timeout: PATIENCE_MS, interval: 500 });
+  const compacted = async (...replicas) => {
+    for (const replica of replicas) await eventually(() => run(replica, 'compact')).toMatch(/^writes \d+ 0$/m);
+  };
+
+  let hub = await start(CLI, 'hub', 0, join(folder, 'hub'), [], [...options, '--horizon', '2s']);
+  let van = await start(CLI, 'van', 0, join(folder, 'van'), [peerOf(hub)], options);
+  let till = await start(releaseWithFormat3(), 'till', 0, join(folder, 'till'), [peerOf(hub)], options);
+  await run(hub, 'put', 'open', 'yes');
+  for (const replica of [van, till]) await eventually(() => run(replica, 'store')).toBe('open:yes\n');
+  await stop(hub);
+  await run(van, 'add-to-set', 'cards', 'x');
+  await stop(van);
+  hub = await restart(hub);
+  await run(hub, 'add-to-set', 'cards', 'y');
+  await run(hub, 'remove-from-set', 'cards', 'x');
+  await eventually(() => run(till, 'get', 'cards')).toBe('["y"]\n');
+  await compacted(hub, till);
+
+  van = await restart(van);
+  await eventually(() => run(van, 'get', 'cards')).toBe('["y"]\n');
+  await compacted(hub, till, van);
+  await stop(till);
+  till = await restart(till);
+  await eventually(() => run(hub, 'verify')).toMatch(/^equal up to /m);
+  for (const replica of [hub, van, till]) expect(await run(replica, 'get', 'cards')).toBe('["y"]\n');
+});

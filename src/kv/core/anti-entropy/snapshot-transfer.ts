@@ -1,6 +1,7 @@
 import { compareKeys } from '../../../base/ids.js';
 import { iterable } from '../compaction/archive.js';
 import { joinBases, withIneffective } from '../compaction/bases.js';
+import { exactReplay } from '../compaction/exact-replay.js';
 import { anchored, isRepeat, isRetryOf, latestOf, stampsOf, summaryOf, withRepeat } from '../compaction/summary.js';
 import { mergeWrites, unfold } from '../compaction/trail.js';
 import { dropAllCopies, recordOverruled } from '../log/device-writes.js';
@@ -143,7 +144,11 @@ function joinEntry<Op, Value>(
       rules,
     );
   }
-  const { base, loser = null, isInexact = false } = own === null ? { base: other } : joinBases(own, other, rules);
+  const claimed = storage.history(key).filter((write) => seen.includes(write));
+  const joined = own === null ? { base: other, loser: null, isInexact: false } : joinBases(own, other, rules);
+  const exact = exactReplay({ own, logged: claimed, other }, joined.base, rules);
+  const { isInexact } = joined;
+  const [base, loser] = [exact ?? joined.base, exact !== null && isInexact ? null : joined.loser];
   const isOurs =
     loser !== null &&
     ours.floor !== null &&
@@ -169,7 +174,6 @@ function joinEntry<Op, Value>(
   }
   if (base === own) return false;
   // The conflicts that the log shows up to the new base must outlast the removal of their losers from it.
-  const claimed = storage.history(key).filter((write) => seen.includes(write));
   const count = claimed.findIndex((write) => hasSameStamp(write, base)) + 1;
   if (count > 0) ledger.compacting(storage.base(key), claimed, count);
   log.setBase(key, base);

@@ -1,0 +1,102 @@
+import { Effects, setsValue } from '../log/effects.js';
+import { startAt } from '../log/key-history.js';
+import type { KeyRules } from '../log/key-rules.js';
+import { type AcceptStamp, hasSameStamp, type Write } from '../write.js';
+import { buildBase } from './bases.js';
+import { isIncluded, isRepeat, latestOf, summaryOf } from './summary.js';
+import { mergeWrites, replayOf, unfold } from './trail.js';
+
+/*
+ * A floor may have applied its operations in the order of their arrival. Edition 3 does that with every late write, and
+ * does not always mark the result as inexact. So a floor yields to a side that can still replay all of its operations.
+ */
+
+interface Sides<Op> {
+  readonly own: Write<Op> | null;
+  /** The claimed writes on the key that are in the local log. */
+  readonly logged: readonly Write<Op>[];
+  readonly other: Write<Op>;
+}
+
+/** Returns the exact base that replaces `joined`, the merge of both bases; null if `joined` stays. */
+export function exactReplay<Op, Value>(
+  { own, logged, other }: Sides<Op>,
+  joined: Write<Op>,
+  rules: KeyRules<Op, Value>,
+): Write<Op> | null {
+  // An expired base has dropped the values of its operations.
+  if (own?.replaced === true || other.replaced === true) return null;
+  const ours = replayFloor(other, own, logged, rules);
+  const theirs = own && replayFloor(own, other, [], rules);
+  const exact = ours ?? theirs;
+  // If each side has folded operations that the other has not, neither is more exact.
+  if (exact === null || (ours !== null && theirs !== null)) return null;
+  const isEqual = hasSameStamp(exact, joined) && rules.machine.equal(exact.operation, joined.operation);
+  if (!isEqual || joined.summary?.isInexact === true) return exact;
+  if (ours === null) return null;
+  // The values agree so far, but a late write needs the operations that the peer has folded.
+  const latest = latestOf(joined, rules.order);
+  const isLate = (write: Write<Op>): boolean => rules.order(write, latest) < 0 && !isIncluded(joined, write, rules);
+  return (own?.summary?.trail !== undefined && other.summary?.trail === undefined) || logged.some(isLate) ? ours : null;
+}
+
+/** Merges two bases without the floor of `folded`. Null unless `base` and `logged` reproduce that floor exactly. */
+function replayFloor<Op, Value>(
+  folded: Write<Op>,
+  base: Write<Op> | null,
+  logged: readonly Write<Op>[],
+  rules: KeyRules<Op, Value>,
+): Write<Op> | null {
+  const { machine, order } = rules;
+  if (folded.summary === undefined) return null;
+  const { floor, writes: trail } = unfold(folded, rules);
+  if (floor?.summary === undefined || floor.summary.legacy > 0) return null;
+  const { anchor, shares, kind, isInexact } = floor.summary;
+  const start = unfold(base, rules);
+  const added = replayable(
+    logged,
+    (write) => isIncluded(floor, write, rules) && !isIncluded(base, write, rules),
+    rules,
+  );
+  const operations = added.filter(({ operation }) => !machine.isBlind(operation));
+  const writes = mergeWrites(start.writes, operations, order);
+  if (!writes.some((write) => isIncluded(floor, write, rules))) return null;
+  // Increments give the same sum in any order.
+  const isIncrement = ({ operation }: Write<Op>): boolean => typeof machine.effectOf(operation) === 'number';
+  if (kind === 'sum' && !isInexact && writes.every(isIncrement)) return null;
+  const isHeld = (stamp: AcceptStamp): boolean =>
+    isIncluded(base, stamp, rules) || added.some((write) => hasSameStamp(write, stamp));
+  if (!shares.every(isHeld) || (anchor !== null && !isHeld(anchor))) return null;
+
+  const blind = added.findLast((write) => setsValue(write, rules));
+  const replay = replayOf(startAt(start.floor, blind, rules), mergeWrites(writes, trail, order), rules);
+  const repeats = [...(base?.summary?.repeats ?? []), ...folded.summary.repeats];
+  const isUnchanged =
+    base !== null &&
+    added.length === 0 &&
+    trail.every((write) => isIncluded(base, write, rules) || isRepeat(base, write)) &&
+    repeats.every((stamp) => base.summary?.repeats.some((known) => hasSameStamp(known, stamp)));
+  const result = isUnchanged
+    ? base
+    : buildBase({ floor: replay.base, writes: replay.history, repeats, settled: 0 }, rules);
+  return result === null || summaryOf(result, rules).isInexact ? null : result;
+}
+
+/** The wanted writes of the log; none if the effect of one of them depends on more than the writes before it. */
+function replayable<Op, Value>(
+  logged: readonly Write<Op>[],
+  isWanted: (write: Write<Op>) => boolean,
+  rules: KeyRules<Op, Value>,
+): readonly Write<Op>[] {
+  const { machine } = rules;
+  const wanted = logged.filter(isWanted);
+  if (wanted.length === 0) return wanted;
+  const effects = new Effects(logged, rules);
+  const effective = new Set(logged.filter((write) => effects.take(write)));
+  const isPlain = (write: Write<Op>): boolean =>
+    effective.has(write) &&
+    write.replaced !== true &&
+    machine.lacks(write.operation) === null &&
+    machine.reads(write.operation).length === 0;
+  return wanted.every(isPlain) ? wanted : [];
+}

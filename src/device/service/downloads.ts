@@ -61,6 +61,8 @@ export class Downloads {
       fresh: prefixes.filter((prefix) => !kept.includes(prefix)),
       ranges,
       digestOf: digestOfValue,
+      // A comparison omits the keys that are absent or equal on both sides, where a write may still have lost.
+      onNewer: (key) => this.#suspectIfWritten(key),
       wakeKey: markKeyOf(peer.client),
       onChange: () => this.send(),
     });
@@ -121,11 +123,15 @@ export class Downloads {
     });
   }
 
+  #suspectIfWritten(key: string): void {
+    if (this.#context.host.feeds.core.reader.claimed.hasWriteOf(this.#peer.client, key)) this.suspect(key);
+  }
+
   #messagesOf({ changes, differing, unchanged, cursor }: FeedPage): readonly StatePage[] {
     const { host, clock, counts } = this.#context;
     const state = host.feeds.core.reader.claimed;
     const { client } = this.#peer;
-    for (const { key } of changes) if (state.hasWriteOf(client, key)) this.suspect(key);
+    for (const { key } of changes) this.#suspectIfWritten(key);
     const page: StatePage = {
       type: 'state',
       changes: changes.map(({ key, found }) => (found === null ? [key] : entryOf(key, found))),

@@ -46,6 +46,8 @@ export interface FeedRequest {
    * string, and ends before the next.
    */
   readonly ranges?: readonly (readonly [from: string, digest: number])[] | undefined;
+  /** Called during a comparison of `ranges` for each key with writes that the cursor does not cover, reported or not. */
+  readonly onNewer?: (key: string) => void;
   /** One more key whose changes produce a state. It is not reported. */
   readonly wakeKey?: string;
   /** True to report only the keys that change from now on, each as absent. The follower reads the values itself. */
@@ -223,7 +225,8 @@ export class Feed {
   }
 
   *#compare(ranges: NonNullable<FeedRequest['ranges']>): Generator<Extras, Extras> {
-    const { prefixes } = this.request;
+    const { prefixes, cursor, onNewer } = this.request;
+    const had = cursor && this.#state.rebased(cursor.seen);
     let at = 0;
     const rangeOf = (key: string): number => {
       for (let next = ranges[at + 1]; next !== undefined && compareKeys(next[0], key) <= 0; next = ranges[at + 1]) at++;
@@ -233,6 +236,7 @@ export class Feed {
     const add = (key: string, entry: KeyEntry<KvOperation>): void => {
       const range = rangeOf(key);
       digests[range] = this.#withDigest(digests[range] as number, key, entry, true);
+      if (had === null || this.#state.isNewerThan(had, key, entry)) onNewer?.(key);
     };
     for (const prefix of prefixes) for (const _ of this.#eachKey(prefix, add)) yield {};
     const differing = new Set(ranges.flatMap(([, digest], range) => (digest === digests[range] ? [] : [range])));

@@ -47,7 +47,7 @@ def missing_of(connection: Connection, reply: ttypes.MissingReply) -> MissingErr
     missing = times_of(reply.missing)
     told = ", ".join(f"{origin}:{time}" for origin, time in missing.items())
     if reply.lost:
-        return MissingError(f"the writes {told} were lost with a replica that was retired or replaced", missing, True)
+        return MissingError(f"the writes {told} were lost with a replica that was retired, replaced or reverted", missing, True)
     return MissingError(f"the replica at {connection.endpoint} has not received {told}", missing)
 
 

@@ -64,7 +64,7 @@ function missingWritesError({ missing, lost }: Missing): BaristaError {
   const stamps = missing.map(nameStamp).join(', ');
   if (lost === true) {
     const advice = 'Check the write ID. Waiting does not help, unless that replica returns with its data.';
-    const message = `no member has the write ${stamps}, and its replica was retired or replaced`;
+    const message = `no member has the write ${stamps}, and its replica was retired, replaced or reverted`;
     return new BaristaError('ERR_DEP', message, { advice, reason: 'writes-lost' });
   }
   return new BaristaError('ERR_DEP', `no responding replica has the write ${stamps}`);

@@ -7,7 +7,7 @@ const LOST_ADVICE =
 /** Makes ERR_DEP. If the replica reported the writes as `lost`, the error says so, and `advice` does not apply. */
 export function missingWrites(message: string, { lost }: { readonly lost?: true }, advice?: string): BaristaError {
   if (lost !== true) return new BaristaError('ERR_DEP', message, advice === undefined ? {} : { advice });
-  const why = 'no member has them, and the replica that accepted them was retired or replaced';
+  const why = 'no member has them, and the replica that accepted them was retired, replaced or reverted';
   return new BaristaError('ERR_DEP', `${message}; the writes are lost: ${why}`, {
     advice: LOST_ADVICE,
     reason: 'writes-lost',

@@ -76,8 +76,9 @@ export class Reader<Op, Value> {
       name: (now) => hashText(`${parts.self} ${parts.life} ${now} ${++named}`),
     });
     const { log, members, clock } = parts;
-    const isGone = (origin: Origin): boolean =>
-      log.seen.has(origin) && !members.isMember(origin) && members.stable(clock.latest) > 0;
+    const isGone = (origin: Origin, time: number): boolean =>
+      (log.seen.has(origin) && !members.isMember(origin) && members.stable(clock.latest) > 0) ||
+      this.#isLostInRevert(origin, time);
     const walk = new LogWalk(log, isGone);
     const isBehind = (): boolean => parts.integration.isBehind;
     const reading = (now: number): number => clock.reading(now);
@@ -121,6 +122,7 @@ export class Reader<Op, Value> {
     const { log, members, clock, integration } = this.#parts;
     // During a snapshot transfer, the missing writes may be in its pages.
     if (integration.awaited !== null) return false;
+    if ([...missing.entries()].some(([origin, time]) => this.#isLostInRevert(origin, time))) return true;
     // An origin that nobody knows may belong to a replica that is yet to be linked, so only ended ones count. Writes
     // that were received but not claimed are not lost: compaction claims them.
     const isGone = ([origin, time]: [Origin, number]): boolean =>
@@ -129,6 +131,19 @@ export class Reader<Op, Value> {
     // A report under the current view follows the origin's end, and is adopted only with all of that member's writes.
     // A replica that was restored to before its first write has no time yet.
     return members.held(Math.max(clock.latest, 1)) > 0;
+  }
+
+  /** True if the origin's disk went back to before this write, which only other members could still have. */
+  isReverted(origin: Origin, time: number): boolean {
+    const { self, log } = this.#parts;
+    if (log.lineage.holds(origin, time) || log.replaced.covers(origin, time)) return false;
+    return origin === self || log.lineage.skips(origin, time);
+  }
+
+  /** A member that has the write reports a later time only together with it, which reveals the fork (invariant 9). */
+  #isLostInRevert(origin: Origin, time: number): boolean {
+    const { members, clock, integration } = this.#parts;
+    return integration.awaited === null && this.isReverted(origin, time) && members.stable(clock.latest) >= time;
   }
 
   /** Serves a client's read. Missing needs take precedence over an absent key. */

@@ -61,13 +61,13 @@ export class Answers {
     return { arrival: this.#waits.size - replication, replication, change: this.watches.size };
   }
 
-  /** True if a call waits for writes of an ended origin. Only the members' reports can show that they are lost. */
+  /** True if a call waits for writes of an ended or reverted origin. Only reports can show that they are lost. */
   get awaitsEnded(): boolean {
-    const { membership } = this.#core;
+    const { membership, reader } = this.#core;
     return [...this.#needs].some((poll) =>
       poll()
         .value.missing?.sorted()
-        .some(([it]) => membership.hasEnded(it)),
+        .some(([it, time]) => membership.hasEnded(it) || reader.isReverted(it, time)),
     );
   }
 

@@ -13,10 +13,10 @@ const LOST = refused(
 /** Iterates over the claimed writes from a cursor that the client holds, without per-client state. */
 export class LogWalk<Op, Value> {
   readonly #log: WriteLog<Op, Value>;
-  readonly #isGone: (origin: Origin) => boolean;
+  readonly #isGone: (origin: Origin, acceptTime: number) => boolean;
 
-  /** `isGone` is true if the origin has ended and every member has reported since, so no more writes will come. */
-  constructor(log: WriteLog<Op, Value>, isGone: (origin: Origin) => boolean) {
+  /** `isGone` is true if the origin has ended or lost the write, and every member has since reported without it. */
+  constructor(log: WriteLog<Op, Value>, isGone: (origin: Origin, acceptTime: number) => boolean) {
     this.#log = log;
     this.#isGone = isGone;
   }
@@ -57,7 +57,7 @@ export class LogWalk<Op, Value> {
 
   /** True if the missing writes are lost with their replicas. The client cannot skip them: they may still turn up. */
   #isLost(missing: VersionVector): boolean {
-    for (const [origin] of missing.entries()) if (!this.#isGone(origin)) return false;
+    for (const [origin, time] of missing.entries()) if (!this.#isGone(origin, time)) return false;
     return true;
   }
 }

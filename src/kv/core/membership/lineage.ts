@@ -126,6 +126,11 @@ export class Lineage<Op> {
     return missing;
   }
 
+  /** True if a run of the origin began after this accept time, from a state that lacked the write. */
+  skips(origin: Origin, acceptTime: number): boolean {
+    return skipping(this.startsOf(origin), acceptTime) !== undefined;
+  }
+
   #isOnTimeline(origin: Origin, acceptTime: number): boolean {
     return this.#seen.covers(origin, acceptTime) && skipping(this.startsOf(origin), acceptTime) === undefined;
   }

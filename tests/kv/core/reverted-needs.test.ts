@@ -1,0 +1,54 @@
+import { expect, test } from 'vitest';
+import { VersionVector } from '../../../src/kv/core/version-vector.js';
+import { put, Sites } from './sites.js';
+
+/** A client has seen a write of the till, whose disk then goes back to before it. */
+function reverted({ isReplicated = false, writesAgain = true }) {
+  const sites = new Sites();
+  const [till, hub, van] = sites.cluster('till', 'hub', 'van');
+  till.write('open', put('yes'));
+  sites.run([till, hub, van]);
+  const snapshot = till.snapshot();
+  const { origin, acceptTime } = till.write('order', put('tea'));
+  if (isReplicated) van.pull(till);
+  till.revert(snapshot);
+  if (writesAgain) till.write('other', put('soup'));
+  const needs = new VersionVector([[origin, acceptTime]]);
+  const from = { kind: 'cursor', cursor: { told: needs, target: needs, store: null } };
+  const answers = ({ replica, now }) => {
+    const read = replica.read({ key: 'order', needs }, now);
+    const watch = replica.reader.watches.next({ prefix: '', from, changesMax: 100 }, now);
+    return [read.lost ? 'lost' : read.kind, watch.code ?? watch.kind];
+  };
+  return { sites, till, hub, van, answers };
+}
+
+test('a write that only a reverted disk had is lost once every member has reported', () => {
+  const { sites, till, hub, van, answers } = reverted({});
+  sites.run([till, hub]);
+  expect(answers(till)).toEqual(['missing', 'missing']);
+  sites.run([till, hub, van]);
+  for (const site of [till, hub, van]) expect(answers(site)).toEqual(['lost', 'ERR_FOLDED']);
+});
+
+test('the reverted replica knows that without another write', () => {
+  const { sites, till, hub, van, answers } = reverted({ writesAgain: false });
+  sites.run([till, hub, van]);
+  expect(answers(till)).toEqual(['lost', 'ERR_FOLDED']);
+});
+
+test.each([true, false])('it is not lost while an absent member has it (later writes: %s)', (writesAgain) => {
+  const { sites, till, hub, van, answers } = reverted({ isReplicated: true, writesAgain });
+  sites.run([till, hub]);
+  for (const site of [till, hub]) expect(answers(site)).toEqual(['missing', 'missing']);
+  for (let round = 0; round < 4; round++) {
+    for (const to of [van, hub, till]) {
+      for (const from of [till, hub, van].filter((site) => site !== to)) {
+        sites.now += 10;
+        to.pull(from);
+        expect(answers(to)[0]).not.toBe('lost');
+      }
+    }
+  }
+  for (const site of [till, hub, van]) expect(answers(site)[0]).toBe('found');
+});

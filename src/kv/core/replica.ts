@@ -17,6 +17,7 @@ import { hasExpired } from './compaction/compact.js';
 import { compactDue } from './compaction/policy.js';
 import { Retention } from './compaction/retention.js';
 import { CORE_LIMITS, type CoreLimits } from './limits.js';
+import type { KeyRules } from './log/key-rules.js';
 import { WriteLog } from './log/write-log.js';
 import { ClockCorrection } from './membership/clock-correction.js';
 import { Corrections } from './membership/corrections.js';
@@ -28,6 +29,7 @@ import { NOBODY } from './messages/bundle.js';
 import type { Conflict } from './messages/conflict.js';
 import {
   type ClusterTerms,
+  type Correction,
   type DeferredPull,
   EDITION,
   type Fork,
@@ -623,6 +625,24 @@ export class Replica<Op, Value> {
   /** True while the replica is catching up. Its claims have gaps, so it meets no session's needs. */
   get isBehind(): boolean {
     return this.#integration.isBehind;
+  }
+
+  /** The replica whose snapshot must be completed before this one has caught up; null if it is not behind. */
+  get awaitedSource(): Origin | null {
+    return this.isBehind ? (this.#integration.awaited?.from ?? null) : null;
+  }
+
+  /** True while the entries of a staged snapshot are merged, a part with each batch. */
+  get isInstalling(): boolean {
+    return this.#integration.staging.isInstalling;
+  }
+
+  get corrections(): readonly Correction[] {
+    return this.#parts.corrections.all;
+  }
+
+  get rules(): KeyRules<Op, Value> {
+    return this.#log.rules;
   }
 
   /** The reason why the replica is fenced: it runs on copied or rolled-back data. Null if it is not. */

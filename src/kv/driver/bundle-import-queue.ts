@@ -4,10 +4,11 @@ import { type Done, fail, type Outcome } from '../../base/outcome.js';
 import type { BundleOffer } from '../core/messages/bundle.js';
 import type { PeerConnection } from '../core/ports.js';
 import type { Replica } from '../core/replica.js';
+import { BundleView, MUST_CATCH_UP } from './bundle-view.js';
 import type { DriverContext } from './context.js';
 import { Link, type LinkSteps, NO_CONNECTION } from './link.js';
 
-/** The attempts to import a bundle. An attempt is repeated only if the replica took a new incarnation. */
+/** The attempts to import a bundle. Only those that end with a new incarnation of the replica count. */
 const ATTEMPTS_MAX = 4;
 const NOWHERE = { host: '', port: 0 };
 
@@ -39,7 +40,8 @@ export class BundleImportQueue<Op> {
       return done(fail(new BaristaError('ERR_OVERLOADED', `${importsMax} bundles are already being imported`)));
     }
     this.#inFlight += 1;
-    this.#attempt(offer, way, 1, (outcome) => {
+    const source = offer.live === true ? way : new BundleView(offer, way, this.#parts.replica);
+    this.#attempt(offer, source, 1, (outcome) => {
       this.#inFlight -= 1;
       done(outcome);
     });
@@ -60,7 +62,7 @@ export class BundleImportQueue<Op> {
     const { link, replica, settle, onIdle } = this.#parts;
     const origin = (): Origin | null => (replica().hasLeft ? null : replica().origin);
     const peer = replicaIdOf(offer.from);
-    const before = origin();
+    const [before, forks] = [origin(), replica().forks.length];
     (link(peer) ?? this.#ownLink(peer)).pullThrough(way, offer.live === true, (outcome) => {
       // The checks below need a pull that has ended and writes that are durable.
       settle((settled) => {
@@ -70,13 +72,18 @@ export class BundleImportQueue<Op> {
         }
         const isReincarnated = !outcome.ok && settled.ok && origin() !== before && origin() !== null;
         if (isReincarnated && attempt < ATTEMPTS_MAX) return this.#attempt(offer, way, attempt + 1, done);
+        const isBundle = way instanceof BundleView;
+        // The attempt found a fork, so the next one reads the bundle's branch under its new name.
+        if (isBundle && !outcome.ok && outcome.error.code === 'ERR_BEHIND' && replica().forks.length > forks)
+          return this.#attempt(offer, way, attempt, done);
         const ended: Outcome<void> = outcome.ok ? settled : outcome;
         if (!ended.ok && ended.error.code === 'ERR_NOT_LINKED') {
           const message = `replica ${peer} was linked or unlinked during the import: import the bundle again`;
           return done(fail(new BaristaError('ERR_BEHIND', message)));
         }
-        if (!ended.ok || replica().seen().dominates(offer.seen)) return done(ended);
-        done(fail(new BaristaError('ERR_BEHIND', 'the replica must catch up first: import the bundle again')));
+        if (!ended.ok || (!isBundle && replica().seen().dominates(offer.seen))) return done(ended);
+        const shortfall = isBundle ? way.shortfall : MUST_CATCH_UP;
+        done(shortfall === null ? ended : fail(new BaristaError('ERR_BEHIND', shortfall)));
       });
     });
   }

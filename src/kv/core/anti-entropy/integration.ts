@@ -148,7 +148,7 @@ export class Integration<Op, Value> {
     if (members.isRetired(self))
       return refused('ERR_RETIRED', `${self} was retired, and has not taken a new incarnation yet`);
     if (!transfers.isActive(peer)) return ASK_AGAIN;
-    const base = whole.resumed && request.resume !== null ? request.resume.received : request.seen;
+    let base = whole.resumed && request.resume !== null ? request.resume.received : request.seen;
     const wrong = checkBatch(whole, peer, request, base, self, log) ?? this.#checkSender(whole);
     if (wrong !== null) return wrong;
     if (members.runs(whole.from, whole.edition)) save();
@@ -159,6 +159,11 @@ export class Integration<Op, Value> {
     const compacted = (origin: Origin): number =>
       Math.max(log.baseVector.get(origin), this.awaited?.vector.get(origin) ?? 0);
     const batch = this.#inClusterTime(this.#parts.corrections.filter(this.#dropRepeated(whole, limits), compacted));
+    if (batch.writes.length === 0 && whole.writes.length > 0) {
+      // The transfer must pass the restamped writes, or the sender would repeat them forever.
+      base = base.clone();
+      base.raiseTo(whole.writes);
+    }
     const successor = limits === null ? members.successorIn(batch.seen) : null;
     if (successor !== null) {
       return { kind: 'renew', message: `${peer} knows of ${successor}, which is later than ${self}` };

@@ -1,7 +1,8 @@
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { beforeEach, expect, onTestFinished, test } from 'vitest';
+import { beforeEach, expect, onTestFinished, test, vi } from 'vitest';
+import { Replica } from '../../src/kv/core/replica.js';
 import { initFolder } from '../../src/net/tls/authority.js';
 import { openReplica } from '../../src/server/library.js';
 import { runHere } from './here.js';
@@ -59,6 +60,18 @@ test('a replica that is restored is a new incarnation, and catches up with its p
   await has(again, 'new', 'there');
   await again.session.put('by', 'hub');
   await has(till, 'by', 'hub');
+});
+
+test('the backup of a replica that is catching up warns, and displaces no complete one', async () => {
+  const hub = await open('hub');
+  const words = ['backup', folder, '--keep', '1', '--at', hub.at];
+  expect(await runHere(words)).toMatchObject({ status: 0, error: '' });
+  const behind = vi.spyOn(Replica.prototype, 'awaitedSource', 'get').mockReturnValue('lost#1');
+  onTestFinished(() => behind.mockRestore());
+  const { out, error } = await runHere(words);
+  expect(error).toContain('warning: the replica is catching up');
+  expect(printed(out).file).toMatch(/\.partial\.backup$/);
+  expect(readdirSync(folder)).toHaveLength(2);
 });
 
 test('a backup can be restored under another id', async () => {

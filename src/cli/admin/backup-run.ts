@@ -26,10 +26,13 @@ export async function backupLines(
   { path, keep, isStoreOnly, writing }: BackupTask,
 ): Promise<readonly string[]> {
   const options = { path, keep, isStoreOnly, timeoutMs, writing: writeOptionsOf(writing) };
-  const { file, bytes, contents, omission, removed } = await withProgress(removeUnfinished, (onProgress) =>
-    backUp(replica, { ...options, onProgress }),
+  const { file, bytes, contents, omission, isCatchingUp, removed } = await withProgress(
+    removeUnfinished,
+    (onProgress) => backUp(replica, { ...options, onProgress }),
   );
   if (omission !== null && !isStoreOnly) printMessage(printable(`warning: the backup omits ${omission}`));
+  if (isCatchingUp)
+    printMessage('warning: the replica is catching up, so the backup may lack most keys. See `barista status`.');
   warnIfUnconfirmed(contents);
   return [
     `file ${file}`,

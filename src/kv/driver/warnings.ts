@@ -2,6 +2,7 @@ import { adviceOf, type BaristaError, type ErrorCode } from '../../base/errors.j
 import { baseIdOf, type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import { isUnreachable } from '../../base/retry/failures.js';
 import { WRONG_MS } from '../core/clock.js';
+import { CATCHING_UP } from '../core/messages/admin.js';
 import type { Replica } from '../core/replica.js';
 import type { KvOperation } from '../machine/kv.js';
 import type { DriverContext } from './context.js';
@@ -66,6 +67,7 @@ export class Notices {
     add('copied', copiedNotice(core));
     for (const [topic, text] of clockNotices(core, this.#parts.links.values(), this.#parts.clock.now()))
       add(topic, text);
+    add('behind', behindNotice(core));
     add('gaps', gapsNotice(core));
     add('trails', trailsNotice(core));
     const outdated = core.membership.outdated.map(replicaIdOf).join(', ');
@@ -162,6 +164,15 @@ function* clockNotices(core: Core, links: Iterable<Link<KvOperation>>, now: numb
     'clock of peer',
     `writes from replica ${deferred.peer} are deferred, because they are ${spanOf(deferred.drift.aheadMs)} ahead of this machine's clock. Set the clock that is wrong. If both are right and this notice stays for a minute, run \`barista repair-clock\` against replica ${deferred.peer}`,
   ];
+}
+
+function behindNotice({ id, awaitedSource }: Core): string | null {
+  if (awaitedSource === null) return null;
+  const state = `${CATCHING_UP}, and serves only single-key reads`;
+  const source = replicaIdOf(awaitedSource);
+  // An earlier edition did not record the source of its snapshot.
+  if (source === id) return `${state}: it waits for the rest of a snapshot. Link it with a peer`;
+  return `${state}: it waits for the rest of a snapshot from replica ${source}. If that replica is lost, sync with another one, or run \`barista retire ${source}\` against this replica to end the wait without the keys of that snapshot`;
 }
 
 /** Only a gap whose replica may return is worth a notice: nothing can be done about the others. */

@@ -7,7 +7,7 @@ import { assert, promised } from '../../base/outcome.js';
 import type { ExportResult } from '../../client/bundle/export.js';
 import { type BundleWriteOptions, type CheckedBundle, exportBundleTo } from '../../client/bundle/file.js';
 import { syncDirectory } from '../../disk/node/directory.js';
-import type { Status } from '../../kv/core/messages/admin.js';
+import { CATCHING_UP, type Status } from '../../kv/core/messages/admin.js';
 import { VersionVector } from '../../kv/core/version-vector.js';
 import type { ReplicaConnection } from '../../rpc/client.js';
 import { readAttachments } from './attachments.js';
@@ -31,6 +31,8 @@ export interface Backup {
   readonly contents: BackupContents;
   /** Describes what the backup omits (the group or its PostgreSQL) and why; null if it is complete. */
   readonly omission: string | null;
+  /** True if the replica had only a part of a snapshot, which the backup does not include. */
+  readonly isCatchingUp: boolean;
   /** The older backups that were removed. */
   readonly removed: readonly string[];
 }
@@ -43,7 +45,8 @@ export async function backUp(replica: ReplicaConnection, options: BackupOptions)
     const advice = 'Specify an existing directory, or omit --keep.';
     throw new BaristaError('ERR_OPTION', `--keep requires a directory, and ${path} is not one`, { advice });
   }
-  const { origin, terms } = await promised<Status>((done) => replica.status(timeoutMs, done));
+  const { origin, terms, notices = [] } = await promised<Status>((done) => replica.status(timeoutMs, done));
+  const isCatchingUp = notices.some((notice) => notice.startsWith(CATCHING_UP));
   const prefix = prefixOf(terms.cluster, replicaIdOf(origin));
   const time = new Date();
   // In a directory, the file is named as partial until it is known to be complete.
@@ -59,12 +62,13 @@ export async function backUp(replica: ReplicaConnection, options: BackupOptions)
   const [contents] = checked;
   assert(contents !== undefined, 'the backup was not verified before it was renamed');
   const { omission } = source;
-  const isPartial = omission !== null || contents.group?.isConfirmed === false || source.postgres === 'unconfirmed';
+  const isPartial =
+    isCatchingUp || omission !== null || contents.group?.isConfirmed === false || source.postgres === 'unconfirmed';
   const file = isFolder ? join(path, nameOf(prefix, time, isPartial)) : path;
   try {
     if (file !== written) renameSync(written, file);
     syncDirectory(dirname(file));
-    return { file, bytes, contents, omission, removed: keep === null ? [] : rotate(file, prefix, keep) };
+    return { file, bytes, contents, omission, isCatchingUp, removed: keep === null ? [] : rotate(file, prefix, keep) };
   } catch (thrown) {
     throw fileError('ERR_OUTPUT', thrown, 'update', dirname(file));
   }

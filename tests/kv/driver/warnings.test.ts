@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { put, Site, Sites } from '../core/sites.js';
 import { TERMS, World } from './world.js';
 
 /* What a replica reports in its status and log while its writes cannot be replicated. */
@@ -128,4 +129,18 @@ test('a retired peer is not reported as absent until it has returned', () => {
   till.host.process.resume();
   world.sleep(10_000);
   expect(missed()).toEqual(['till null']);
+});
+
+test('a replica with a part of a snapshot names the source, until that is retired', () => {
+  const sites = new Sites();
+  const [a, b] = sites.cluster('a', 'b');
+  for (const key of ['k', 'l', 'm']) a.write(key, put('v'));
+  sites.run([a, b]);
+  const joiner = new Site(sites, 'n');
+  joiner.pullSome(a, 1);
+  const world = new World();
+  const n = world.start('n', {}, joiner.replica.terms, null, joiner.storage);
+  expect(world.status(n).notices).toEqual([expect.stringMatching(/snapshot from replica a\. .*`barista retire a`/)]);
+  expect(world.answer((done) => n.line.retire({ id: a.replica.id }, 1_000, done))).toMatchObject({ ok: true });
+  expect(world.status(n).notices ?? []).toEqual([]);
 });

@@ -59,6 +59,9 @@ export interface LinkStatus {
   readonly oneWay?: OneWay;
 }
 
+/** The beginning of the notice of a replica that has only a part of a snapshot. A backup looks for it. */
+export const CATCHING_UP = 'this replica is catching up';
+
 export interface Status {
   readonly origin: Origin;
   readonly terms: ClusterTerms;

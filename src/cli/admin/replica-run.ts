@@ -100,6 +100,9 @@ export async function handleRetire(request: ClientRequest, task: RetireTask): Pr
   });
 }
 
+const OFFLINE_MEMBERS =
+  'Sync offline members soon. Until then, their writes lose to older writes made elsewhere, and are listed as conflicts.';
+
 export async function handleRepairClock(request: ClientRequest, _task: RepairClockTask): Promise<number> {
   return withReplica(request, async (replica) => {
     const { errorMs, isSkipped } = await promised<ClockRepair>((done) => replica.repairClock(request.timeoutMs, done));
@@ -107,6 +110,7 @@ export async function handleRepairClock(request: ClientRequest, _task: RepairClo
     const repaired = isSkipped ? 'The cluster now counts on from them.' : 'The replica has corrected them.';
     await showLines([
       errorMs === 0 ? 'The timestamps of this replica are not ahead of its clock.' : `${ahead} ${repaired}`,
+      ...(isSkipped ? [OFFLINE_MEMBERS] : []),
     ]);
   });
 }

@@ -289,6 +289,14 @@ export class Replica<Op, Value> {
     const target = request.resume?.target.get(this.origin) ?? 0;
     const isReverted = refusal?.code === 'ERR_FORGED_STAMPS' && target > this.lastOwn && target <= this.reading(now);
     if (isReverted && isTrusted) this.fence(refusal.message);
+    // A logical clock cannot tell them from forged ones. Refused, the requester would ask for them until the next write.
+    else if (
+      refusal?.code === 'ERR_FORGED_STAMPS' &&
+      target > this.lastOwn &&
+      isTrusted &&
+      this.terms.clock === 'logical'
+    )
+      return this.serve({ ...request, resume: null }, now);
     if (refusal !== null) return refusal;
     if (isTrusted) this.#integration.forks.check(request);
     if (this.copied !== null) return this.refusalOf(request) as Refused;

@@ -291,7 +291,8 @@ export class OperatorCluster {
 
   #compact(machine: Machine, steps: number): void {
     if (machine.replica.renewalDue(this.now + machine.skewMs) !== null) this.#renew(machine);
-    for (let left = steps; left > 0 && machine.replica.compact(this.now + machine.skewMs); left--);
+    for (let left = steps; left > 0 && machine.replica.compact(this.now + machine.skewMs); left--)
+      if (this.world.trailBytesMax) this.#noteCompacted(machine);
     this.#noteCompacted(machine);
   }
 
@@ -302,8 +303,14 @@ export class OperatorCluster {
     if (baseVector === undefined) return;
     // Copies that are further apart than the retry window are recognized only if the first is there when one is restamped.
     for (const { key, copies } of this.written.filter(isSpread)) {
-      const first = Math.min(...copies.map(({ acceptTime }) => acceptTime));
+      const first = Math.min(...copies.map(({ acceptTime, isMoved }) => (isMoved ? 1 : acceptTime)));
       if (foldedUpToAt(storage, key) >= first) copies[0].isRepeated = true;
+    }
+    // A full trail may have to fold a retry while its first copy is still in the log.
+    for (const { key, copies } of this.world.trailBytesMax ? this.written : []) {
+      const [first, retry] = copies.toSorted((a, b) => a.acceptTime - b.acceptTime);
+      if (retry === undefined || baseVector.includes(first) || !baseVector.includes(retry)) continue;
+      if (foldedUpToAt(storage, key) >= retry.acceptTime) first.isRepeated = true;
     }
     const missing = this.written.flatMap(({ copies }) => copies).filter((copy) => !has.has(copy));
     const folded = new Map(this.story.keys.map((key) => [key, missing.length && foldedUpToAt(storage, key)]));

@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util';
 import { VersionVector } from '../../../src/kv/core/version-vector.js';
 import { stampOrder } from '../../../src/kv/core/write.js';
 import { kvMachine } from '../../../src/kv/machine/kv.js';
@@ -72,7 +73,10 @@ export class Judge {
     if (late !== undefined && !mayFoldEarly && !copies.some(({ isMoved }) => isMoved))
       return `${nameOf(late.write)} was not waited for by a trail`;
     const exact = this.#replay(all.map((write) => write.copies.toSorted(order).slice(0, 1)));
-    if (exact === shown) return this.#listed(all, conflicts);
+    // A full trail drops overwritten patches, and those decide where a field stands in the text.
+    const isReordered =
+      world.trailBytesMax && useOf(key) === 'document' && isDeepStrictEqual(JSON.parse(exact), JSON.parse(shown));
+    if (exact === shown || isReordered) return this.#listed(all, conflicts);
     const wrong = `${key} is ${shown}, and its writes come to ${exact}`;
     const choices = all.map(choicesOf);
     if (choices.reduce((count, { length }) => count * length, 1) <= REPLAYS_MAX) {

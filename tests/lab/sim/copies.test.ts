@@ -38,13 +38,11 @@ function run(...actions: readonly (readonly [at: number, action: Action])[]): Ru
 }
 
 describe('a copy of a data directory', () => {
-  test('that runs beside the original stops that replica from issuing stamps, and no other', () => {
+  test('that runs beside the original and accepts no write disturbs no client', () => {
     const { faults, failures, operations } = run([30_000, { kind: 'clone', replica: 'r2', forMs: 5_000 }]);
     expect(failures).toEqual([]);
-    expect(faults.get('condemned')).toBe(1);
-    expect(operations.failed).toBeGreaterThan(0);
-    // The clients of the other two are served throughout.
-    expect(operations.accepted).toBeGreaterThan(500);
+    expect([faults.get('clone'), faults.get('condemned')]).toEqual([1, undefined]);
+    expect(operations).toMatchObject({ accepted: 600, failed: 0 });
   });
 
   test('that replaces the original is not opened under the same incarnation', () => {

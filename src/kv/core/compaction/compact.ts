@@ -10,7 +10,7 @@ import type { VersionVector } from '../version-vector.js';
 import { stampOf, type Write } from '../write.js';
 import { buildBase, expiredBase } from './bases.js';
 import { isIncluded } from './summary.js';
-import { needsReplay, replayOf } from './trail.js';
+import { anyNeedsReplay, needsReplay, replayOf } from './trail.js';
 
 /** How far a step may compact. */
 export interface Extent<Op> {
@@ -65,7 +65,7 @@ export function compactLog<Op, Value>(log: WriteLog<Op, Value>, { upTo, settled,
   const expired: Write<Op>[] = [];
   for (const base of log.archive.expiring(upTo)) if (expired.push(base) >= writesMax) break;
   for (const base of expired) {
-    const isAwaited = needsReplay(base, log.storage.history(base.key)[0], log.rules);
+    const isAwaited = anyNeedsReplay(base, log.storage.history(base.key), log.rules);
     log.setBase(
       base.key,
       expiredBase(base, startOf(base, log.rules).expires ?? upTo, isAwaited ? 0 : settled, log.rules),
@@ -118,8 +118,8 @@ function compactKey<Op, Value>(
   const retries = [...repeats, ...due.filter((write) => !taken.has(write) && !machine.isBlind(write.operation))];
   const operations = effective.filter(({ operation }) => !machine.isBlind(operation));
   // A late write that stays in the log still needs the trail.
-  const staying = history.find((write) => write.acceptTime > upTo || !log.seen.includes(write));
-  const isAwaited = needsReplay(before, staying, rules) || (staying !== undefined && staying.acceptTime <= upTo);
+  const staying = history.filter((write) => write.acceptTime > upTo || !log.seen.includes(write));
+  const isAwaited = anyNeedsReplay(before, staying, rules) || staying.some(({ acceptTime }) => acceptTime <= upTo);
   let base = nextBase(explicit, { blind, operations, retries, settled: isAwaited ? 0 : settled }, rules);
   if (base === explicit) base = before;
 
@@ -152,7 +152,7 @@ function nextBase<Op, Value>(
   rules: KeyRules<Op, Value>,
 ): Write<Op> | null {
   const { order } = rules;
-  const isLate = needsReplay(base, operations[0], rules) || needsReplay(base, blind, rules);
+  const isLate = anyNeedsReplay(base, operations, rules) || needsReplay(base, blind, rules);
   if (operations.length + retries.length === 0 && !isLate) return startAt(base, blind, rules);
   const replay = blind === undefined || isLate ? replayOf(base, operations, rules) : { base, history: operations };
   const floor = startAt(replay.base, blind, rules);

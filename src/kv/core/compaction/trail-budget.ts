@@ -4,7 +4,7 @@ import type { ReplicaStorage } from '../ports.js';
 import type { Write } from '../write.js';
 import type { Archive } from './archive.js';
 import { buildBase, expiredBase, settledBase } from './bases.js';
-import { needsReplay, trailBytesOf, trailOf, unfold } from './trail.js';
+import { anyNeedsReplay, trailBytesOf, trailOf, unfold } from './trail.js';
 
 /** The part of the write log that the budget uses. */
 interface TrailsLog<Op, Value> {
@@ -75,7 +75,7 @@ export class TrailBudget<Op, Value> {
       const { acceptTime = 0, bytes = 0 } = archive.heldTrail(key) ?? {};
       const base = acceptTime > settled ? null : (storage.base(key) ?? archive.tombstone(key));
       // A late write that has arrived is still in the log, and needs the trail until it is compacted too.
-      if (acceptTime > settled || needsReplay(base, storage.history(key)[0], rules)) {
+      if (acceptTime > settled || anyNeedsReplay(base, storage.history(key), rules)) {
         pass.earliest = Math.min(pass.earliest, acceptTime);
         continue;
       }

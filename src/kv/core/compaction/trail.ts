@@ -90,6 +90,16 @@ export function needsReplay<Op, Value>(
   return write.acceptTime > trail.upTo + acceptTimeSpan('hybrid', WRONG_MS) && base.summary.shares.some(isMoved);
 }
 
+/** True if any of these sorted writes needs the trail. A restamped retry may follow writes that do not. */
+export function anyNeedsReplay<Op, Value>(
+  base: Write<Op> | null,
+  writes: readonly Write<Op>[],
+  rules: Rules<Op, Value>,
+): boolean {
+  if (base?.summary?.trail === undefined) return needsReplay(base, writes[0], rules);
+  return writes.some((write) => needsReplay(base, write, rules));
+}
+
 /** The entry that has the same writes, with the trail of the base back among those of the history. */
 export function replayOf<Op, Value>(
   base: Write<Op> | null,

@@ -97,7 +97,12 @@ export function anyNeedsReplay<Op, Value>(
   rules: Rules<Op, Value>,
 ): boolean {
   if (base?.summary?.trail === undefined) return needsReplay(base, writes[0], rules);
-  return writes.some((write) => needsReplay(base, write, rules));
+  if (writes.some((write) => needsReplay(base, write, rules))) return true;
+  if (writes.length === 0 || !base.summary.shares.some(isMoved)) return false;
+  // So may the retry of a restamped operation, at any distance.
+  const nameOf = ({ client, clientTime }: Write<Op>): string => `${clientTime} ${client}`;
+  const moved = new Set(trailOf(base, rules)?.writes.filter(isMoved).map(nameOf));
+  return writes.some((write) => moved.has(nameOf(write)));
 }
 
 /** The entry that has the same writes, with the trail of the base back among those of the history. */

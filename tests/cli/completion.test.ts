@@ -83,7 +83,7 @@ for (const [shell, complete] of Object.entries(SHELLS)) {
 }
 
 test.skipIf(!isLong || !isInstalled('fish'))(
-  `fish completes file names where a file is expected${isInstalled('fish') ? '' : ' (not installed)'}`,
+  `fish completes file names where a file is expected${!isLong || isInstalled('fish') ? '' : ' (not installed)'}`,
   async () => {
     expect(found(await SHELLS.fish('barista load sh'))).toEqual(['shop.jsonl']);
   },

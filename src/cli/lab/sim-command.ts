@@ -195,7 +195,7 @@ Prints one fact per line:
                                 the rate per minute of total CPU time
   faults COUNT: ...             injected faults by kind
   checked ...                   how much each check examined, and how much of
-                                that it excused; see docs/reference/guarantees.md
+                                it is excused; see docs/reference/guarantees.md
   excused COUNT: ...            the excused cases by cause, if there are any
   agreement after COUNT rounds  anti-entropy rounds until convergence, after the
                                 last fault

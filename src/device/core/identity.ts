@@ -23,17 +23,12 @@ export function copiedBy({ meta, outbox }: Store, mark: Mark, sentUpTo: number):
   if (own === undefined ? mark.number <= meta.trimmed : own === mark.tag) return null;
   return {
     message: 'the device was copied or restored, and its copy may have sent the write',
-    isUnsure: (write) => write.number <= sentUpTo || (write.number <= mark.number && mayPrecede(write, mark)),
+    // A write that both copies have has the same `at` in both, so that comparison holds however wrong any clock was. An
+    // earlier release marks only `made`, which follows the clock of one server, and that may have been ahead.
+    isUnsure: ({ number, made, at }) =>
+      number <= sentUpTo ||
+      (number <= mark.number && (mark.at === undefined ? Math.min(made || at, at) <= mark.made : at <= mark.at)),
   };
-}
-
-/**
- * False only if the copy that set the mark cannot have sent the write. A shared write has the same `at` in both copies,
- * so that comparison holds however wrong any clock was.
- */
-function mayPrecede({ made, at }: QueuedWrite, mark: Mark): boolean {
-  // `made` follows the clock of one server, which may have been ahead of the one that set the mark.
-  return mark.at === undefined ? Math.min(made || at, at) <= mark.made : at <= mark.at;
 }
 
 /** Not null if the server has no mark because it may have expired. `isRewound`: the server has lost writes. */

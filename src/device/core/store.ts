@@ -73,12 +73,12 @@ export class Store {
       if (sequence > 0) {
         const loaded = yield* this.#load(this.outbox.highest, sequence - 1);
         // A commit in flight can leave its entry in an erased journal, and the first write has no number that would show
-        // the erasure. It would be sent under this ID, and again under the one that the next tab creates.
+        // the erasure. It would be sent under this ID, and again under the one that the next tab creates. Only the whole
+        // journal shows whether its checkpoint is still there.
         const isFirstWrite = this.outbox.highest === 0 && loaded.outbox.length > 0;
-        const isErased = isFirstWrite && !(yield* this.#hasCheckpoint());
         if (store !== this.meta.store) continue;
         const isContinued = loaded.journal[0]?.[0] === sequence && loaded.journal[0][1] === text;
-        if (!isErased && this.#take(loaded, isContinued ? 'continued' : 'same store')) return;
+        if (!isFirstWrite && this.#take(loaded, isContinued ? 'continued' : 'same store')) return;
       }
       const all = yield* this.#load(0, 0);
       if (store !== this.meta.store || sequence !== this.#sequence) continue;
@@ -180,11 +180,6 @@ export class Store {
     }
     this.#events.stored();
     return number;
-  }
-
-  *#hasCheckpoint(): Task<boolean> {
-    const { journal } = yield* this.#load(Number.MAX_SAFE_INTEGER, 0);
-    return journal.some(([, text]) => parsed<JournalEntry>(text).pages !== undefined);
   }
 
   #load(outboxAfter: number, journalAfter: number): Task<StoredRecords> {

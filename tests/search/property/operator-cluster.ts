@@ -306,13 +306,9 @@ export class OperatorCluster {
       const first = Math.min(...copies.map(({ acceptTime, isMoved }) => (isMoved ? 1 : acceptTime)));
       if (foldedUpToAt(storage, key) >= first) copies[0].isRepeated = true;
     }
-    // A full trail may have to fold a retry while its first copy is still in the log.
-    for (const { key, copies } of this.world.trailBytesMax ? this.written : []) {
-      const [first, retry] = copies.toSorted((a, b) => a.acceptTime - b.acceptTime);
-      if (retry === undefined || baseVector.includes(first) || !baseVector.includes(retry)) continue;
-      if (foldedUpToAt(storage, key) >= retry.acceptTime) first.isRepeated = true;
-    }
-    const missing = this.written.flatMap(({ copies }) => copies).filter((copy) => !has.has(copy));
+    // A full trail may also have to fold an operation while a late write, or another copy, is still in the log.
+    const isPending = (copy: Copy): boolean => this.world.trailBytesMax !== undefined && !baseVector.includes(copy);
+    const missing = this.written.flatMap(({ copies }) => copies).filter((copy) => !has.has(copy) || isPending(copy));
     const folded = new Map(this.story.keys.map((key) => [key, missing.length && foldedUpToAt(storage, key)]));
     for (const copy of missing) {
       const { key, copies } = copy.write;

@@ -66,7 +66,9 @@ function replayFloor<Op, Value>(
   if (kind === 'sum' && !isInexact && writes.every(isIncrement)) return null;
   const isHeld = (stamp: AcceptStamp): boolean =>
     isIncluded(base, stamp, rules) || added.some((write) => hasSameStamp(write, stamp));
-  if (!shares.every(isHeld) || (anchor !== null && !isHeld(anchor))) return null;
+  // The log may hold only the end of a share: the local base is dropped if the peer may have forgotten a delete.
+  const firsts = shares.map(({ origin, first, acceptTime }) => ({ origin, acceptTime: first || acceptTime }));
+  if (![...shares, ...firsts].every(isHeld) || (anchor !== null && !isHeld(anchor))) return null;
 
   const blind = added.findLast((write) => setsValue(write, rules));
   const replay = replayOf(startAt(start.floor, blind, rules), mergeWrites(writes, trail, order), rules);

@@ -1,7 +1,7 @@
 import { MARK_KEYS } from '../../../base/device-id.js';
 import type { ClientId } from '../../../base/ids.js';
 import type { Archive } from '../compaction/archive.js';
-import { anchored, commutes, isIncluded, join, latestOf, summaryOf } from '../compaction/summary.js';
+import { anchored, commutes, isIncluded, isRepeat, join, latestOf, summaryOf } from '../compaction/summary.js';
 import { floorUnder, needsReplay, unfold } from '../compaction/trail.js';
 import type { CoreLimits } from '../limits.js';
 import { knows } from '../log/causality.js';
@@ -147,9 +147,26 @@ export class Ledger<Op, Value> {
       if (order(loser.write, last) <= 0 || !relevant.includes(loser.write, count))
         this.add(conflictOf(loser, base, relevant, { order, replaced, told: NOTHING }));
     }
+    if (base?.summary !== undefined) this.#listOvertaken(base, due);
     for (const { key, operation } of due) {
       const stamp = dismissed(operation);
       if (stamp !== null) this.#remove(`${stamp} ${key}`);
+    }
+  }
+
+  /** A full trail may have folded later operations while these waited in the log, where they had no conflict. */
+  #listOvertaken(base: Write<Op>, due: readonly Write<Op>[]): void {
+    const { rules } = this.#log;
+    const { machine, order } = rules;
+    const latest = latestOf(base, order);
+    for (const write of due) {
+      if (order(write, latest) >= 0) return;
+      if (machine.isBlind(write.operation) || isRepeat(base, write)) continue;
+      const floor = floorUnder(base, write, rules);
+      const anchor = floor?.summary?.anchor;
+      const isAmong = floor?.summary !== undefined && order(write, latestOf(floor, order)) < 0;
+      if (isAmong && (!anchor || order(anchor, write) < 0))
+        this.arrived(write, base, { isClaimed: true, isKnown: true });
     }
   }
 

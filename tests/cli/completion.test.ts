@@ -90,7 +90,7 @@ test.skipIf(!isLong || !isInstalled('fish'))(
 );
 
 test.skipIf(!isLong || !isInstalled('zsh'))(
-  `zsh completes commands, options and files${isInstalled('zsh') ? '' : ' (not installed)'}`,
+  `zsh completes commands, options and files${!isLong || isInstalled('zsh') ? '' : ' (not installed)'}`,
   async () => {
     for (const [line, shown] of [
       ['barista remo', 'remove-from-set'],

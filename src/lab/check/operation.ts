@@ -1,4 +1,4 @@
-import { compareIds, quarantineIdOf, type ReplicaId } from '../../base/ids.js';
+import { compareIds, isQuarantineId, quarantineIdOf, type ReplicaId } from '../../base/ids.js';
 import type { ChangeName, GuaranteeName, Reading } from './history.js';
 
 /** A clock is corrected only if it was ahead by more than this accept time: 15 minutes. */
@@ -167,4 +167,9 @@ export function nameOrigin({ replica, incarnation }: Pick<Origin, 'replica' | 'i
 
 export function nameStamp(stamped: Position): string {
   return `${stamped.time}@${nameOrigin(stamped.origin)}`;
+}
+
+/** True if the write has an origin that no replica runs under, because it was moved there. */
+export function isRestamped({ origin }: StampedWrite): boolean {
+  return isQuarantineId(origin.replica as ReplicaId);
 }

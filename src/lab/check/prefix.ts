@@ -1,8 +1,7 @@
-import { isQuarantineId, type ReplicaId } from '../../base/ids.js';
 import { countBefore } from '../../base/maps.js';
 import { describeWrite } from './describe.js';
 import type { Excuses } from './excuses.js';
-import { covers, type Origin, type StampedWrite } from './operation.js';
+import { covers, isRestamped, type Origin, type StampedWrite } from './operation.js';
 import type { PossibleStamps } from './possible-stamps.js';
 import type { Recording } from './recording.js';
 import type { Findings } from './report.js';
@@ -109,10 +108,9 @@ class StateCheck {
 
   /** True if the write is the second restamped copy of an operation, and the replica covers the first. */
   #isRestampedAgain(stamped: StampedWrite): boolean {
-    const isMoved = ({ origin }: StampedWrite): boolean => isQuarantineId(origin.replica as ReplicaId);
     const isFirst = (other: StampedWrite): boolean =>
-      other.origin !== stamped.origin && isMoved(other) && covers(this.#state.seen, other);
-    return isMoved(stamped) && stamped.operation?.stampedWrites.some(isFirst) === true;
+      other.origin !== stamped.origin && isRestamped(other) && covers(this.#state.seen, other);
+    return isRestamped(stamped) && stamped.operation?.stampedWrites.some(isFirst) === true;
   }
 
   /** True if the write may be a duplicate that left the log because the write it yields to was compacted. */

@@ -107,9 +107,8 @@ async function writeRows(
 /** Retires the lost replicas. Otherwise the site's devices would wait for their writes, and receive nothing meanwhile. */
 function retireAll(core: Core, lost: VersionVector): void {
   for (const [origin] of lost.sorted()) {
-    // A new incarnation already ends the earlier ones of its own ID.
-    if (replicaIdOf(origin) === core.id) continue;
     core.meet(origin);
-    core.retire(replicaIdOf(origin));
+    // A new incarnation already ends the earlier ones of its own ID that it knows of.
+    if (replicaIdOf(origin) !== core.id) core.retire(replicaIdOf(origin));
   }
 }

@@ -121,7 +121,7 @@ function joinEntry<Op, Value>(
   const { storage, rules, seen, ledger } = log;
   const { isBlind, isDelete } = rules.machine;
   const { key } = entry;
-  // The peer may have dropped the tombstone of a delete that is still in this log, and begun the key anew. Merged with
+  // The peer may have dropped the tombstone of a delete that is still in this log, and recreated the key. Merged with
   // the base from before that delete, its entry would bring the deleted value back (invariant 8).
   if (entry.summary?.anchor === null && entry.summary.legacy === 0) keepOmitted(log, key, compacted, true);
   const stored = storage.base(key) ?? log.archive.tombstone(key);

@@ -2,7 +2,7 @@ import type { Summary } from '../../../base/summary-codec.js';
 import { acceptTimeSpan, WRONG_MS } from '../clock.js';
 import type { KeyRules } from '../log/key-rules.js';
 import type { KeyEntry } from '../ports.js';
-import { isMoved, type StampOrder, type Write, withCausality } from '../write.js';
+import { isMoved, nameOperation, type StampOrder, type Write, withCausality } from '../write.js';
 import { firstOf, join, latestOf, NO_WRITES, summaryOf, totalOf, withWrite } from './summary.js';
 import { decodeWrites, encodeWrites, type Reference } from './write-codec.js';
 
@@ -100,9 +100,8 @@ export function anyNeedsReplay<Op, Value>(
   if (writes.some((write) => needsReplay(base, write, rules))) return true;
   if (writes.length === 0 || !base.summary.shares.some(isMoved)) return false;
   // So may the retry of a restamped operation, at any distance.
-  const nameOf = ({ client, clientTime }: Write<Op>): string => `${clientTime} ${client}`;
-  const moved = new Set(trailOf(base, rules)?.writes.filter(isMoved).map(nameOf));
-  return writes.some((write) => moved.has(nameOf(write)));
+  const moved = new Set(trailOf(base, rules)?.writes.filter(isMoved).map(nameOperation));
+  return writes.some((write) => moved.has(nameOperation(write)));
 }
 
 /** The entry that has the same writes, with the trail of the base back among those of the history. */

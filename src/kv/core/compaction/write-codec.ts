@@ -27,7 +27,7 @@ const EXPANDED_BYTES_MAX = 64 * 1024 * 1024;
 /** What encoder and decoder both know, so that the bytes can omit it. */
 export interface Reference {
   readonly key: string;
-  /** A body that begins or ends like this one is stored without those bytes. */
+  /** The encoding omits the prefix and suffix that a body shares with this reference body. */
   readonly body: Uint8Array;
 }
 

@@ -7,7 +7,8 @@ import * as inNode from '../../../src/device/node/library.js';
 import { openReplica } from '../../../src/server/library.js';
 import { memoryStorage } from '../memory-storage.js';
 
-const GZIPPED_BYTES_MAX = 36_000;
+/** The size of PouchDB, which `npm run bench -- devices` measures. */
+const POUCHDB_GZIPPED_BYTES = 43_000;
 
 async function bundled(contents, options = {}) {
   const stdin = { contents, resolveDir: fileURLToPath(new URL('../../..', import.meta.url)) };
@@ -30,10 +31,23 @@ async function onBarePlatform() {
   return runInContext(`${newer}${code}; barista`, context);
 }
 
-test('an application with openDevice and json stays within its size', async () => {
+test('an application with openDevice and json is smaller than PouchDB', async () => {
   const code = await bundled("export { openDevice, json } from 'barista/device'");
   expect(code).toContain('indexedDB');
-  expect(gzipSync(code, { level: 9 }).length).toBeLessThanOrEqual(GZIPPED_BYTES_MAX);
+  expect(gzipSync(code, { level: 9 }).length).toBeLessThan(POUCHDB_GZIPPED_BYTES);
+});
+
+/** Each optional export, with a string that only its code has. */
+const OPTIONAL = {
+  withAttachments: 'cacheBytes',
+  checkDeviceStorage: 'a new storage is empty',
+  json: 'JSON cannot represent',
+};
+
+test.each(Object.entries(OPTIONAL))('%s is bundled only if the application imports it', async (name, text) => {
+  const others = ['openDevice', ...Object.keys(OPTIONAL).filter((other) => other !== name)];
+  expect((await bundled(`export { ${name} } from 'barista/device'`)).includes(text)).toBe(true);
+  expect((await bundled(`export { ${others} } from 'barista/device'`)).includes(text)).toBe(false);
 });
 
 test('the module has the exports that its types declare, and nothing that Safari 15.4 lacks', async () => {

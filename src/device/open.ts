@@ -9,6 +9,7 @@ import type { Device, DeviceOptions } from './api.js';
 import type { AttachmentStarter } from './attachments/module.js';
 import { DeviceCore } from './core/device-core.js';
 import type { DeviceStorage, StoragePort } from './core/storage.js';
+import { Credentials } from './credentials.js';
 import { OpenDevice } from './device.js';
 import type { Dial } from './protocol/messages.js';
 import { isUserName } from './protocol/values.js';
@@ -86,12 +87,11 @@ export async function openOn(platform: Platform, options: DeviceOptions): Promis
   const registry = new ProgramProcedures(procedures, { info: () => undefined, warn: (_, text) => console.warn(text) });
   for (const procedure of own) registry.register(procedure);
   const storage = options.storage ?? (await platform.openStorage(name, user, options));
-  const currentToken = async (): Promise<string | undefined> =>
-    tokenOf(await (typeof token === 'function' ? token() : token));
+  const credentials = new Credentials(token);
   const core = new DeviceCore({
     user,
     servers,
-    token: (done) => settle(currentToken, done, noToken),
+    token: (done) => settle(async () => (await credentials.renew()).token, done, noToken),
     procedures,
     storage: portOf(storage),
     dial: platform.dial,
@@ -102,7 +102,7 @@ export async function openOn(platform: Platform, options: DeviceOptions): Promis
   const device = new OpenDevice(core, storage, user);
   try {
     await promised((done) => core.follow(follow, done));
-    const parts = { core, device, servers, token: currentToken, blobs: storage.blobs };
+    const parts = { core, device, servers, credentials, blobs: storage.blobs };
     if (attachments !== undefined) await device.startAttachments((changed) => attachments.start({ ...parts, changed }));
     platform.start(device, name, options);
   } catch (thrown) {
@@ -125,11 +125,6 @@ function serverOf(server: string): string {
     // The message below describes every invalid address.
   }
   throw wrong(`the server ${JSON.stringify(server)} is not an address such as "http://localhost:7080"`);
-}
-
-function tokenOf(token: unknown): string | undefined {
-  if (typeof token === 'string' || token == null) return token ?? undefined;
-  throw new TypeError(`it returned ${kindName(token)}`);
 }
 
 function noToken(cause: unknown): BaristaError {

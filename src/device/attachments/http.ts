@@ -1,6 +1,7 @@
 import { Pace } from '../../attachments/pace.js';
 import { BaristaError } from '../../base/errors.js';
 import { onAbort } from '../../client/on-abort.js';
+import { type Credentials, fetchWithCookies } from '../credentials.js';
 import { fromWireError } from '../protocol/values.js';
 import type { Held } from './contents.js';
 
@@ -16,12 +17,11 @@ interface Piece {
 /** Sends the pieces of content over HTTP, apart from the connection that syncs. */
 export class ContentHttp {
   readonly pace = new Pace();
-  readonly #getToken: () => Promise<string | undefined>;
+  readonly #credentials: Credentials;
   readonly #inFlight = new Set<AbortController>();
-  #token: Promise<string | undefined> | null = null;
 
-  constructor(getToken: () => Promise<string | undefined>) {
-    this.#getToken = getToken;
+  constructor(credentials: Credentials) {
+    this.#credentials = credentials;
   }
 
   /** Resolves to the body of the reply. */
@@ -39,12 +39,18 @@ export class ContentHttp {
     this.#inFlight.add(controller);
     let [status, error] = [0, null as BaristaError | null];
     try {
-      this.#token ??= this.#getToken();
-      const token = await this.#token;
-      const headers = { ...piece.headers, ...(token !== undefined && { authorization: `Bearer ${token}` }) };
       // In the path, URL parsers would resolve a key such as "..".
       const url = `${server}/attachments?${new URLSearchParams({ key, hash, size: `${size}` })}`;
-      const response = await fetch(url, { ...piece, headers, signal: controller.signal } as RequestInit);
+      const request = (token: string | undefined): Promise<Response> => {
+        const headers = { ...piece.headers, ...(token !== undefined && { authorization: `Bearer ${token}` }) };
+        return fetchWithCookies(url, { ...piece, headers, signal: controller.signal } as RequestInit);
+      };
+      const first = await this.#credentials.current();
+      let response = await request(first.token);
+      if (response.status === 401 || response.status === 403) {
+        await response.arrayBuffer();
+        response = await request((await this.#credentials.current(first)).token);
+      }
       const body = new Uint8Array(await response.arrayBuffer());
       ({ status } = response);
       if (status === (piece.body === undefined ? 206 : 200)) return body;
@@ -56,7 +62,7 @@ export class ContentHttp {
       stopListening();
       this.#inFlight.delete(controller);
     }
-    if (status === 0 || status === 401) this.#token = null;
+    if (status === 0) this.#credentials.abandon();
     // Unlike a missing permission, an expired token is a reason to try again.
     throw status === 401 ? error.told(error.message, 'ERR_CONN') : error;
   }

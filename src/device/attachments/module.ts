@@ -2,6 +2,7 @@ import type { BaristaError } from '../../base/errors.js';
 import type { AttachmentSupport, Device, DeviceAttachments } from '../api.js';
 import type { DeviceCore } from '../core/device-core.js';
 import type { BlobStorage } from '../core/storage.js';
+import type { Credentials } from '../credentials.js';
 
 /* All that a device knows of attachments. The rest is bundled only if the application calls `withAttachments`. */
 
@@ -12,7 +13,7 @@ export interface AttachmentParts {
   readonly core: DeviceCore;
   readonly device: Pick<Device, 'collection'>;
   readonly servers: readonly string[];
-  readonly token: () => Promise<string | undefined>;
+  readonly credentials: Credentials;
   readonly blobs: BlobStorage | undefined;
   /** Called when `uploads` may have changed. */
   readonly changed: () => void;

@@ -54,10 +54,10 @@ class Transfers implements AttachmentModule {
   readonly #contents: Contents;
   readonly #http: ContentHttp;
 
-  constructor({ core, device, servers, token, blobs, changed }: AttachmentParts, cacheBytes: number) {
+  constructor({ core, device, servers, credentials, blobs, changed }: AttachmentParts, cacheBytes: number) {
     [this.#core, this.#device, this.#servers] = [core, device, servers];
     this.#contents = new Contents(blobs, cacheBytes);
-    this.#http = new ContentHttp(token);
+    this.#http = new ContentHttp(credentials);
     this.uploads = new Uploader(core, this.#contents, this.#http, changed);
   }
 

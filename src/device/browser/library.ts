@@ -3,6 +3,7 @@ import { BaristaError } from '../../base/errors.js';
 import { binaryCodec } from '../../client/session/arguments.js';
 import type { ValueCodec } from '../../client/session/value-codec.js';
 import type { Device, DeviceOptions } from '../api.js';
+import { fetchWithCookies } from '../credentials.js';
 import type { OpenDevice } from '../device.js';
 import { openOn } from '../open.js';
 import { dialWith } from '../transport.js';
@@ -31,7 +32,7 @@ export function openDevice(options: DeviceOptions): Promise<Device> {
     opened = { device, tab: new Tab(device, databaseOf(name, device.user), locks, options.servers.length > 0) };
     if (isShared) keepStorage(device);
   };
-  const dial = dialWith(globalThis.WebSocket, (url, init) => fetch(url, init));
+  const dial = dialWith(globalThis.WebSocket, fetchWithCookies);
   return openOn({ dial, openStorage, start }, options);
 }
 

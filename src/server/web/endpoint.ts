@@ -43,6 +43,9 @@ const SECURITY_HEADERS = {
   vary: 'Origin',
 };
 
+const EXPOSED_HEADERS =
+  '*, accept-ranges, allow, content-disposition, content-range, etag, retry-after, www-authenticate';
+
 /** Serves devices and the HTTP API under one path prefix, on any HTTP server. */
 export class WebEndpoint {
   /** True if anyone may read and write. */
@@ -177,7 +180,9 @@ export class WebEndpoint {
     this.#checkOrigin(request);
     if (headers.origin !== undefined) {
       response.setHeader('access-control-allow-origin', headers.origin);
-      response.setHeader('access-control-expose-headers', '*');
+      // For a request with cookies, the wildcard exposes nothing.
+      response.setHeader('access-control-expose-headers', EXPOSED_HEADERS);
+      if (this.#policy.allowsCookies(headers.origin)) response.setHeader('access-control-allow-credentials', 'true');
     }
     if (request.method === 'OPTIONS') {
       response.writeHead(204, {

@@ -47,6 +47,11 @@ export class OriginPolicy {
     return `the origin ${quoted(origin.slice(0, 100))} is not allowed; list it in --web-allow-origin or the option origins`;
   }
 
+  /** True if a page of an allowed origin may read the responses to requests with cookies. `*` is not enough for that. */
+  allowsCookies(origin: string): boolean {
+    return this.#origins?.some((pattern) => pattern !== '*' && matches(pattern, origin.toLowerCase())) ?? true;
+  }
+
   #allows(origin: string): boolean {
     if (this.#origins !== null) return this.#origins.some((pattern) => matches(pattern, origin));
     return LOCAL_NAME.test(HOST.exec(/^[a-z]+:\/\/(.*)$/.exec(origin)?.[1] ?? '')?.[1] ?? '');

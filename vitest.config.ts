@@ -13,6 +13,7 @@ const SLOW = [
   'tests/cli/escapes.test.ts',
   'tests/client/query/property.test.ts',
   'tests/device/fuzz.test.ts',
+  'tests/device/indexes.test.ts',
   'tests/docs/examples/order-pad.test.ts',
   'tests/device/browser/chromium.test.ts',
   'tests/gateways/barista-sql/failures.test.ts',

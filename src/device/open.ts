@@ -13,6 +13,7 @@ import { Credentials } from './credentials.js';
 import { OpenDevice } from './device.js';
 import type { Dial } from './protocol/messages.js';
 import { isUserName } from './protocol/values.js';
+import { queriesOf } from './query-source.js';
 
 /** What differs between browsers and Node.js. */
 export interface Platform {
@@ -102,6 +103,7 @@ export async function openOn(platform: Platform, options: DeviceOptions): Promis
   const device = new OpenDevice(core, storage, user);
   try {
     await promised((done) => core.follow(follow, done));
+    queriesOf(core, storage.blobs);
     const parts = { core, device, servers, credentials, blobs: storage.blobs };
     if (attachments !== undefined) await device.startAttachments((changed) => attachments.start({ ...parts, changed }));
     platform.start(device, name, options);

@@ -1,30 +1,49 @@
+import { BaristaError } from '../base/errors.js';
 import { promised } from '../base/outcome.js';
 import { Queries } from '../client/query/queries.js';
+import type { Source } from '../client/query/source.js';
 import type { DeviceCore } from './core/device-core.js';
+import { gathered } from './core/pages.js';
+import type { BlobStorage } from './core/storage.js';
+import type { View } from './core/view.js';
+import { type DeviceState, PagedIndex } from './indexes/paged-index.js';
+import { SegmentFiles } from './indexes/segment-files.js';
 
 const opened = new WeakMap<DeviceCore, Queries>();
 
-/** The indexes and live queries of a device. */
-export function queriesOf(core: DeviceCore): Queries {
-  const queries = opened.get(core) ?? open(core);
+/** The indexes and live queries of a device. The first call must follow the load of the storage. */
+export function queriesOf(core: DeviceCore, blobs?: BlobStorage): Queries {
+  const queries = opened.get(core) ?? open(core, new SegmentFiles(core, blobs));
   opened.set(core, queries);
   return queries;
 }
 
-function open(core: DeviceCore): Queries {
+function open(core: DeviceCore, files: SegmentFiles): Queries {
   const watchers = new Set<(keys: Iterable<string> | null) => void>();
-  // A prefix can become readable or unreadable without a change to any key.
+  // The preview of a merge depends on which keys are loaded, which can change without a change to any key.
   const holdings = (): string => JSON.stringify([core.meta.follow, core.meta.loaded, core.meta.denied]);
   let held = '';
-  const queries = new Queries({
+  const source: Source = {
     watch: (_, changed) => {
       if (watchers.size === 0) held = holdings();
       watchers.add(changed);
       return () => void watchers.delete(changed);
     },
-    read: (read) => promised((done) => core.read(read, done)),
+    read: (read) => promised((done) => core.read((view) => read(stateOf(view)), done)),
+    readNow: (read) => {
+      let isNow = true;
+      core.read(
+        (view) => isNow && read(stateOf(view)),
+        () => undefined,
+      );
+      isNow = false;
+    },
     isTransient: ({ reason }) => reason === 'downloading' && core.linkState.link !== 'offline',
-  });
+  };
+  const queries: Queries = new Queries(
+    source,
+    (extent, ordering) => new PagedIndex(extent, ordering, core, files, () => queries.wake()),
+  );
   core.subscribe((event) => {
     if (core.closed !== null) return queries.close(core.closed);
     if (watchers.size === 0 || event.kind === 'stored') return;
@@ -34,4 +53,26 @@ function open(core: DeviceCore): Queries {
     for (const changed of watchers) changed(keys);
   });
   return queries;
+}
+
+function stateOf(view: View): DeviceState {
+  return {
+    view,
+    now: view.now,
+    getMany: (keys) => view.getMany(keys, true),
+    scan: (prefix, range, reverse, limit) => view.scan(prefix, range, reverse, limit, true),
+    gather: gathered,
+    lacks: ({ prefix, key }) => {
+      try {
+        if (view.isLoaded(prefix)) return null;
+        // Both throw the reason. A pending put or delete decides a key even if it is not loaded.
+        if (key === undefined) view.scan(prefix, { from: prefix, before: prefix }, false, 0);
+        else view.getMany([key]);
+        return null;
+      } catch (thrown) {
+        if (thrown instanceof BaristaError) return thrown;
+        throw thrown;
+      }
+    },
+  };
 }

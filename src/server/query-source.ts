@@ -89,6 +89,8 @@ export class ReplicaSource implements Source {
     };
     return {
       now,
+      lacks: () => null,
+      gather: (items, read) => items.map(read),
       getMany: (keys) => keys.flatMap((key) => storedOf(key, claimed.entryOf(key))),
       scan: (_, { from, before }, reverse, limit) => {
         const all: Stored[] = [];

@@ -10,12 +10,33 @@ import type { Range } from './source.js';
 const SPLICES_MAX = 128;
 
 const BITS = new DataView(new ArrayBuffer(8));
+const HIGH = /[\ud800-\uffff]/g;
+// biome-ignore-start lint/suspicious/noControlCharactersInRegex: the encoding reserves the first two characters
+const SPECIAL = /[^\x02-\ud7ff]/;
+const ESCAPE = /\x01./g;
+// biome-ignore-end lint/suspicious/noControlCharactersInRegex: see above
 
 /** Moves the surrogates above all other code units, so that `<` orders strings by code point. It is faster than `compareKeys`. */
-export function sortable(text: string): string {
-  return text.replace(/[\ud800-\uffff]/g, (unit) =>
-    String.fromCharCode(unit.charCodeAt(0) + (unit < '\ue000' ? 0x2000 : -0x800)),
-  );
+function sortable(text: string): string {
+  return text.replace(HIGH, (unit) => String.fromCharCode(unit.charCodeAt(0) + (unit < '\ue000' ? 0x2000 : -0x800)));
+}
+
+/** Keeps the order of strings, and has no NUL. */
+function escaped(text: string): string {
+  return SPECIAL.test(text) ? sortable(text).replaceAll('\x01', '\x01\x02').replaceAll('\0', '\x01\x01') : text;
+}
+
+/** A listing is the position of a key in a table: the rank of an index value, if any, and the key after the last NUL. */
+export function listingOf(rank: string, key: string): string {
+  return `${rank}${rank.endsWith('\0') ? '' : '\0'}${escaped(key)}`;
+}
+
+export function keyOf(listing: string): string {
+  const key = listing.slice(listing.lastIndexOf('\0') + 1);
+  if (!SPECIAL.test(key)) return key;
+  return key
+    .replace(ESCAPE, (pair) => String.fromCharCode(pair.charCodeAt(1) - 1))
+    .replace(HIGH, (unit) => String.fromCharCode(unit.charCodeAt(0) + (unit < '\uf800' ? 0x800 : -0x2000)));
 }
 
 /**
@@ -26,8 +47,7 @@ export function rankOf(value: unknown): string | undefined {
   if (value === undefined) return undefined;
   if (value === null) return 'a';
   if (typeof value === 'boolean') return value ? 'c' : 'b';
-  if (typeof value === 'string')
-    return `e${sortable(value).replaceAll('\x01', '\x01\x02').replaceAll('\0', '\x01\x01')}\0`;
+  if (typeof value === 'string') return `e${escaped(value)}\0`;
   if (Array.isArray(value)) {
     const ranks = Array.from(value, rankOf);
     return ranks.includes(undefined) ? undefined : `f${ranks.join('')}\0`;
@@ -58,9 +78,17 @@ export function keyRangeOf(base: string, query: Omit<KeyQuery, 'onInvalid'>): Ra
   };
 }
 
-/** Returns a function that selects the range of a query from items that are sorted by their rank. */
-export function selectorOf(query: IndexQuery): <T extends { readonly rank: string }>(items: readonly T[]) => T[] {
-  const { reverse, limit = Number.POSITIVE_INFINITY } = query;
+/** Sorted arrays of listings. All listings of a key are in the same run. */
+export type Runs = readonly (readonly string[])[];
+
+/** Reads the range of a query from runs. With `isMulti`, a key may have several listings, of which the first counts. */
+export interface Selector {
+  listings(runs: Runs, isMulti: boolean): string[];
+  count(runs: Runs, isMulti: boolean): number;
+}
+
+export function selectorOf(query: Omit<IndexQuery, 'index'>): Selector {
+  const { reverse = false, limit = Number.POSITIVE_INFINITY } = query;
   const [equals, prefix, from, after, upTo, before] = (
     ['equals', 'prefix', 'from', 'after', 'upTo', 'before'] as const
   ).map((name) => {
@@ -73,19 +101,57 @@ export function selectorOf(query: IndexQuery): <T extends { readonly rank: strin
   });
   if (prefix !== undefined && prefix < 'e') throw new BaristaError('ERR_OPTION', 'prefix must be a string or an array');
   const open = prefix?.slice(0, -1);
-  return (items) => {
-    const counts = (isInclusive: boolean, ...bounds: (string | undefined)[]): number[] =>
-      bounds.flatMap((bound) => {
-        if (bound === undefined) return [];
-        return countBefore(items.length, (at) => {
-          const { rank } = items[at] as { readonly rank: string };
-          return rank < bound || (isInclusive && rank.startsWith(bound));
-        });
-      });
-    const start = Math.max(0, ...counts(false, equals, open, from), ...counts(true, after));
-    const end = Math.min(items.length, ...counts(true, equals, open, upTo), ...counts(false, before));
-    if (reverse === true) return items.slice(Math.max(start, end - limit), end).reverse();
-    return items.slice(start, Math.min(end, start + limit));
+  const spanOf = (run: readonly string[]): [start: number, end: number] => {
+    const count = (bound: string | undefined, isInclusive: boolean, otherwise: number): number =>
+      bound === undefined
+        ? otherwise
+        : countBefore(run.length, (at) => {
+            const listing = run[at] as string;
+            return listing < bound || (isInclusive && listing.startsWith(bound));
+          });
+    const all = run.length;
+    const start = Math.max(
+      count(equals, false, 0),
+      count(open, false, 0),
+      count(from, false, 0),
+      count(after, true, 0),
+    );
+    const end = Math.min(
+      count(equals, true, all),
+      count(open, true, all),
+      count(upTo, true, all),
+      count(before, false, all),
+    );
+    return [start, Math.max(start, end)];
+  };
+  const best = (all: string[]): string[] => (reverse ? all.sort().reverse() : all.sort()).slice(0, limit);
+  return {
+    listings: (runs, isMulti) => {
+      let found: string[] = [];
+      // Once `limit` listings are known, those beyond the last of them cannot be in the result.
+      let worst: string | undefined;
+      for (const run of runs) {
+        const [start, end] = spanOf(run);
+        const [seen, full] = [new Set<string>(), found.length + limit];
+        for (let i = 0; i < end - start && found.length < full; i++) {
+          const listing = run[reverse ? end - 1 - i : start + i] as string;
+          if (worst !== undefined && listing > worst !== reverse) break;
+          if (!isMulti || seen.size < seen.add(keyOf(listing)).size) found.push(listing);
+        }
+        if (found.length < 2 * limit) continue;
+        found = best(found);
+        worst = found.at(-1);
+      }
+      return runs.length > 1 ? best(found) : found;
+    },
+    count: (runs, isMulti) => {
+      let sum = 0;
+      for (const run of runs) {
+        const [start, end] = spanOf(run);
+        sum += isMulti ? new Set(run.slice(start, end).map(keyOf)).size : end - start;
+      }
+      return Math.min(sum, limit);
+    },
   };
 }
 

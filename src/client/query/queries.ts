@@ -1,19 +1,23 @@
 import { type BaristaError, toBaristaError } from '../../base/errors.js';
 import type { Cancel } from '../../base/time.js';
-import type { Source } from './source.js';
-import type { Table } from './table.js';
+import type { Extent, Source, State } from './source.js';
+import { type Ordering, Table } from './table.js';
 
 /** The longest pause before a failed table is read again, and the longest timer, since timers stop during sleep. */
 const RECHECK_MS = 5_000;
 
+/** The most passes that `flush` runs between two microtasks. Writes in a loop then share one pass. */
+const FLUSHES_MAX = 8;
+
 /** A query that waits for results. */
 export interface Subscriber {
   readonly table: Table;
-  /** The table's version in the last `update`. */
-  version?: number | null;
-  /** Receives the table's error, or null to compute the result from the table. */
-  update(error: BaristaError | null): void;
+  /** Computes the result from the table, without effects. Returns the function that delivers it, if it is due. */
+  read(state: State): (() => void) | undefined;
+  fail(error: BaristaError): void;
 }
+
+type Delivery = readonly [Subscriber, (() => void) | undefined];
 
 let instances = 0;
 
@@ -23,20 +27,28 @@ let instances = 0;
  */
 export class Queries {
   readonly id = ++instances;
-  /** The declared indexes, by prefix and name, with the codec and function of their declaration. */
-  readonly indexes = new Map<string, readonly [Table, unknown, unknown]>();
-  readonly #source: Source;
+  /** The declared indexes, by prefix and name, with the parts of their declaration. */
+  readonly indexes = new Map<string, readonly [Table, ...unknown[]]>();
+  readonly source: Source;
+  /** Creates the table of an index. */
+  readonly indexOf: (extent: Extent, ordering: Ordering) => Table;
   /** The tables in use, with the end of their watch. */
   readonly #tables = new Map<Table, Cancel>();
   readonly #subscribers = new Set<Subscriber>();
+  /** The results of the latest read, until they are delivered, and the time of its state. */
+  #deliveries: readonly Delivery[] = [];
+  #now = 0;
+  #isDelivering = false;
+  #flushes = 0;
   #isDue = false;
   #isRunning = false;
   #retriedAt = 0;
   #timer: ReturnType<typeof setTimeout> | undefined;
   #closed: BaristaError | null = null;
 
-  constructor(source: Source) {
-    this.#source = source;
+  constructor(source: Source, indexOf: Queries['indexOf'] = (extent, ordering) => new Table(extent, ordering)) {
+    this.source = source;
+    this.indexOf = indexOf;
   }
 
   /** Updates a subscriber from a state that is read after this call. With `owns`, its table is dropped with it. */
@@ -47,7 +59,7 @@ export class Queries {
         table.changed(keys);
         this.wake();
       };
-      this.#tables.set(table, this.#source.watch(table.extent.prefix, changed));
+      this.#tables.set(table, this.source.watch(table.extent.prefix, changed));
     }
     if (table.error !== null) table.reload();
     this.#subscribers.add(subscriber);
@@ -78,41 +90,53 @@ export class Queries {
     });
   }
 
+  /** Delivers the results that are due before it returns, if their data is in memory. */
+  flush(): void {
+    if (!this.#isDue || this.#isDelivering || this.#subscribers.size === 0 || this.#flushes === FLUSHES_MAX) return;
+    if (this.#flushes++ === 0)
+      queueMicrotask(() => {
+        this.#flushes = 0;
+      });
+    this.source.readNow?.((state) => this.#read(state));
+    this.#deliver();
+  }
+
   async #pass(): Promise<void> {
-    this.#isDue = false;
-    let served: Subscriber[] = [];
-    let now = 0;
+    [this.#isDue, this.#now] = [false, 0];
     if (Math.abs(Date.now() - this.#retriedAt) > RECHECK_MS / 2) {
       this.#retriedAt = Date.now();
       for (const { table } of this.#subscribers) if (table.error !== null) table.reload();
     }
     try {
       if (this.#closed !== null) throw this.#closed;
-      await this.#source.read((state) => {
-        const steps = Array.from(this.#tables.keys(), (table) => table.read(state));
-        [served, now, this.#isDue] = [[...this.#subscribers], state.now, false];
-        for (const step of steps) step();
-      });
+      await this.source.read((state) => this.#read(state));
     } catch (thrown) {
-      served = [...this.#subscribers];
-      for (const table of this.#tables.keys()) table.clear(toBaristaError(thrown));
+      const error = toBaristaError(thrown);
+      for (const table of this.#tables.keys()) table.clear(error);
+      this.#deliveries = Array.from(this.#subscribers, (subscriber) => [subscriber, () => subscriber.fail(error)]);
     }
-    const closed = this.#closed;
+    this.#deliver();
+  }
+
+  #read(state: State): void {
     const tables = [...this.#tables.keys()];
-    const loading = tables.filter((table) => table.isLoading);
-    // Without a state, the source reports when there is one again.
-    if (loading.length > 0 && now > 0) this.wake();
+    for (const step of state.gather(tables, (table) => table.read(state))) step();
+    const deliveries = state.gather([...this.#subscribers], (it): Delivery => [it, it.read(state)]);
     // The results of a table that reloads would lag behind the others.
-    if (loading.some((table) => table.wasLoaded)) return;
-    for (const subscriber of served) {
-      const { isLoading, version, error } = subscriber.table;
+    this.#deliveries = tables.some((table) => table.isLoading && table.wasLoaded) ? [] : deliveries;
+    [this.#now, this.#isDue] = [state.now, false];
+    // Only after a read: without a state, the source reports when there is one again.
+    if (tables.some((table) => table.hasStep)) this.wake();
+  }
+
+  #deliver(): void {
+    const [deliveries, closed, now] = [this.#deliveries, this.#closed, this.#now];
+    [this.#deliveries, this.#isDelivering] = [[], true];
+    for (const [subscriber, deliver] of deliveries) {
       if (!this.#subscribers.has(subscriber)) continue;
-      if (closed !== null) this.#subscribers.delete(subscriber);
-      else if (isLoading || (error === null ? subscriber.version === version : this.#source.isTransient(error)))
-        continue;
-      subscriber.version = error === null ? version : null;
       try {
-        subscriber.update(closed ?? error);
+        if (closed === null) deliver?.();
+        else if (this.#subscribers.delete(subscriber)) subscriber.fail(closed);
       } catch (thrown) {
         // The program's own error is uncaught, as from any listener, but does not keep others from their results.
         queueMicrotask(() => {
@@ -120,9 +144,12 @@ export class Queries {
         });
       }
     }
+    this.#isDelivering = false;
     clearTimeout(this.#timer);
-    const next = tables.reduce((at, { expiring }) => Math.min(at, expiring[0]?.expiresAt ?? at), now + RECHECK_MS);
-    if (this.#subscribers.size === 0 || tables.every(({ error, expiring }) => !error && !expiring[0])) return;
-    this.#timer = setTimeout(() => this.wake(), next - now);
+    const tables = [...this.#tables.keys()];
+    const next = tables.reduce((at, { expiresAt }) => Math.min(at, expiresAt), Number.POSITIVE_INFINITY);
+    if (this.#subscribers.size === 0 || (next === Number.POSITIVE_INFINITY && tables.every(({ error }) => !error)))
+      return;
+    this.#timer = setTimeout(() => this.wake(), Math.min(next - now, RECHECK_MS));
   }
 }

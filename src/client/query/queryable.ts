@@ -4,10 +4,25 @@ import { onAbort } from '../on-abort.js';
 import { checkedMs, checkOptions, decodeValue, fullKey, kindName, type OptionNames } from '../session/arguments.js';
 import { TIMEOUT_MS } from '../session/limits.js';
 import type { ValueCodec } from '../session/value-codec.js';
-import type { IndexFunction, IndexQuery, KeyQuery, LiveOptions, Query, Queryable, QueryOptions, Row } from './api.js';
-import { keyRangeOf, rankOf, selectorOf, sortable } from './order.js';
+import type {
+  Completeness,
+  IndexFunction,
+  IndexOptions,
+  IndexQuery,
+  KeyOptions,
+  KeyQuery,
+  LiveOptions,
+  LiveStore,
+  Query,
+  Queryable,
+  QueryOptions,
+  Row,
+} from './api.js';
+import { type Follow, liveStore } from './live-store.js';
+import { keyRangeOf, listingOf, rankOf, type Selector, selectorOf } from './order.js';
 import type { Queries } from './queries.js';
-import { type Extent, type Item, type Ranking, Table } from './table.js';
+import type { Extent, State, Stored } from './source.js';
+import { type Ordering, Table } from './table.js';
 
 /** The most invalid entries that one result warns about. */
 const WARNINGS_MAX = 10;
@@ -21,12 +36,27 @@ const KEY_QUERY: OptionNames<KeyQuery> = {
   before: true,
   reverse: true,
   limit: true,
+  partial: true,
   onInvalid: true,
 };
 const INDEX_QUERY: OptionNames<IndexQuery> = { equals: true, ...KEY_QUERY };
 
 /** The errors that a warning has covered. An index keeps an entry's error until the entry changes. */
 const warned = new WeakSet<BaristaError>();
+
+/** A validated query. */
+interface Plan {
+  readonly table: Table;
+  /** True if the table ends with the query. */
+  readonly owns: boolean;
+  readonly selector: Selector;
+  readonly query: Pick<Query, 'onInvalid' | 'partial'>;
+  /** Why the query has no result yet. */
+  failure?: BaristaError | null;
+}
+
+/** Reads the result of a query from its table, and adds the entries that the codec cannot read to `invalid`. */
+type Compute<T> = (state: State, invalid: [string, BaristaError][]) => T;
 
 /** The query methods of a collection, for devices and sessions. `queries` is undefined without local data. */
 export class QueryableCollection<V, Absent = undefined> implements Queryable<V, Absent> {
@@ -47,81 +77,64 @@ export class QueryableCollection<V, Absent = undefined> implements Queryable<V, 
     return JSON.stringify([this.#queries?.id, this.prefix, this.#codec.name]);
   }
 
-  index(name: string, indexValueOf: IndexFunction<V>): void {
+  index(name: string, indexValueOf: IndexFunction<V>, options: IndexOptions = {}): void {
     checkType('the name of an index', name, 'string');
     checkType('the second argument of index', indexValueOf, 'function');
+    checkOptions(options, { multiEntry: true, version: true, stored: true }, 'index');
+    const { multiEntry: isMulti = false, version = '', stored = true } = options;
+    checkType('multiEntry', isMulti, 'boolean');
+    checkType('stored', stored, 'boolean');
+    if (typeof version !== 'number') checkType('version, unless a number,', version, 'string');
     const [queries, id] = [this.#local, JSON.stringify([this.prefix, name])];
-    const [table, codec, known] = queries.indexes.get(id) ?? [];
-    if (codec === this.#codec && known === indexValueOf) return;
-    const ranking: Ranking = ({ key, value }) => {
-      const decoded = decodeValue(this.#codec, key, value);
+    const declaration = JSON.stringify([String(indexValueOf), this.#codec.name, isMulti, version, stored]);
+    const [table, ...known] = queries.indexes.get(id) ?? [];
+    const declared = [this.#codec, indexValueOf, declaration];
+    if (declared.every((part, i) => part === known[i])) return;
+    const list: Ordering['list'] = (full, bytes) => {
+      const [key, decoded] = [full.slice(this.prefix.length), decodeValue(this.#codec, full, bytes)];
       try {
-        const rank = rankOf(indexValueOf(decoded, key.slice(this.prefix.length)));
-        return rank === undefined ? '' : rank + sortable(key);
+        const value = indexValueOf(decoded, key);
+        const ranks = isMulti && Array.isArray(value) ? [...new Set(value.map(rankOf))] : [rankOf(value)];
+        return ranks.flatMap((rank) => (rank === undefined ? [] : listingOf(rank, key)));
       } catch (cause) {
-        const message = `the index ${JSON.stringify(name)} cannot list ${JSON.stringify(key)}: ${messageOf(cause)}`;
+        const message = `the index ${JSON.stringify(name)} cannot list ${JSON.stringify(full)}: ${messageOf(cause)}`;
         const advice = 'Correct the value, or return undefined for it from the index function.';
         throw new BaristaError('ERR_INVALID_VALUE', message, { cause, advice });
       }
     };
-    table?.clear(null, ranking);
-    queries.indexes.set(id, [table ?? new Table(this.#extentOf({}), ranking), this.#codec, indexValueOf]);
+    const ordering: Ordering = { list, isMulti, stored: stored ? [name, declaration] : undefined };
+    table?.clear(null, ordering);
+    queries.indexes.set(id, [table ?? queries.indexOf(this.#extentOf({}), ordering), ...declared]);
     if (table !== undefined) queries.wake();
   }
 
-  query(query: Query = {}, options: QueryOptions = {}): Promise<Row<V>[]> {
-    return new Promise((resolve, reject) => {
-      checkOptions(options, { timeoutMs: true, signal: true }, 'query');
-      const { timeoutMs = TIMEOUT_MS, signal } = options;
-      checkedMs('timeoutMs', timeoutMs);
-      if (signal !== undefined) checkType('addEventListener of signal', signal?.addEventListener, 'function');
-      const end = (result: Row<V>[] | BaristaError): void => {
-        stop();
-        clearTimeout(timer);
-        stopListening();
-        if (Array.isArray(result)) resolve(result);
-        else reject(result);
-      };
-      const abort = (): void => end(new BaristaError('ERR_ABORTED', 'the caller aborted', { cause: signal?.reason }));
-      const [table, select, owns] = this.#plan(query);
-      const stop = this.#follow(table, select, owns, query.onInvalid, end, end);
-      const expire = (): void => end(table.error ?? new BaristaError('ERR_TIMEOUT', `query took over ${timeoutMs} ms`));
-      const timer = setTimeout(expire, timeoutMs);
-      const stopListening = onAbort(signal, abort);
-      if (signal?.aborted === true) abort();
-    });
+  async query(query: Query = {}, options: QueryOptions = {}): Promise<Row<V>[] & Completeness> {
+    const plan = this.#plan(query);
+    return first('query', plan, options, this.#rows(plan));
   }
 
-  live(query: Query, show: (rows: readonly Row<V>[]) => void, options?: LiveOptions): Cancel;
-  live(key: string, show: (value: V | Absent) => void, options?: LiveOptions): Cancel;
-  live(query: Query | string, show: (result: never) => void, options: LiveOptions = {}): Cancel {
-    checkOptions(options, { onError: true }, 'live');
-    const { onError = (error) => error.code === 'ERR_CLOSED' || console.warn(error.message) } = options;
-    checkType('the second argument of live', show, 'function');
-    checkType('onError', onError, 'function');
-    if (typeof query !== 'string')
-      return this.#follow(...this.#plan(query), query.onInvalid, show as () => void, onError);
-    const key = fullKey(this.prefix, query);
-    const table = new Table({ prefix: key, key, from: key, before: `${key}\0`, reverse: false, limit: 1 });
-    // The end of a pending write changes the row, but not its value.
-    let shown: readonly unknown[] = [];
-    const showValue = ([row]: readonly Row<V>[]): void => {
-      const value = row === undefined ? this.absent : row.value;
-      if (shown.length > 0 && shown[0] === value) return;
-      shown = [value];
-      show(value as never);
-    };
-    return this.#follow(
-      table,
-      (items) => items,
-      true,
-      'fail',
-      showValue,
-      (error) => {
-        shown = [];
-        onError(error);
-      },
-    );
+  async count(query: Query = {}, options: QueryOptions = {}): Promise<number> {
+    const plan = this.#plan(query);
+    return first('count', plan, options, this.#count(plan));
+  }
+
+  live(query: Query, show: (rows: readonly Row<V>[] & Completeness) => void, options?: LiveOptions): Cancel;
+  live(key: string, show: (value: V | Absent, complete?: boolean) => void, options?: LiveOptions & KeyOptions): Cancel;
+  live(query: Query): LiveStore<readonly Row<V>[]>;
+  live(key: string, options?: KeyOptions): LiveStore<V | Absent>;
+  live(query: Query | string, show?: unknown, options: LiveOptions & KeyOptions = {}): Cancel | LiveStore<unknown> {
+    if (typeof query !== 'string') return start(() => this.#rows(this.#plan(query)), show, options, false);
+    if (typeof show === 'object') return this.live(query, undefined as never, show as KeyOptions);
+    checkOptions(options, { onError: true, partial: true }, 'live');
+    const { partial = false, ...rest } = options;
+    checkType('partial', partial, 'boolean');
+    return start(() => this.#value(fullKey(this.prefix, query), partial), show, rest, partial);
+  }
+
+  liveCount(query: Query, show: (count: number, complete?: boolean) => void, options?: LiveOptions): Cancel;
+  liveCount(query: Query): LiveStore<number>;
+  liveCount(query: Query, show?: unknown, options: LiveOptions = {}): Cancel | LiveStore<number> {
+    return start(() => this.#count(this.#plan(query)), show, options, query?.partial === true);
   }
 
   get #local(): Queries {
@@ -135,69 +148,119 @@ export class QueryableCollection<V, Absent = undefined> implements Queryable<V, 
     return { ...keyRangeOf(this.prefix, query), prefix: this.prefix + prefix, reverse: reverse === true, limit };
   }
 
-  /** Validates a query. Returns its table, the selection of its items, and whether the table is its own. */
-  #plan(query: Query): [Table, (items: readonly Item[]) => readonly Item[], boolean] {
+  #plan(query: Query): Plan {
+    const { indexes } = this.#local;
     checkOptions(
       query as IndexQuery,
       (query?.index === undefined ? KEY_QUERY : INDEX_QUERY) as typeof INDEX_QUERY,
       'a query',
     );
-    const { limit = 0, reverse = false, onInvalid = 'warn' } = query;
+    const { limit = 0, reverse = false, partial = false, onInvalid = 'warn' } = query;
     if (!(limit >= 0 && Math.floor(limit) === limit)) {
       throw new BaristaError('ERR_OPTION', `limit must be an integer from 0, not ${limit}`);
     }
     checkType('reverse', reverse, 'boolean');
+    checkType('partial', partial, 'boolean');
     if (onInvalid !== 'warn' && onInvalid !== 'fail')
       checkType('onInvalid, unless "warn" or "fail",', onInvalid, 'function');
     if (query.index === undefined) {
-      return [new Table(this.#extentOf(query)), (items) => (reverse ? [...items].reverse() : items), true];
+      return { table: new Table(this.#extentOf(query)), owns: true, selector: selectorOf({ reverse }), query };
     }
-    const [table] = this.#local.indexes.get(JSON.stringify([this.prefix, query.index])) ?? [];
-    if (table !== undefined) return [table, selectorOf(query), false];
+    const [table] = indexes.get(JSON.stringify([this.prefix, query.index])) ?? [];
+    if (table !== undefined) return { table, owns: false, selector: selectorOf(query), query };
     const message = `${JSON.stringify(this.prefix)} has no index ${JSON.stringify(query.index)}`;
     throw new BaristaError('ERR_OPTION', message, { advice: 'Declare it with index(), after each start.' });
   }
 
-  /** Reports each result or error that differs from the last. */
-  #follow(
-    table: Table,
-    select: (items: readonly Item[]) => readonly Item[],
-    owns: boolean,
-    onInvalid: Query['onInvalid'],
-    show: (rows: Row<V>[]) => void,
-    fail: (error: BaristaError) => void,
-  ): Cancel {
+  #rows(plan: Plan): Follow<Row<V>[] & Completeness> {
+    const { table, selector } = plan;
     // Each query decodes its own values, so a program that modifies one corrupts no index.
     const decoded = new WeakMap<Uint8Array, Row<V> | BaristaError>();
-    const reported = typeof onInvalid === 'function' ? new WeakSet<BaristaError>() : warned;
-    let last: readonly Row<V>[] | BaristaError | null = null;
-    const update = (failure: BaristaError | null): void => {
-      const invalid = failure === null ? [...table.invalid] : [];
-      const rows: Row<V>[] = [];
-      for (const { key, value, isPending: pending } of failure === null ? select(table.sorted) : []) {
-        let row = decoded.get(value) ?? this.#decode(key, value, pending);
-        if (row instanceof BaristaError) invalid.push([key, row]);
-        else {
-          if (row.pending !== pending) row = { ...row, pending };
-          rows.push(row);
+    let entries: readonly Stored[] = [];
+    const follow = this.#follow(
+      plan,
+      (state, invalid) => {
+        entries = table.entries(selector.listings(table.runs, table.ordering.isMulti), state, entries);
+        const rows: Row<V>[] = [];
+        for (const { key, value, isPending: pending } of entries) {
+          let row = decoded.get(value) ?? this.#decode(key, value, pending);
+          if (row instanceof BaristaError) invalid.push([key, row]);
+          else {
+            if (row.pending !== pending) row = { ...row, pending };
+            rows.push(row);
+          }
+          decoded.set(value, row);
         }
-        decoded.set(value, row);
-      }
-      const error = failure ?? (onInvalid === 'fail' ? invalid[0]?.[1] : undefined);
-      const before = last;
-      // A copy, since the program may sort its array.
-      last = error ?? [...rows];
-      if (error !== undefined)
-        return before instanceof Error && before.message === error.message ? undefined : fail(error);
-      for (const [i, [key, error]] of invalid.filter(([, error]) => !reported.has(error)).entries()) {
-        reported.add(error);
-        if (typeof onInvalid === 'function') onInvalid({ key: key.slice(this.prefix.length), error });
-        else if (i < WARNINGS_MAX) console.warn(error.message);
-      }
-      if (!Array.isArray(before) || before.length !== rows.length || rows.some((row, i) => row !== before[i]))
-        show(rows);
+        return rows;
+      },
+      (a, b) => a.length === b.length && a.every((row, i) => row === b[i]),
+    );
+    // A copy, since the program may sort its array.
+    return (show, fail) =>
+      follow(
+        (rows, complete) => show(Object.defineProperty([...rows], 'complete', { value: complete }) as never, complete),
+        fail,
+      );
+  }
+
+  #count(plan: Plan): Follow<number> {
+    const { table, selector } = plan;
+    return this.#follow(plan, () => selector.count(table.runs, table.ordering.isMulti), Object.is);
+  }
+
+  #value(key: string, partial: boolean): Follow<V | Absent> {
+    const table = new Table({ prefix: key, key, from: key, before: `${key}\0`, reverse: false, limit: 1 });
+    // The end of a pending write changes the row, but not its value.
+    const decoded = new WeakMap<Uint8Array, Row<V> | BaristaError>();
+    const compute: Compute<V | Absent> = (state, invalid) => {
+      const [{ value } = {}] = table.entries(table.runs.flat(), state, []) as Partial<Stored>[];
+      if (value === undefined) return this.absent;
+      const row = decoded.get(value) ?? this.#decode(key, value, false);
+      decoded.set(value, row);
+      if (row instanceof BaristaError) invalid.push([key, row]);
+      return (row as Row<V>).value;
     };
-    return this.#local.subscribe({ table, update }, owns);
+    return this.#follow({ table, owns: true, query: { onInvalid: 'fail', partial } }, compute, Object.is);
+  }
+
+  /** Reports each result or error that differs from the last. */
+  #follow<T>(plan: Omit<Plan, 'selector'>, compute: Compute<T>, isSame: (a: T, b: T) => boolean): Follow<T> {
+    const [queries, { table, owns }, { onInvalid, partial }] = [this.#local, plan, plan.query];
+    const reported = typeof onInvalid === 'function' ? new WeakSet<BaristaError>() : warned;
+    return (show, onError) => {
+      let last: readonly [result: T, complete: boolean] | BaristaError | null = null;
+      /** The table's version and the completeness of the last result. */
+      let delivered = '';
+      const fail = (error: BaristaError, version = ''): void => {
+        const before = last;
+        [last, delivered] = [error, version];
+        if (!(before instanceof Error && before.message === error.message)) onError(error);
+      };
+      const read = (state: State): (() => void) | undefined => {
+        const lack = state.lacks(table.extent);
+        const [failure, complete] = [table.error ?? (partial === true ? null : lack), lack === null];
+        plan.failure = failure;
+        if (failure !== null) return queries.source.isTransient(failure) ? undefined : () => fail(failure);
+        const version = `${table.version} ${complete}`;
+        if (table.isLoading || version === delivered) return;
+        const invalid = [...table.invalid];
+        const result = compute(state, invalid);
+        // Reading the entries may have shown that a stored index is outdated.
+        if (table.isLoading) return;
+        return () => {
+          if (onInvalid === 'fail' && invalid[0] !== undefined) return fail(invalid[0][1], version);
+          const before = last;
+          [last, delivered] = [[result, complete], version];
+          for (const [i, [key, error]] of invalid.filter(([, error]) => !reported.has(error)).entries()) {
+            reported.add(error);
+            if (typeof onInvalid === 'function') onInvalid({ key: key.slice(this.prefix.length), error });
+            else if (i < WARNINGS_MAX) console.warn(error.message);
+          }
+          if (!Array.isArray(before) || before[1] !== complete || !isSame(before[0], result)) show(result, complete);
+        };
+      };
+      return queries.subscribe({ table, read, fail }, owns);
+    };
   }
 
   #decode(key: string, bytes: Uint8Array, pending: boolean): Row<V> | BaristaError {
@@ -207,6 +270,47 @@ export class QueryableCollection<V, Absent = undefined> implements Queryable<V, 
       return error as BaristaError;
     }
   }
+}
+
+/** Starts a live query, or returns it as a store if there is no callback. Only `isPartial` passes `complete` on. */
+function start<T>(
+  plan: () => Follow<T>,
+  show: unknown,
+  options: LiveOptions,
+  isPartial: boolean,
+): Cancel | LiveStore<T> {
+  checkOptions(options, { onError: true }, 'live');
+  const follow = plan();
+  if (show === undefined && options.onError === undefined) return liveStore((...callbacks) => plan()(...callbacks));
+  const { onError = (error) => error.code === 'ERR_CLOSED' || console.warn(error.message) } = options;
+  checkType('the second argument of live', show, 'function');
+  checkType('onError', onError, 'function');
+  const call = show as (result: T, complete?: boolean) => void;
+  return follow(isPartial ? call : (result) => call(result), onError);
+}
+
+/** Waits for the first result. */
+function first<T>(what: string, plan: Plan, options: QueryOptions, follow: Follow<T>): Promise<T> {
+  return new Promise((resolve, reject) => {
+    checkOptions(options, { timeoutMs: true, signal: true }, what);
+    const { timeoutMs = TIMEOUT_MS, signal } = options;
+    checkedMs('timeoutMs', timeoutMs);
+    if (signal !== undefined) checkType('addEventListener of signal', signal?.addEventListener, 'function');
+    const end = (result: T | BaristaError): void => {
+      stop();
+      clearTimeout(timer);
+      stopListening();
+      if (result instanceof BaristaError) reject(result);
+      else resolve(result);
+    };
+    const abort = (): void => end(new BaristaError('ERR_ABORTED', 'the caller aborted', { cause: signal?.reason }));
+    const stop = follow(end, end);
+    const expire = (): void =>
+      end(plan.failure ?? new BaristaError('ERR_TIMEOUT', `${what} took over ${timeoutMs} ms`));
+    const timer = setTimeout(expire, timeoutMs);
+    const stopListening = onAbort(signal, abort);
+    if (signal?.aborted === true) abort();
+  });
 }
 
 function checkType(name: string, value: unknown, type: string): void {

@@ -15,13 +15,28 @@ export interface Stored {
   readonly expiresAt: number | null;
 }
 
-/** One state, with whole batches only. A read that throws a `BaristaError` fails only the queries that need it. */
+/** The keys of a table. With `key` it is only that one. With a finite limit they are the first or last of the range. */
+export interface Extent extends Range {
+  readonly prefix: string;
+  readonly key?: string;
+  readonly reverse: boolean;
+  readonly limit: number;
+}
+
+/**
+ * One state, with whole batches only. Its reads return the keys that it has, even if it `lacks` others. A read that
+ * throws a `BaristaError` fails only the queries that need it.
+ */
 export interface State {
   readonly now: number;
   /** Omits absent keys. */
   getMany(keys: readonly string[]): readonly Stored[];
   /** The range lies within `prefix`. */
   scan(prefix: string, range: Range, reverse: boolean, limit: number): readonly Stored[];
+  /** Returns the reason why the state may lack keys of the extent; null if it has all. */
+  lacks(extent: Extent): BaristaError | null;
+  /** Like `items.map(read)`. If the reads need data from the storage, the source loads it for all of them together. */
+  gather<T, R>(items: readonly T[], read: (item: T) => R): R[];
 }
 
 /** The data of a device or replica. */
@@ -36,6 +51,8 @@ export interface Source {
    * state, it resolves without a call, and reports a change later.
    */
   read(read: (state: State) => void): Promise<void>;
+  /** Calls `read` before it returns, if the state is in memory and may be shown. */
+  readNow?(read: (state: State) => void): void;
   /** True if queries should wait instead of failing with this error. A change is reported when that ends. */
   isTransient(error: BaristaError): boolean;
 }

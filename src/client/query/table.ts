@@ -1,8 +1,8 @@
 import { sameBytes } from '../../base/byte-codec.js';
 import { BaristaError } from '../../base/errors.js';
 import { compareKeys } from '../../base/ids.js';
-import { resorted, sortable } from './order.js';
-import type { Range, State, Stored } from './source.js';
+import { keyOf, listingOf, type Runs, resorted } from './order.js';
+import type { Extent, State, Stored } from './source.js';
 
 /** The most keys that one index or query holds in memory. */
 const KEYS_MAX = 1_000_000;
@@ -10,31 +10,28 @@ const KEYS_MAX = 1_000_000;
 const STEP_KEYS = 8_192;
 
 /** Its `value` is a copy of its own, and the same object until the bytes change. */
-export interface Item extends Stored {
-  /** Its position in the table's order; empty if it is left out. */
-  readonly rank: string;
+interface Item extends Stored {
+  /** Its positions in the table's order; none if it is left out. */
+  readonly listings: readonly string[];
 }
 
-/** The keys of a table. With `key` it is only that one. With a finite limit they are the first or last of the range. */
-export interface Extent extends Range {
-  readonly prefix: string;
-  readonly key?: string;
-  readonly reverse: boolean;
-  readonly limit: number;
+/** The order of a table. */
+export interface Ordering {
+  /** Returns the distinct listings of an entry. It throws a `BaristaError` for an invalid one. */
+  list(key: string, value: Uint8Array): readonly string[];
+  /** True if an entry may have several listings. */
+  readonly isMulti: boolean;
+  /** The name of an index that may be stored, and a text that changes with its declaration. */
+  readonly stored?: readonly [name: string, declaration: string] | undefined;
 }
 
-/** Returns the rank of an entry, or the empty string to leave it out. It throws a `BaristaError` for an invalid one. */
-export type Ranking = (stored: Stored) => string;
-
-const byRank = (a: Item, b: Item): number => (a.rank < b.rank ? -1 : a.rank === b.rank ? 0 : 1);
+const ascending = (a: string, b: string): number => (a < b ? -1 : a === b ? 0 : 1);
 const byExpiry = (a: Item, b: Item): number => Number(a.expiresAt) - Number(b.expiresAt) || compareKeys(a.key, b.key);
 
 /** A sorted copy of a key range in memory: an index, or the result of a query by key. It rereads only changed keys. */
 export class Table {
   readonly extent: Extent;
-  sorted: Item[] = [];
-  /** The items with a time to live, the next to expire first. */
-  expiring: Item[] = [];
+  ordering: Ordering;
   /** The errors of the entries that could not be ranked. */
   readonly invalid = new Map<string, BaristaError>();
   /** Grows with each change. */
@@ -42,22 +39,48 @@ export class Table {
   error: BaristaError | null = null;
   /** True if the table has been complete since it was last cleared. */
   wasLoaded = false;
-  #ranking: Ranking;
+  /** The listings, whose keys are without the extent's prefix. */
+  #sorted: string[] = [];
+  /** The items with a time to live, the next to expire first. */
+  #expiring: Item[] = [];
   readonly #items = new Map<string, Item>();
   readonly #changed = new Set<string>();
   /** The key at which loading continues; null when the table is complete. */
-  #next: string | null = null;
+  #next: string | null;
   /** The keys from before a reload that it has not met yet. */
   #unseen = new Set<string>();
 
-  constructor(extent: Extent, ranking: Ranking = ({ key }) => sortable(key)) {
+  constructor(extent: Extent, ordering?: Ordering) {
     this.extent = extent;
-    this.#ranking = ranking;
-    this.reload();
+    this.ordering = ordering ?? { list: (key) => [listingOf('', key.slice(extent.prefix.length))], isMulti: false };
+    this.#next = extent.from;
   }
 
   get isLoading(): boolean {
     return this.#next !== null;
+  }
+
+  /** True if the next read continues the loading. */
+  get hasStep(): boolean {
+    return this.#next !== null;
+  }
+
+  get runs(): Runs {
+    return [this.#sorted];
+  }
+
+  /** When the next entry expires; infinity if none does. */
+  get expiresAt(): number {
+    return this.#expiring[0]?.expiresAt ?? Number.POSITIVE_INFINITY;
+  }
+
+  /** Returns the entries of listings. An unchanged value is the same object as in the `earlier` result. */
+  entries(listings: readonly string[], _state: State, _earlier: readonly Stored[]): Stored[] {
+    return listings.map((listing) => this.item(this.extent.prefix + keyOf(listing)) as Stored);
+  }
+
+  protected item(key: string): Stored | undefined {
+    return this.#items.get(key);
   }
 
   /** Notes changed keys; null for all. */
@@ -79,9 +102,9 @@ export class Table {
   }
 
   /** Frees the items. With an error, the table stays empty until `reload`. */
-  clear(error: BaristaError | null, ranking = this.#ranking): void {
+  clear(error: BaristaError | null, ordering = this.ordering): void {
     for (const all of [this.#items, this.#changed, this.invalid, this.#unseen]) all.clear();
-    [this.sorted, this.expiring, this.wasLoaded, this.error, this.#ranking] = [[], [], false, error, ranking];
+    [this.#sorted, this.#expiring, this.wasLoaded, this.error, this.ordering] = [[], [], false, error, ordering];
     this.#next = error === null ? this.extent.from : null;
     this.version += 1;
   }
@@ -91,7 +114,7 @@ export class Table {
     const { prefix, key: only, before, reverse, limit } = this.extent;
     const isLimited = limit < Number.POSITIVE_INFINITY;
     const keys = new Set(this.#changed);
-    for (const { key, expiresAt } of this.expiring) {
+    for (const { key, expiresAt } of this.#expiring) {
       if (Number(expiresAt) > state.now) break;
       keys.add(key);
     }
@@ -139,28 +162,28 @@ export class Table {
           value: kept?.value ?? new Uint8Array(stored.value),
           isPending,
           expiresAt,
-          rank: kept?.rank ?? this.#rank(stored),
+          listings: kept?.listings ?? this.#list(stored),
         };
         this.#items.set(key, item);
         added.push(item);
       }
     }
-    const isRanked = ({ rank }: Item): boolean => rank !== '';
+    const listingsOf = (items: readonly Item[]): string[] => items.flatMap(({ listings }) => listings);
     const expires = ({ expiresAt }: Item): boolean => expiresAt !== null;
-    this.sorted = resorted(this.sorted, byRank, removed.filter(isRanked), added.filter(isRanked));
-    this.expiring = resorted(this.expiring, byExpiry, removed.filter(expires), added.filter(expires));
+    this.#sorted = resorted(this.#sorted, ascending, listingsOf(removed), listingsOf(added));
+    this.#expiring = resorted(this.#expiring, byExpiry, removed.filter(expires), added.filter(expires));
     if (removed.length + added.length > 0) this.version += 1;
     if (this.#items.size <= KEYS_MAX) return;
     const advice = 'Use a narrower prefix, or a scan.';
     this.clear(new BaristaError('ERR_OVERLOADED', `an index or query holds at most ${KEYS_MAX} keys`, { advice }));
   }
 
-  #rank(stored: Stored): string {
+  #list({ key, value }: Stored): readonly string[] {
     try {
-      return this.#ranking(stored);
+      return this.ordering.list(key, value);
     } catch (error) {
-      this.invalid.set(stored.key, error as BaristaError);
-      return '';
+      this.invalid.set(key, error as BaristaError);
+      return [];
     }
   }
 }

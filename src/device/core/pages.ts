@@ -26,6 +26,22 @@ export class PagesMissing {
   }
 }
 
+/** Like `items.map(read)`, but throws for the missing pages of all items at once. */
+export function gathered<T, R>(items: readonly T[], read: (item: T) => R): R[] {
+  const missing = new Set<string>();
+  const results = items.map((item) => {
+    try {
+      return read(item);
+    } catch (thrown) {
+      if (!(thrown instanceof PagesMissing)) throw thrown;
+      for (const id of thrown.ids) missing.add(id);
+      return undefined as R;
+    }
+  });
+  if (missing.size > 0) throw new PagesMissing([...missing]);
+  return results;
+}
+
 export function isIn({ from, before }: Range, key: string): boolean {
   return compareKeys(key, from) >= 0 && (before === null || compareKeys(key, before) < 0);
 }
@@ -99,11 +115,14 @@ export class Pages {
     }
   }
 
-  /** Throws for all missing pages of these keys at once. */
+  /** Throws at once for all missing pages that `get` needs for these keys. */
   need(keys: Iterable<string>): void {
-    const positions = new Set<number>();
-    if (this.names.length > 0) for (const key of keys) positions.add(positionOf(this.names, key));
-    this.#need(positions);
+    this.#needAll([...keys].filter((key) => !this.overlay.has(key)));
+  }
+
+  /** The entries of the pages with these IDs, without the overlay. */
+  entriesOf(ids: readonly string[]): (readonly Entry[])[] {
+    return gathered(ids, (id) => this.#entriesOf(id));
   }
 
   get(key: string): Entry | undefined {
@@ -138,7 +157,7 @@ export class Pages {
   /** The digest of the entries that never expire, without those of the keys in `except`. */
   digestWithout(except: ReadonlyMap<string, unknown>): number {
     const keys = new Set([...this.overlay.keys(), ...except.keys()]);
-    this.need(keys);
+    this.#needAll(keys);
     let sum = this.names.reduce((all, [, , digest]) => withDigest(all, digest), 0);
     for (const key of keys) {
       sum = withDigest(sum, -lastingDigest(this.#inPage(key)));
@@ -154,7 +173,7 @@ export class Pages {
     newId: () => string,
   ): { readonly names: PageName[]; readonly added: ReadonlyMap<string, readonly Entry[]> } {
     const all = this.overlay.size === 0 ? changes : new Map([...this.overlay, ...changes]);
-    this.need(all.keys());
+    this.#needAll(all.keys());
     const sorted = [...all.values()].sort(byKey);
     const names: PageName[] = [];
     const added = new Map<string, readonly Entry[]>();
@@ -187,10 +206,19 @@ export class Pages {
 
   #page(position: number): readonly Entry[] {
     const id = this.names[position]?.[1];
-    if (id === undefined) return [];
+    return id === undefined ? [] : this.#entriesOf(id);
+  }
+
+  #entriesOf(id: string): readonly Entry[] {
     const page = this.#cache.get(id);
     if (page === undefined) throw new PagesMissing([id]);
     return page.entries;
+  }
+
+  #needAll(keys: Iterable<string>): void {
+    const positions = new Set<number>();
+    if (this.names.length > 0) for (const key of keys) positions.add(positionOf(this.names, key));
+    this.#need(positions);
   }
 
   #need(positions: Iterable<number>): void {

@@ -7,7 +7,7 @@ import type { Procedures } from '../../kv/machine/procedures.js';
 import type { Entry } from '../protocol/messages.js';
 import { fromData, fromWire, isUnder } from '../protocol/values.js';
 import type { PendingPart } from './outbox.js';
-import { isIn, type Range } from './pages.js';
+import { isIn, type Pages, type Range } from './pages.js';
 import type { Store } from './store.js';
 
 /** A merge is previewed only if the keys that it reads lead through at most this many other pending merges. */
@@ -36,6 +36,15 @@ export class View {
     this.now = now + offset;
   }
 
+  get pages(): Pages {
+    return this.#store.pages;
+  }
+
+  /** The keys whose values may differ from those in the pages. */
+  unpagedKeys(): string[] {
+    return [...this.pages.overlay.keys(), ...this.#store.outbox.pendingOn.keys()];
+  }
+
   /** True if the device has all keys with this prefix. */
   isLoaded(prefix: string): boolean {
     const { loaded, follow } = this.#store.meta;
@@ -43,9 +52,9 @@ export class View {
   }
 
   /** Omits absent keys. Throws ERR_NOT_LOADED for a key that is not loaded, unless a pending put or delete decides it. */
-  getMany(keys: readonly string[]): Shown[] {
+  getMany(keys: readonly string[], isPartial = false): Shown[] {
     const { pages, outbox } = this.#store;
-    for (const key of keys) {
+    for (const key of isPartial ? [] : keys) {
       const isDecided = outbox.pendingOn
         .get(key)
         ?.some(({ operation: { kind } }) => kind === 'put' || kind === 'delete');
@@ -56,9 +65,9 @@ export class View {
   }
 
   /** The keys of a range within `prefix`. Throws ERR_NOT_LOADED. */
-  scan(prefix: string, range: Range, reverse = false, limit = Number.POSITIVE_INFINITY): Shown[] {
+  scan(prefix: string, range: Range, reverse = false, limit = Number.POSITIVE_INFINITY, isPartial = false): Shown[] {
     const { pages, outbox } = this.#store;
-    this.#checkLoaded(prefix);
+    if (!isPartial) this.#checkLoaded(prefix);
     for (let count = Math.max(limit, 1); ; count *= 4) {
       const { entries, covered } = pages.range(range, reverse ? -count : count);
       const added = [...outbox.pendingOn.keys()].filter((key) => isIn(covered, key) && pages.get(key) === undefined);

@@ -25,14 +25,20 @@ const TESTS = {
   before: (value, bound) => compare(value, bound) < 0,
 };
 
-export const INDEXES = {
+const INDEXES = {
   tag: ({ tag }) => tag,
   pair: ({ tag, n }) => [n, tag],
+  many: ({ tag }) => tag,
   fragile: ({ n }, key) => {
     if (n === 2) throw new Error('two');
     return [key.length, n ?? -1];
   },
 };
+
+export function declareIndexes(collection) {
+  for (const [name, indexValueOf] of Object.entries(INDEXES))
+    collection.index(name, indexValueOf, { multiEntry: name === 'many' });
+}
 
 function indexValueOf({ key, value }, index) {
   try {
@@ -47,11 +53,14 @@ function indexValueOf({ key, value }, index) {
 export function naive(rows, query) {
   const sorted = rows
     .map((row) => [indexValueOf(row, query.index), row])
+    .flatMap(([value, row]) =>
+      (query.index === 'many' && Array.isArray(value) ? value : [value]).map((it) => [it, row]),
+    )
     .filter(([value]) => value !== undefined)
     .filter(([value]) => Object.keys(TESTS).every((name) => !(name in query) || TESTS[name](value, query[name])))
     .sort(([a], [b]) => compare(a, b))
     .map(([, row]) => row);
-  return (query.reverse ? sorted.reverse() : sorted).slice(0, query.limit);
+  return [...new Set(query.reverse ? sorted.reverse() : sorted)].slice(0, query.limit);
 }
 
 export const KEYS = ['a', 'a\0', 'ab', 'b', '\uffee', '😀'];

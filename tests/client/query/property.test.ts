@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { rankOf, resorted } from '../../../src/client/query/order.js';
+import { keyOf, listingOf, rankOf, resorted } from '../../../src/client/query/order.js';
 import { Queries } from '../../../src/client/query/queries.js';
 import { json } from '../../../src/client/session/json-codec.js';
 import { LocalRoute } from '../../../src/client/session/local-route.js';
@@ -9,7 +9,7 @@ import { withAnswers } from '../../../src/kv/core/calls.js';
 import { ReplicaSource } from '../../../src/server/query-source.js';
 import { World } from '../../device/world.js';
 import { isLong } from '../../support/length.js';
-import { compare, INDEXES, KEYS, key, naive, query, value } from './naive.js';
+import { compare, declareIndexes, KEYS, key, naive, query, value } from './naive.js';
 
 const numRuns = isLong ? 1_500 : 40;
 const ignore = () => undefined;
@@ -27,6 +27,17 @@ test('index values are ordered by kind, and then by number, code point or elemen
   const agrees = (a, b) =>
     rankOf(a) < rankOf(b) === compare(a, b) < 0 && (rankOf(a) === rankOf(b)) === (compare(a, b) === 0);
   fc.assert(fc.property(any, any, agrees), { numRuns: 3_000 });
+});
+
+test('a listing has its key, and sorts by index value and then by key', () => {
+  const text = fc.string({
+    unit: fc.constantFrom('\0', '\x01', '\x02', '\n', 'a', '\ue000', '\uffff', '😀'),
+    maxLength: 3,
+  });
+  const pair = fc.tuple(fc.oneof(text, fc.integer({ min: 0, max: 1 }), fc.tuple(text)), text);
+  const listed = ([value, key]) => listingOf(rankOf(value), key);
+  const agrees = (a, b) => keyOf(listed(a)) === a[1] && listed(a) < listed(b) === compare(a, b) < 0;
+  fc.assert(fc.property(pair, pair, agrees), { numRuns: 3_000 });
 });
 
 test('a sorted array stays sorted through few and many changes', () => {
@@ -56,7 +67,7 @@ const runs = [fc.array(query, { minLength: 1, maxLength: 5 }), fc.array(step, { 
 /** Runs the steps, and compares all live and single queries with `rowsNow` after each. */
 async function play(world, { store, there, rowsNow, ...actions }, queries, steps) {
   const orders = store.collection('order/', json());
-  for (const [name, indexValueOf] of Object.entries(INDEXES)) orders.index(name, indexValueOf);
+  declareIndexes(orders);
   const lives = [];
   const subscribe = (query) => {
     const live = { query, results: [] };

@@ -118,6 +118,24 @@ describe.each(Object.entries(STORES))('on %s', (_, open) => {
     await until(() => expect(results.map(keysOf)).toEqual([[], ['1']]));
   });
 
+  test('a multi-entry index lists each element, and returns and counts an entry once', async () => {
+    const store = await open();
+    const notes = store.collection('note/', json());
+    notes.index('tag', (note) => note.tags, { multiEntry: true });
+    const all = { a: ['red', 'big', 'red'], b: ['blue'], c: [], d: 'red', e: [['red', 1]] };
+    await store.batch(Object.entries(all).map(([key, tags]) => notes.part.put(key, { tags })));
+    const counts = [];
+    onTestFinished(notes.liveCount({ index: 'tag', equals: 'red' }, (count) => counts.push(count)));
+    expect(keysOf(await notes.query({ index: 'tag', equals: 'red' }))).toEqual(['a', 'd']);
+    expect(keysOf(await notes.query({ index: 'tag' }))).toEqual(['a', 'b', 'd', 'e']);
+    expect(keysOf(await notes.query({ index: 'tag', reverse: true, limit: 3 }))).toEqual(['e', 'd', 'a']);
+    expect([await notes.count({ index: 'tag' }), await notes.count({ from: 'b' })]).toEqual([4, 4]);
+    await notes.put('b', { tags: ['green'] });
+    await notes.put('a', { tags: ['big'] });
+    await notes.count();
+    expect(counts).toEqual([2, 1]);
+  });
+
   test('an invalid query is refused at once', async () => {
     const orders = ordersOf(await open());
     for (const [query, message] of [
@@ -223,6 +241,31 @@ describe('a live query on a device', () => {
     await offline.sync();
     await world.pass(10);
     expect(results).toEqual([[[]], ['ERR_NOT_LOADED', []]]);
+  });
+
+  test('with partial shows what the device has, and says when that is all', async () => {
+    const world = new World();
+    const [a] = await world.cluster('a');
+    a.put('order/theirs', '{"state":"open"}');
+    const device = await world.device([a], { net: { up: false } });
+    const orders = ordersOf(device);
+    await orders.put('mine', { state: 'open' });
+    const lists = [OPEN, {}].map((query) => record(orders, { ...query, partial: true }));
+    const [strict, values] = [record(orders, OPEN), []];
+    onTestFinished(orders.live('theirs', (...shown) => values.push(shown), { partial: true }));
+    await world.pass(100);
+    expect(await orders.count({ ...OPEN, partial: true })).toBe(1);
+    await device.sync();
+    await world.pass(10);
+    for (const results of lists) {
+      const shown = results.map((rows) => `${keysOf(rows)} ${rows.complete}`);
+      expect([...new Set(shown)]).toEqual(['mine false', 'mine,theirs true']);
+    }
+    expect([strict[0], strict.at(-1).complete]).toEqual(['ERR_NOT_LOADED', true]);
+    expect(values).toEqual([
+      [undefined, false],
+      [{ state: 'open' }, true],
+    ]);
   });
 
   test('keeps the value when its write is confirmed', async () => {

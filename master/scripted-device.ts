@@ -54,7 +54,7 @@ export class ScriptedDevice {
   }
 
   get problems(): readonly DeviceProblem[] {
-    return this.#core.meta.problems.map(({ kind, code, parts }) => ({
+    return this.#core.problems.all().map(({ kind, code, parts }) => ({
       kind,
       code,
       parts: parts.map(([key, operation]) => ({ key, operation: fromWire(operation) })),
@@ -62,7 +62,7 @@ export class ScriptedDevice {
   }
 
   follow(prefixes: readonly string[]): Promise<void> {
-    return this.#world.answer((done) => this.#core.follow(prefixes, done));
+    return this.#world.answer((done) => this.#core.follow('add', prefixes, done));
   }
 
   unfollow(prefix: string): Promise<void> {
@@ -70,7 +70,7 @@ export class ScriptedDevice {
       const advice = `Name one of its prefixes: ${this.#core.meta.follow.map((it) => quoted(it)).join(' ') || 'it has none'}`;
       throw new BaristaError('ERR_OPTION', `device ${this.#id} does not follow ${quoted(prefix)}`, { advice });
     }
-    return this.#world.answer((done) => this.#core.unfollow(prefix, done));
+    return this.#world.answer((done) => this.#core.follow('remove', [prefix], done));
   }
 
   /** Stores a write or batch in the outbox. */

@@ -7,6 +7,7 @@ import type { BatchPart, MergeOptions, Operation } from '../client/session/calls
 import type { CollectionParts, CounterParts, FieldsOf, SetParts } from '../client/session/collection.js';
 import type { AnyProcedure } from '../client/session/procedures.js';
 import type { ValueCodec } from '../client/session/value-codec.js';
+import type { DownloadProgress } from './core/download.js';
 import type { DeviceStorage } from './core/storage.js';
 
 /** The options of `openDevice`. */
@@ -17,9 +18,9 @@ export interface DeviceOptions {
   readonly user?: string;
   /** The web addresses of replicas of one cluster, such as `https://a.example`. They are tried in this order. */
   readonly servers: readonly string[];
-  /** The user's token, or a function that returns a current one. It is called for each connection. */
+  /** The user's token, or a function that returns a current one. It is called for each connection, and before a write is refused. */
   readonly token?: string | (() => string | undefined | Promise<string | undefined>);
-  /** Key prefixes to hold. The device remembers them until `unfollow`. */
+  /** Key prefixes to hold. The device remembers them until `unfollow` or `followOnly`, or until it has more than 256. */
   readonly follow?: readonly string[];
   /** Merge procedures with which to preview pending merges. The servers need them too. */
   readonly procedures?: readonly AnyProcedure[];
@@ -64,6 +65,17 @@ export interface Device {
   follow(prefix: string): Promise<void>;
   /** Removes a prefix, and deletes its keys from the device. Pending writes are still sent. */
   unfollow(prefix: string): Promise<void>;
+  /** Follows exactly these prefixes: like `follow` for each, and `unfollow` for all others, in one step. */
+  followOnly(prefixes: readonly string[]): Promise<void>;
+  /** True if the device has downloaded all keys with this prefix, so that a `partial` read of them is complete. */
+  isLoaded(prefix: string): boolean;
+  /** Dismisses many problems at once: `device.dismiss(device.problems)`. */
+  dismiss(problems: readonly Problem[]): Promise<void>;
+  /** Closes the connection, in all tabs, until `resume` or until the device is closed in all of them. Writes wait. */
+  pause(): void;
+  resume(): void;
+  /** Replaces the connection by one with a new token. Call it when the user's permissions have changed. */
+  reconnect(): void;
   /** Waits until a server has accepted or refused all writes so far, and the followed prefixes are up to date. */
   synced(options?: WaitOptions): Promise<void>;
   /**
@@ -92,9 +104,16 @@ export interface DeviceStatus {
   readonly caughtUp: boolean;
   /** False if the platform may evict the storage, including its pending writes. */
   readonly persistent: boolean;
-  /** The followed prefixes that the user may not read. */
+  /** The prefixes that the device follows, and those of them that the user may not read. */
+  readonly followed: readonly string[];
   readonly denied: readonly string[];
+  /** True after `pause`. The link is then `offline`. */
+  readonly paused: boolean;
+  /** The progress of a large download; null if there is none. */
+  readonly download: DownloadProgress | null;
 }
+
+export type { DownloadProgress };
 
 /** A write or batch in the durable outbox. Each wait rejects with the server's error if the write is refused. */
 export interface DeviceWrite {
@@ -149,8 +168,13 @@ export interface DeviceEntry<V> {
   readonly pending: boolean;
 }
 
+export interface DeviceGetOptions extends WaitOptions {
+  /** Returns what the device has, at once, even if it has not downloaded the keys. `device.isLoaded` tells if it has. */
+  readonly partial?: boolean;
+}
+
 /** Options of a call that reads several values. */
-export interface DeviceReadOptions extends WaitOptions {
+export interface DeviceReadOptions extends DeviceGetOptions {
   /** What to do with a value that the codec cannot read: `fail`, skip it with a warning (default), or call a function. */
   readonly onInvalid?: 'fail' | 'warn' | ((invalid: { readonly key: string; readonly error: BaristaError }) => void);
 }
@@ -173,14 +197,14 @@ export type DeviceMergeOptions<V> = Pick<MergeOptions<V>, 'create' | 'expects' |
 
 /**
  * The keys with one prefix. Its methods take and return keys without the prefix, and work like those of a session's
- * collection. A write resolves once it is in the durable outbox. A read waits for the first download of its prefix
+ * collection. A write shows at once, and resolves once it is in the durable outbox. A read waits for the first download of its prefix
  * while a server may be reachable, and otherwise rejects with ERR_NOT_LOADED.
  */
 export interface DeviceCollection<V, Absent = undefined> extends Queryable<V, Absent> {
   readonly prefix: string;
   /** Builds parts for `device.batch`. */
   readonly part: CollectionParts<V>;
-  get(key: string, options?: WaitOptions): Promise<V | undefined>;
+  get(key: string, options?: DeviceGetOptions): Promise<V | undefined>;
   /** Reads keys from one state. The map omits keys that do not exist. */
   getMany(keys: readonly string[], options?: DeviceReadOptions): Promise<ReadonlyMap<string, V>>;
   scan(options?: DeviceScanOptions): DeviceScan<V>;
@@ -199,7 +223,7 @@ export interface DeviceCollection<V, Absent = undefined> extends Queryable<V, Ab
 export interface DeviceCounters extends DeviceCollection<number, number> {
   readonly part: CounterParts;
   /** Resolves to 0 if there is no count. */
-  get(key: string, options?: WaitOptions): Promise<number>;
+  get(key: string, options?: DeviceGetOptions): Promise<number>;
   increment(key: string, by?: number): Promise<DeviceWrite>;
 }
 
@@ -207,7 +231,7 @@ export interface DeviceCounters extends DeviceCollection<number, number> {
 export interface DeviceSets extends DeviceCollection<readonly string[], readonly string[]> {
   readonly part: SetParts;
   /** Resolves to an empty array if there is no set. */
-  get(key: string, options?: WaitOptions): Promise<readonly string[]>;
+  get(key: string, options?: DeviceGetOptions): Promise<readonly string[]>;
   addToSet(key: string, member: string): Promise<DeviceWrite>;
   removeFromSet(key: string, member: string): Promise<DeviceWrite>;
 }

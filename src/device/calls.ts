@@ -8,7 +8,7 @@ import type { BatchPart } from '../kv/core/messages/messages.js';
 import type { KvOperation } from '../kv/machine/kv-operation.js';
 import type { DeviceWrite, WaitOptions } from './api.js';
 import type { DeviceCore, Parts } from './core/device-core.js';
-import { settledOf } from './core/meta.js';
+import { isRefused, settledOf } from './core/meta.js';
 import type { View } from './core/view.js';
 import type { Answers, Request } from './protocol/messages.js';
 import { fromWireError, toWire } from './protocol/values.js';
@@ -58,15 +58,15 @@ function limited<T>(
   });
 }
 
-/** Calls `done` once `check` returns true or an error. It is called now, and after each event of the core. */
-function watch(core: DeviceCore, check: () => boolean | BaristaError, done: Done<void>): Cancel {
+/** Calls `done` once `check` returns true or an error. It is called now, and after each event, or only each commit. */
+function watch(core: DeviceCore, check: () => boolean | BaristaError, done: Done<void>, on?: 'commits'): Cancel {
   const test = (): void => {
     const result = check() || core.closed;
     if (result === null) return;
     stop();
     done(result === true ? { ok: true, value: undefined } : { ok: false, error: result });
   };
-  const stop = core.subscribe(test);
+  const stop = on === 'commits' ? core.subscribeToCommits(test) : core.subscribe(test);
   test();
   return stop;
 }
@@ -121,7 +121,7 @@ export function writeParts(core: DeviceCore, parts: readonly BatchPart<KvOperati
 
 /** A write that `settles` a problem is stored even if the device has too many problems. */
 export async function writeWire(core: DeviceCore, parts: Parts, settles = false): Promise<DeviceWrite> {
-  if (!settles && core.meta.problems.length >= PROBLEMS_MAX) {
+  if (!settles && core.problems.size >= PROBLEMS_MAX) {
     const advice = 'Retry or dismiss the entries of device.problems.';
     throw new BaristaError('ERR_OVERLOADED', `the device has ${PROBLEMS_MAX} problems`, { advice });
   }
@@ -139,8 +139,9 @@ class OutboxWrite implements DeviceWrite {
     this.#store = core.meta.store;
   }
 
-  accepted(options: WaitOptions = {}): Promise<void> {
-    return waitFor(this.#core, 'accepted', options, () => this.#outcome());
+  async accepted(options: WaitOptions = {}): Promise<void> {
+    checkOptions(options, WAIT_OPTIONS, 'accepted');
+    return limited<void>('accepted', options, WAIT_MS, (done) => this.#watch(done));
   }
 
   async replicated(replicas: number, options: WaitOptions = {}): Promise<void> {
@@ -156,11 +157,15 @@ class OutboxWrite implements DeviceWrite {
     return this.#progress('stable', { holders: 0, stable: true }, ({ stable }) => stable >= this.#number, options);
   }
 
+  #watch(done: Done<void>): Cancel {
+    return watch(this.#core, () => this.#outcome(), done, 'commits');
+  }
+
   #outcome(): boolean | BaristaError {
-    const { meta } = this.#core;
+    const { meta, problems } = this.#core;
     if (meta.store !== this.#store) return BaristaError.of('ERR_OUTCOME', 'the storage of the device was erased');
-    const problem = meta.problems.find(({ number }) => number === this.#number);
-    if (problem === undefined && meta.refused.includes(this.#number)) {
+    const problem = problems.of(this.#number);
+    if (problem === undefined && isRefused(meta.refusals, this.#number)) {
       return fromWireError({ code: 'ERR_DENIED', message: 'the server refused the write' });
     }
     return problem === undefined ? settledOf(meta) >= this.#number : fromWireError(problem);
@@ -188,11 +193,7 @@ class OutboxWrite implements DeviceWrite {
           clearTimeout(timer);
         };
       };
-      const unwatch = watch(
-        core,
-        () => this.#outcome(),
-        (outcome) => (outcome.ok ? poll() : done(outcome)),
-      );
+      const unwatch = this.#watch((outcome) => (outcome.ok ? poll() : done(outcome)));
       return () => {
         unwatch();
         stop?.();

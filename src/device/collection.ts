@@ -19,13 +19,13 @@ import type {
   DeviceConflict,
   DeviceCounters,
   DeviceEntry,
+  DeviceGetOptions,
   DeviceMergeOptions,
   DeviceReadOptions,
   DeviceScan,
   DeviceScanOptions,
   DeviceSets,
   DeviceWrite,
-  WaitOptions,
 } from './api.js';
 import { ask, readView, WAIT_OPTIONS, writeParts, writeWire } from './calls.js';
 import type { DeviceCore } from './core/device-core.js';
@@ -34,7 +34,8 @@ import { dismissConflict, restoring } from './problems.js';
 import { fromWire } from './protocol/values.js';
 import { queriesOf } from './query-source.js';
 
-const READ_OPTIONS: OptionNames<DeviceReadOptions> = { onInvalid: true, ...WAIT_OPTIONS };
+const GET_OPTIONS: OptionNames<DeviceGetOptions> = { partial: true, ...WAIT_OPTIONS };
+const READ_OPTIONS: OptionNames<DeviceReadOptions> = { onInvalid: true, ...GET_OPTIONS };
 const SCAN_OPTIONS: OptionNames<DeviceScanOptions> = {
   prefix: true,
   from: true,
@@ -59,10 +60,10 @@ export class Collection<V, Parts extends CollectionParts<V> = CollectionParts<V>
     this.part = part;
   }
 
-  async get(key: string, options: WaitOptions = {}): Promise<V | undefined> {
-    checkOptions(options, WAIT_OPTIONS, 'get');
+  async get(key: string, options: DeviceGetOptions = {}): Promise<V | undefined> {
+    checkOptions(options, GET_OPTIONS, 'get');
     const full = fullKey(this.prefix, key);
-    const [shown] = await readView(this.#core, options, (view) => view.getMany([full]));
+    const [shown] = await readView(this.#core, options, (view) => view.getMany([full], options.partial));
     return shown && decodeValue(this.#codec, full, shown.value);
   }
 
@@ -70,7 +71,7 @@ export class Collection<V, Parts extends CollectionParts<V> = CollectionParts<V>
     checkOptions(options, READ_OPTIONS, 'getMany');
     if (!Array.isArray(keys)) throw new BaristaError('ERR_OPTION', `getMany takes an array, not ${kindName(keys)}`);
     const full = keys.map((key: string) => fullKey(this.prefix, key));
-    const shown = await readView(this.#core, options, (view) => view.getMany(full));
+    const shown = await readView(this.#core, options, (view) => view.getMany(full, options.partial));
     return new Map(this.#entries(shown, options).map(({ key, value }) => [key, value]));
   }
 
@@ -80,7 +81,10 @@ export class Collection<V, Parts extends CollectionParts<V> = CollectionParts<V>
     const [within, range] = [this.prefix + prefix, keyRangeOf(this.prefix, options)];
     if (!(limit >= 0)) throw new BaristaError('ERR_OPTION', `limit must be a number from 0, not ${limit}`);
     const toArray = async (): Promise<DeviceEntry<V>[]> =>
-      this.#entries(await readView(this.#core, options, (view) => view.scan(within, range, reverse, limit)), options);
+      this.#entries(
+        await readView(this.#core, options, (view) => view.scan(within, range, reverse, limit, options.partial)),
+        options,
+      );
     return {
       toArray,
       async *[Symbol.asyncIterator]() {
@@ -161,7 +165,7 @@ export class Collection<V, Parts extends CollectionParts<V> = CollectionParts<V>
 export class Counters extends Collection<number, CounterParts, number> implements DeviceCounters {
   protected override readonly absent = 0;
 
-  override async get(key: string, options?: WaitOptions): Promise<number> {
+  override async get(key: string, options?: DeviceGetOptions): Promise<number> {
     return (await super.get(key, options)) ?? 0;
   }
 
@@ -173,7 +177,7 @@ export class Counters extends Collection<number, CounterParts, number> implement
 export class Sets extends Collection<readonly string[], SetParts, readonly string[]> implements DeviceSets {
   protected override readonly absent = [];
 
-  override async get(key: string, options?: WaitOptions): Promise<readonly string[]> {
+  override async get(key: string, options?: DeviceGetOptions): Promise<readonly string[]> {
     return (await super.get(key, options)) ?? [];
   }
 

@@ -8,6 +8,7 @@ import {
   counter,
   encodeParts,
   isJson,
+  kindName,
   MERGE_PATCH,
   set,
   utf8,
@@ -30,9 +31,10 @@ import { type AttachmentModule, UPLOADS } from './attachments/module.js';
 import { waitFor, writeParts } from './calls.js';
 import { Collection, Counters, Sets } from './collection.js';
 import type { DeviceCore } from './core/device-core.js';
-import type { Meta } from './core/meta.js';
+import type { FollowMode } from './core/following.js';
+import { isLoaded } from './core/meta.js';
 import type { DeviceStorage } from './core/storage.js';
-import { problemOf } from './problems.js';
+import { dismissProblems, Problems } from './problems.js';
 import { isUnder } from './protocol/values.js';
 
 /** The message with which a logout closes the device. A browser then closes it in the other tabs too. */
@@ -52,7 +54,7 @@ export class OpenDevice implements Device {
   #persistent = true;
   /** The last status, and its fields as JSON. */
   #status: readonly [string, DeviceStatus] | null = null;
-  #problems: readonly [Meta['problems'], readonly Problem[]] = [[], []];
+  readonly #problems: Problems;
   /** What the listeners were last called for. */
   #announced: readonly unknown[] = [];
   #isAnnouncing = false;
@@ -62,6 +64,7 @@ export class OpenDevice implements Device {
     this.core = core;
     this.#storage = storage;
     this.user = user;
+    this.#problems = new Problems(core);
     core.subscribe(() => this.#announceSoon());
   }
 
@@ -74,7 +77,10 @@ export class OpenDevice implements Device {
       oldestPending: pending.oldest,
       uploads: uploads?.count ?? 0,
       persistent: this.#persistent,
+      followed: meta.follow,
       denied: meta.denied,
+      paused: this.core.isPaused,
+      download: linkState.download ?? null,
     };
     const fields = JSON.stringify([linkState, rest, error?.message]);
     if (this.#status?.[0] !== fields) {
@@ -85,14 +91,17 @@ export class OpenDevice implements Device {
   }
 
   get problems(): readonly Problem[] {
-    const stored = this.core.meta.problems;
-    const [before, known] = this.#problems;
-    if (stored === before) return known;
-    const byId = new Map(known.map((problem) => [problem.id, problem]));
-    const problems = stored.map((problem) => byId.get(problem.id) ?? problemOf(this.core, problem));
-    const isSame = problems.length === known.length && problems.every((problem, i) => problem === known[i]);
-    this.#problems = [stored, isSame ? known : problems];
-    return this.#problems[1];
+    return this.#problems.list;
+  }
+
+  async dismiss(problems: readonly Problem[]): Promise<void> {
+    if (!Array.isArray(problems) || problems.some((it) => typeof it?.id !== 'string')) {
+      throw new BaristaError('ERR_OPTION', 'dismiss takes an array of entries of device.problems');
+    }
+    return dismissProblems(
+      this.core,
+      problems.map(({ id }) => id),
+    );
   }
 
   /** Records whether the platform has promised not to evict the storage. */
@@ -138,21 +147,41 @@ export class OpenDevice implements Device {
   }
 
   async follow(prefix: string): Promise<void> {
-    checkPrefix(prefix);
-    return promised((done) => this.core.follow([prefix], done));
+    return this.#follow('add', [prefix]);
   }
 
   async unfollow(prefix: string): Promise<void> {
+    return this.#follow('remove', [prefix]);
+  }
+
+  async followOnly(prefixes: readonly string[]): Promise<void> {
+    if (Array.isArray(prefixes)) return this.#follow('only', prefixes);
+    throw new BaristaError('ERR_OPTION', `followOnly takes an array, not ${kindName(prefixes)}`);
+  }
+
+  isLoaded(prefix: string): boolean {
     checkPrefix(prefix);
-    return promised((done) => this.core.unfollow(prefix, done));
+    return isLoaded(this.core.meta, prefix);
+  }
+
+  pause(): void {
+    this.core.command('pause');
+  }
+
+  resume(): void {
+    this.core.command('resume');
+  }
+
+  reconnect(): void {
+    this.core.command('reconnect');
   }
 
   synced(options: WaitOptions = {}): Promise<void> {
     const { core } = this;
     return waitFor(core, 'synced', options, () => {
       const { follow, loaded, denied } = core.meta;
-      const isLoaded = follow.every((prefix) => isUnder(loaded, prefix) || denied.includes(prefix));
-      return isLoaded && core.linkState.caughtUp && core.pending.count === 0 && !core.isWriting;
+      const isComplete = follow.every((prefix) => isUnder(loaded, prefix) || denied.includes(prefix));
+      return isComplete && core.linkState.caughtUp && core.pending.count === 0 && !core.isWriting;
     });
   }
 
@@ -162,7 +191,7 @@ export class OpenDevice implements Device {
     const { core } = this;
     await promised((done) => core.refresh(done));
     const uploads = (await this.#storage.blobs?.list(UPLOADS))?.length ?? 0;
-    const [pending, problems] = [core.pending.count + Number(core.isWriting) + uploads, core.meta.problems.length];
+    const [pending, problems] = [core.pending.count + Number(core.isWriting) + uploads, core.problems.size];
     if (pending + problems > 0 && options.discard !== true) {
       const advice =
         'Wait for device.synced() and status.uploads, and settle device.problems, or pass { keep: true } or { discard: true }.';
@@ -194,13 +223,21 @@ export class OpenDevice implements Device {
     return this.#closed;
   }
 
+  async #follow(mode: FollowMode, prefixes: readonly string[]): Promise<void> {
+    const { core } = this;
+    prefixes.forEach(checkPrefix);
+    await promised((done) => core.follow(mode, prefixes, done));
+    // The user may have gained the permission since the connection began.
+    if (prefixes.some((prefix) => core.meta.denied.includes(prefix))) core.command('reconnect');
+  }
+
   /** Listeners run outside the core's step, so that they may call the device, and may throw. */
   #announceSoon(): void {
     if (this.#isAnnouncing || this.#listeners.size === 0) return;
     this.#isAnnouncing = true;
     queueMicrotask(() => {
       this.#isAnnouncing = false;
-      const now = [this.status, this.problems];
+      const now = [this.status, this.core.problems.version];
       if (now.every((part, i) => part === this.#announced[i])) return;
       this.#announced = now;
       for (const listener of this.#listeners) queueMicrotask(listener);

@@ -102,7 +102,7 @@ export async function openOn(platform: Platform, options: DeviceOptions): Promis
   });
   const device = new OpenDevice(core, storage, user);
   try {
-    await promised((done) => core.follow(follow, done));
+    await promised((done) => core.follow('open', follow, done));
     queriesOf(core, storage.blobs);
     const parts = { core, device, servers, credentials, blobs: storage.blobs };
     if (attachments !== undefined) await device.startAttachments((changed) => attachments.start({ ...parts, changed }));

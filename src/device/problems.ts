@@ -7,7 +7,7 @@ import { dismissal, isPatch } from '../kv/machine/kv-conflicts.js';
 import type { DeviceWrite, Problem } from './api.js';
 import { writeWire } from './calls.js';
 import type { DeviceCore } from './core/device-core.js';
-import type { StoredProblem } from './core/meta.js';
+import type { StoredProblem } from './core/problem-list.js';
 import type { WireOperation } from './protocol/messages.js';
 import { fromWire, fromWireError, toWire } from './protocol/values.js';
 
@@ -24,21 +24,53 @@ export function restoring(operation: WireOperation): WireOperation {
 /** Dismisses a conflict at the servers, and removes it from the device's problems. */
 export async function dismissConflict(core: DeviceCore, key: string, stamp: string): Promise<DeviceWrite> {
   const write = await writeWire(core, [[key, toWire(dismissal(stamp))]], true);
-  await promised((done) => core.forget(`${stamp} ${key}`, done));
+  await promised((done) => core.changeProblems([], [`${stamp} ${key}`], done));
   return write;
 }
 
-export function problemOf(core: DeviceCore, stored: StoredProblem): Problem {
-  const { id, kind, parts, stamp, wonBy = null } = stored;
+/** Removes the listed problems with these IDs in one commit, after dismissing their conflicts at the servers. */
+export async function dismissProblems(core: DeviceCore, ids: readonly string[]): Promise<void> {
+  // Another tab may have settled some.
+  await promised((done) => core.refresh(done));
+  const conflicts = [...new Set(ids)].flatMap((id) => {
+    const { stamp, parts: [part] = [] } = core.problems.get(id) ?? {};
+    return stamp === undefined || part === undefined ? [] : [[part[0], toWire(dismissal(stamp))] as const];
+  });
+  await Promise.all(conflicts.map((part) => writeWire(core, [part], true)));
+  await promised((done) => core.changeProblems([], ids, done));
+}
+
+/** Keeps the public form of a device's problems. */
+export class Problems {
+  readonly #core: DeviceCore;
+  #byId: Map<string, Problem> | null = null;
+  #list: readonly Problem[] | null = null;
+
+  constructor(core: DeviceCore) {
+    this.#core = core;
+    core.problems.onChange = (stored, isAdded) => {
+      this.#list = null;
+      if (isAdded) this.#byId?.set(stored.id, problemOf(core, stored));
+      else this.#byId?.delete(stored.id);
+    };
+  }
+
+  /** The same array until it changes. */
+  get list(): readonly Problem[] {
+    this.#byId ??= new Map(this.#core.problems.all().map((stored) => [stored.id, problemOf(this.#core, stored)]));
+    this.#list ??= [...this.#byId.values()];
+    return this.#list;
+  }
+}
+
+function problemOf(core: DeviceCore, stored: StoredProblem): Problem {
+  const { id, kind, parts, wonBy = null } = stored;
   /** False if the problem was settled before, perhaps in another tab. */
   const isOpen = async (): Promise<boolean> => {
     await promised((done) => core.refresh(done));
-    return core.meta.problems.some((problem) => problem.id === id);
+    return core.problems.has(id);
   };
-  const remove = async (): Promise<void> => {
-    if (stamp !== undefined && parts[0] !== undefined) await dismissConflict(core, parts[0][0], stamp);
-    else await promised((done) => core.forget(id, done));
-  };
+  const dismiss = (): Promise<void> => dismissProblems(core, [id]);
   const retry = async (): Promise<DeviceWrite> => {
     if (parts.length === 0 || !(await isOpen())) {
       const why = parts.length === 0 ? 'the device no longer has the writes' : 'the problem was retried or dismissed';
@@ -46,7 +78,7 @@ export function problemOf(core: DeviceCore, stored: StoredProblem): Problem {
     }
     // The write comes first, so that an interruption loses nothing.
     const write = await writeWire(core, kind === 'lost' ? parts.map(([key, it]) => [key, restoring(it)]) : parts, true);
-    await remove();
+    await dismiss();
     return write;
   };
   let retried: Promise<DeviceWrite> | null = null;
@@ -63,8 +95,6 @@ export function problemOf(core: DeviceCore, stored: StoredProblem): Problem {
       });
       return retried;
     },
-    dismiss: async () => {
-      if (await isOpen()) await remove();
-    },
+    dismiss,
   };
 }

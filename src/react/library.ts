@@ -24,7 +24,10 @@ const OPENING: DeviceStatus = {
   oldestPending: null,
   caughtUp: false,
   persistent: true,
+  followed: [],
   denied: [],
+  paused: false,
+  download: null,
   uploads: 0,
 };
 

@@ -255,20 +255,21 @@ test('a put over the value of any of more origins than a write names is no confl
   expect([a.get('r1'), a.losers(), pushed[0].seen.length]).toEqual(['new', [], SEEN_MAX]);
 });
 
-// A known issue: replicas take both puts for those of one client, so the one with the higher number replaces the other.
-test.each([
-  ['first', 0],
-  ['second', 1],
-])('of two puts by a device and its copy at servers that are apart, the %s wins by its number', async (_, winner) => {
-  const { world, servers, ana } = await cafe();
-  const storage = memoryStorage(structuredClone(ana.storage.data));
-  const devices = [ana, await world.device([servers[1]], { storage })];
-  await devices[winner].collection('').put('other', 'one more write');
-  for (const [i, device] of devices.entries()) {
-    world.jump(1_000);
-    await device.collection('').put('note', `put ${i}`);
-    await device.sync();
-  }
-  await world.exchange(...servers);
-  for (const server of servers) expect([server.get('note'), server.losers()]).toEqual([`put ${winner}`, []]);
-});
+test.each([0, 1])(
+  'of two puts by a device and its copy at servers that are apart, the later wins: %i',
+  async (busier) => {
+    const { world, servers, ana } = await cafe();
+    const storage = memoryStorage(structuredClone(ana.storage.data));
+    const devices = [ana, await world.device([servers[1]], { storage })];
+    await devices[busier].collection('').put('other', 'one more write');
+    for (const [i, device] of devices.entries()) {
+      world.jump(1_000);
+      await device.collection('').put('note', `put ${i}`);
+      await device.sync();
+    }
+    await world.exchange(...servers);
+    for (const server of servers) expect([server.get('note'), server.losers()]).toEqual(['put 1', ['put 0']]);
+    for (const device of devices) await device.sync();
+    expect(devices.map(({ problems }) => problems.map(({ writes }) => writes[0].value))).toEqual([['put 0'], []]);
+  },
+);

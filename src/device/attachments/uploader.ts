@@ -122,7 +122,9 @@ export class Uploader {
     // The tab that queued the content may have written its reference since the last refresh.
     await promised((done) => core.refresh(done));
     const mentions = (operations: unknown): boolean => JSON.stringify(operations ?? '').includes(hash);
-    const problems = core.meta.problems.filter(({ parts }) => parts.some((part) => part[0] === key && mentions(part)));
+    const problems = core.problems
+      .on(key)
+      .filter(({ parts }) => parts.some((part) => part[0] === key && mentions(part)));
     if (problems.some(({ kind }) => kind !== 'lost')) {
       // The content stays for a retry of the write.
       return stage === 'refused' ? undefined : contents.queue({ ...held, stage: 'refused' });

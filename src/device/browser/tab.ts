@@ -1,4 +1,4 @@
-import type { LinkState } from '../core/device-core.js';
+import type { LinkCommand, LinkState } from '../core/device-core.js';
 import { LOGGED_OUT, loggedOut, type OpenDevice } from '../device.js';
 import { Election } from './election.js';
 
@@ -17,6 +17,8 @@ interface Message {
   /** The sender leads. */
   link?: LinkState;
   logout?: true;
+  /** The application has called `pause`, `resume` or `reconnect`. A paused tab also answers a hello with `pause`. */
+  command?: LinkCommand;
 }
 
 const CONNECTING: LinkState = { link: 'connecting', server: null, error: null, caughtUp: false };
@@ -65,8 +67,10 @@ export class Tab {
     on(globalThis.document, 'freeze', () => this.#pause());
     on(globalThis, 'pageshow', () => this.#start());
     on(globalThis.document, 'resume', () => this.#start());
-    core.subscribe(({ kind }) => {
+    core.subscribe((event) => {
+      const { kind } = event;
       if (kind === 'stored') this.#send({ stored: true });
+      else if (event.kind === 'command') this.#channel?.postMessage({ command: event.command } satisfies Message);
       else if (kind === 'link' && this.#election.isLeader) this.#send({});
       else if (kind === 'closed') {
         if (core.closed?.message === LOGGED_OUT) this.#channel?.postMessage({ logout: true } satisfies Message);
@@ -116,14 +120,15 @@ export class Tab {
   }
 
   #receive(message: Message): void {
-    const { ask, link, logout } = message;
+    const { ask, link, logout, command } = message;
     const { isLeader } = this.#election;
     if (logout) return void this.#device.end(loggedOut(' in another tab')).catch(() => undefined);
     this.#isAlone = false;
+    if (command !== undefined) this.#device.core.command(command, false);
     if (ask !== undefined) this.#sentLink = '';
     if (ask === 'hello') {
       this.#device.core.wake();
-      this.#send({ stored: true });
+      this.#send({ stored: true, ...(this.#device.core.isPaused && { command: 'pause' }) });
     } else if (ask === 'probe' && isLeader) this.#send({});
     if (link !== undefined && !isLeader) {
       this.#mayTakeOver ||= link.link === 'online';

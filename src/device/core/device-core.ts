@@ -4,21 +4,21 @@ import type { Random } from '../../base/random.js';
 import { runTask, type Task, TaskQueue, until } from '../../base/task.js';
 import type { Cancel, Clock, Timers } from '../../base/time.js';
 import type { Procedures } from '../../kv/machine/procedures.js';
-import { PREFIXES_MAX, SEEN_MAX, WRITE_LENGTH_MAX } from '../protocol/limits.js';
-import type { Answers, Dial, Part, Request, WireOperation } from '../protocol/messages.js';
-import { isUnder, outermost } from '../protocol/values.js';
-import { Download } from './download.js';
+import type { Answers, Dial, Request } from '../protocol/messages.js';
+import { Appender } from './appender.js';
+import { Download, type DownloadProgress } from './download.js';
+import { type FollowMode, followed } from './following.js';
+import type { Update } from './journal.js';
 import { Link } from './link.js';
-import { type Meta, randomHex, settledOf } from './meta.js';
-import type { OutboxRecord, PendingPart } from './outbox.js';
+import { type Meta, settledOf } from './meta.js';
+import type { Parts, PendingPart } from './outbox.js';
+import type { ProblemList, StoredProblem } from './problem-list.js';
 import type { StoragePort } from './storage.js';
-import { Store, type Update } from './store.js';
+import { Store } from './store.js';
 import { behindError, type SyncContext, SyncSession } from './sync-session.js';
 import { View } from './view.js';
 
-/** The most pending writes, and their total length as JSON. Further writes are rejected. */
-const PENDING_MAX = 100_000;
-const PENDING_LENGTH_MAX = 128 * 1024 * 1024;
+export type { Parts };
 
 export interface CoreOptions {
   readonly user: string;
@@ -39,7 +39,11 @@ export interface LinkState {
   readonly server: string | null;
   readonly error: { readonly code: string; readonly message: string; readonly advice: string } | null;
   readonly caughtUp: boolean;
+  readonly download?: DownloadProgress | null;
 }
+
+/** What the application can tell the connection, in any tab. */
+export type LinkCommand = 'pause' | 'resume' | 'reconnect';
 
 export type CoreEvent =
   /** The view has changed: at these keys, or anywhere if that is null. It is a whole state during the event. */
@@ -47,9 +51,9 @@ export type CoreEvent =
   /** This instance has written to the storage. Other instances on it should `refresh`. */
   | { readonly kind: 'stored' }
   | { readonly kind: 'link' }
+  /** The other instances should carry it out too. */
+  | { readonly kind: 'command'; readonly command: LinkCommand }
   | { readonly kind: 'closed' };
-
-export type Parts = readonly (readonly [key: string, operation: WireOperation])[];
 
 /** A device without I/O of its own (docs/internals/protocol/devices.md). Each tab has one, on a shared storage. */
 export class DeviceCore {
@@ -57,14 +61,17 @@ export class DeviceCore {
   readonly #store: Store;
   readonly #link: Link;
   readonly #sync: SyncContext;
-  readonly #writes = new TaskQueue();
+  readonly #appender: Appender;
+  /** Concurrent commits of one instance would only take each other's numbers. */
+  readonly #updates = new TaskQueue();
   readonly #listeners = new Set<(event: CoreEvent) => void>();
+  readonly #commitListeners = new Set<() => void>();
+  /** The `meta` for which they were last called. */
+  #announced: Meta | null = null;
   #session: SyncSession | null = null;
   #isLeader = false;
   /** The state of the leader's connection, while another instance leads. */
   #shared: LinkState = { link: 'connecting', server: null, error: null, caughtUp: false };
-  /** The number of writes that have begun, and are not stored yet. */
-  #writing = 0;
   #closed: BaristaError | null = null;
 
   constructor(options: CoreOptions) {
@@ -73,6 +80,9 @@ export class DeviceCore {
       changed: (keys) => {
         this.#session?.stored();
         this.#emit({ kind: 'data', keys });
+        if (store.meta === this.#announced) return;
+        this.#announced = store.meta;
+        for (const listener of this.#commitListeners) listener();
       },
       stored: () => this.#emit({ kind: 'stored' }),
     });
@@ -82,10 +92,11 @@ export class DeviceCore {
       return this.#session;
     };
     this.#store = store;
+    this.#appender = new Appender(store, options.random);
     this.#link = new Link({ ...options, begin, changed });
     const shared = {
       link: this.#link,
-      download: new Download(store),
+      download: new Download(store, options.clock),
       steps: new TaskQueue(),
       offset: null,
       sentUpTo: 0,
@@ -95,6 +106,10 @@ export class DeviceCore {
 
   get meta(): Meta {
     return this.#store.meta;
+  }
+
+  get problems(): ProblemList {
+    return this.#store.problems;
   }
 
   /** The error of all calls after `close`; null before. */
@@ -112,18 +127,24 @@ export class DeviceCore {
     return this.#isLeader;
   }
 
-  /** The pending operations on a key; undefined if there are none. */
+  get isPaused(): boolean {
+    return this.#link.isPaused;
+  }
+
+  /** The pending operations on a key, including those that are being stored; undefined if there are none. */
   pendingOn(key: string): readonly PendingPart[] | undefined {
     return this.#store.outbox.pendingOn.get(key);
   }
 
   get isWriting(): boolean {
-    return this.#writing > 0;
+    return this.#appender.count > 0;
   }
 
   get linkState(): LinkState {
     const link = this.#link;
     if (this.#closed !== null || this.#options.servers.length === 0) return { ...this.#shared, link: 'offline' };
+    const download = this.#isLeader ? this.#sync.download.progress : (this.#shared.download ?? null);
+    if (link.isPaused) return { link: 'offline', server: null, error: null, caughtUp: false, download };
     if (!this.#isLeader) return this.#shared;
     const session = link.isWelcomed ? this.#session : null;
     const isBehind = session?.welcome?.coverage === 'behind';
@@ -134,12 +155,19 @@ export class DeviceCore {
       server: session === null ? null : link.server,
       error: error && { code: error.code, message: error.message, advice: error.advice },
       caughtUp: session?.isCaughtUp === true,
+      download,
     };
   }
 
   subscribe(listener: (event: CoreEvent) => void): Cancel {
     this.#listeners.add(listener);
     return () => void this.#listeners.delete(listener);
+  }
+
+  /** Like `subscribe`, but only for changes of `meta` and `problems`, and for the end. Writes cost these listeners nothing. */
+  subscribeToCommits(listener: () => void): Cancel {
+    this.#commitListeners.add(listener);
+    return () => void this.#commitListeners.delete(listener);
   }
 
   /** Starts or stops syncing. One leader for each storage is enough, and several are safe. */
@@ -160,6 +188,18 @@ export class DeviceCore {
     if (this.#closed === null) this.#link.wake();
   }
 
+  /** Carries out a command of this instance's application, or with `isOwn` false, that of another instance. */
+  command(command: LinkCommand, isOwn = true): void {
+    const link = this.#link;
+    if (this.#closed !== null) return;
+    if (isOwn) this.#emit({ kind: 'command', command });
+    if (link.isPaused === (command !== 'resume')) return;
+    link.isPaused = command === 'pause';
+    // Reads wait for the new attempt.
+    link.isDown = false;
+    link.restart();
+  }
+
   /** Loads what other instances have stored. */
   refresh(done: Done<void>): void {
     this.#run(this.#store.refresh(), done);
@@ -174,63 +214,40 @@ export class DeviceCore {
     );
   }
 
-  /** Stores a write or batch of valid operations durably, and returns its number. Calls keep their order. */
+  /**
+   * Stores a write or batch of valid operations durably, and returns its number. Calls keep their order. The view shows
+   * the write at once, and drops it if it cannot be stored.
+   */
   write(parts: Parts, done: Done<number>): void {
     if (this.#closed !== null) return done(fail(this.#closed));
-    this.#writing += 1;
-    const finish: Done<number> = (outcome) => {
-      this.#writing -= 1;
-      done(outcome);
-      if (!outcome.ok) this.#emit({ kind: 'link' });
-    };
-    this.#writes.add(this.#append(parts, finish), (outcome) => outcome.ok || finish(outcome));
+    const write = this.#store.show(parts, Math.floor(this.#options.clock.now()));
+    this.#appender.append(write, this.#offset, done);
+    this.#emit({ kind: 'data', keys: new Set(parts.map(([key]) => key)) });
   }
 
-  /** Calls `done` once the writes so far have been passed to the storage. */
+  /** Calls `done` once the writes and updates so far have been passed to the storage. */
   afterWrites(done: Done<void>): void {
-    this.#writes.add(
-      until<void>((next) => next(succeed(undefined))),
-      done,
+    this.#appender.afterWrites(() =>
+      this.#updates.add(
+        until<void>((next) => next(succeed(undefined))),
+        done,
+      ),
     );
   }
 
-  /** Adds prefixes. It needs no server, and is the first call, since it also loads the storage. */
-  follow(prefixes: readonly string[], done: Done<void>): void {
-    this.#update(done, () => {
-      const follow = [...new Set([...this.meta.follow, ...prefixes])];
-      if (follow.length > PREFIXES_MAX)
-        throw new BaristaError('ERR_OPTION', `a device follows at most ${PREFIXES_MAX} prefixes`);
-      return follow.length === this.meta.follow.length ? null : { meta: { follow } };
-    });
+  /** Changes the followed prefixes. It needs no server, and is the first call, since it also loads the storage. */
+  follow(mode: FollowMode, prefixes: readonly string[], done: Done<void>): void {
+    this.#update(done, () => followed(this.#store, mode, prefixes, this.#options.random));
   }
 
-  /** Stops following a prefix, and deletes the keys that no other prefix covers. Pending writes stay. */
-  unfollow(prefix: string, done: Done<void>): void {
+  /** Lists further problems, unless their IDs are listed, and removes those with the `dismissed` IDs. */
+  changeProblems(problems: readonly StoredProblem[], dismissed: readonly string[], done: Done<void>): void {
     this.#update(done, () => {
-      const { meta, pages } = this.#store;
-      if (!meta.follow.includes(prefix)) return null;
-      const follow = meta.follow.filter((other) => other !== prefix);
-      const loaded = outermost(
-        [...meta.loaded, ...follow].filter((it) => isUnder(meta.loaded, it) && isUnder(follow, it)),
-      );
-      const dropped = pages.range({ from: '', before: null }).entries.filter(([key]) => !isUnder(loaded, key));
-      const denied = meta.denied.filter((other) => other !== prefix);
-      const version = randomHex(this.#options.random, 16);
-      return {
-        meta: { follow, loaded, denied, version },
-        changes: new Map(dropped.map(([key]) => [key, [key]])),
-        pages: 'rewrite',
-      };
+      const isListed = (id: string): boolean => this.problems.has(id);
+      return problems.every(({ id }) => isListed(id)) && !dismissed.some(isListed)
+        ? null
+        : { meta: {}, problems, dismissed };
     });
-  }
-
-  /** Removes a problem from the list. Returns false if it is not there. */
-  forget(id: string, done: Done<boolean>): void {
-    const task = this.#store.update(() => {
-      const problems = this.meta.problems.filter((problem) => problem.id !== id);
-      return problems.length === this.meta.problems.length ? null : { meta: { problems } };
-    });
-    this.#run(task, done);
   }
 
   /** Sends a request to a server. It fails once every server has failed. */
@@ -248,6 +265,7 @@ export class DeviceCore {
     this.#shared = { link: 'offline', server: null, error: { code, message, advice }, caughtUp: false };
     this.#link.close(error);
     this.#emit({ kind: 'closed' });
+    for (const listener of this.#commitListeners) listener();
     this.#listeners.clear();
   }
 
@@ -255,46 +273,9 @@ export class DeviceCore {
     return (this.#isLeader ? this.#sync.offset : null) ?? this.meta.offset;
   }
 
-  /** Starts the append. The next write need not wait for its end. */
-  *#append(operations: Parts, done: Done<number>): Task<void> {
-    const store = this.#store;
-    const { clock, random } = this.#options;
-    const at = Math.floor(clock.now());
-    const record = yield* store.read((): OutboxRecord => {
-      const { cursor, contact } = store.meta;
-      if (operations.length > 1) store.pages.need(operations.map(([key]) => key));
-      const parts = operations.map(([key, operation]): Part => [key, operation, store.pages.get(key)?.[2] ?? 0]);
-      const seen = [...(cursor?.seen ?? [])].sort((a, b) => b[1] - a[1]).slice(0, SEEN_MAX);
-      const overwrites = parts.some(([, { kind }, saw]) => saw > 0 && ['put', 'delete', 'merge'].includes(kind));
-      // A time before the last contact shows that the clock was reset, so the time is estimated when the write is sent.
-      const made = contact > 0 && at + this.#offset >= contact - 1_000 ? at + this.#offset : 0;
-      return {
-        tag: random.below(2 ** 32),
-        made,
-        at,
-        after: seen[0]?.[1] ?? 0,
-        seen: overwrites ? seen : undefined,
-        parts,
-      };
-    });
-    const text = JSON.stringify(record);
-    if (text.length > WRITE_LENGTH_MAX) {
-      throw new BaristaError('ERR_BATCH', `the write takes ${text.length} characters as JSON`, { advice: 'Split it.' });
-    }
-    const { outbox } = store;
-    if (
-      outbox.pendingCount + this.#writing - this.#writes.size > PENDING_MAX ||
-      outbox.pendingLength >= PENDING_LENGTH_MAX
-    ) {
-      throw new BaristaError('ERR_OVERLOADED', 'the outbox is full', {
-        advice: 'Connect to a server, which empties it.',
-      });
-    }
-    runTask(store.append(record, text), done);
-  }
-
   #update(done: Done<void>, decide: () => Update | null): void {
-    this.#run(this.#store.update(decide), (outcome) => done(outcome.ok ? succeed(undefined) : outcome));
+    if (this.#closed !== null) return done(fail(this.#closed));
+    this.#updates.add(this.#store.update(decide), (outcome) => done(outcome.ok ? succeed(undefined) : outcome));
   }
 
   #run<T>(task: Task<T>, done: Done<T>): void {

@@ -1,26 +1,42 @@
-import { BaristaError } from '../../base/errors.js';
+import { BaristaError, toBaristaError } from '../../base/errors.js';
 import type { Task } from '../../base/task.js';
+import type { Clock } from '../../base/time.js';
 import { RANGES_MAX, WROTE_MAX } from '../protocol/limits.js';
 import type { Change, Entry, StateEnd, StatePage, SyncRequest, Welcome, WireConflict } from '../protocol/messages.js';
-import { OUT_OF_ORDER } from '../protocol/messages.js';
 import { digestOf, isUnder, withDigest } from '../protocol/values.js';
-import type { Meta, StoredProblem } from './meta.js';
+import type { Update } from './journal.js';
+import { type Meta, withRefusals } from './meta.js';
 import { byKey, merged, positionOf, sizeOf } from './pages.js';
-import { problemOf, type Store, type Update } from './store.js';
+import { problemsOfState } from './state-problems.js';
+import type { Store } from './store.js';
+import { remembered } from './writers.js';
 
 /** The maximum size of the changes from one state to the next, which stay in memory until they are complete. */
 const STATE_BYTES_MAX = 512 * 1024 * 1024;
 /** After an interruption, a download of this size is continued by a comparison. A smaller one starts again. */
 const CONTINUED_BYTES_MIN = 32 * 1024;
+/** An incomplete download is stored after this many further bytes, or after the smaller size and this time. */
+const UNSAVED_BYTES_MAX = 512 * 1024;
+const UNSAVED_MS_MAX = 1_000;
 /** A comparison has ranges of at least this many keys, and at most this total length. */
 const RANGE_KEYS_MIN = 16;
 const RANGES_LENGTH_MAX = 256 * 1024;
 
 type Ranges = NonNullable<SyncRequest['ranges']>;
 
-/** Collects the pages of the next state, across connections, as changes to the stored one. */
+/** How much of the next state a device has. */
+export interface DownloadProgress {
+  /** The keys that have arrived, and the size of their names and values. */
+  readonly keys: number;
+  readonly bytes: number;
+  /** About how many keys there are; null until the server has counted them, and if only changes are sent. */
+  readonly totalKeys: number | null;
+}
+
+/** Collects the pages of the next state, across connections and restarts, as changes to the stored one. */
 export class Download {
   readonly #store: Store;
+  readonly #clock: Clock;
   /** The `version` of the state that the changes apply to. */
   #version = '';
   #changes = new Map<string, Change>();
@@ -30,9 +46,22 @@ export class Download {
   #mustCompare = false;
   #ranges: Ranges | undefined;
   #isErasing = false;
+  #total: number | null = null;
+  /** The changes that only this instance has, their size, and when it last stored some. */
+  #unsaved = { changes: [] as Change[], bytes: 0, since: 0 };
+  /** False once the storage had no room for an incomplete download. */
+  #maySave = true;
 
-  constructor(store: Store) {
+  constructor(store: Store, clock: Clock) {
     this.#store = store;
+    this.#clock = clock;
+  }
+
+  /** Null unless a large state is incomplete. */
+  get progress(): DownloadProgress | null {
+    if (!this.isCurrent || this.#bytes < CONTINUED_BYTES_MIN) return null;
+    const keys = this.#changes.size;
+    return { keys, bytes: this.#bytes, totalKeys: this.#total === null ? null : Math.max(this.#total, keys) };
   }
 
   /** False if another tab has stored a state, or the storage has lost it. The server's pages then no longer apply. */
@@ -41,10 +70,16 @@ export class Download {
   }
 
   /** Builds the request of a new connection. */
-  request(): Task<SyncRequest> {
-    if (!this.isCurrent || this.#bytes < CONTINUED_BYTES_MIN) this.#reset(this.#mustCompare && this.isCurrent);
+  *request(): Task<SyncRequest> {
+    if (!this.isCurrent || this.#bytes < CONTINUED_BYTES_MIN) {
+      this.#reset(this.#mustCompare && this.isCurrent);
+      // The comparison verifies these changes, so it does not matter which tab has stored them, or in which order.
+      for (const changes of yield* this.#store.readPartial()) this.#add(changes);
+      if (!this.isCurrent) this.#reset(false);
+    }
     this.#lost = [];
-    return this.#store.read(() => {
+    this.#unsaved.since = this.#clock.now();
+    return yield* this.#store.read(() => {
       const { follow, loaded, cursor } = this.#store.meta;
       this.#ranges = this.#mustCompare || this.#bytes > 0 ? rangesOf(this.#entries()) : undefined;
       const wrote = this.#wroteOutside(loaded);
@@ -70,58 +105,43 @@ export class Download {
   }
 
   /** Adds a page. False if the stored state differs from the server's, so that a new connection must compare them. */
-  *take({ changes, differing = [], unchanged, lost = [] }: StatePage): Task<boolean> {
+  *take({ changes, differing = [], unchanged, lost = [], total, end }: StatePage): Task<boolean> {
+    this.#total = total ?? this.#total;
     const ranges = this.#ranges;
     if (differing.length > 0 && ranges !== undefined) {
       const positions = new Set(differing);
       const entries = yield* this.#store.read(() => this.#entries());
       for (const [key] of entries) if (positions.has(positionOf(ranges, key))) this.#changes.set(key, [key]);
     }
-    for (const change of changes) {
-      const earlier = this.#changes.get(change[0]);
-      this.#bytes += sizeOf(change) - (earlier === undefined || earlier.length === 1 ? 0 : sizeOf(earlier));
-      this.#changes.set(change[0], change);
-    }
+    this.#add(changes);
     this.#lost.push(...lost);
     if (this.#bytes > STATE_BYTES_MAX) {
       this.#reset(this.#mustCompare);
+      yield* this.#dropSaved();
       const message = `the followed prefixes hold more than ${STATE_BYTES_MAX} bytes`;
       throw new BaristaError('ERR_FRAME_TOO_LARGE', message, { advice: 'Follow narrower prefixes.' });
     }
+    if (end === undefined) yield* this.#save(changes);
     if (unchanged === undefined) return true;
     const own = yield* this.#store.read(() => this.#store.pages.digestWithout(this.#changes));
     this.#mustCompare ||= own !== unchanged;
     return own === unchanged;
   }
 
-  /** Stores the complete state, together with `more`. False if the pages no longer apply. */
+  /** Stores the complete state, together with `more`. False if the pages no longer apply, or `more` returns null. */
   *finish(welcome: Welcome, end: StateEnd, more: () => Partial<Meta> | null): Task<boolean> {
     let next: Partial<Meta> | null = null;
-    const isStored = yield* this.#store.update((): Update | null => {
-      next = this.isCurrent ? more() : null;
-      if (next === null) return null;
-      const { meta, outbox } = this.#store;
-      const { cursor, mark, time, ahead } = end;
-      const { prefixes: loaded, denied, cluster } = welcome;
-      const problems = this.#problems(end, welcome).filter(({ id }) => meta.problems.every((known) => known.id !== id));
-      const facts = { cluster, loaded, denied, mark: mark.number, tag: mark.tag };
-      const isSame = JSON.stringify([facts, cursor.seen]) === JSON.stringify([pick(meta, facts), meta.cursor?.seen]);
-      // Tabs that all sync would otherwise keep interrupting each other.
-      if (isSame && this.#changes.size + problems.length === 0) return null;
-      const stable = meta.stable.filter(([number]) => number <= mark.number);
-      const trimmed = outbox.trimmable({ ...meta, ...facts, stable }, time);
-      const counts = { confirmed: Math.max(meta.confirmed, mark.number), stable, trimmed, contact: time, ahead };
-      const added = problems.length === 0 ? {} : { problems: [...meta.problems, ...problems] };
-      const numbers = problems.flatMap(({ kind, number }) =>
-        kind === 'refused' && number !== undefined ? number : [],
-      );
-      const isUnchanged = numbers.length === 0 && meta.refused.every((number) => number > trimmed);
-      const refused = isUnchanged
-        ? {}
-        : { refused: [...meta.refused, ...numbers].filter((number) => number > trimmed) };
-      const pages = this.#isErasing ? 'rewrite' : undefined;
-      return { meta: { ...facts, ...counts, ...added, ...refused, ...next, cursor }, changes: this.#changes, pages };
-    });
+    let isStored: boolean;
+    try {
+      isStored = yield* this.#store.update(() => {
+        next = this.isCurrent ? more() : null;
+        return next && this.#updateOf(welcome, end, next);
+      });
+    } catch (thrown) {
+      // The storage may have room for only one copy of the keys.
+      if (toBaristaError(thrown).code === 'ERR_STORAGE') yield* this.#dropSaved();
+      throw thrown;
+    }
     const { store, version } = this.#store.meta;
     if (next === null || (isStored && version !== (next as Partial<Meta>).version)) return false;
     this.#reset(false);
@@ -129,39 +149,62 @@ export class Download {
     return true;
   }
 
-  #problems({ mark, refused, time }: StateEnd, { coverage }: Welcome): StoredProblem[] {
-    const { meta, outbox } = this.#store;
-    const problems = refused.flatMap(([number, code, message]) => {
-      const write = number > meta.mark && !outbox.isRefused(number) ? outbox.find(number) : undefined;
-      if (write === undefined) return [];
-      if (code !== OUT_OF_ORDER) return [{ ...problemOf(write, 'refused', code, message), at: time }];
-      // The rest of the batch has taken effect.
-      const parts = write.parts.filter(([, { kind }]) => kind === 'setAdd' || kind === 'setRemove');
-      return [{ ...problemOf({ ...write, parts }, 'unsure', code, message), at: time }];
-    });
-    for (const { key, stamp, operation, rule, wonBy } of this.#lost) {
-      const what = rule === 'overwritten' ? 'lost to a later write' : 'did not apply to the value';
-      const message = `the write on ${JSON.stringify(key)} ${what}`;
-      const parts = [[key, operation] as const];
-      problems.push({
-        id: `${stamp} ${key}`,
-        kind: 'lost',
-        parts,
-        code: 'ERR_CONFLICT',
-        message,
-        at: time,
-        stamp,
-        wonBy,
-      });
+  #updateOf(welcome: Welcome, end: StateEnd, more: Partial<Meta>): Update | null {
+    const store = this.#store;
+    const { meta, outbox } = store;
+    const { cursor, mark, time, ahead } = end;
+    const { prefixes: loaded, denied, cluster } = welcome;
+    const problems = problemsOfState(store, welcome, end, this.#lost).filter(({ id }) => !store.problems.has(id));
+    const facts = { cluster, loaded, denied, mark: mark.number, tag: mark.tag };
+    const isSame = JSON.stringify([facts, cursor.seen]) === JSON.stringify([pick(meta, facts), meta.cursor?.seen]);
+    // Tabs that all sync would otherwise keep interrupting each other.
+    if (isSame && this.#changes.size + problems.length + meta.partial.length === 0) return null;
+    const stable = meta.stable.filter(([number]) => number <= mark.number);
+    const trimmed = outbox.trimmable({ ...meta, ...facts, stable }, time);
+    const counts = { confirmed: Math.max(meta.confirmed, mark.number), stable, trimmed, contact: time, ahead };
+    const numbers = problems.flatMap(({ kind, number }) => (kind === 'refused' && number !== undefined ? number : []));
+    const isUnchanged = numbers.length === 0 && (meta.refusals[0]?.[1] ?? trimmed + 1) > trimmed;
+    const refusals = isUnchanged ? {} : { refusals: withRefusals(meta.refusals, numbers, trimmed) };
+    return {
+      meta: { ...facts, ...counts, ...refusals, ...remembered(store, trimmed), ...more, cursor },
+      changes: this.#changes,
+      pages: this.#isErasing ? 'rewrite' : undefined,
+      problems,
+    };
+  }
+
+  #add(changes: readonly Change[]): void {
+    for (const change of changes) {
+      const earlier = this.#changes.get(change[0]);
+      this.#bytes += sizeOf(change) - (earlier === undefined || earlier.length === 1 ? 0 : sizeOf(earlier));
+      this.#changes.set(change[0], change);
     }
-    const gone = Math.min(meta.mark, meta.trimmed) - Math.max(mark.number, meta.first - 1);
-    // The writes of a former ID are not sent again, and a server without the current mark may lack them too.
-    const former = coverage === 'rewound' && mark.number === 0 ? meta.first - 1 : 0;
-    if (gone > 0 || former > 0) {
-      const message = `the server has lost up to ${Math.max(gone, 0) + former} writes that the device no longer has`;
-      problems.push({ id: `gone ${time}`, kind: 'lost', parts: [], code: 'ERR_GONE', message, at: time });
+  }
+
+  /** Stores the changes of an incomplete state from time to time, so that a restart does not lose them. */
+  *#save(changes: readonly Change[]): Task<void> {
+    if (!this.#maySave) return;
+    const [unsaved, now] = [this.#unsaved, this.#clock.now()];
+    for (const change of changes) {
+      unsaved.changes.push(change);
+      unsaved.bytes += sizeOf(change);
     }
-    return problems;
+    const isDue = Math.abs(now - unsaved.since) >= UNSAVED_MS_MAX;
+    if (unsaved.bytes < (isDue ? CONTINUED_BYTES_MIN : UNSAVED_BYTES_MAX)) return;
+    this.#unsaved = { changes: [], bytes: 0, since: now };
+    try {
+      yield* this.#store.update(() => (this.isCurrent ? { meta: {}, partial: unsaved.changes } : null));
+    } catch (thrown) {
+      if (toBaristaError(thrown).code !== 'ERR_STORAGE') throw thrown;
+      this.#maySave = false;
+    }
+  }
+
+  *#dropSaved(): Task<void> {
+    const store = this.#store;
+    if (store.meta.partial.length === 0) return;
+    this.#maySave = false;
+    yield* store.update(() => ({ meta: { partial: [] } }));
   }
 
   /** The keys of the latest writes that are not under the prefixes. */
@@ -180,7 +223,8 @@ export class Download {
   #reset(mustCompare: boolean): void {
     const { store, version } = this.#store.meta;
     this.#version = `${store} ${version}`;
-    [this.#changes, this.#bytes, this.#lost] = [new Map(), 0, []];
+    [this.#changes, this.#bytes, this.#lost, this.#total] = [new Map(), 0, [], null];
+    this.#unsaved = { changes: [], bytes: 0, since: this.#clock.now() };
     [this.#mustCompare, this.#ranges, this.#isErasing] = [mustCompare, undefined, false];
   }
 

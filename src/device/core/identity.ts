@@ -1,28 +1,42 @@
-import { MARK_TTL_MS } from '../../base/device-id.js';
+import { MARK_TTL_MS, WRITER_DIGITS } from '../../base/device-id.js';
 import type { Random } from '../../base/random.js';
-import type { Mark, MarkReport } from '../protocol/messages.js';
-import { type Meta, randomHex, settledOf } from './meta.js';
+import type { Mark, MarkReport, Writer } from '../protocol/messages.js';
+import type { Update } from './journal.js';
+import { randomHex, settledOf } from './meta.js';
 import type { QueuedWrite } from './outbox.js';
-import { problemOf, type Store } from './store.js';
+import { problemOf } from './problem-list.js';
+import type { Store } from './store.js';
+import { writersOf } from './writers.js';
 
-/* Decides when a device can no longer use its ID, because its mark does not say which of its writes were accepted. */
+/* Decides when a device can no longer trust a mark, because it does not say which of its writes were accepted. */
 
 /** The margin for the error of the device's clock. */
 const EXPIRED_MS = MARK_TTL_MS - 86_400_000;
 
-/** A reason for a new ID, and the test for the pending writes that a server may have accepted under the old one. */
+/** A reason to give up a writer, and the test for the pending writes that a server may have accepted from it. */
 export interface Doubt {
   readonly message: string;
+  /** The first number that is not affected, because it belongs to a later writer; infinity if there is none. */
+  readonly before: number;
   isUnsure(write: QueuedWrite): boolean;
 }
 
-/** Not null if a copy of the device has set the mark: one that runs elsewhere, or the original of a restored backup. */
-export function copiedBy({ meta, outbox }: Store, mark: Mark, sentUpTo: number): Doubt | null {
+/**
+ * Not null if the mark is that of a write which the device does not have. The original of a copied storage has then
+ * continued their common writer. The memory of a running device may have been copied too, so that both continued it.
+ */
+export function copiedBy(store: Store, mark: Mark, sentUpTo: number): Doubt | null {
+  const { meta, outbox } = store;
   if (mark.number === 0) return null;
   const own = mark.number === meta.mark ? meta.tag : outbox.find(mark.number)?.tag;
-  if (own === undefined ? mark.number <= meta.trimmed : own === mark.tag) return null;
+  if (own === mark.tag) return null;
+  const writers = writersOf(store);
+  const at = writers.findIndex(([name]) => name === mark.writer);
+  const before = (at < 0 ? undefined : writers[at + 1]?.[1]) ?? Number.POSITIVE_INFINITY;
+  if (own === undefined && mark.number <= meta.trimmed && mark.number < before) return null;
   return {
     message: 'the device was copied or restored, and its copy may have sent the write',
+    before,
     // A write that both copies have has the same `at` in both, so that comparison holds however wrong any clock was. An
     // earlier release marks only `made`, which follows the clock of one server, and that may have been ahead.
     isUnsure: ({ number, made, at }) =>
@@ -40,14 +54,21 @@ export function expiredAt({ meta, outbox }: Store, report: MarkReport, isRewound
   const isUnsure = ({ made }: QueuedWrite): boolean => meta.contact > 0 && (made || meta.contact) < now - EXPIRED_MS;
   const [oldest] = outbox.after(settledOf(meta), 1);
   if (mark.number > 0 || !((meta.mark > 0 && !isRewound) || (oldest !== undefined && isUnsure(oldest)))) return null;
-  return { message: 'the write is so old that no server remembers whether it was accepted', isUnsure };
+  const message = 'the write is so old that no server remembers whether it was accepted';
+  return { message, before: Number.POSITIVE_INFINITY, isUnsure };
 }
 
-/** The change that gives the device a new ID. The unsure writes become problems, and the later ones stay pending. */
-export function renewed({ meta, outbox }: Store, { message, isUnsure }: Doubt, random: Random): Partial<Meta> {
-  const pending = outbox.after(settledOf(meta));
+/** The update that gives up a writer. Its unsure writes become problems, and its later ones get a new writer. */
+export function renewed({ meta, outbox }: Store, { message, before, isUnsure }: Doubt, random: Random): Update {
+  const pending = outbox.after(settledOf(meta)).filter(({ number }) => number < before);
   const unsure = pending.slice(0, pending.findLastIndex(isUnsure) + 1);
-  const first = (unsure.at(-1)?.number ?? settledOf(meta)) + 1;
-  const problems = [...meta.problems, ...unsure.map((write) => problemOf(write, 'unsure', 'ERR_OUTCOME', message))];
-  return { id: randomHex(random, 24), first, mark: 0, tag: 0, confirmed: 0, stable: [], problems };
+  const first = Math.max(Math.min((unsure.at(-1)?.number ?? settledOf(meta)) + 1, before), meta.first);
+  const writer: Writer[] = first < before ? [[randomHex(random, WRITER_DIGITS), first]] : [];
+  const writers = [...meta.writers.filter(([, from]) => from !== first || first >= before), ...writer];
+  const marks = meta.mark >= first ? {} : { mark: 0, tag: 0 };
+  const history = first >= before ? {} : { confirmed: 0, stable: [] };
+  return {
+    meta: { first, renewals: meta.renewals + 1, writers: writers.sort((a, b) => a[1] - b[1]), ...marks, ...history },
+    problems: unsure.map((write) => problemOf(write, 'unsure', 'ERR_OUTCOME', message)),
+  };
 }

@@ -48,6 +48,8 @@ export class Link {
   isWelcomed = false;
   /** True if every server has failed since a connection last worked. */
   isDown = false;
+  /** True while the application forbids connections. */
+  isPaused = false;
   readonly #parts: LinkParts;
   #isWanted = false;
   #session: Session | null = null;
@@ -80,7 +82,9 @@ export class Link {
   /** Replaces the connection without a pause. */
   restart(): void {
     this.#end();
-    if (this.#parts.servers.length > 0 && (this.#isWanted || this.#asked.size > 0)) this.#session = this.#parts.begin();
+    const isNeeded = this.#isWanted || this.#asked.size > 0;
+    if (this.isPaused) this.#failRequests(pausedError());
+    else if (this.#parts.servers.length > 0 && isNeeded) this.#session = this.#parts.begin();
     this.#parts.changed();
   }
 
@@ -120,7 +124,7 @@ export class Link {
     });
     const text = JSON.stringify(message);
     this.#channel.send(text);
-    if (message.type === 'ack' || message.type === 'ask') return;
+    if (message.type === 'ack' || message.type === 'ask' || message.type === 'writers') return;
     this.#isAwaiting = true;
     this.#arm(this.#replyMs + text.length, () => {
       const error = new BaristaError(
@@ -138,6 +142,7 @@ export class Link {
     const id = ++this.#lastId;
     this.#asked.set(id, { request, done: done as Done<never> });
     if (this.#parts.servers.length === 0) this.#failRequests(new BaristaError('ERR_CONN', 'the device has no server'));
+    else if (this.isPaused) this.#failRequests(pausedError());
     else if (this.#session === null && !this.#isWanted) this.restart();
     else this.#sendRequests();
     return () => void this.#asked.delete(id);
@@ -206,4 +211,8 @@ export class Link {
     channel?.close();
     session?.ended();
   }
+}
+
+function pausedError(): BaristaError {
+  return new BaristaError('ERR_CONN', 'the device is paused', { advice: 'Call device.resume().' });
 }

@@ -1,41 +1,38 @@
+import { DEVICE_DIGITS } from '../../base/device-id.js';
+import { countBefore } from '../../base/maps.js';
 import type { Random } from '../../base/random.js';
-import type { Cursor, WireOperation } from '../protocol/messages.js';
+import type { Cursor, Writer } from '../protocol/messages.js';
+import { isUnder } from '../protocol/values.js';
 
-/** The version of the journal and outbox records. */
-export const FORMAT = 1;
+/** The version of the journal and outbox records. The next commit upgrades a storage of version 1 (journal.ts). */
+export const FORMAT = 2;
 
-/** A write that did not take effect, or may not have. */
-export interface StoredProblem {
-  readonly id: string;
-  readonly kind: 'refused' | 'lost' | 'unsure';
-  /** Empty if the device no longer has the writes. */
-  readonly parts: readonly (readonly [key: string, operation: WireOperation])[];
-  readonly code: string;
-  readonly message: string;
-  /** When the device found the problem, by the server's clock. */
-  readonly at: number;
-  /** The number of a refused or unsure write. */
-  readonly number?: number;
-  /** The stamp of a write that lost a conflict. */
-  readonly stamp?: string;
-  readonly wonBy?: string | null;
-}
+type NumberRange = readonly [first: number, last: number];
 
-/** All that a device stores besides its keys and its outbox. */
+/** All that a device stores besides its keys, its outbox and its problems. */
 export interface Meta {
   readonly format: number;
   /** Identifies the storage. It changes only if that was erased. */
   readonly store: string;
-  /** The device's ID, and the number of its first write. Earlier writes belong to a former ID, and are never sent. */
   readonly id: string;
+  /** The latest writers that no record of the outbox names (writers.ts). */
+  readonly writers: readonly Writer[];
+  /** Writes before this number are never sent, because their marks cannot be trusted (identity.ts). */
   readonly first: number;
+  /** How often the device has stopped trusting a mark. */
+  readonly renewals: number;
   readonly cluster: string | null;
+  /** Least recently requested first. */
   readonly follow: readonly string[];
+  /** The followed prefixes that a call has added, and not only the option `follow`. */
+  readonly called: readonly string[];
   readonly denied: readonly string[];
   /** The prefixes of the stored state, its cursor, and a random name that changes with it. */
   readonly loaded: readonly string[];
   readonly cursor: Cursor | null;
   readonly version: string;
+  /** The pages that hold the changes of an incomplete download, in order. They apply to `version`. */
+  readonly partial: readonly string[];
   /** The number and tag of the last write that the stored state includes. */
   readonly mark: number;
   readonly tag: number;
@@ -44,7 +41,7 @@ export interface Meta {
   /** When the writes up to each number were found stable; at most one entry for each day. */
   readonly stable: readonly (readonly [number: number, at: number])[];
   /** The refused writes in the outbox. A server that lacks their numbers gets them without their operations. */
-  readonly refused: readonly number[];
+  readonly refusals: readonly NumberRange[];
   /** The writes up to this number have left the outbox. */
   readonly trimmed: number;
   /** The server's clock minus the device's, and the server's clock at the last stored contact; 0 before the first. */
@@ -52,7 +49,6 @@ export interface Meta {
   readonly contact: number;
   /** How far the clock by which marks expire was ahead of the server's clock then. */
   readonly ahead: number;
-  readonly problems: readonly StoredProblem[];
 }
 
 export function randomHex(random: Random, digits: number): string {
@@ -61,12 +57,35 @@ export function randomHex(random: Random, digits: number): string {
 
 export function newMeta(random: Random): Meta {
   const id = randomHex(random, 24);
-  const state = { loaded: [], cursor: null, version: '', mark: 0, tag: 0, confirmed: 0, stable: [], trimmed: 0 };
-  const rest = { cluster: null, follow: [], denied: [], refused: [], offset: 0, contact: 0, ahead: 0, problems: [] };
-  return { format: FORMAT, store: id, id, first: 1, ...state, ...rest };
+  const identity = { store: id, id, writers: [[id.slice(DEVICE_DIGITS), 1] as const], first: 1, renewals: 0 };
+  const state = { follow: [], called: [], denied: [], loaded: [], cursor: null, version: '', partial: [] };
+  const writes = { mark: 0, tag: 0, confirmed: 0, stable: [], refusals: [], trimmed: 0 };
+  return { format: FORMAT, ...identity, ...state, ...writes, cluster: null, offset: 0, contact: 0, ahead: 0 };
 }
 
 /** The highest number that is not pending. */
 export function settledOf({ mark, first }: Meta): number {
   return Math.max(mark, first - 1);
+}
+
+/** True if the device has all keys with this prefix. */
+export function isLoaded({ loaded, follow }: Meta, prefix: string): boolean {
+  return isUnder(loaded, prefix) && isUnder(follow, prefix);
+}
+
+export function isRefused(refusals: Meta['refusals'], number: number): boolean {
+  const range = refusals[countBefore(refusals.length, (at) => (refusals[at] as NumberRange)[1] < number)];
+  return range !== undefined && range[0] <= number;
+}
+
+/** Adds the numbers of refused writes, and drops the ranges that end at or before `trimmed`. */
+export function withRefusals(refusals: Meta['refusals'], numbers: readonly number[], trimmed: number): NumberRange[] {
+  const ranges: [number, number][] = [];
+  const all = [...refusals, ...numbers.map((number): NumberRange => [number, number])];
+  for (const [first, last] of all.sort((a, b) => a[0] - b[0])) {
+    const before = ranges.at(-1);
+    if (before !== undefined && first <= before[1] + 1) before[1] = Math.max(before[1], last);
+    else if (last > trimmed) ranges.push([first, last]);
+  }
+  return ranges;
 }

@@ -1,6 +1,9 @@
-import { countBefore } from '../../base/maps.js';
-import type { PushedWrite, WireOperation } from '../protocol/messages.js';
-import { type Meta, settledOf } from './meta.js';
+import { NUMBER_MAX } from '../protocol/limits.js';
+import type { PushedWrite, WireOperation, Writer } from '../protocol/messages.js';
+import { isRefused, type Meta, settledOf } from './meta.js';
+import { countUpTo, PendingKeys, type PendingPart } from './pending-keys.js';
+
+export type { PendingPart };
 
 const DAY_MS = 86_400_000;
 /** A stable write is kept this long, to be sent again to a server that was restored from a backup. */
@@ -9,8 +12,14 @@ const RETAINED_MS = 7 * DAY_MS;
 const RETAINED_MAX = 10_000;
 const RETAINED_LENGTH_MAX = 16 * 1024 * 1024;
 
+export type Parts = readonly (readonly [key: string, operation: WireOperation])[];
+
 /** A record of the outbox. `made` is corrected by the offset of that time, and `at` is the device's own clock. */
-export type OutboxRecord = Pick<PushedWrite, 'tag' | 'made' | 'after' | 'seen' | 'parts'> & { readonly at: number };
+export type OutboxRecord = Pick<PushedWrite, 'tag' | 'made' | 'after' | 'seen' | 'parts'> & {
+  readonly at: number;
+  /** Set in the first write of an opened device: the writer of this record and the later ones (writers.ts). */
+  readonly writer?: string | undefined;
+};
 
 export interface QueuedWrite extends OutboxRecord {
   readonly number: number;
@@ -18,85 +27,130 @@ export interface QueuedWrite extends OutboxRecord {
   readonly length: number;
 }
 
-export interface PendingPart {
-  readonly number: number;
-  readonly operation: WireOperation;
+/** A write that the view shows while the storage flushes it. */
+export interface UnstoredWrite extends Pick<OutboxRecord, 'tag' | 'at'> {
+  readonly parts: readonly (readonly [key: string, part: PendingPart])[];
 }
 
-/** The outbox in memory: the pending writes, and before them the accepted ones that are kept. */
+/** The outbox in memory: the accepted writes that are kept, then the pending ones, then those that are being stored. */
 export class Outbox {
   /** The highest number that was loaded. */
   highest = 0;
   /** The total length of the pending writes. */
   pendingLength = 0;
-  /** The pending operations on each key, in order. */
-  readonly pendingOn = new Map<string, PendingPart[]>();
-  /** The keys with a pending merge that reads other keys. Any change may alter their previews. */
-  readonly #reading = new Set<string>();
+  pendingOn = new PendingKeys();
+  /** The writers that begin with one of the writes. */
+  writers: Writer[] = [];
+  /** By their tags, in order. */
+  readonly #unstored: Map<number, UnstoredWrite>;
+  #provisional: number;
   #writes: QueuedWrite[] = [];
   #settled = 0;
-  #refused: ReadonlySet<number> = new Set();
+  #refusals: Meta['refusals'] = [];
 
+  /** Takes over the writes that an earlier outbox is still storing. */
+  constructor(earlier?: Outbox) {
+    this.#unstored = earlier === undefined ? new Map() : earlier.#unstored;
+    this.#provisional = earlier === undefined ? NUMBER_MAX : earlier.#provisional;
+    this.#indexUnstored();
+  }
+
+  /** The number of stored writes that are pending. */
   get pendingCount(): number {
-    return this.#writes.length - this.#countUpTo(this.#settled);
+    return this.#writes.length - countUpTo(this.#writes, this.#settled);
   }
 
   /** The first `count` writes with higher numbers. */
   after(number: number, count = Number.POSITIVE_INFINITY): readonly QueuedWrite[] {
-    const start = this.#countUpTo(number);
+    const start = countUpTo(this.#writes, number);
     return this.#writes.slice(start, start + count);
   }
 
   find(number: number): QueuedWrite | undefined {
-    const write = this.#writes[this.#countUpTo(number) - 1];
+    const write = this.#writes[countUpTo(this.#writes, number) - 1];
     return write?.number === number ? write : undefined;
   }
 
   isRefused(number: number): boolean {
-    return this.#refused.has(number);
+    return isRefused(this.#refusals, number);
   }
 
-  /** Adds the next write, and the keys that it changes to `changed`. */
+  /** Shows a write until it is added, or withdrawn. */
+  show(operations: Parts, at: number, drawTag: () => number): UnstoredWrite {
+    let tag = drawTag();
+    while (this.#unstored.has(tag)) tag = drawTag();
+    const number = ++this.#provisional;
+    const write = { tag, at, parts: operations.map(([key, operation]) => [key, { number, operation }] as const) };
+    this.#unstored.set(tag, write);
+    for (const [key, part] of write.parts) this.pendingOn.add(key, part);
+    return write;
+  }
+
+  /** Stops showing a write, unless it was added. */
+  withdraw(write: UnstoredWrite, changed: Set<string>): void {
+    if (this.#unstored.get(write.tag) !== write) return;
+    this.#unstored.delete(write.tag);
+    for (const [key, part] of write.parts) {
+      this.pendingOn.remove(key, part);
+      changed.add(key);
+    }
+    this.pendingOn.invalidateReading(changed);
+  }
+
+  /** Adds the next stored write, and the keys that it changes to `changed`. */
   add(write: QueuedWrite, changed: Set<string>): void {
-    if (write.number <= this.highest) return;
-    this.highest = write.number;
+    const { number, tag, at, writer } = write;
+    if (number <= this.highest) return;
+    this.highest = number;
     this.#writes.push(write);
-    if (write.number > this.#settled) this.#index(write, changed);
-    this.#addReading(changed);
+    if (writer !== undefined) this.writers.push([writer, number]);
+    const shown = this.#unstored.get(tag);
+    const isPending = number > this.#settled && !this.isRefused(number);
+    if (shown?.at === at && isPending) {
+      this.#unstored.delete(tag);
+      this.pendingLength += write.length;
+      for (const [key, part] of shown.parts) if (this.pendingOn.renumber(key, part, number)) changed.add(key);
+      return;
+    }
+    // Another tab has sent the write before the storage answered this one.
+    if (shown?.at === at) this.withdraw(shown, changed);
+    if (number > this.#settled) this.#index(write, changed);
+    if (this.#unstored.size > 0) this.pendingOn.invalidateReading(changed);
   }
 
   /** Makes the writes after the mark the pending ones, and forgets those that are trimmed. */
   settle(meta: Meta, changed: Set<string>): void {
-    const [before, settled, { trimmed }] = [this.#settled, settledOf(meta), meta];
-    this.#refused = new Set(meta.refused);
+    const [before, settled, writes] = [this.#settled, settledOf(meta), this.#writes];
+    this.#refusals = meta.refusals;
     this.#settled = settled;
     if (settled < before) {
-      this.pendingOn.clear();
+      this.pendingOn = new PendingKeys();
       this.pendingLength = 0;
       for (const write of this.after(settled)) this.#index(write, changed);
+      this.#indexUnstored();
     } else {
       const keys = new Set<string>();
-      for (const { parts, length } of this.#writes.slice(this.#countUpTo(before), this.#countUpTo(settled))) {
+      for (const { parts, length } of writes.slice(countUpTo(writes, before), countUpTo(writes, settled))) {
         this.pendingLength -= length;
         for (const [key] of parts) keys.add(key);
       }
       for (const key of keys) {
-        const left = this.pendingOn.get(key)?.filter(({ number }) => number > settled) ?? [];
-        if (left.length > 0) this.pendingOn.set(key, left);
-        else this.pendingOn.delete(key);
+        this.pendingOn.settle(key, settled);
         changed.add(key);
       }
     }
-    this.#addReading(changed);
-    const dropped = this.#countUpTo(Math.min(trimmed, settled));
-    if (dropped > 0) this.#writes = this.#writes.slice(dropped);
+    this.pendingOn.invalidateReading(changed);
+    const trimmed = Math.min(meta.trimmed, settled);
+    if (writes.splice(0, countUpTo(writes, trimmed)).some(({ writer }) => writer !== undefined)) {
+      this.writers = this.writers.filter(([, from]) => from > trimmed);
+    }
   }
 
   /** The number up to which writes can leave the outbox, at the server's time `now`. */
   trimmable({ stable, trimmed, mark, first }: Meta, now: number): number {
     let upTo = Math.min(stable.findLast(([, at]) => at + RETAINED_MS <= now)?.[0] ?? 0, mark);
     let [count, length] = [0, 0];
-    for (let at = this.#countUpTo(mark) - 1; at >= 0; at--) {
+    for (let at = countUpTo(this.#writes, mark) - 1; at >= 0; at--) {
       const write = this.#writes[at] as QueuedWrite;
       length += write.length;
       if (write.number <= upTo) break;
@@ -105,26 +159,16 @@ export class Outbox {
     return Math.max(upTo, trimmed, first - 1);
   }
 
-  #addReading(changed: Set<string>): void {
-    for (const key of this.#reading) {
-      if (this.pendingOn.has(key)) changed.add(key);
-      else this.#reading.delete(key);
-    }
-  }
-
-  #countUpTo(number: number): number {
-    return countBefore(this.#writes.length, (at) => (this.#writes[at] as QueuedWrite).number <= number);
-  }
-
   #index({ number, parts, length }: QueuedWrite, changed: Set<string>): void {
     this.pendingLength += length;
     for (const [key, operation] of this.isRefused(number) ? [] : parts) {
-      const pending = this.pendingOn.get(key);
-      if (pending === undefined) this.pendingOn.set(key, [{ number, operation }]);
-      else pending.push({ number, operation });
-      if (operation.kind === 'merge' && operation.reads?.length) this.#reading.add(key);
+      this.pendingOn.add(key, { number, operation });
       changed.add(key);
     }
+  }
+
+  #indexUnstored(): void {
+    for (const { parts } of this.#unstored.values()) for (const [key, part] of parts) this.pendingOn.add(key, part);
   }
 }
 

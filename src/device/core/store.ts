@@ -1,42 +1,34 @@
 import { BaristaError } from '../../base/errors.js';
-import type { Done } from '../../base/outcome.js';
+import { type Done, succeed } from '../../base/outcome.js';
 import type { Random } from '../../base/random.js';
 import { runTask, type Task, until } from '../../base/task.js';
 import type { Change, Entry } from '../protocol/messages.js';
-import { FORMAT, type Meta, newMeta, randomHex, type StoredProblem, settledOf } from './meta.js';
-import { Outbox, type OutboxRecord, type QueuedWrite } from './outbox.js';
-import { type PageName, Pages, PagesMissing, sizeOf } from './pages.js';
-import type { StoragePort, StoredRecords } from './storage.js';
+import { isUnbroken, type JournalEntry, type LoadedEntry, plan, type Update, upgraded } from './journal.js';
+import { FORMAT, type Meta, newMeta, randomHex, settledOf } from './meta.js';
+import { Outbox, type OutboxRecord, type Parts, type QueuedWrite, type UnstoredWrite } from './outbox.js';
+import { Pages, PagesMissing } from './pages.js';
+import { type PlacedProblem, ProblemList, problemOf, type StoredProblem } from './problem-list.js';
+import type { Records, StoragePort } from './storage.js';
 
-/** The journal is cut short after this many entries. */
-const JOURNAL_MAX = 64;
-/** Changes are merged into the pages once there are this many, or their total length is this. */
-const OVERLAY_KEYS_MAX = 2_048;
-const OVERLAY_LENGTH_MAX = 256 * 1024;
+export type { Update };
+
 /** How often a read or commit is repeated because another tab has changed the storage. */
 const ATTEMPTS_MAX = 100;
-
-/** An entry of the journal. One with `pages` is a checkpoint: it has all of `meta` and the whole overlay. */
-interface JournalEntry {
-  readonly meta: Partial<Meta>;
-  readonly changes?: readonly Change[];
-  readonly pages?: readonly PageName[];
-  /** The pages that a checkpoint has replaced. The next commit deletes them, once the checkpoint is known to be valid. */
-  readonly garbage?: readonly string[];
-}
-
-export interface Update {
-  readonly meta: Partial<Meta>;
-  readonly changes?: ReadonlyMap<string, Change>;
-  /** `rewrite` leaves no deleted value in the storage. `clear` drops all keys. */
-  readonly pages?: 'rewrite' | 'clear' | undefined;
-}
 
 export interface StoreEvents {
   /** The view has changed: at these keys, or anywhere if that is null. */
   changed(keys: ReadonlySet<string> | null): void;
   /** This instance has written to the storage. */
   stored(): void;
+}
+
+interface Loaded {
+  readonly outbox: Records;
+  readonly journal: readonly LoadedEntry[];
+  /** True if the journal continues the last entry that was applied. */
+  readonly isContinued: boolean;
+  /** Otherwise, the problems of its last checkpoint. */
+  readonly problems: readonly PlacedProblem[];
 }
 
 /**
@@ -47,6 +39,7 @@ export class Store {
   meta: Meta;
   outbox = new Outbox();
   readonly pages = new Pages();
+  readonly problems = new ProblemList();
   readonly #storage: StoragePort;
   readonly #random: Random;
   readonly #events: StoreEvents;
@@ -58,6 +51,8 @@ export class Store {
   #reads = 0;
   /** The `store` that is known to be erased. A commit that was in flight may have left its journal entry behind. */
   #erased = '';
+  /** The appends that wait for the refresh which another append has started; null if none has. */
+  #awaiting: Done<void>[] | null = null;
 
   constructor(storage: StoragePort, random: Random, events: StoreEvents) {
     this.#storage = storage;
@@ -69,37 +64,20 @@ export class Store {
   /** Loads what other tabs have stored. It initializes a storage that is empty, or was erased. */
   *refresh(): Task<void> {
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-      const [sequence, text, { store }] = [this.#sequence, this.#text, this.meta];
+      const [sequence, { store }] = [this.#sequence, this.meta];
       if (sequence > 0) {
-        const loaded = yield* this.#load(this.outbox.highest, sequence - 1);
+        const loaded = yield* this.#load(this.outbox.highest, sequence);
+        if (loaded === null || store !== this.meta.store) continue;
         // A commit in flight can leave its entry in an erased journal, and the first write has no number that would show
         // the erasure. It would be sent under this ID, and again under the one that the next tab creates. Only the whole
         // journal shows whether its checkpoint is still there.
         const isFirstWrite = this.outbox.highest === 0 && loaded.outbox.length > 0;
-        if (store !== this.meta.store) continue;
-        const isContinued = loaded.journal[0]?.[0] === sequence && loaded.journal[0][1] === text;
-        if (!isFirstWrite && this.#take(loaded, isContinued ? 'continued' : 'same store')) return;
+        if (!isFirstWrite && this.#take(loaded, loaded.isContinued ? 'continued' : 'same store')) return;
       }
       const all = yield* this.#load(0, 0);
-      if (store !== this.meta.store || sequence !== this.#sequence) continue;
+      if (all === null || store !== this.meta.store || sequence !== this.#sequence) continue;
       if (this.#take(all, 'whole')) return;
-      const { follow, offset, contact, ahead } = this.meta;
-      const problems = [...this.meta.problems, ...this.outbox.after(settledOf(this.meta)).map(erased)];
-      const entry = JSON.stringify({
-        meta: { ...newMeta(this.#random), follow, problems, offset, contact, ahead },
-        pages: [],
-      });
-      const next = (all.journal.at(-1)?.[0] ?? 0) + 1;
-      const commit = {
-        sequence: next,
-        entry,
-        pages: [],
-        dropPages: [],
-        journalBefore: 0,
-        outboxUpTo: 0,
-        isDurable: true,
-      };
-      yield* until((done) => this.#storage.commit(commit, done));
+      yield* this.#initialize((all.journal.at(-1)?.[0] ?? 0) + 1);
     }
     throw busy();
   }
@@ -122,27 +100,33 @@ export class Store {
     }
   }
 
+  /** Reads the stored changes of an incomplete download. It skips damaged pages, whose keys are downloaded again. */
+  *readPartial(): Task<readonly (readonly Change[])[]> {
+    return (yield* this.#texts(this.meta.partial)).map((text) => pageOf<Change>(text) ?? []);
+  }
+
   /** Commits the update that `decide` computes from the latest state; nothing if it returns null. True if it did. */
   *update(decide: () => Update | null): Task<boolean> {
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       yield* this.refresh();
       const planned = yield* this.read(() => {
         const update = decide();
-        return update && { update, ...this.#plan(update) };
+        const position = { sequence: this.#sequence + 1, store: this.meta.store };
+        const newId = (): string => randomHex(this.#random, 16);
+        const last = { text: this.#text, age: this.#sequence - this.#checkpoint };
+        return update && { update, ...position, ...plan(this, update, last, newId) };
       });
       if (planned === null) return false;
-      const { update, entry, added, sequence, store } = planned;
+      const { update, entry, added, texts, sequence, store } = planned;
       const text = JSON.stringify(entry);
       const pages = Array.from(added, ([id, entries]) => [id, JSON.stringify(entries)] as const);
-      // Under another ID the pending writes would count again. A server forgets a refusal once the device has heard it.
-      const isDurable = update.meta.id !== undefined || (update.meta.problems?.length ?? 0) > this.meta.problems.length;
+      // Under another writer the pending writes would count again. A server forgets a refusal once the device has heard
+      // it. An earlier release would send the next writes under the wrong writer.
+      const isDurable =
+        update.meta.renewals !== undefined || (entry.problems?.added.length ?? 0) > 0 || this.meta.format !== FORMAT;
       const cleanup = { dropPages: this.#garbage, journalBefore: this.#checkpoint, outboxUpTo: this.meta.trimmed };
-      if (
-        !(yield* until((done: Done<boolean>) =>
-          this.#storage.commit({ sequence, entry: text, pages, isDurable, ...cleanup }, done),
-        ))
-      )
-        continue;
+      const commit = { sequence, entry: text, pages: [...pages, ...texts], isDurable, ...cleanup };
+      if (!(yield* until((done: Done<boolean>) => this.#storage.commit(commit, done)))) continue;
       if (sequence === this.#sequence + 1 && store === this.meta.store) {
         const changed = new Set(update.changes?.keys());
         this.#apply(sequence, text, entry);
@@ -152,7 +136,7 @@ export class Store {
       }
       this.#events.stored();
       // If this fails, the next commit deletes the replaced data.
-      if (entry.pages !== undefined)
+      if (entry.pages !== undefined || entry.unused !== undefined)
         runTask(
           this.update(() => ({ meta: {} })),
           () => undefined,
@@ -160,6 +144,18 @@ export class Store {
       return true;
     }
     throw busy();
+  }
+
+  /** Adds a write to the view before it is stored. The caller appends it, or withdraws it. */
+  show(parts: Parts, at: number): UnstoredWrite {
+    return this.outbox.show(parts, at, () => this.#random.below(2 ** 32));
+  }
+
+  /** Removes a write from the view, unless it was loaded from the storage. */
+  withdraw(write: UnstoredWrite): void {
+    const changed = new Set<string>();
+    this.outbox.withdraw(write, changed);
+    if (changed.size > 0) this.#events.changed(changed);
   }
 
   /** Appends a write, whose record is `text`, to the outbox. Calls are stored in their order. */
@@ -171,43 +167,90 @@ export class Store {
     if (number === 1 && before > 0) this.#erased = meta.store;
     if (number > 1 && number === this.outbox.highest + 1 && outbox === this.outbox) {
       const changed = new Set<string>();
-      const { tag, made, at, after, seen, parts } = record;
-      outbox.add({ number, length: text.length, tag, made, at, after, seen, parts }, changed);
+      outbox.add({ ...record, number, length: text.length }, changed);
       this.#events.changed(changed);
     } else if (number > this.outbox.highest || number <= before || outbox !== this.outbox) {
       // Another tab has appended, or the storage was erased. The write is durable even if it cannot be loaded now.
-      yield* until((done) => runTask(this.refresh(), () => done({ ok: true, value: null })));
+      yield* until<void>((done) => this.#refreshShared(done));
     }
     this.#events.stored();
     return number;
   }
 
-  #load(outboxAfter: number, journalAfter: number): Task<StoredRecords> {
-    return until((done) => this.#storage.load(outboxAfter, journalAfter, done));
+  /** Each refresh loads all new records, so the appends that end while one runs share the next. It never fails. */
+  #refreshShared(done: Done<void>): void {
+    if (this.#awaiting !== null) return void this.#awaiting.push(done);
+    const awaiting: Done<void>[] = [];
+    this.#awaiting = awaiting;
+    runTask(this.refresh(), () => {
+      this.#awaiting = null;
+      done(succeed(undefined));
+      if (awaiting.length === 0) return;
+      this.#refreshShared((outcome) => {
+        for (const each of awaiting) each(outcome);
+      });
+    });
+  }
+
+  /** Commits the first checkpoint. If the storage was erased, it keeps what this tab still has in memory. */
+  *#initialize(sequence: number): Task<void> {
+    const { follow, called, offset, contact, ahead } = this.meta;
+    const meta = { ...newMeta(this.#random), follow, called, offset, contact, ahead };
+    const problems = [...this.problems.all(), ...this.outbox.after(settledOf(this.meta))].map(erased);
+    const empty = { meta, pages: new Pages(), problems: new ProblemList() };
+    const newId = (): string => randomHex(this.#random, 16);
+    const { entry, texts } = plan(empty, { meta: {}, pages: 'clear', problems }, { text: '', age: 0 }, newId);
+    const cleanup = { dropPages: [], journalBefore: 0, outboxUpTo: 0 };
+    const commit = { sequence, entry: JSON.stringify(entry), pages: texts, isDurable: true, ...cleanup };
+    yield* until((done) => this.#storage.commit(commit, done));
+  }
+
+  /** Loads the journal from the entry `sequence` on. Null if another tab has replaced its pages meanwhile. */
+  *#load(outboxAfter: number, sequence: number): Task<Loaded | null> {
+    const known = this.#text;
+    const load = (): Task<{ outbox: Records; journal: Records }> =>
+      until((done) => this.#storage.load(outboxAfter, Math.max(sequence - 1, 0), done));
+    const { outbox, journal: texts } = yield* load();
+    const isKnown = texts[0]?.[0] === sequence && texts[0][1] === known;
+    // Every refresh loads the known entry, which may be large.
+    const journal = texts.map(
+      (it, i): LoadedEntry => [...it, isKnown && i === 0 ? { meta: {} } : parsed<JournalEntry>(it[1])],
+    );
+    const isContinued = isKnown && isUnbroken(journal);
+    const checkpoint = isContinued ? undefined : journal.findLast(([, , { pages }]) => pages !== undefined);
+    const { format = FORMAT } = checkpoint?.[2].meta ?? {};
+    const ids = format > FORMAT ? [] : (checkpoint?.[2].problemPages ?? []).map(([, id]) => id);
+    const pages = (yield* this.#texts(ids)).map((text) => pageOf<PlacedProblem>(text));
+    if (pages.includes(undefined) && (yield* load()).journal.at(-1)?.[1] !== texts.at(-1)?.[1]) return null;
+    if (pages.includes(undefined)) throw damaged(undefined);
+    return { outbox, journal, isContinued, problems: pages.flatMap((page) => page ?? []) };
+  }
+
+  *#texts(ids: readonly string[]): Task<readonly (string | undefined)[]> {
+    return ids.length === 0 ? [] : yield* until((done) => this.#storage.pages(ids, done));
   }
 
   /** Applies loaded records. False if they neither continue the journal nor have a checkpoint that can be used. */
-  #take({ outbox, journal }: StoredRecords, from: 'continued' | 'same store' | 'whole'): boolean {
-    const known = from === 'whole' ? 0 : this.#sequence;
-    const entries = journal
-      .filter(([sequence]) => sequence > known)
-      .map((it) => [...it, parsed<JournalEntry>(it[1])] as const);
+  #take({ outbox, journal, problems }: Loaded, from: 'continued' | 'same store' | 'whole'): boolean {
+    const entries = journal.filter(([sequence]) => from === 'whole' || sequence > this.#sequence);
     const start = entries.findLastIndex(([, , { pages }]) => pages !== undefined);
     const own = this.meta.store;
     const { store = from === 'continued' ? own : undefined, format = FORMAT } = entries[start]?.[2].meta ?? {};
     if (store === undefined || store === this.#erased || (from !== 'whole' && store !== own)) return false;
-    if (format !== FORMAT) {
+    if (!(format <= FORMAT)) {
       const advice = 'Load the current version of the application.';
       throw new BaristaError('ERR_VERSION_MISMATCH', 'a later version of Barista has written the storage', { advice });
     }
     const writes = outbox.map(([number, text]) => ({ ...parsed<OutboxRecord>(text), number, length: text.length }));
-    if (from === 'whole') this.outbox = new Outbox();
+    if (from === 'whole') this.outbox = new Outbox(this.outbox);
+    if (from !== 'continued') this.problems.replace(problems);
     const changed = new Set<string>();
-    for (const [sequence, text, entry] of entries.slice(Math.max(start, 0))) {
+    // A checkpoint has only its own changes of the problems, so a continued journal is applied whole.
+    for (const [sequence, text, entry] of entries.slice(from === 'continued' ? 0 : start)) {
       this.#apply(sequence, text, entry);
       for (const [key] of entry.changes ?? []) changed.add(key);
     }
-    this.outbox.settle(this.meta, changed);
+    if (entries.length > 0) this.outbox.settle(this.meta, changed);
     for (const write of writes) if (write.number > this.meta.trimmed) this.outbox.add(write, changed);
     this.outbox.highest = Math.max(this.outbox.highest, this.meta.trimmed);
     // A checkpoint that replaces no page lists all changes since the pages were written.
@@ -216,9 +259,14 @@ export class Store {
     return true;
   }
 
-  #apply(sequence: number, text: string, { meta, changes = [], pages, garbage = [] }: JournalEntry): void {
-    [this.#sequence, this.#text, this.#garbage] = [sequence, text, garbage];
-    this.meta = { ...this.meta, ...meta };
+  #apply(sequence: number, text: string, entry: JournalEntry): void {
+    const { changes = [], problems, pages, problemPages, garbage = [], unused = [] } = entry;
+    [this.#sequence, this.#text, this.#garbage] = [sequence, text, [...garbage, ...unused]];
+    const former = (entry.meta.format ?? this.meta.format) < FORMAT ? upgraded(entry.meta) : null;
+    this.meta = { ...this.meta, ...(former ?? entry).meta };
+    if (former?.problems !== undefined) this.problems.replace(former.problems.map((it, position) => [position, it]));
+    if (problems !== undefined) this.problems.apply(problems);
+    if (problemPages !== undefined) this.problems.checkpointed(problemPages);
     if (pages !== undefined) {
       this.#checkpoint = sequence;
       this.pages.reset(pages);
@@ -226,43 +274,13 @@ export class Store {
     for (const change of changes) this.pages.overlay.set(change[0], change);
   }
 
-  #plan({ meta, changes = new Map(), pages: mode }: Update): {
-    readonly entry: JournalEntry;
-    readonly added: ReadonlyMap<string, readonly Entry[]>;
-    readonly sequence: number;
-    readonly store: string;
-  } {
-    const { overlay, names } = this.pages;
-    const position = { sequence: this.#sequence + 1, store: this.meta.store, added: new Map() };
-    const whole = { ...this.meta, ...meta };
-    if (mode === 'clear') return { ...position, entry: { meta: whole, pages: [], garbage: names.map(([, id]) => id) } };
-    let length = 0;
-    if (changes.size > 0)
-      for (const all of [overlay, changes]) for (const change of all.values()) length += sizeOf(change);
-    if (mode === 'rewrite' || length > OVERLAY_LENGTH_MAX || overlay.size + changes.size > OVERLAY_KEYS_MAX) {
-      const { names: pages, added } = this.pages.rewritten(changes, whole.contact, () => randomHex(this.#random, 16));
-      const kept = new Set(pages.map(([, id]) => id));
-      const garbage = names.map(([, id]) => id).filter((id) => !kept.has(id));
-      return { ...position, added, entry: { meta: whole, pages, garbage } };
-    }
-    if (this.#sequence - this.#checkpoint < JOURNAL_MAX)
-      return { ...position, entry: { meta, changes: [...changes.values()] } };
-    return {
-      ...position,
-      entry: { meta: whole, pages: names, changes: [...new Map([...overlay, ...changes]).values()] },
-    };
-  }
-
   *#loadPages(ids: readonly string[]): Task<void> {
-    const texts = yield* until<readonly (string | undefined)[]>((done) => this.#storage.pages(ids, done));
+    const texts = yield* this.#texts(ids);
     const lost = new Set<string>();
     for (const [i, id] of ids.entries()) {
-      const text = texts[i] ?? '';
-      try {
-        this.pages.cache(id, JSON.parse(text) as Entry[], text.length);
-      } catch {
-        lost.add(id);
-      }
+      const entries = pageOf<Entry>(texts[i]);
+      if (entries === undefined) lost.add(id);
+      else this.pages.cache(id, entries, texts[i]?.length ?? 0);
     }
     if (lost.size === 0) return;
     // Either another tab has replaced the pages, or the storage is damaged. Then the state is downloaded again.
@@ -273,33 +291,35 @@ export class Store {
   }
 }
 
+/** Undefined if the page is missing or damaged. */
+function pageOf<T>(text: string | undefined): T[] | undefined {
+  try {
+    return JSON.parse(text ?? '') as T[];
+  } catch {
+    return undefined;
+  }
+}
+
 function parsed<T>(text: string): T {
   try {
     return JSON.parse(text) as T;
   } catch (cause) {
-    const advice = "Copy the device's storage for inspection, and then delete it. Pending writes are lost with it.";
-    throw new BaristaError('ERR_CORRUPT', "a record in the device's storage is damaged", { cause, advice });
+    throw damaged(cause);
   }
+}
+
+function damaged(cause: unknown): BaristaError {
+  const advice = "Copy the device's storage for inspection, and then delete it. Pending writes are lost with it.";
+  return new BaristaError('ERR_CORRUPT', "a record in the device's storage is damaged", { cause, advice });
 }
 
 function busy(): BaristaError {
   return new BaristaError('ERR_OVERLOADED', `other tabs changed the storage ${ATTEMPTS_MAX} times in a row`);
 }
 
-export function problemOf(
-  write: QueuedWrite,
-  kind: 'refused' | 'unsure',
-  code: string,
-  message: string,
-): StoredProblem {
-  const { number, tag, made, parts } = write;
-  return { id: `${number}-${tag}`, kind, parts: parts.map(([key, it]) => [key, it]), code, message, at: made, number };
-}
-
-function erased(write: QueuedWrite): StoredProblem {
+/** The problem that a problem or a pending write becomes when its storage is erased. */
+function erased(item: StoredProblem | QueuedWrite): StoredProblem {
+  const message = 'the storage was erased before a server confirmed the write';
   // The erased storage numbers its writes from 1 again.
-  return {
-    ...problemOf(write, 'unsure', 'ERR_STORAGE', 'the storage was erased before a server confirmed the write'),
-    number: 0,
-  };
+  return { ...('id' in item ? item : problemOf(item, 'unsure', 'ERR_STORAGE', message)), number: 0 };
 }

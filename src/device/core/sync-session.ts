@@ -1,10 +1,11 @@
+import { DEVICE_DIGITS } from '../../base/device-id.js';
 import { BaristaError } from '../../base/errors.js';
 import type { Done } from '../../base/outcome.js';
 import type { Random } from '../../base/random.js';
 import { type Task, type TaskQueue, until } from '../../base/task.js';
 import type { Cancel, Clock, Timers } from '../../base/time.js';
 import { DEVICE_PROTOCOL, nextPageBytes, PAGE_BYTES_MIN, PUSH_WRITES_MAX } from '../protocol/limits.js';
-import type { Mark, PushedWrite, ServerMessage, StatePage, Welcome } from '../protocol/messages.js';
+import type { Mark, MarkReport, PushedWrite, ServerMessage, StatePage, Welcome, Writer } from '../protocol/messages.js';
 import { fromWireError } from '../protocol/values.js';
 import type { Download } from './download.js';
 import { copiedBy, type Doubt, expiredAt, renewed } from './identity.js';
@@ -12,6 +13,7 @@ import type { Link, Session } from './link.js';
 import { randomHex, settledOf } from './meta.js';
 import { type QueuedWrite, withStable } from './outbox.js';
 import type { Store } from './store.js';
+import { lastWriterOf, namedWriters } from './writers.js';
 
 /** How long a device stays with a server that is behind it, if it has another. */
 const BEHIND_MS = 5_000;
@@ -57,8 +59,13 @@ export class SyncSession implements Session {
   readonly #context: SyncContext;
   /** False for a connection that only carries requests. */
   readonly #syncs: boolean;
-  /** The device's ID and followed prefixes in the hello. */
+  /** The device's identity and followed prefixes in the hello. */
   #terms = '';
+  /** The token of the hello, and the last write that was stored before it was requested. */
+  #token: string | undefined;
+  #authorized = 0;
+  /** The last writer that the server was told of. */
+  #named: Writer = ['', 0];
   #helloAt = 0;
   /** The server's mark; null while a push is in flight, or none may be sent. */
   #mark: Mark | null = null;
@@ -90,15 +97,34 @@ export class SyncSession implements Session {
 
   /** Reacts to a change of the storage. */
   stored(): void {
-    if (this.#hasEnded || this.#terms === '' || !this.#syncs) return;
+    if (this.#hasEnded || this.#terms === '') return;
     if (this.#terms !== this.#currentTerms) return this.#context.link.restart();
+    this.#nameWriters();
     // Writes of one turn share a push.
     if (this.#mark !== null && !this.#timers.has('push')) this.#after('push', 0, () => this.#sendPush());
   }
 
   get #currentTerms(): string {
-    const { id, follow } = this.#context.store.meta;
-    return JSON.stringify([id, follow]);
+    const { id, renewals, follow } = this.#context.store.meta;
+    return JSON.stringify([id, renewals, follow]);
+  }
+
+  /** Tells the server of new writers, whose marks it must include from now on. */
+  #nameWriters(): void {
+    const { store, link } = this.#context;
+    const [{ welcome }, named, last] = [this, this.#named, lastWriterOf(store)];
+    if (welcome === null || this.#hasEnded) return;
+    // A server of an earlier release would accept all writes under the first writer.
+    if (welcome.lastWriter === undefined && !this.#coversWriters(welcome)) return link.fail(olderError(link.server));
+    if (last[0] === named[0]) return;
+    this.#named = last;
+    link.send({ type: 'writers', writers: namedWriters(store).filter(([, first]) => first >= named[1]) });
+  }
+
+  /** False if the device has a writer that the server did not know. The mark may then omit writes that the server has. */
+  #coversWriters({ lastWriter }: MarkReport): boolean {
+    const { store } = this.#context;
+    return (lastWriter ?? store.meta.id.slice(DEVICE_DIGITS)) === lastWriterOf(store)[0];
   }
 
   #step(task: Task<void>): void {
@@ -122,9 +148,11 @@ export class SyncSession implements Session {
     this.#timers.set(name, cancel);
   }
 
-  *#hello(): Task<void> {
-    const { store, download, link, clock, user, timers } = this.#context;
-    const token = yield* until<string | undefined>((done) => {
+  /** Asks the application for its current token. */
+  *#currentToken(): Task<string | undefined> {
+    const { store, timers } = this.#context;
+    this.#authorized = store.outbox.highest;
+    return yield* until<string | undefined>((done) => {
       let isOver = false;
       const once: typeof done = (outcome) => {
         if (isOver) return;
@@ -137,15 +165,26 @@ export class SyncSession implements Session {
       this.#timers.set('token', () => once({ ok: false, error }));
       this.#context.token(once);
     });
+  }
+
+  *#hello(): Task<void> {
+    const { store, download, link, clock, user } = this.#context;
+    const token = yield* this.#currentToken();
     yield* store.refresh();
     const sync = this.#syncs ? { sync: yield* download.request() } : {};
     if (this.#hasEnded) return;
-    [this.#terms, this.#helloAt] = [this.#currentTerms, clock.now()];
+    [this.#terms, this.#helloAt, this.#token, this.#named] = [
+      this.#currentTerms,
+      clock.now(),
+      token,
+      lastWriterOf(store),
+    ];
     link.send({
       type: 'hello',
       version: DEVICE_PROTOCOL,
       user,
       device: store.meta.id,
+      writers: namedWriters(store),
       ...(token && { token }),
       ...sync,
     });
@@ -160,6 +199,8 @@ export class SyncSession implements Session {
       throw new BaristaError('ERR_CLUSTER_MISMATCH', message, { advice: 'Open the device under another name.' });
     }
     this.welcome = welcome;
+    this.#nameWriters();
+    if (this.#hasEnded) return;
     if (!this.#syncs) return link.worked();
     const offset = this.#context.offset ?? 0;
     // From now on a server may have the device's writes.
@@ -174,16 +215,16 @@ export class SyncSession implements Session {
     if (isFirst && coverage !== 'rewound' && isExpired() === null) this.#pushAfter(mark);
   }
 
-  /** Takes a new ID if the mark calls for that. True if the session ends. */
+  /** Gives up a writer if the mark calls for that. True if the session ends. */
   *#isRenewed(mark: Mark, isExpired?: () => Doubt | null): Task<boolean> {
     const context = this.#context;
     const { store } = context;
     const doubt = (): Doubt | null => copiedBy(store, mark, context.sentUpTo) ?? isExpired?.() ?? null;
     if (doubt() === null) return this.#hasEnded;
-    // Another tab may have made the write, or renewed the ID already.
+    // Another tab may have made the write, or given up the writer already.
     const isRenewed = yield* store.update(() => {
       const found = this.#terms === this.#currentTerms ? doubt() : null;
-      return found && { meta: renewed(store, found, context.random) };
+      return found && renewed(store, found, context.random);
     });
     if (isRenewed) context.sentUpTo = 0;
     return this.#hasEnded;
@@ -201,9 +242,12 @@ export class SyncSession implements Session {
     const isRewound = welcome.coverage === 'rewound';
     if (yield* this.#isRenewed(end.mark, () => expiredAt(store, end, isRewound))) return;
     const offset = this.#context.offset ?? 0;
-    const more = () => (this.#terms === this.#currentTerms ? { version: randomHex(random, 16), offset } : null);
+    const isCurrent = (): boolean => this.#terms === this.#currentTerms && this.#coversWriters(end);
+    const more = () => (isCurrent() ? { version: randomHex(random, 16), offset } : null);
     const isStored = yield* download.finish(welcome, end, more);
     if (this.#hasEnded) return;
+    // The server sends another state when it hears of the new writer. That one continues these pages.
+    if (!isStored && download.isCurrent && !this.#coversWriters(end)) return link.send({ type: 'ack' });
     if (!isStored) return link.restart();
     link.send({ type: 'ack' });
     link.worked();
@@ -249,7 +293,8 @@ export class SyncSession implements Session {
       sentBefore: context.sentUpTo,
     };
     context.sentUpTo = Math.max(context.sentUpTo, (writes.at(-1) as PushedWrite).number);
-    context.link.send({ type: 'push', after: [mark.number, mark.tag], heard: meta.mark, writes });
+    const { number, tag } = mark;
+    context.link.send({ type: 'push', after: [number, tag], heard: meta.mark, authorized: this.#authorized, writes });
   }
 
   /** The time that was estimated when the write was made, unless the device's clock turns out to have been reset. */
@@ -270,6 +315,12 @@ export class SyncSession implements Session {
     if (yield* this.#isRenewed(mark)) return;
     // The mark has expired, so the next welcome must decide which writes may be sent.
     if (mark.number === 0 && push.after > 0) return context.link.restart();
+    if (error?.code === 'ERR_DENIED' && this.#authorized < (store.outbox.after(mark.number, 1)[0]?.number ?? 0)) {
+      // The user may have gained the permission since the hello. Without a token, a cookie may have changed.
+      const token = yield* this.#currentToken();
+      if (this.#hasEnded) return;
+      return token !== undefined && token === this.#token ? this.#pushAfter(mark) : context.link.restart();
+    }
     // Without a pause, the same push would be repeated at once, and for ever.
     const stuck =
       mark.number === push.after ? { code: 'ERR_OUTCOME', message: 'the server did not record the writes' } : undefined;
@@ -310,4 +361,9 @@ export class SyncSession implements Session {
 export function behindError(server: string): BaristaError {
   const advice = 'The device syncs once the server has caught up. If the replica with those writes is gone, retire it.';
   return new BaristaError('ERR_BEHIND', `${server} lacks writes that the device has seen`, { advice });
+}
+
+function olderError(server: string): BaristaError {
+  const advice = 'Upgrade the server. The writes wait in the outbox.';
+  return new BaristaError('ERR_VERSION_MISMATCH', `${server} runs an earlier release than the device`, { advice });
 }

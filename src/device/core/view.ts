@@ -1,3 +1,4 @@
+import { sameBytes } from '../../base/byte-codec.js';
 import { BaristaError } from '../../base/errors.js';
 import { compareKeys } from '../../base/ids.js';
 import type { Reading } from '../../base/state-machine.js';
@@ -6,8 +7,9 @@ import type { KvOperation } from '../../kv/machine/kv-operation.js';
 import type { Procedures } from '../../kv/machine/procedures.js';
 import type { Entry } from '../protocol/messages.js';
 import { fromData, fromWire, isUnder } from '../protocol/values.js';
-import type { PendingPart } from './outbox.js';
-import { isIn, type Pages, type Range } from './pages.js';
+import { isLoaded } from './meta.js';
+import type { Pages, Range } from './pages.js';
+import { countUpTo, type KeyWrites, type PendingPart, type Preview } from './pending-keys.js';
 import type { Store } from './store.js';
 
 /** A merge is previewed only if the keys that it reads lead through at most this many other pending merges. */
@@ -47,35 +49,30 @@ export class View {
 
   /** True if the device has all keys with this prefix. */
   isLoaded(prefix: string): boolean {
-    const { loaded, follow } = this.#store.meta;
-    return isUnder(loaded, prefix) && isUnder(follow, prefix);
+    return isLoaded(this.#store.meta, prefix);
   }
 
-  /** Omits absent keys. Throws ERR_NOT_LOADED for a key that is not loaded, unless a pending put or delete decides it. */
+  /**
+   * Omits absent keys. Unless `isPartial`, it throws ERR_NOT_LOADED for a key that is not loaded, and that no pending put
+   * or delete decides.
+   */
   getMany(keys: readonly string[], isPartial = false): Shown[] {
     const { pages, outbox } = this.#store;
     for (const key of isPartial ? [] : keys) {
-      const isDecided = outbox.pendingOn
-        .get(key)
-        ?.some(({ operation: { kind } }) => kind === 'put' || kind === 'delete');
-      if (isDecided !== true) this.#checkLoaded(key);
+      if (!this.isLoaded(key) && outbox.pendingOn.get(key)?.some(isDeciding) !== true) this.#checkLoaded(key);
     }
     pages.need(keys);
     return keys.flatMap((key) => this.#show(key, pages.get(key)) ?? []);
   }
 
-  /** The keys of a range within `prefix`. Throws ERR_NOT_LOADED. */
+  /** The keys of a range within `prefix`. Unless `isPartial`, it throws ERR_NOT_LOADED. */
   scan(prefix: string, range: Range, reverse = false, limit = Number.POSITIVE_INFINITY, isPartial = false): Shown[] {
     const { pages, outbox } = this.#store;
     if (!isPartial) this.#checkLoaded(prefix);
     for (let count = Math.max(limit, 1); ; count *= 4) {
       const { entries, covered } = pages.range(range, reverse ? -count : count);
-      const added = [...outbox.pendingOn.keys()].filter((key) => isIn(covered, key) && pages.get(key) === undefined);
-      const rows: (readonly [string, Entry | undefined])[] = entries.map((entry) => [entry[0], entry]);
-      for (const key of added) rows.push([key, undefined]);
-      if (added.length > 0) rows.sort((a, b) => compareKeys(a[0], b[0]));
       const shown: Shown[] = [];
-      for (const [key, entry] of reverse ? rows.reverse() : rows) {
+      for (const [key, entry] of rowsOf(entries, outbox.pendingOn.keysIn(covered, reverse), reverse)) {
         if (shown.length >= limit) return shown;
         const found = this.#show(key, entry);
         if (found !== undefined) shown.push(found);
@@ -103,30 +100,78 @@ export class View {
     });
   }
 
-  /** Replays the pending operations with numbers below `before`. */
+  /** Applies the pending operations with numbers below `before`. */
   #show(key: string, stored: Entry | undefined, before = Number.POSITIVE_INFINITY, depth = 0): Shown | undefined {
     const entry = stored !== undefined && (stored[3] ?? Number.POSITIVE_INFINITY) > this.now ? stored : undefined;
-    const pending = this.#store.outbox.pendingOn.get(key);
-    let value = entry && fromData(entry[1]);
-    let expires = entry?.[3] ?? null;
-    if (pending !== undefined) {
-      const folding = new KvFolding(value, expires, this.#procedures);
-      for (const part of pending) if (part.number < before) this.#preview(folding, part, depth);
-      [value, expires] = [folding.value(), folding.expires];
+    const { pendingOn } = this.#store.outbox;
+    const writes = pendingOn.writesOn(key);
+    if (writes === undefined) {
+      return entry && { key, value: fromData(entry[1]), isPending: false, expiresAt: entry[3] ?? null };
     }
-    return value && { key, value, isPending: pending !== undefined, expiresAt: expires };
+    const { parts } = writes;
+    const end = countUpTo(parts, before - 1);
+    // A merge that reads this key needs an earlier value, or one that leaves out deeper reads.
+    const isKept = end === parts.length && (depth === 0 || !pendingOn.isReading(key));
+    const preview = (isKept ? this.#continued(writes, entry) : null) ?? this.#begun(parts, end, entry);
+    if (isKept) writes.preview = preview;
+    for (; preview.count < end; preview.count++) this.#apply(preview, parts[preview.count] as PendingPart, depth);
+    const value = preview.folding.value()?.slice();
+    return value && { key, value, isPending: true, expiresAt: preview.folding.expires };
+  }
+
+  /** A preview that skips the operations before the last put or delete. */
+  #begun(parts: readonly PendingPart[], end: number, base: Entry | undefined): Preview {
+    let count = Math.max(end - 1, 0);
+    while (count > 0 && !isDeciding(parts[count] as PendingPart)) count--;
+    const folding = new KvFolding(base && fromData(base[1]), base?.[3] ?? null, this.#procedures);
+    return { base, folding, count, settled: [], expiresAt: Number.POSITIVE_INFINITY };
+  }
+
+  /** The kept preview, if the key's entry has changed only by the operations that it has applied. */
+  #continued({ preview }: KeyWrites, entry: Entry | undefined): Preview | null {
+    if (preview === null || preview.expiresAt <= this.now) return null;
+    if (preview.base === entry && preview.settled.length === 0) return preview;
+    const expected = this.#begun([], 0, preview.base);
+    for (const part of preview.settled) this.#apply(expected, part, 0);
+    const { folding } = expected;
+    if (folding.expires !== (entry?.[3] ?? null) || !sameBytes(folding.value(), entry && fromData(entry[1])))
+      return null;
+    return { ...preview, base: entry, settled: [] };
   }
 
   /** A merge is left out if the device lacks its procedure, or a key that it reads. */
-  #preview(folding: KvFolding, { number, operation: wire }: PendingPart, depth: number): void {
+  #apply(preview: Preview, { number, operation: wire }: PendingPart, depth: number): void {
     const operation: KvOperation = fromWire(wire);
-    if (operation.kind !== 'merge') return void folding.apply(operation, this.now);
+    if (operation.kind !== 'merge') return void preview.folding.apply(operation, this.now);
     const { procedure, reads = [] } = operation;
     if (this.#procedures.find(procedure) === undefined) return;
     if (reads.some((key) => depth >= READS_DEPTH_MAX || !this.isLoaded(key))) return;
     const readings = reads.map((key): Reading<Uint8Array> => {
-      return { value: this.#show(key, this.#store.pages.get(key), number, depth + 1)?.value, lacks: null };
+      const shown = this.#show(key, this.#store.pages.get(key), number, depth + 1);
+      preview.expiresAt = Math.min(preview.expiresAt, shown?.expiresAt ?? Number.POSITIVE_INFINITY);
+      return { value: shown?.value, lacks: null };
     });
-    folding.apply({ ...operation, exact: true }, this.now, readings);
+    preview.folding.apply({ ...operation, exact: true }, this.now, readings);
   }
+}
+
+function isDeciding({ operation: { kind } }: PendingPart): boolean {
+  return kind === 'put' || kind === 'delete';
+}
+
+/** Merges ascending entries with the pending keys, which come in the order of the result. */
+function* rowsOf(
+  entries: readonly Entry[],
+  pending: Iterator<string, undefined>,
+  reverse: boolean,
+): Generator<readonly [key: string, entry: Entry | undefined]> {
+  let key = pending.next().value;
+  for (let i = 0; i < entries.length; i++) {
+    const entry = entries[reverse ? entries.length - 1 - i : i] as Entry;
+    for (; key !== undefined && compareKeys(key, entry[0]) * (reverse ? -1 : 1) <= 0; key = pending.next().value) {
+      if (key !== entry[0]) yield [key, undefined];
+    }
+    yield [entry[0], entry];
+  }
+  for (; key !== undefined; key = pending.next().value) yield [key, undefined];
 }

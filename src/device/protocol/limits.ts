@@ -8,6 +8,9 @@ export const WRITE_LENGTH_MAX = 2_400_000;
 /** The most writes in one push. */
 export const PUSH_WRITES_MAX = 256;
 
+/** The most writers that a connection names. An outbox has fewer writes. */
+export const WRITERS_MAX = 131_072;
+
 /** The most prefixes that a device follows. */
 export const PREFIXES_MAX = 256;
 /** The most keys outside its prefixes for which a device receives lost conflicts. The latest writes count. */

@@ -29,6 +29,9 @@ export type WireOperation =
 /** One operation of a write. `saw` is the `time` of the entry that the device had; 0 if it had none. */
 export type Part = readonly [key: string, operation: WireOperation, saw: number];
 
+/** A writer of a device, and the number of its first write. It has the writes before those of the next. */
+export type Writer = readonly [name: string, first: number];
+
 export interface PushedWrite {
   readonly number: number;
   /** 32 random bits, which tell a write from that of a copy of the device with the same number. */
@@ -57,6 +60,10 @@ export interface Mark {
   readonly made: number;
   /** The highest `at` of the writes up to this one; absent if an earlier release sent or accepted this one. */
   readonly at?: number;
+  /** The writer of that write. A server of an earlier release omits it. */
+  readonly writer?: string;
+  /** The highest refused number that the mark no longer lists, because a device has heard of it. */
+  readonly heard?: number;
 }
 
 /** The code of an entry among the refusals for a write that was accepted, but perhaps before one that it had seen. */
@@ -78,6 +85,8 @@ export interface WireConflict {
   /** The users whose devices made the losing and the winning write; null for any other client. */
   readonly lostBy: string | null;
   readonly wonBy: string | null;
+  /** In a state: the writer of the losing write, and that of the winner if the device or a copy of it made that. */
+  readonly writers?: readonly string[];
 }
 
 export interface WireError {
@@ -90,6 +99,8 @@ export interface Hello {
   readonly version: number;
   readonly user: string;
   readonly device: string;
+  /** In order. A device of an earlier release omits them, and has one writer: the rest of its ID. */
+  readonly writers?: readonly Writer[];
   readonly token?: string;
   /** Absent if the connection is only for requests. */
   readonly sync?: SyncRequest;
@@ -112,6 +123,8 @@ export interface Push {
   readonly after: readonly [number: number, tag: number];
   /** The device has stored the refusals up to this number. */
   readonly heard: number;
+  /** Later writes are newer than the connection's token. A server does not refuse them for a missing permission yet. */
+  readonly authorized?: number;
   readonly writes: readonly PushedWrite[];
 }
 
@@ -129,6 +142,8 @@ export interface Answers {
 export type DeviceMessage =
   | Hello
   | Push
+  /** Adds the writers that have begun since the hello. */
+  | { readonly type: 'writers'; readonly writers: readonly Writer[] }
   | { readonly type: 'ask'; readonly id: number; readonly request: Request }
   /** Acknowledges one `state` message. */
   | { readonly type: 'ack' }
@@ -140,6 +155,8 @@ export interface MarkReport {
   readonly time: number;
   /** How many milliseconds the clock by which marks expire is ahead of `time`. */
   readonly ahead: number;
+  /** The last writer that the server knew then. A server of an earlier release omits it. */
+  readonly lastWriter?: string;
 }
 
 export interface Welcome extends MarkReport {
@@ -166,6 +183,8 @@ export interface StatePage {
   readonly unchanged?: number;
   /** The conflicts that the device has lost since its last state. */
   readonly lost?: readonly WireConflict[];
+  /** About how many keys the prefixes have that the device has not loaded. It is sent once, during a long download. */
+  readonly total?: number;
   readonly end?: StateEnd;
 }
 
@@ -177,7 +196,7 @@ export interface StateEnd extends MarkReport {
 export type ServerMessage =
   | Welcome
   | StatePage
-  /** Answers a push. With `error`, the remaining writes may be sent again later. */
+  /** Answers a push. With `error`, the remaining writes may be sent again later; after ERR_DENIED, with a new token. */
   | { readonly type: 'pushed'; readonly mark: Mark; readonly error?: WireError }
   | { readonly type: 'answer'; readonly id: number; readonly value?: unknown; readonly error?: WireError }
   | { readonly type: 'pong' }

@@ -1,18 +1,17 @@
-import { deviceClientOf } from '../../base/device-id.js';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
-import type { ClientId } from '../../base/ids.js';
 import { type Done, succeed } from '../../base/outcome.js';
 import { runTask, type Task, until } from '../../base/task.js';
 import type { Cancel } from '../../base/time.js';
 import type { VersionVector } from '../../kv/core/version-vector.js';
 import { REQUESTS_MAX } from '../protocol/limits.js';
-import type { Channel, DeviceMessage, Hello, Push, ServerMessage } from '../protocol/messages.js';
+import type { Channel, DeviceMessage, Hello, Push, ServerMessage, Writer } from '../protocol/messages.js';
 import { isUnder, outermost, toWireError } from '../protocol/values.js';
 import { Downloads, vectorOf } from './downloads.js';
 import { malformed, parseMessage } from './parse.js';
 import type { Authorize, Grant, ServiceContext } from './ports.js';
 import { Requests } from './requests.js';
 import { Uploads } from './uploads.js';
+import { Writers } from './writers.js';
 
 /** How long a connection may take to be authenticated. A comparison in the hello may be large, and the link slow. */
 const HELLO_MS = 5 * 60_000;
@@ -32,7 +31,7 @@ export interface ConnectionContext<G extends Grant> extends ServiceContext<G> {
 }
 
 interface Admitted<G extends Grant> {
-  readonly client: ClientId;
+  readonly writers: Writers;
   readonly grant: G;
   readonly uploads: Uploads<G>;
   readonly requests: Requests;
@@ -92,6 +91,7 @@ export class DeviceConnection<G extends Grant> {
     }
     if (message.type === 'ping') this.#send({ type: 'pong' });
     else if (message.type === 'ask') this.#ask(admitted, message);
+    else if (message.type === 'writers') this.#addWriters(admitted, message.writers);
   }
 
   /** Ends the connection if it has been silent for too long, or its token has expired. */
@@ -140,7 +140,17 @@ export class DeviceConnection<G extends Grant> {
     return this.#busyUntil - now;
   }
 
-  *#hello({ user, token, device, sync }: Hello): Task<void> {
+  #addWriters({ writers }: Admitted<G>, added: readonly Writer[]): void {
+    try {
+      writers.add(added);
+    } catch (thrown) {
+      return this.fail(toBaristaError(thrown));
+    }
+    this.#downloads?.sendMark();
+  }
+
+  *#hello(hello: Hello): Task<void> {
+    const { user, token, sync } = hello;
     const context = this.#context;
     const grant = yield* until<G>((done) => this.#authorize(user, token, done));
     if (this.#isClosed) return;
@@ -148,9 +158,9 @@ export class DeviceConnection<G extends Grant> {
       const message = `the token belongs to ${JSON.stringify(grant.user)}, but the device to ${JSON.stringify(user)}`;
       throw new BaristaError('ERR_DENIED', message);
     }
-    const client = deviceClientOf(device, user);
-    const uploads = new Uploads(context, client, grant, (key) => this.#downloads?.suspect(key));
-    this.#admitted = { client, grant, uploads, requests: new Requests(context, grant) };
+    const writers = new Writers(hello);
+    const uploads = new Uploads(context, writers, grant, (key) => this.#downloads?.suspect(key));
+    this.#admitted = { writers, grant, uploads, requests: new Requests(context, grant) };
     const follow = sync?.follow ?? [];
     const prefixes = outermost(follow.filter((prefix) => isUnder(grant.read, prefix)));
     const denied = follow.filter((prefix) => !isUnder(grant.read, prefix));
@@ -163,17 +173,29 @@ export class DeviceConnection<G extends Grant> {
       uploads.isBehind = coverage === 'behind';
       if (isFirst || coverage !== 'behind') {
         const { cluster } = core.terms;
-        const [{ mark }, resend] = [uploads.mark, context.resend !== false];
+        const [{ mark }, lastWriter, resend] = [uploads.mark, writers.last, context.resend !== false];
         yield* until<void>(context.host.feeds.settle);
         const time = Math.floor(context.clock.now());
         const ahead = core.reader.claimed.aheadMs(time);
-        this.#send({ type: 'welcome', cluster, mark, time, ahead, coverage, prefixes, kept, denied, resend });
+        this.#send({
+          type: 'welcome',
+          cluster,
+          mark,
+          lastWriter,
+          time,
+          ahead,
+          coverage,
+          prefixes,
+          kept,
+          denied,
+          resend,
+        });
       }
       if (sync === undefined || this.#isClosed) return;
       if (coverage !== 'behind') {
         if (core !== context.host.feeds.core) throw new BaristaError('ERR_CONN', 'the replica reopened its data');
         const send = (message: ServerMessage): void => void (this.#hasExpired() || this.#send(message));
-        this.#downloads = new Downloads(context, { client, send, fail: (it) => this.fail(it) }, sync, {
+        this.#downloads = new Downloads(context, { writers, send, fail: (it) => this.fail(it) }, sync, {
           prefixes,
           kept,
         });

@@ -1,24 +1,29 @@
-import { markKeyOf } from '../../base/device-id.js';
+import { deviceOfClient, markPrefixOf, writerOfClient } from '../../base/device-id.js';
 import { type BaristaError, toBaristaError } from '../../base/errors.js';
-import type { ClientId, Origin } from '../../base/ids.js';
+import type { Origin } from '../../base/ids.js';
+import { isReservedKey } from '../../base/reserved-keys.js';
 import type { Cancel } from '../../base/time.js';
+import type { Conflict } from '../../kv/core/messages/conflict.js';
 import { VersionVector } from '../../kv/core/version-vector.js';
 import type { AcceptStamp } from '../../kv/core/write.js';
 import type { Feed, FeedPage, FoundValue } from '../../kv/feed/feed.js';
+import type { KvOperation } from '../../kv/machine/kv.js';
 import { nextPageBytes, PAGE_BYTES_MAX, PAGE_BYTES_MIN, WROTE_MAX } from '../protocol/limits.js';
 import type { Entry, StatePage, SyncRequest, Welcome, WireConflict } from '../protocol/messages.js';
 import { digestOf, isUnder, toData } from '../protocol/values.js';
-import { readMark } from './marks.js';
 import type { Grant, ServiceContext } from './ports.js';
 import { bytesOfConflict, toWireConflict } from './requests.js';
+import type { Writers } from './writers.js';
 
 /** The most `state` messages that a device has not acknowledged. */
 const WINDOW = 4;
 /** The most keys that wait to be searched for the device's conflicts. */
 const SUSPECTS_MAX = 65_536;
+/** The keys of a long download are counted in steps of this many, one for each page. */
+const COUNTED_MAX = 8_192;
 
 interface Peer {
-  readonly client: ClientId;
+  readonly writers: Writers;
   send(message: StatePage): void;
   fail(error: BaristaError): void;
 }
@@ -32,6 +37,10 @@ export class Downloads {
   readonly #context: Pick<ServiceContext<Grant>, 'host' | 'clock' | 'timers' | 'counts'>;
   readonly #peer: Peer;
   readonly #feed: Feed;
+  /** The name of the device in conflicts, whichever writer has lost them. */
+  readonly #device: string;
+  /** Counts the keys that the device has not loaded; null once that has ended. */
+  #counting: Generator<void, number> | null;
   /** The vector of the device's last state. */
   #seen: VersionVector;
   /** The keys on which the device may have lost a conflict since its last state. */
@@ -48,11 +57,14 @@ export class Downloads {
   constructor(
     context: Pick<ServiceContext<Grant>, 'host' | 'clock' | 'timers' | 'counts'>,
     peer: Peer,
-    { cursor, ranges, wrote = [] }: SyncRequest,
+    { cursor, ranges, loaded, wrote = [] }: SyncRequest,
     { prefixes, kept }: Pick<Welcome, 'prefixes' | 'kept'>,
   ) {
     this.#context = context;
     this.#peer = peer;
+    this.#device = deviceOfClient(peer.writers.lastClient);
+    const unloaded = prefixes.filter((prefix) => !isUnder(loaded, prefix));
+    this.#counting = unloaded.length === 0 ? null : this.#count(unloaded);
     this.#seen = vectorOf(cursor);
     this.#unfollowed = new Set(wrote.toReversed());
     this.#feed = context.host.feeds.follow({
@@ -63,9 +75,16 @@ export class Downloads {
       digestOf: digestOfValue,
       // A comparison omits the keys that are absent or equal on both sides, where a write may still have lost.
       onNewer: (key) => this.#suspectIfWritten(key),
-      wakeKey: markKeyOf(peer.client),
+      wakePrefix: markPrefixOf(peer.writers.lastClient),
       onChange: () => this.send(),
     });
+    for (const key of peer.writers.markKeys) this.#feed.changing(key);
+  }
+
+  /** Sends a state whose mark takes all named writers into account. */
+  sendMark(): void {
+    for (const key of this.#peer.writers.markKeys) this.#feed.changing(key);
+    this.send();
   }
 
   /** Notes a key that the device has written. It need not follow it. */
@@ -124,37 +143,80 @@ export class Downloads {
   }
 
   #suspectIfWritten(key: string): void {
-    if (this.#context.host.feeds.core.reader.claimed.hasWriteOf(this.#peer.client, key)) this.suspect(key);
+    if (this.#context.host.feeds.core.reader.claimed.hasWriteOf(this.#device, key)) this.suspect(key);
   }
 
   #messagesOf({ changes, differing, unchanged, cursor }: FeedPage): readonly StatePage[] {
     const { host, clock, counts } = this.#context;
     const state = host.feeds.core.reader.claimed;
-    const { client } = this.#peer;
+    const { writers } = this.#peer;
+    // A comparison sends nothing while it walks, and most states have only one page of changes.
+    const total = cursor === null && changes.length > 0 ? this.#countFurther() : undefined;
     for (const { key } of changes) this.#suspectIfWritten(key);
     const page: StatePage = {
       type: 'state',
       changes: changes.map(({ key, found }) => (found === null ? [key] : entryOf(key, found))),
       ...(differing && { differing }),
       ...(unchanged !== undefined && { unchanged }),
+      ...(total !== undefined && { total }),
     };
     if (cursor === null) return changes.length > 0 || differing || unchanged !== undefined ? [page] : [];
     const isNew = (stamp: AcceptStamp | undefined): boolean => stamp !== undefined && !this.#seen.includes(stamp);
     for (const key of this.#unfollowed) this.#suspects.add(key);
     const lost = state
-      .lostBy(client, this.#suspects)
+      .lostBy(this.#device, this.#suspects)
       .filter((conflict) => isNew(conflict.lost.stamp) || isNew(conflict.winner?.stamp));
     this.#suspects.clear();
     this.#seen = cursor.seen;
+    this.#counting = null;
     counts.states += 1;
     const time = Math.floor(clock.now());
-    const { mark, refused } = readMark(state, client, time);
+    const { mark, refused } = writers.mark(state, time);
     const ahead = state.aheadMs(time);
-    const end = { cursor: { seen: [...cursor.seen.entries()], recent: cursor.recent }, mark, refused, time, ahead };
+    const end = {
+      cursor: { seen: [...cursor.seen.entries()], recent: cursor.recent },
+      mark,
+      lastWriter: writers.last,
+      refused,
+      time,
+      ahead,
+    };
     // The device may write keys that it may not read, and must not learn who else writes them.
     const { prefixes } = this.#feed.request;
-    const conflicts = lost.map((it) => toWireConflict(isUnder(prefixes, it.key) ? it : { ...it, winner: null }));
+    const conflicts = lost.map((it) => ({
+      ...toWireConflict(isUnder(prefixes, it.key) ? it : { ...it, winner: null }),
+      writers: this.#writersOf(it),
+    }));
     return [...lostPages(conflicts), { ...page, end }];
+  }
+
+  #writersOf({ lost, winner }: Conflict<KvOperation>): readonly string[] {
+    const own = winner !== null && deviceOfClient(winner.client) === this.#device ? [lost, winner] : [lost];
+    return own.map(({ client }) => writerOfClient(client));
+  }
+
+  /** Returns the count when it is complete. */
+  #countFurther(): number | undefined {
+    const step = this.#counting?.next();
+    if (step?.done !== true) return undefined;
+    this.#counting = null;
+    return step.value;
+  }
+
+  *#count(prefixes: readonly string[]): Generator<void, number> {
+    let [count, walked] = [0, 0];
+    for (const prefix of prefixes) {
+      for (let after: string | null = null; ; yield) {
+        const stopped: string[] = [];
+        this.#context.host.feeds.core.reader.claimed.walk(prefix, after, (key) => {
+          if (!isReservedKey(key)) count += 1;
+          return ++walked % COUNTED_MAX > 0 || stopped.push(key) === 0;
+        });
+        if (stopped[0] === undefined) break;
+        after = stopped[0];
+      }
+    }
+    return count;
   }
 }
 

@@ -1,5 +1,5 @@
 import { bytesOf, lossyTextOf } from '../../base/byte-codec.js';
-import { MARK_TTL_MS, markKeyOf } from '../../base/device-id.js';
+import { MARK_TTL_MS, markKeyOf, writerOfClient } from '../../base/device-id.js';
 import type { ClientId } from '../../base/ids.js';
 import { isRefused } from '../../base/outcome.js';
 import type { BatchPart } from '../../kv/core/messages/messages.js';
@@ -17,27 +17,28 @@ export interface StoredMark {
 }
 
 /**
- * The value of a mark's key, as JSON. `Mark.at` is stored as a refusal with the number 0, which no write has, because
- * earlier releases read every further element as a refusal.
+ * The value of a mark's key, as JSON. `Mark.at` and `Mark.heard` are stored as a refusal with the number 0, which no
+ * write has, because earlier releases read every further element as a refusal.
  */
 type MarkValue = readonly [number: number, tag: number, made: number, ...refused: Refusal[]];
 
-const NO_MARK: StoredMark = { mark: { number: 0, tag: 0, made: 0 }, refused: [], stamp: null };
+export const NO_MARK: StoredMark = { mark: { number: 0, tag: 0, made: 0 }, refused: [], stamp: null };
 
-/** Reads a device's mark from the claimed state. */
+/** Reads a writer's mark from the claimed state. */
 export function readMark(state: Claimed, client: ClientId, now: number): StoredMark {
   const key = markKeyOf(client);
   const found = state.read(key, state.entryOf(key), now);
   if (found === null || isRefused(found)) return NO_MARK;
   const [number, tag, made, ...entries] = JSON.parse(lossyTextOf(found.value)) as MarkValue;
-  const at = entries.find(([of]) => of === 0)?.[1];
-  const mark = at === undefined ? { number, tag, made } : { number, tag, made, at: Number(at) };
+  const [, at, heard] = entries.find(([of]) => of === 0) ?? [];
+  const more = { ...(at && { at: Number(at) }), ...(heard && { heard: Number(heard) }) };
+  const mark = { number, tag, made, writer: writerOfClient(client), ...more };
   return { mark, refused: entries.filter(([of]) => of !== 0), stamp: found.stamp };
 }
 
 /** The part of a device's batch that sets its mark. */
 export function markPart(client: ClientId, mark: Mark, refused: readonly Refusal[]): BatchPart<KvOperation> {
-  const at: readonly Refusal[] = mark.at === undefined ? [] : [[0, String(mark.at), '']];
+  const at: readonly Refusal[] = mark.at === undefined ? [] : [[0, String(mark.at), String(mark.heard ?? '')]];
   const value = bytesOf(JSON.stringify([mark.number, mark.tag, mark.made, ...at, ...refused] satisfies MarkValue));
   return { key: markKeyOf(client), operation: { kind: 'put', value, ttlMs: MARK_TTL_MS } };
 }

@@ -1,6 +1,6 @@
 import { isWellFormed } from '../../base/byte-codec.js';
 import { checkKey } from '../../base/checks.js';
-import { DEVICE_ID } from '../../base/device-id.js';
+import { DEVICE_ID, WRITER_DIGITS } from '../../base/device-id.js';
 import { BaristaError } from '../../base/errors.js';
 import { compareKeys } from '../../base/ids.js';
 import { BATCH_PARTS_MAX, DEFAULT_LIMITS, ORIGINS_MAX } from '../../base/limits.js';
@@ -13,6 +13,7 @@ import {
   RANGES_MAX,
   SEEN_MAX,
   TOKEN_LENGTH_MAX,
+  WRITERS_MAX,
   WROTE_MAX,
 } from '../protocol/limits.js';
 import type { DeviceMessage, PushedWrite, SyncRequest } from '../protocol/messages.js';
@@ -103,6 +104,11 @@ const WRITES = list(
   PUSH_WRITES_MAX,
 );
 
+const isWriter: Check = (value) =>
+  typeof value === 'string' && value.length === WRITER_DIGITS && /^[0-9a-f]+$/.test(value);
+const WRITERS: Check = (value) =>
+  list(tuple(isWriter, integer(NUMBER_MAX)), WRITERS_MAX)(value) && (value as []).length > 0;
+
 const RANGES = list(tuple(text(DEFAULT_LIMITS.keyBytesMax + 1), integer()), RANGES_MAX + 2);
 
 function areAscending<T>(items: readonly T[], compare: (a: T, b: T) => number): boolean {
@@ -118,6 +124,7 @@ const MESSAGES: Readonly<Record<DeviceMessage['type'], Fields>> = {
   hello: {
     user: isUserName,
     device: (value) => typeof value === 'string' && DEVICE_ID.test(value),
+    writers: optional(WRITERS),
     token: optional(text(TOKEN_LENGTH_MAX)),
     sync: optional(
       object({
@@ -138,8 +145,10 @@ const MESSAGES: Readonly<Record<DeviceMessage['type'], Fields>> = {
   push: {
     after: tuple(integer(NUMBER_MAX), isTag),
     heard: integer(),
+    authorized: optional(integer()),
     writes: (value) => WRITES(value) && areAscending(value as PushedWrite[], (a, b) => a.number - b.number),
   },
+  writers: { writers: WRITERS },
   ask: {
     id: integer(),
     request: kinds({

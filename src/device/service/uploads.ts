@@ -1,13 +1,13 @@
 import { checkKey } from '../../base/checks.js';
 import { TAGS } from '../../base/device-id.js';
 import { BaristaError, type ErrorCode, toBaristaError } from '../../base/errors.js';
-import type { ClientId, Origin } from '../../base/ids.js';
+import type { Origin } from '../../base/ids.js';
 import { isRefused } from '../../base/outcome.js';
 import { isReservedKey } from '../../base/reserved-keys.js';
 import { type Task, until } from '../../base/task.js';
 import { HYBRID_TICKS_PER_MS } from '../../kv/core/clock.js';
 import { MADE_MIN } from '../../kv/core/log/overruling.js';
-import type { BatchPart } from '../../kv/core/messages/messages.js';
+import type { BatchPart, BatchRequest } from '../../kv/core/messages/messages.js';
 import { VersionVector } from '../../kv/core/version-vector.js';
 import { checkOperation, type KvOperation, kvMachine } from '../../kv/machine/kv.js';
 import { checkParts } from '../../kv/machine/kv-batch.js';
@@ -21,8 +21,9 @@ import {
   type WireOperation,
 } from '../protocol/messages.js';
 import { fromWire, isUnder } from '../protocol/values.js';
-import { markPart, readMark, type StoredMark } from './marks.js';
+import { markPart, type StoredMark } from './marks.js';
 import type { Grant, ServiceContext } from './ports.js';
+import type { Writers } from './writers.js';
 
 /** The most refusals in a mark. Further writes wait until the device has heard of these. */
 const REFUSALS_MAX = 16;
@@ -42,24 +43,24 @@ export class Uploads<G extends Grant> {
   /** True while the replica lacks writes that the device has seen. */
   isBehind = false;
   readonly #context: ServiceContext<G>;
-  readonly #client: ClientId;
+  readonly #writers: Writers;
   readonly #grant: G;
   readonly #onAccepted: (key: string) => void;
 
-  constructor(context: ServiceContext<G>, client: ClientId, grant: G, onAccepted: (key: string) => void) {
+  constructor(context: ServiceContext<G>, writers: Writers, grant: G, onAccepted: (key: string) => void) {
     this.#context = context;
-    this.#client = client;
+    this.#writers = writers;
     this.#grant = grant;
     this.#onAccepted = onAccepted;
   }
 
   get mark(): StoredMark {
     const { host, clock } = this.#context;
-    return readMark(host.feeds.core.reader.claimed, this.#client, clock.now());
+    return this.#writers.mark(host.feeds.core.reader.claimed, clock.now());
   }
 
   /** Accepts or refuses the writes in order. It stops if the mark is not the expected one, and throws to delay the rest. */
-  *push({ after, heard, writes }: Push): Task<void> {
+  *push({ after, heard, authorized = Number.POSITIVE_INFINITY, writes }: Push): Task<void> {
     const { host, counts } = this.#context;
     let [number, tag] = after;
     const current = (): StoredMark | null => {
@@ -77,6 +78,7 @@ export class Uploads<G extends Grant> {
       if (current() === null || write.number <= number) return;
       const parts = write.parts.map(([key, operation]) => ({ key, operation: this.#operationOf(write, operation) }));
       let refusal = parts.length === 0 ? null : (this.#refusalOf(write, parts) ?? (yield* this.#validate(parts)));
+      if (refusal?.code === 'ERR_DENIED' && write.number > authorized) throw refusal;
       // Another connection of the device may have written while the hook ran.
       const stored = current();
       if (stored === null) return;
@@ -172,13 +174,20 @@ export class Uploads<G extends Grant> {
     const { number, tag } = write;
     // The device's clock may have been set back since an earlier write.
     const at = write.at === undefined ? {} : { at: Math.max(write.at, stored.mark.at ?? 0) };
-    const request = {
-      client: this.#client,
+    const unlisted = stored.refused.filter((it) => !refused.includes(it)).map(([of]) => of);
+    const heard = Math.max(stored.mark.heard ?? 0, ...unlisted);
+    const [writers, client] = [this.#writers, this.#writers.clientOf(number)];
+    const request: BatchRequest<KvOperation> = {
+      client,
       clientTime: number * TAGS + (tag % TAGS),
       after: Math.max(Math.min(Math.max(byClock, write.after), reading), MADE_MIN),
       needs: null,
-      parts: [...parts, markPart(this.#client, { number, tag, made: madeMs, ...at }, refused)],
-      saw: { times: new Map(write.parts.map(([key, , saw]) => [key, saw])), seen: this.#seenBy(write) },
+      parts: [...parts, markPart(client, { number, tag, made: madeMs, ...at, ...(heard > 0 && { heard }) }, refused)],
+      saw: {
+        times: new Map(write.parts.map(([key, , saw]) => [key, saw])),
+        seen: this.#seenBy(write),
+        isEarlier: (other) => writers.isEarlier(other, number),
+      },
     };
     return host.accept(request);
   }

@@ -1,4 +1,5 @@
-import { type ClientId, isSameReplica, type Origin } from '../../base/ids.js';
+import { deviceOfClient } from '../../base/device-id.js';
+import { isSameReplica, type Origin } from '../../base/ids.js';
 import { type Refused, refused } from '../../base/outcome.js';
 import type { Integration } from './anti-entropy/integration.js';
 import { acceptTimeSpan, HYBRID_TICKS_PER_MS } from './clock.js';
@@ -185,23 +186,23 @@ export class ClaimedState<Op, Value> {
     }
   }
 
-  /** True if the log has a write of the client on the key, and `lostBy` would search it. */
-  hasWriteOf(client: ClientId, key: string): boolean {
+  /** True if the log has a write of the device on the key, and `lostBy` would search it. */
+  hasWriteOf(device: string, key: string): boolean {
     const history = this.#parts.log.storage.history(key);
-    return history.length <= SEARCHED_WRITES_MAX && history.some((write) => write.client === client);
+    return history.length <= SEARCHED_WRITES_MAX && history.some(({ client }) => deviceOfClient(client) === device);
   }
 
-  /** The conflicts that a client has lost: those in the log on these keys, and all that are compacted. */
-  lostBy(client: ClientId, keys: Iterable<string>): readonly Conflict<Op>[] {
+  /** The conflicts that a device has lost: those in the log on these keys, and all that are compacted. */
+  lostBy(device: string, keys: Iterable<string>): readonly Conflict<Op>[] {
     const { log } = this.#parts;
     const { order, replaced, ledger } = log;
     const isClaimed = (write: AcceptStamp): boolean => log.seen.includes(write);
-    const conflicts = [...ledger.lostBy(client)];
+    const conflicts = [...ledger.lostBy(device)];
     for (const key of keys) {
-      if (!this.hasWriteOf(client, key)) continue;
+      if (!this.hasWriteOf(device, key)) continue;
       const [base, history] = [log.storage.base(key), log.storage.history(key).filter(isClaimed)];
       for (const loser of losersOf(base, history, log.rulesUnder(isClaimed), false)) {
-        if (loser.write.client !== client || ledger.find(key, loser.write) !== undefined) continue;
+        if (deviceOfClient(loser.write.client) !== device || ledger.find(key, loser.write) !== undefined) continue;
         conflicts.push(conflictOf(loser, base, history, { order, replaced, told: new VersionVector() }));
       }
     }

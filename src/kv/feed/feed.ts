@@ -48,8 +48,8 @@ export interface FeedRequest {
   readonly ranges?: readonly (readonly [from: string, digest: number])[] | undefined;
   /** Called during a comparison of `ranges` for each key with writes that the cursor does not cover, reported or not. */
   readonly onNewer?: (key: string) => void;
-  /** One more key whose changes produce a state. It is not reported. */
-  readonly wakeKey?: string;
+  /** A reserved prefix whose changes produce a state. Its keys are not reported. */
+  readonly wakePrefix?: string;
   /** True to report only the keys that change from now on, each as absent. The follower reads the values itself. */
   readonly keysOnly?: boolean;
   /** A reserved prefix whose keys are reported like ordinary ones. */
@@ -112,8 +112,7 @@ export class Feed {
     this.#recent = recent;
     this.#onClose = onClose;
     this.#claims = state.claims;
-    const { cursor, fresh = [], ranges, walked, prefixes, wakeKey } = request;
-    if (wakeKey !== undefined) this.#changed.add(wakeKey);
+    const { cursor, fresh = [], ranges, walked, prefixes } = request;
     const isPlain = cursor?.recent != null && fresh.length === 0 && ranges === undefined && walked === undefined;
     const keys = request.keysOnly === true ? [] : isPlain ? recent.since(cursor.recent) : null;
     if (keys === null) this.#walk = ranges === undefined ? this.#resume() : this.#compare(ranges);
@@ -132,7 +131,7 @@ export class Feed {
 
   /** Notes a followed key that is about to change. */
   changing(key: string): void {
-    if (this.#isHidden(key) && key !== this.request.wakeKey) return;
+    if (this.#isHidden(key) && !this.#isWaking(key)) return;
     if (this.#changed.size < CHANGED_KEYS_MAX) this.#changed.add(key);
     else this.#failure ??= new BaristaError('ERR_OVERLOADED', `over ${CHANGED_KEYS_MAX} changed keys wait to be sent`);
   }
@@ -171,7 +170,7 @@ export class Feed {
       this.#changed.delete(key);
       const entry = this.#state.entryOf(key);
       this.#examine(key, entry);
-      if (key !== this.request.wakeKey) this.#report(key, this.request.keysOnly ? null : this.#read(key, entry));
+      if (!this.#isWaking(key)) this.#report(key, this.request.keysOnly ? null : this.#read(key, entry));
     }
     this.#isOpen = this.#changed.size > 0;
     if (this.#isOpen) return { changes, cursor: null };
@@ -276,6 +275,11 @@ export class Feed {
 
   #isHidden(key: string): boolean {
     return isReservedKey(key) && reservedPrefixOf(key) !== this.request.revealed;
+  }
+
+  #isWaking(key: string): boolean {
+    const { wakePrefix } = this.request;
+    return wakePrefix !== undefined && key.startsWith(wakePrefix);
   }
 
   get #isFull(): boolean {

@@ -56,7 +56,7 @@ export class Feeds {
       this.#recent = new RecentKeys(hashText(`${core.origin} ${core.life} ${this.#parts.clock.now()} ${++this.#runs}`));
       core.reader.observe((key) => this.#changing(key));
     }
-    const prefixes = request.wakeKey === undefined ? request.prefixes : [...request.prefixes, request.wakeKey];
+    const prefixes = request.wakePrefix === undefined ? request.prefixes : [...request.prefixes, request.wakePrefix];
     const feed: Feed = new Feed(request, core.reader.claimed, this.#recent, () => this.#remove(feed, prefixes));
     this.#all.add(feed);
     for (const prefix of prefixes) this.#byPrefix.add(prefix, feed);

@@ -207,7 +207,6 @@ export const LINES: Readonly<Record<LineType, Fields>> = {
       replica: name,
       allowed: texts,
       writes: optional(texts),
-      id: optional(name),
       keys: optional(texts),
     },
   },

@@ -52,7 +52,6 @@ export type Excuse =
   | 'lost-disk'
   | 'reverted-disk'
   | 'given-up'
-  | 'copied-device'
   | 'presumed';
 
 export interface Violation {

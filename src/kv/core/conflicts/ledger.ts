@@ -1,5 +1,4 @@
-import { MARK_KEYS } from '../../../base/device-id.js';
-import type { ClientId } from '../../../base/ids.js';
+import { deviceOfClient, MARK_KEYS } from '../../../base/device-id.js';
 import type { Archive } from '../compaction/archive.js';
 import { anchored, commutes, isIncluded, isRepeat, join, latestOf, summaryOf } from '../compaction/summary.js';
 import { floorUnder, needsReplay, unfold } from '../compaction/trail.js';
@@ -52,7 +51,7 @@ export class Ledger<Op, Value> {
   #loaded: Map<string, Entry<Op>> | null = null;
   #bytes = 0;
   /** By client, the conflicts that it lost. Built on first use after a change. */
-  #byLoser: Map<ClientId, Conflict<Op>[]> | null = null;
+  #byLoser: Map<string, Conflict<Op>[]> | null = null;
   /** The batch parts that arrived too late for their position, since the last call of `completeBatches`. */
   readonly #misplaced = new Set<string>();
   /** The number of conflicts that were dropped for lack of room since the start. */
@@ -71,17 +70,19 @@ export class Ledger<Op, Value> {
     return Array.from(this.#entries.values(), ({ conflict }) => conflict);
   }
 
-  lostBy(client: ClientId): readonly Conflict<Op>[] {
+  /** `device` is a result of `deviceOfClient`. */
+  lostBy(device: string): readonly Conflict<Op>[] {
     if (this.#byLoser === null) {
-      const byLoser = new Map<ClientId, Conflict<Op>[]>();
+      const byLoser = new Map<string, Conflict<Op>[]>();
       for (const conflict of this.all) {
-        const own = byLoser.get(conflict.lost.client);
-        if (own === undefined) byLoser.set(conflict.lost.client, [conflict]);
+        const loser = deviceOfClient(conflict.lost.client);
+        const own = byLoser.get(loser);
+        if (own === undefined) byLoser.set(loser, [conflict]);
         else own.push(conflict);
       }
       this.#byLoser = byLoser;
     }
-    return this.#byLoser.get(client) ?? [];
+    return this.#byLoser.get(device) ?? [];
   }
 
   find(key: string, stamp: AcceptStamp): Conflict<Op> | undefined {

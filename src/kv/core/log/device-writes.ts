@@ -1,5 +1,5 @@
 import { MARK_KEYS } from '../../../base/device-id.js';
-import type { ClientId } from '../../../base/ids.js';
+import type { Origin } from '../../../base/ids.js';
 import { countBefore } from '../../../base/maps.js';
 import { iterable } from '../compaction/archive.js';
 import { stampsOf } from '../compaction/summary.js';
@@ -8,11 +8,11 @@ import type { VersionVector } from '../version-vector.js';
 import { hasSameStamp, type Write, withCausality } from '../write.js';
 import { causalityOf } from './causality.js';
 import { yieldsTo } from './effects.js';
-import { isOverruledByBase, overruled, overrules } from './overruling.js';
+import { isOverruledByBase, madeOf, overruled, overrules } from './overruling.js';
 import type { WriteLog } from './write-log.js';
 
 /*
- * Each write of a device is a batch that includes the device's mark. A replica accepts only numbers above the mark, so
+ * Each write of a device is a batch that includes the mark of its writer. A replica accepts only numbers above the mark, so
  * a second copy comes from a replica that lacked the first. Copies yield to the first without a time limit, and all of
  * them have arrived when the first is stable. If the first was compacted earlier, the compacted mark identifies them.
  */
@@ -24,7 +24,10 @@ export function acceptOfDevice<Op, Value>(
   made: number,
   saw: DeviceKnowledge,
 ): void {
-  const placed = writes.map((write) => place(log, withCausality(write, { after: made }), saw));
+  // Servers estimate the time differently, and a write must not be overruled by an earlier one of its device.
+  const earlier = writes.flatMap(({ key }) => lastEarlierOn(log, key, saw) ?? []);
+  const after = Math.max(made, ...earlier.map(madeOf));
+  const placed = writes.map((write) => place(log, withCausality(write, { after }), saw));
   log.append(placed);
   for (const write of placed) {
     const base = log.storage.base(write.key);
@@ -32,8 +35,15 @@ export function acceptOfDevice<Op, Value>(
   }
 }
 
+function lastEarlierOn<Op, Value>(log: WriteLog<Op, Value>, key: string, saw: DeviceKnowledge): Write<Op> | undefined {
+  if (key.startsWith(MARK_KEYS)) return undefined;
+  const base = log.storage.base(key) ?? log.archive.tombstone(key);
+  return log.storage.history(key).findLast(saw.isEarlier) ?? (base !== null && saw.isEarlier(base) ? base : undefined);
+}
+
 /** Decides whether a write is overruled, and otherwise names the writes that its device knowingly overwrites. */
-function place<Op, Value>(log: WriteLog<Op, Value>, write: Write<Op>, { times, seen }: DeviceKnowledge): Write<Op> {
+function place<Op, Value>(log: WriteLog<Op, Value>, write: Write<Op>, knowledge: DeviceKnowledge): Write<Op> {
+  const { times, seen, isEarlier } = knowledge;
   const { key, client, operation, after = 0 } = write;
   const saw = times.get(key) ?? 0;
   const { isBlind, isPatch } = log.rules.machine;
@@ -58,22 +68,48 @@ function place<Op, Value>(log: WriteLog<Op, Value>, write: Write<Op>, { times, s
   if (value === null)
     return withCausality(write, causalityOf({ base, history }, log.seen, write, after, log.rules, takesEffect));
   // A write that arrived after the device's state may still precede `saw`, so the vector decides.
-  const hadBase = base === null || hasSeenBase(base, client, saw, seen);
+  const hadBase = base === null || hasSeenBase(base, base.client === client || isEarlier(base), saw, seen);
   const hasSeenCopy = (other: Write<Op>): boolean =>
     log.histories.named(key, other.client, other.clientTime).writes.some((copy) => seen.includes(copy));
   // Naming a later change by the base's origin would imply that the device had the base.
   const impliesBase = (other: Write<Op>): boolean =>
     !hadBase && other.origin === base.origin && !isBlind(other.operation);
-  const includes = (other: Write<Op>): boolean =>
-    log.seen.includes(other) && (seen.includes(other) || hasSeenCopy(other)) && !impliesBase(other);
-  const count = countBefore(history.length, (at) => (history[at] as Write<Op>).acceptTime <= saw);
+  const isInState = (other: Write<Op>): boolean =>
+    other.acceptTime <= saw && (seen.includes(other) || hasSeenCopy(other));
+  const count = Math.max(
+    countBefore(history.length, (at) => (history[at] as Write<Op>).acceptTime <= saw),
+    history.findLastIndex(isEarlier) + 1,
+  );
   const had = { base: hadBase ? base : null, history: history.slice(0, count) };
+  const own = nameableOf(had.history, isEarlier, (other) => other.client === client || isInState(other), isBlind);
+  const includes = (other: Write<Op>): boolean =>
+    log.seen.includes(other) && (own.has(other) || isInState(other)) && !impliesBase(other);
   return withCausality(write, causalityOf(had, { includes }, write, after, log.rules, takesEffect));
 }
 
+/**
+ * The earlier writes of a device that its next write may name. Naming a change also names those that its origin accepted
+ * before it, so a change after an unknown one is left out. It may then be listed as a conflict, but nothing is hidden.
+ */
+function nameableOf<Op>(
+  history: readonly Write<Op>[],
+  isEarlier: (write: Write<Op>) => boolean,
+  isKnown: (write: Write<Op>) => boolean,
+  isBlind: (operation: Op) => boolean,
+): ReadonlySet<Write<Op>> {
+  const nameable = new Set<Write<Op>>();
+  const withUnknown = new Set<Origin>();
+  for (const write of history.some(isEarlier) ? history : []) {
+    const isChange = !isBlind(write.operation);
+    if (!isEarlier(write)) {
+      if (isChange && !isKnown(write)) withUnknown.add(write.origin);
+    } else if (!(isChange && withUnknown.has(write.origin))) nameable.add(write);
+  }
+  return nameable;
+}
+
 /** True if a device had all writes of a base. It knows its own write before any state includes it. */
-function hasSeenBase<Op>(base: Write<Op>, client: ClientId, saw: number, seen: VersionVector): boolean {
-  const isOwn = base.client === client;
+function hasSeenBase<Op>(base: Write<Op>, isOwn: boolean, saw: number, seen: VersionVector): boolean {
   if (base.acceptTime > saw) return isOwn;
   return stampsOf(base).every((stamp) => seen.includes(stamp) || (isOwn && hasSameStamp(stamp, base)));
 }
@@ -91,8 +127,8 @@ function batchOf<Op, Value>(log: WriteLog<Op, Value>, { origin, acceptTime }: Wr
 }
 
 /**
- * Finds forks: writes that follow a mark with their number or a higher one, but repeat no operation. A copy of the
- * device has made them. Once that mark is compacted they would be dropped as repeats, so they are compacted with it.
+ * Finds forks: writes that follow a mark with their number or a higher one, but repeat no operation. A copy of a
+ * running device, or of one of an earlier release, has made them. Once that mark is compacted they would be dropped as repeats, so they are compacted with it.
  */
 export class Forks<Op, Value> {
   readonly #log: WriteLog<Op, Value>;

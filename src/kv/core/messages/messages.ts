@@ -66,6 +66,8 @@ export interface DeviceKnowledge {
   readonly times: ReadonlyMap<string, number>;
   /** The version vector of that state. */
   readonly seen: VersionVector;
+  /** True for a write that the device made earlier under another writer. It had that write, even if the state did not. */
+  isEarlier(write: { readonly client: ClientId; readonly clientTime: number }): boolean;
 }
 
 export type WriteReply =

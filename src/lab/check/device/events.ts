@@ -32,8 +32,6 @@ export interface DeviceMessageEvent {
   /** The prefixes that the connection may write, or read. An expired token allows none. */
   readonly allowed: readonly string[];
   readonly writes?: readonly string[];
-  /** With `writes`: the ID under which the device sent them. A copy has the ID of its original until it takes a new one. */
-  readonly id?: string;
   readonly keys?: readonly string[];
 }
 

@@ -42,7 +42,7 @@ export class RecordedDeviceExcuses implements DeviceExcuses {
       stamps.some((it) => (it.at <= loss.at || (loss.cause !== 'lost' && isOf(it, loss))) && !isKept(loss, it));
     const loss = incidents.losses.find((it) => it.at <= at && isTouched(it));
     if (loss !== undefined) return loss.cause === 'lost' ? 'lost-disk' : 'given-up';
-    return stamps.some((it) => incidents.isMoved(it)) ? 'moved' : this.#ofCopy(write, at);
+    return stamps.some((it) => incidents.isMoved(it)) ? 'moved' : null;
   }
 
   /** A write takes effect at its lowest stamp, which may arrive last. */
@@ -53,7 +53,7 @@ export class RecordedDeviceExcuses implements DeviceExcuses {
   ofLost(write: RecordedWrite): Excuse | null {
     const { incidents } = this.#recording;
     const stamps = this.#stampsOf(write);
-    return stamps.some(({ at }) => incidents.wasOnlyOnLostDisk(stamps, at)) ? 'lost-disk' : this.#ofCopy(write);
+    return stamps.some(({ at }) => incidents.wasOnlyOnLostDisk(stamps, at)) ? 'lost-disk' : null;
   }
 
   ofAppend(write: RecordedWrite, key: string, at: number): Excuse | null {
@@ -81,18 +81,6 @@ export class RecordedDeviceExcuses implements DeviceExcuses {
       ),
     );
     return isDropped ? 'dropped-tombstone' : null;
-  }
-
-  /** A write is dropped as a repeat if a replica that lacked it compacted a rival's mark with a higher number. */
-  #ofCopy(write: RecordedWrite, at = Number.POSITIVE_INFINITY): Excuse | null {
-    const rivals = this.#record.rivalsOf(write).flatMap((it) => this.#stampsOf(it));
-    const isDropped = this.#recording.incidents.compactions.some(
-      ({ at: when, base, seen }) =>
-        when <= at &&
-        rivals.some((it) => it.time <= base && covers(seen, it)) &&
-        !this.#stampsOf(write).some((it) => covers(seen, it)),
-    );
-    return isDropped ? 'copied-device' : null;
   }
 
   /** True if a replica compacted `folded`, on a key with so many `writes`, for good while it lacked `late`. */

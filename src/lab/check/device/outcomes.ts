@@ -58,7 +58,7 @@ class OutcomeCheck {
     const winners = winner === undefined ? deletes : [winner];
     for (const [write, [, kind, put]] of parts) {
       if (write === winner || !this.#isOwed(write) || (kind === 'delete' && winner === undefined)) continue;
-      const excuse = record.hasRival(write, key) ? 'copied-device' : this.#ofAbsence(write);
+      const excuse = this.#ofAbsence(write);
       findings.looked('device-later-wins');
       if (winners.every((other) => this.#isBefore(other, write))) {
         const what = winner === undefined ? 'is absent' : `has the earlier ${describeWrite(winner)}`;
@@ -89,7 +89,7 @@ class OutcomeCheck {
     } else if (this.#holdersOf(write).length > 0 && !record.reportsOf(write).includes('lost')) {
       findings.judge(
         'device-conflicts',
-        record.wasCopied(write.by) ? 'copied-device' : excuse,
+        excuse,
         () => `${write.by} does not report that ${describeWrite(write)} lost ${key}`,
       );
     }
@@ -122,11 +122,8 @@ class OutcomeCheck {
   #ofAbsence(write: RecordedWrite): Excuse | null {
     const record = this.#record;
     const ofLoss = this.#excuses.ofLost(write);
-    if (write.tab === undefined || ofLoss === 'copied-device') return ofLoss;
-    // A backup of a device lacks later refusals, and a device does not send the writes of its former ID again.
-    if (record.wasCopied(write.by) && (ofLoss !== null || allowedSends(write) < write.sends.length))
-      return 'copied-device';
-    // Otherwise a device sends a lost write again, or reports that it no longer has it.
+    if (write.tab === undefined) return ofLoss;
+    // A device sends a lost write again, or reports that it no longer has it.
     const hasReportedLoss = (device: string): boolean =>
       record.problems.get(device)?.some(([of]) => of === null) === true;
     return this.#holdersOf(write).some(hasReportedLoss) ? ofLoss : null;
@@ -138,7 +135,7 @@ class OutcomeCheck {
 
   /** True if `a` was certainly made before `b`, also by the clocks that decide. */
   #isBefore(a: RecordedWrite, b: RecordedWrite): boolean {
-    if (a.tab !== undefined && a.tab === b.tab && !this.#record.wasCopied(a.by)) return a.end < b.at;
+    if (a.tab !== undefined && a.tab === b.tab) return a.end < b.at;
     return a.end + this.#errorOf(a) + this.#errorOf(b) + 2 < b.at;
   }
 

@@ -107,39 +107,11 @@ export class DeviceRecord {
     return [...this.problems.values()].flatMap((all) => all.filter(([of]) => of === write).map(([, kind]) => kind));
   }
 
-  /** True if the device's storage was copied or restored, so that it may have changed its ID. */
+  /** True if the device's storage was copied or restored, so that it may hold another device's measure of the clocks. */
   wasCopied(name: string): boolean {
     return this.lives.some(
       ({ device, from, event }) => (event === 'copy' || event === 'restore') && (device === name || from === name),
     );
-  }
-
-  /**
-   * True if a copy of the write's device also wrote the key, and replicas received both writes under one device ID.
-   * Between the two, the higher number wins, and no conflict is listed.
-   */
-  hasRival(write: RecordedWrite, key: string): boolean {
-    return this.rivalsOf(write).some(({ parts }) => parts.some(([it]) => it === key));
-  }
-
-  /** The writes that a copy of the write's device has sent under the same device ID. */
-  rivalsOf(write: RecordedWrite): readonly RecordedWrite[] {
-    // A device sends no write again under a new ID if a replica has accepted it.
-    const id = write.sends.at(-1)?.id;
-    if (id === undefined || !this.wasCopied(write.by)) return [];
-    const isRival = (other: RecordedWrite): boolean =>
-      other.sends.at(-1)?.id === id &&
-      other.tab !== write.tab &&
-      !this.#follows(other, write) &&
-      !this.#follows(write, other);
-    return [...this.writes.values()].filter(isRival);
-  }
-
-  /** True if `later` was appended to the same storage as `earlier`, which was not replaced in between. */
-  #follows(later: RecordedWrite, earlier: RecordedWrite): boolean {
-    const isReplacement = ({ device, event, at }: DeviceLifeEvent): boolean =>
-      device === later.by && (event === 'copy' || event === 'restore') && at >= earlier.at && at <= later.end;
-    return later.by === earlier.by && later.at >= earlier.at && !this.lives.some(isReplacement);
   }
 
   #begin(event: DeviceWriteEvent, informedAt = Number.NEGATIVE_INFINITY): void {

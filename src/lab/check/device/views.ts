@@ -86,8 +86,7 @@ class ViewCheck {
     if (last !== undefined && earlier.includes(write) && !this.#isExplained(last)) {
       const [excuses, { at }] = [this.#excuses, this.#view];
       // A device may send a lost write again, which then follows the writes that had replaced it.
-      const ofLoss = excuses.ofVanished(last, at) ?? excuses.ofVanished(write, at) ?? excuses.ofReordered(last, at);
-      const excuse = ofLoss ?? (this.#record.hasRival(last, key) ? 'copied-device' : null);
+      const excuse = excuses.ofVanished(last, at) ?? excuses.ofVanished(write, at) ?? excuses.ofReordered(last, at);
       const message = `${this.#name} shows ${describeWrite(write)} again, after ${describeWrite(last)}`;
       this.#findings.judge('device-monotonic', excuse, () => message);
     }
@@ -125,8 +124,9 @@ class ViewCheck {
     }
   }
 
-  /** True if the write need not be shown: it was reported, or the device's storage was erased. */
+  /** True if the write need not be shown: it could not be stored, it was reported, or the storage was erased. */
   #isExplained(write: RecordedWrite): boolean {
+    if (write.outcome === 'rejected' && write.tab === this.#view.tab) return true;
     return this.#tab.at > this.#view.at || this.#tab.problems.some(([of]) => of === write.write);
   }
 

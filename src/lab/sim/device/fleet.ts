@@ -118,7 +118,7 @@ export class Fleet {
     const { process } = machine.host;
     const { read, write, tokenMs } = device.rights;
     const expiresAt = tokenMs === 0 ? null : process.now() + tokenMs;
-    const record = (prefixes: readonly string[], what: { keys: string[] } | { writes: string[]; id: string }): void => {
+    const record = (prefixes: readonly string[], what: { keys: string[] } | { writes: string[] }): void => {
       const allowed = expiresAt !== null && process.now() >= expiresAt ? [] : prefixes;
       recorder.history({ type: 'deviceMessage', at: recorder.now, device: device.id, replica, allowed, ...what });
     };
@@ -131,14 +131,12 @@ export class Fleet {
     const connection = this.#serviceOf(machine).connect({ ...channel, send }, (user, _, done) =>
       done(succeed(authorize(user))),
     );
-    let id = '';
     return {
       close: () => connection.close(),
       receive: (text) => {
         const message = JSON.parse(text) as DeviceMessage;
-        if (message.type === 'hello') id = message.device;
         if (message.type === 'push')
-          record(write, { writes: message.writes.map(({ tag }) => this.#names.get(tag) ?? ''), id });
+          record(write, { writes: message.writes.map(({ tag }) => this.#names.get(tag) ?? '') });
         connection.receive(text);
       },
     };

@@ -63,10 +63,10 @@ export class SimDevice {
       case 'deviceWrite':
         return this.#in(action.tab, (tab) => tab.write(action));
       case 'follow':
-        return this.#in(action.tab, ({ core, checked }) => core.follow([action.prefix], checked));
+        return this.#in(action.tab, ({ core, checked }) => core.follow('add', [action.prefix], checked));
       case 'unfollow':
         recorder.fault('unfollow');
-        return this.#in(action.tab, ({ core, checked }) => core.unfollow(action.prefix, checked));
+        return this.#in(action.tab, ({ core, checked }) => core.follow('remove', [action.prefix], checked));
       case 'tab':
         return this.#actOnTab(action);
       case 'killTab': {
@@ -189,7 +189,7 @@ export class SimDevice {
     this.#tabs.set(number, tab);
     // An application tries again if it cannot open the device.
     const load = (): void =>
-      tab.core.follow([], (outcome) => {
+      tab.core.follow('open', [], (outcome) => {
         tab.checked(outcome);
         if (!outcome.ok) return void process.after(1_000, load);
         tab.isReady = true;

@@ -1,8 +1,8 @@
 import { lossyTextOf } from '../../../base/byte-codec.js';
 import type { Done } from '../../../base/outcome.js';
 import { type CoreOptions, DeviceCore } from '../../../device/core/device-core.js';
-import type { StoredProblem } from '../../../device/core/meta.js';
 import type { OutboxRecord } from '../../../device/core/outbox.js';
+import type { StoredProblem } from '../../../device/core/problem-list.js';
 import type { View } from '../../../device/core/view.js';
 import { outermost } from '../../../device/protocol/values.js';
 import { Procedures } from '../../../kv/machine/procedures.js';
@@ -39,7 +39,7 @@ export class SimTab {
   #unstored: string[] = [];
   #shown: Shown = new Map();
   #loaded = '';
-  #problems: readonly StoredProblem[] | null = null;
+  #problemsVersion = -1;
 
   constructor(parts: TabParts) {
     const { process, storage, recorder, names } = parts;
@@ -112,12 +112,15 @@ export class SimTab {
       if (before?.[0] !== value || before[1] !== isPending) changes.push([key, value, isPending]);
     }
     for (const key of this.#shown.keys()) if (!shown.has(key)) changes.push([key, null, false]);
-    const { problems } = this.core.meta;
-    const hasNews = problems !== this.#problems;
+    const { problems } = this.core;
+    const hasNews = problems.version !== this.#problemsVersion;
     if (changes.length === 0 && !hasNews && this.#loaded === `${loaded}` && final === undefined) return;
-    [this.#shown, this.#loaded, this.#problems] = [shown, `${loaded}`, problems];
+    [this.#shown, this.#loaded, this.#problemsVersion] = [shown, `${loaded}`, problems.version];
     recorder.operations.found += 1;
-    const more = { ...(hasNews && { problems: problems.map((it) => this.#reported(it)) }), ...(final && { final }) };
+    const more = {
+      ...(hasNews && { problems: problems.all().map((it) => this.#reported(it)) }),
+      ...(final && { final }),
+    };
     recorder.history({ type: 'deviceView', at: recorder.now, device, tab, loaded, changes, ...more });
   }
 

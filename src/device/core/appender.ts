@@ -1,0 +1,91 @@
+import { WRITER_DIGITS } from '../../base/device-id.js';
+import { BaristaError } from '../../base/errors.js';
+import { type Done, succeed } from '../../base/outcome.js';
+import type { Random } from '../../base/random.js';
+import { runTask, type Task, TaskQueue, until } from '../../base/task.js';
+import { SEEN_MAX, WRITE_LENGTH_MAX } from '../protocol/limits.js';
+import type { Part } from '../protocol/messages.js';
+import { FORMAT, randomHex } from './meta.js';
+import type { OutboxRecord, UnstoredWrite } from './outbox.js';
+import type { Store } from './store.js';
+
+/** The most pending writes, and their total length as JSON. Further writes are rejected. */
+const PENDING_MAX = 100_000;
+const PENDING_LENGTH_MAX = 128 * 1024 * 1024;
+
+/** Turns the writes of one opened device into records, and appends them to the outbox in order. */
+export class Appender {
+  /** The number of writes that have begun, and are not stored yet. */
+  count = 0;
+  readonly #store: Store;
+  readonly #random: Random;
+  readonly #queue = new TaskQueue();
+  /** The number and total length of the records that the storage is appending. */
+  readonly #inFlight = { count: 0, length: 0 };
+  #hasWriter = false;
+
+  constructor(store: Store, random: Random) {
+    this.#store = store;
+    this.#random = random;
+  }
+
+  /** Stores a write that the view shows, and returns its number. `offset` corrects the device's clock. */
+  append(write: UnstoredWrite, offset: number, done: Done<number>): void {
+    this.count += 1;
+    const finish: Done<number> = (outcome) => {
+      this.count -= 1;
+      if (!outcome.ok) this.#store.withdraw(write);
+      done(outcome);
+    };
+    this.#queue.add(this.#start(write, offset, finish), (outcome) => outcome.ok || finish(outcome));
+  }
+
+  /** Calls `done` once the writes so far have been passed to the storage. */
+  afterWrites(done: Done<void>): void {
+    this.#queue.add(
+      until<void>((next) => next(succeed(undefined))),
+      done,
+    );
+  }
+
+  /** Starts the append. The next write need not wait for its end. */
+  *#start(write: UnstoredWrite, offset: number, done: Done<number>): Task<void> {
+    const [store, inFlight] = [this.#store, this.#inFlight];
+    if (store.meta.format !== FORMAT) yield* store.update(() => ({ meta: {} }));
+    const writer = this.#hasWriter ? undefined : randomHex(this.#random, WRITER_DIGITS);
+    const record = { ...(yield* store.read(() => this.#recordOf(write, offset))), writer };
+    const text = JSON.stringify(record);
+    if (text.length > WRITE_LENGTH_MAX) {
+      throw new BaristaError('ERR_BATCH', `the write takes ${text.length} characters as JSON`, { advice: 'Split it.' });
+    }
+    const { pendingCount, pendingLength } = store.outbox;
+    if (pendingCount + inFlight.count >= PENDING_MAX || pendingLength + inFlight.length >= PENDING_LENGTH_MAX) {
+      const advice = 'Connect to a server, which empties it.';
+      throw new BaristaError('ERR_OVERLOADED', 'the outbox is full', { advice });
+    }
+    if (writer !== undefined) {
+      // If this append fails, the next write must begin the writer, so that one waits.
+      const number = yield* store.append(record, text);
+      this.#hasWriter = true;
+      return done(succeed(number));
+    }
+    inFlight.count += 1;
+    inFlight.length += text.length;
+    runTask(store.append(record, text), (outcome) => {
+      inFlight.count -= 1;
+      inFlight.length -= text.length;
+      done(outcome);
+    });
+  }
+
+  #recordOf({ tag, at, parts: shown }: UnstoredWrite, offset: number): OutboxRecord {
+    const { pages, meta } = this.#store;
+    if (shown.length > 1) pages.need(shown.map(([key]) => key));
+    const parts = shown.map(([key, { operation }]): Part => [key, operation, pages.get(key)?.[2] ?? 0]);
+    const seen = [...(meta.cursor?.seen ?? [])].sort((a, b) => b[1] - a[1]).slice(0, SEEN_MAX);
+    const overwrites = parts.some(([, { kind }, saw]) => saw > 0 && ['put', 'delete', 'merge'].includes(kind));
+    // A time before the last contact shows that the clock was reset, so the time is estimated when the write is sent.
+    const made = meta.contact > 0 && at + offset >= meta.contact - 1_000 ? at + offset : 0;
+    return { tag, made, at, after: seen[0]?.[1] ?? 0, seen: overwrites ? seen : undefined, parts };
+  }
+}

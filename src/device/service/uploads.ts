@@ -46,6 +46,8 @@ export class Uploads<G extends Grant> {
   readonly #writers: Writers;
   readonly #grant: G;
   readonly #onAccepted: (key: string) => void;
+  /** The refusal that waits while the device asks for a new token. The hook judges each write once for a connection. */
+  #delayed: readonly [number: number, tag: number, refusal: BaristaError] | null = null;
 
   constructor(context: ServiceContext<G>, writers: Writers, grant: G, onAccepted: (key: string) => void) {
     this.#context = context;
@@ -77,8 +79,14 @@ export class Uploads<G extends Grant> {
     for (const write of writes) {
       if (current() === null || write.number <= number) return;
       const parts = write.parts.map(([key, operation]) => ({ key, operation: this.#operationOf(write, operation) }));
-      let refusal = parts.length === 0 ? null : (this.#refusalOf(write, parts) ?? (yield* this.#validate(parts)));
-      if (refusal?.code === 'ERR_DENIED' && write.number > authorized) throw refusal;
+      const delayed = this.#delayed?.[0] === write.number && this.#delayed[1] === write.tag ? this.#delayed[2] : null;
+      let refusal =
+        parts.length === 0 ? null : (delayed ?? this.#refusalOf(write, parts) ?? (yield* this.#validate(parts)));
+      this.#delayed = null;
+      if (refusal?.code === 'ERR_DENIED' && write.number > authorized) {
+        this.#delayed = [write.number, write.tag, refusal];
+        throw refusal;
+      }
       // Another connection of the device may have written while the hook ran.
       const stored = current();
       if (stored === null) return;

@@ -207,6 +207,8 @@ export const LINES: Readonly<Record<LineType, Fields>> = {
       replica: name,
       allowed: texts,
       writes: optional(texts),
+      // Release 0.2.0 records the device's ID.
+      id: optional(name),
       keys: optional(texts),
     },
   },

@@ -125,8 +125,11 @@ export interface DeviceWrite {
   stable(options?: WaitOptions): Promise<void>;
 }
 
-/** An operation of a problem, with its full key. Values are strings, or bytes if they are not UTF-8. */
-export type ProblemWrite = Operation<string | Uint8Array> & { readonly key: string };
+/** An operation of a problem, with its full key. `value` is a string, bytes if they are not UTF-8, or absent. */
+export type ProblemWrite = Operation<string | Uint8Array> & {
+  readonly key: string;
+  readonly value?: string | Uint8Array;
+};
 
 /** A write of the device that did not take effect. It stays until `retry` or `dismiss`, and blocks nothing. */
 export interface Problem {

@@ -11,6 +11,7 @@ export type { BatchPart, Operation } from '../client/session/calls.js';
 export type { CollectionParts, CounterParts, FieldsOf, SetParts } from '../client/session/collection.js';
 export { type JsonOptions, type JsonValue, json } from '../client/session/json-codec.js';
 export type { AnyProcedure, MergeProcedure } from '../client/session/procedures.js';
+export type { Schema, SchemaIssue, SchemaResult } from '../client/session/schema.js';
 export type { ValueCodec } from '../client/session/value-codec.js';
 export type * from './api.js';
 export { withAttachments } from './attachments/transfers.js';

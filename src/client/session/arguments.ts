@@ -570,17 +570,17 @@ function invalidValue(message: string, thrown: unknown, advice: string): Barista
   return new BaristaError('ERR_INVALID_VALUE', message, { cause: thrown, advice });
 }
 
-/** Maps each codec created by `json` to the same codec without validation. */
-export const UNCHECKED = new WeakMap<object, object>();
+/** Maps each codec created by `json` to the codec of its merge patches. */
+export const PATCH_CODECS = new WeakMap<object, object>();
 
 /** True if the codec stores JSON. */
 export function isJson<V>(codec: ValueCodec<V>): boolean {
-  return UNCHECKED.has(codec);
+  return PATCH_CODECS.has(codec);
 }
 
-/** Returns the codec for a partial value. It skips validation, which only a whole value would pass. */
+/** Returns the codec for a partial value. It skips the checks that only a whole value would pass. */
 function codecOfFields<V>(codec: ValueCodec<V>): ValueCodec<V> {
-  return (UNCHECKED.get(codec) as ValueCodec<V> | undefined) ?? codec;
+  return (PATCH_CODECS.get(codec) as ValueCodec<V> | undefined) ?? codec;
 }
 
 /*

@@ -1,5 +1,6 @@
 import { BaristaError } from '../../base/errors.js';
-import { checkOptions, classOf, UNCHECKED, utf8 } from './arguments.js';
+import { checkOptions, classOf, PATCH_CODECS, utf8 } from './arguments.js';
+import { checkPatch, outputOf, type Schema } from './schema.js';
 import type { ValueCodec } from './value-codec.js';
 
 /** A value that JSON can represent. */
@@ -20,7 +21,8 @@ export interface JsonOptions {
 }
 
 /**
- * Stores values as JSON. `isValue` validates each value that is read or written; without it the type is not checked.
+ * Stores values as JSON. A schema or type guard validates each value that is read or written; without one the type is
+ * not checked. A schema must be synchronous. Its output is what is stored and read, so it must accept that unchanged.
  *
  * The codec rejects values that JSON would silently lose, and reports their path: NaN and infinities, functions,
  * symbols, maps, sets, bytes, promises, errors, instances without properties, and undefined except as a property. An
@@ -28,27 +30,48 @@ export interface JsonOptions {
  * one.
  */
 export function json<V = JsonValue>(
-  isValue?: ((value: unknown) => value is V) | undefined,
+  validator?: Schema<V> | ((value: unknown) => value is V) | undefined,
   options: JsonOptions = {},
 ): ValueCodec<V> {
-  if (isValue !== undefined && typeof isValue !== 'function') {
+  // A schema of ArkType is a function too.
+  const schema = (validator as Partial<Schema> | null)?.['~standard'] && (validator as Schema<V>);
+  if (!schema && validator !== undefined && typeof validator !== 'function') {
     throw new BaristaError(
       'ERR_OPTION',
-      'the first argument of json must be a type guard or undefined; the options come second',
+      'the first argument of json must be a Standard Schema, a type guard or undefined; the options come second',
     );
   }
   checkOptions(options, { bigints: true }, 'json');
   const bigints = options.bigints === true;
-  const checked = (value: unknown): V => {
-    if (isValue !== undefined && !isValue(value)) throw new TypeError('it failed validation');
-    return value as V;
-  };
-  const codec: ValueCodec<V> = {
+  const parsed = (text: string): unknown => (bigints ? parsedExactly(text) : JSON.parse(text));
+  const codecOf = (write: (value: V) => string, read: (value: unknown) => unknown): ValueCodec<V> => ({
     name: 'json',
-    encode: (value) => utf8.encode(textOf(checked(value), bigints)),
-    decode: (bytes) => checked(bigints ? parsedExactly(utf8.decode(bytes)) : JSON.parse(utf8.decode(bytes))),
+    encode: (value) => utf8.encode(write(value)),
+    decode: (bytes) => read(parsed(utf8.decode(bytes))) as V,
+  });
+  const checked = (value: unknown): unknown => {
+    if (schema) return outputOf(schema, value);
+    if (typeof validator === 'function' && !validator(value)) throw new TypeError('it failed validation');
+    return value;
   };
-  UNCHECKED.set(codec, isValue === undefined ? codec : json(undefined, options));
+  const writeWhole = (value: V): string => {
+    if (!schema) return textOf(checked(value), bigints);
+    // The schema sees what its readers will: a Date as a string, for example.
+    const given = textOf(value, bigints);
+    const output = textOf(checked(parsed(given)), bigints);
+    if (output === given || output === textOf(checked(parsed(output)), bigints)) return output;
+    throw new TypeError('the schema changes its own output, so each read and write would alter the value');
+  };
+  const writePatch = (patch: V): string => {
+    const text = textOf(patch, bigints);
+    if (schema) checkPatch(schema, parsed(text));
+    return text;
+  };
+  const codec = codecOf(writeWhole, checked);
+  PATCH_CODECS.set(
+    codec,
+    codecOf(writePatch, (patch) => patch),
+  );
   return codec;
 }
 

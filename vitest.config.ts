@@ -41,6 +41,7 @@ const SLOW = [
   'tests/lab/sim/slow-links.test.ts',
   'tests/master/picture/browser.test.ts',
   'tests/master/picture/command-line.test.ts',
+  'tests/react/frameworks.test.ts',
   'tests/rpc/hostile-input.test.ts',
   'tests/rpc/slow-links.test.ts',
   'tests/search/property/',

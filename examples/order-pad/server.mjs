@@ -39,7 +39,7 @@ const web = flags.dev ? await (await createServer(config)).listen() : await prev
 
 await replica.serveDevices(web.httpServer, {
   // This trusts the name that a waiter types. Before others can reach the port, replace it with the option `jwt`.
-  authorize: ({ user = 'anonymous' }) => ({ user, read: ['menu/'], write: ['order/', 'takings/'] }),
+  authorize: ({ user = 'anonymous' }) => ({ user, read: ['menu/'], write: ['order/'] }),
 });
 
 const { local, network } = web.resolvedUrls;

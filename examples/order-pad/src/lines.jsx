@@ -1,15 +1,16 @@
-/** The lines and the note of an order. It marks those that differ from `other`. */
-export function Lines({ order, other = order }) {
-  const lines = Object.entries(order.lines);
-  const marked = (isSame, text) => (isSame ? text : <mark>{text}</mark>);
+import { linesOf, money, sumOf } from './cafe.js';
+
+/** The unpaid items and the note of an order. */
+export function Lines({ order }) {
+  const [lines, paid] = [[...linesOf(order)], sumOf(Object.values(order.paid ?? {}))];
   return (
     <ul className="lines">
       {lines.length === 0 && <li className="note">Nothing yet</li>}
-      {lines.map(([name, { count }]) => (
-        <li key={name}>{marked(other.lines[name]?.count === count, `${count} × ${name}`)}</li>
+      {lines.map(([name, count]) => (
+        <li key={name}>{`${count} × ${name}`}</li>
       ))}
-      {order.note && <li className="note">{marked(other.note === order.note, order.note)}</li>}
-      {order.state === 'paid' && <li>{marked(other.state === 'paid', 'Paid')}</li>}
+      {order.note && <li className="note">{order.note}</li>}
+      {paid > 0 && <li className="note">{money(paid)} paid before</li>}
     </ul>
   );
 }

@@ -1,6 +1,6 @@
 import { useKey, useQuery } from 'barista/react';
 import { useEffect, useRef, useState } from 'react';
-import { money, totalOf } from './cafe.js';
+import { isOpen as isOpenOrder, linesOf, money, totalOf } from './cafe.js';
 
 /** Edits one order. Each change is saved at once, and the changes of other waiters appear as they arrive. */
 export function OrderSheet({ cafe, id, onClose, onGone, children }) {
@@ -8,7 +8,7 @@ export function OrderSheet({ cafe, id, onClose, onGone, children }) {
   const { data: menu = [] } = useQuery(cafe.menu, { index: 'position' });
   const [draft, setDraft] = useState(null);
   const dialog = useRef(null);
-  const isOpen = order?.state === 'open';
+  const isOpen = order !== undefined && isOpenOrder(order);
 
   useEffect(() => {
     if (isOpen) dialog.current.showModal();
@@ -39,7 +39,7 @@ export function OrderSheet({ cafe, id, onClose, onGone, children }) {
           {children}
           <ul className="menu">
             {menu.map(({ key: name, value: { cents } }) => {
-              const count = order.lines[name]?.count ?? 0;
+              const count = linesOf(order).get(name) ?? 0;
               return (
                 <li key={name} data-ordered={count > 0}>
                   <span>

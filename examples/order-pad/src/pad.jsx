@@ -1,6 +1,6 @@
-import { useKey, useQuery, useStatus } from 'barista/react';
+import { useQuery, useStatus } from 'barista/react';
 import { useEffect, useRef, useState } from 'react';
-import { money, today, totalOf } from './cafe.js';
+import { money, paidOn, takingsOf, today, totalOf } from './cafe.js';
 import { Lines } from './lines.jsx';
 import { OrderSheet } from './order-sheet.jsx';
 import { Problems } from './problems.jsx';
@@ -8,8 +8,9 @@ import { Problems } from './problems.jsx';
 const TABLES = [1, 2, 3, 4, 5, 6];
 
 export function Pad({ cafe }) {
-  const open = useQuery(cafe.orders, { index: 'state', prefix: ['open'] });
-  const takings = useKey(cafe.takings, today());
+  const open = useQuery(cafe.orders, { index: 'open' });
+  const day = today();
+  const paid = useQuery(cafe.orders, paidOn(day));
   const [editing, setEditing] = useState(null);
   const [failure, setFailure] = useState(null);
   const heading = useRef(null);
@@ -40,7 +41,7 @@ export function Pad({ cafe }) {
           <a href="?waiter=" title="Change waiter">
             {cafe.device.user}
           </a>
-          {takings.data !== undefined && ` · ${money(takings.data)} taken today`}
+          {paid.data !== undefined && ` · ${money(takingsOf(paid.data, day))} taken today`}
         </p>
       </header>
       <main>

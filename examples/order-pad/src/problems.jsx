@@ -1,12 +1,12 @@
 import { useKey, useProblems } from 'barista/react';
-import { Lines } from './lines.jsx';
+import { money, sumOf } from './cafe.js';
 
 /** The writes of this waiter that did not take effect. Each stays until the waiter retries or dismisses it. */
 export function Problems({ cafe, onSettled }) {
-  // Each tap is a write, so several may have lost on one order. The last one includes the others.
+  // Several notes may have lost on one order. The last one replaces the others.
   const groups = new Map();
   for (const problem of useProblems(cafe.device)) {
-    const name = isConflict(problem) ? problem.writes[0].key : problem.id;
+    const name = lostPatchOf(problem).note === undefined ? problem.id : problem.writes[0].key;
     groups.set(name, [...(groups.get(name) ?? []), problem]);
   }
   return (
@@ -18,7 +18,8 @@ export function Problems({ cafe, onSettled }) {
           for (const each of problems) await each.dismiss();
           onSettled();
         };
-        if (isConflict(problem)) return <Conflict key={name} cafe={cafe} problem={problem} settle={settle} />;
+        const { note, paid } = lostPatchOf(problem);
+        if ((note ?? paid) !== undefined) return <Conflict key={name} cafe={cafe} problem={problem} settle={settle} />;
         return (
           <section key={name} className="problem">
             <h2>{problem.kind === 'unsure' ? 'A change may not have been saved' : 'A change was not saved'}</h2>
@@ -38,32 +39,54 @@ export function Problems({ cafe, onSettled }) {
   );
 }
 
-const isConflict = ({ kind, writes }) => kind === 'lost' && writes[0]?.key.startsWith('order/');
+/** The fields of an edit that lost a conflict; none for any other problem. */
+const lostPatchOf = ({ kind, writes: [write] }) =>
+  kind === 'lost' && write?.kind === 'merge' ? JSON.parse(write.value) : {};
 
 function Conflict({ cafe, problem, settle }) {
-  const [{ key, value }] = problem.writes;
-  const mine = value === undefined ? undefined : JSON.parse(value);
-  const { data: current, loading } = useKey(cafe.orders, key.slice(cafe.orders.prefix.length));
-  if (loading) return null;
+  const { note, paid } = lostPatchOf(problem);
+  const { data: order } = useKey(cafe.orders, problem.writes[0].key.slice(cafe.orders.prefix.length));
+  const who = problem.wonBy ?? 'Someone';
+  if (order === undefined) return null;
+  if (paid !== undefined) {
+    const twice = Object.keys(paid).filter((id) => order.paid[id]?.by !== cafe.device.user);
+    return (
+      <section className="problem">
+        <h2>
+          {who} also closed table {order.table}
+        </h2>
+        <p>
+          {twice.length === 0
+            ? 'Your payment still counts.'
+            : `You both recorded ${money(sumOf(twice.map((id) => paid[id])))}, which counts once. Check whether the guest paid twice.`}
+        </p>
+        <div className="versions">
+          <button type="button" onClick={() => settle(false)}>
+            Dismiss
+          </button>
+        </div>
+      </section>
+    );
+  }
   return (
     <section className="problem">
       <h2>
-        {problem.wonBy ?? 'Someone'} also changed table {(mine ?? current)?.table}
+        {who} also changed the note of table {order.table}
       </h2>
-      <p>Their change was later, so it replaced yours.</p>
+      <p>Their note arrived later, so it replaced yours.</p>
       <div className="versions">
-        <Version title="Yours" order={mine} other={current} action="Use mine" onChoose={() => settle(true)} />
-        <Version title="Now" order={current} other={mine} action="Keep this" onChoose={() => settle(false)} />
+        <Version title="Yours" note={note} action="Use mine" onChoose={() => settle(true)} />
+        <Version title="Now" note={order.note} action="Keep this" onChoose={() => settle(false)} />
       </div>
     </section>
   );
 }
 
-function Version({ title, order, other, action, onChoose }) {
+function Version({ title, note, action, onChoose }) {
   return (
     <section className="version" aria-label={title}>
       <h3>{title}</h3>
-      {order === undefined ? <p>Cancelled</p> : <Lines order={order} other={other} />}
+      <p>{note || 'No note'}</p>
       <button type="button" onClick={onChoose}>
         {action}
       </button>

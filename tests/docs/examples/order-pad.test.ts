@@ -29,11 +29,13 @@ describe.skipIf(!hasChromium)('the order pad', () => {
       ana.page.evaluate(async () => (await navigator.serviceWorker.getRegistration())?.active?.state);
     await expect.poll(workerState, { timeout: 90_000 }).toBe('activated');
     for (const waiter of [ana, bo]) await waiter.setOnline(false);
-    await ana.tap('Table 4', 'Add Croissant', 'Add Croissant', 'Done', 'Table 5', 'Take payment · €3.00');
+    await ana.tap('Table 4', 'Add Croissant', 'Add Croissant');
+    await ana.page.getByLabel('Note').fill('To go');
+    await ana.tap('Done', 'Table 5', 'Take payment · €3.00');
     await ana.tap('1', 'Add Lemonade', 'Add Carrot cake', 'Done');
-    await ana.shows('.sync', ['Offline · 6 to send']);
+    await ana.shows('.sync', ['Offline · 7 to send']);
     await ana.page.reload();
-    await ana.shows('.sync', ['Offline · 6 to send']);
+    await ana.shows('.sync', ['Offline · 7 to send']);
     await ana.shows('.ticket h3', [
       'Table 4 Not sent €10.60',
       'Table 2 €3.80',
@@ -52,30 +54,48 @@ describe.skipIf(!hasChromium)('the order pad', () => {
     const editing = await bo.page.screenshot();
     await bo.tap('Done');
 
-    // Ana reconnects last, but Bo's change was made later. Both payments count.
-    for (const waiter of [bo, ana]) await waiter.setOnline(true);
-    await ana.shows('.problem h2', ['Bo also changed table 4']);
-    await ana.shows('.version .lines', ['2 × Espresso 2 × Croissant', '2 × Espresso 1 × Flat white Oat milk']);
+    // Bo's note arrives later, so it wins. All items are kept, and both payments count.
+    for (const waiter of [ana, bo]) await waiter.setOnline(true);
+    await ana.shows('.problem h2', ['Bo also changed the note of table 4']);
+    await ana.shows('.version p', ['To go', 'Oat milk']);
     await ana.shows('.shift', ['Ana · €6.50 taken today']);
     await bo.shows('.shift', ['Bo · €6.50 taken today']);
     await bo.shows('.problem', []);
     const conflict = await ana.page.screenshot();
     await ana.press('Use mine');
     await ana.shows('.problem', []);
-    await bo.shows('.ticket:first-child .lines', ['2 × Espresso 2 × Croissant']);
+    await bo.shows('.ticket:first-child .lines', ['2 × Espresso 2 × Croissant 1 × Flat white To go']);
 
-    // This time Bo loses, after his change has reached the server. He keeps Ana's.
+    // Both take the payment of table 2, and Bo's loses after it has reached the server. It counts once.
     await ana.setOnline(false);
-    await bo.tap('Table 2', 'Add Espresso', 'Done');
-    await bo.shows('.ticket:nth-child(2) h3', ['Table 2 €6.30']);
-    await ana.tap('Table 2', 'Add Green tea', 'Done');
+    await bo.tap('Table 2', 'Take payment · €3.80', 'Table 1', 'Add Espresso', 'Done');
+    await bo.shows('.ticket h3', ['Table 4 €14.40', 'Table 1 €10.20']);
+    // Ana's payment of table 1 does not cover the espresso that she has not seen.
+    await ana.tap('Table 2', 'Take payment · €3.80', 'Table 1', 'Take payment · €7.70');
     await ana.setOnline(true);
-    await bo.shows('.problem h2', ['Ana also changed table 2']);
+    await bo.shows('.problem h2', ['Ana also closed table 2']);
+    await bo.shows('.problem p', [expect.stringContaining('You both recorded €3.80')]);
     await bo.page.setViewportSize({ width: 320, height: 568 });
     expect(await bo.page.evaluate(() => document.documentElement.scrollWidth)).toBe(320);
-    await bo.tap('Keep this');
+    await bo.tap('Dismiss');
     await bo.shows('.problem', []);
-    for (const waiter of [ana, bo]) await waiter.shows('.ticket .total', ['€10.60', '€6.80', '€7.70']);
+    await bo.shows('.ticket:last-child .lines', ['1 × Espresso €7.70 paid before']);
+    for (const waiter of [ana, bo]) {
+      await waiter.shows('.ticket .total', ['€14.40', '€2.50']);
+      await waiter.shows('.shift', [expect.stringContaining('€18.00 taken today')]);
+    }
+
+    // A note from a pad that has not heard of a payment does not reopen the order.
+    await bo.setOnline(false);
+    await ana.tap('Table 4', 'Take payment · €14.40');
+    await bo.tap('Table 4');
+    await bo.page.getByLabel('Note').fill('No sugar');
+    await bo.tap('Done');
+    await bo.setOnline(true);
+    for (const waiter of [ana, bo]) {
+      await waiter.shows('.ticket .total', ['€2.50']);
+      await waiter.shows('.shift', [expect.stringContaining('€32.40 taken today')]);
+    }
 
     const picture = await pictureOf(browser, [
       ['Ana takes orders offline.', offline],

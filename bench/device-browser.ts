@@ -17,7 +17,7 @@ import { startServer } from './servers.js';
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const PUTS = 300;
 const SYNCED = 10_000;
-const STORED = 100_000;
+export const STORED = 100_000;
 const ROUNDS = 3;
 const READ_ROUNDS = 5;
 /** A system gets no further round of a measure once it has used this much CPU time. */
@@ -34,17 +34,17 @@ interface Cost {
 
 type Costs = ReadonlyMap<string, readonly Cost[]>;
 
-async function bundled({ source, needs }: System): Promise<string> {
+export async function bundled({ source, needs }: System): Promise<string> {
   const stdin = { contents: source, resolveDir: needs === null ? ROOT : `${ROOT}bench/peers` };
   const define = { global: 'globalThis' };
   const { outputFiles } = await build({ stdin, define, bundle: true, minify: true, format: 'esm', write: false });
   return outputFiles[0]?.text ?? '';
 }
 
-async function fill(endpoint: string): Promise<void> {
+export async function fill(endpoint: string, counts: readonly number[]): Promise<void> {
   const client = await connect({ endpoints: [endpoint], timeoutMs: 600_000 });
   const session = client.session();
-  for (const count of [SYNCED, STORED]) {
+  for (const count of counts) {
     for (let from = 0; from < count; from += 100) {
       const documents = Array.from({ length: 100 }, (_, i) => documentOf(count, from + i));
       await session.batch(documents.map(([key, value]) => ({ kind: 'put', key, value: JSON.stringify(value) })));
@@ -53,7 +53,7 @@ async function fill(endpoint: string): Promise<void> {
   await client.close();
 }
 
-function launch(): Promise<BrowserContext> {
+export function launch(): Promise<BrowserContext> {
   const executablePath = execFileSync('sh', ['-c', 'command -v chromium'], { encoding: 'utf8' }).trim();
   const args = ['--disable-gpu', '--no-proxy-server', '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1'];
   return chromium.launchPersistentContext(freshPath('profile'), { executablePath, args });
@@ -89,7 +89,7 @@ export async function browserRows(): Promise<Row[]> {
   const scripts = await Promise.all(systems.map(bundled));
   const web = await freePort();
   const server = await startServer({ id: 'hub', dataDir: freshPath('hub'), options: ['--web', String(web)] });
-  await fill(`${server.address.host}:${server.address.port}`);
+  await fill(`${server.address.host}:${server.address.port}`, [SYNCED, STORED]);
   const site = await startSite(scripts, [SYNCED, STORED]);
   const origin = `http://127.0.0.1:${(site.address() as AddressInfo).port}`;
   const context = await launch();

@@ -28,6 +28,7 @@ const NEEDS: Needs = {
   opening: ['better-sqlite3'],
   group: ['etcd'],
   devices: ['chromium', 'dexie', 'pouchdb-browser', 'y-indexeddb'],
+  indexes: ['chromium', 'dexie'],
 };
 const QUICK_NEEDS: Needs = { network: ['redis-server'] };
 

@@ -25,6 +25,7 @@ const BENCHES = [
   'check',
   'crowd',
   'devices',
+  'indexes',
   'group',
   'sql',
   'metrics',

@@ -14,7 +14,7 @@ import { PLAIN_HOST } from './site.js';
 /** Firefox logs a failed connection as an error of the page. */
 const NETWORK_NOTICE = /^(?:Firefox can.t establish|The connection to ws|Cross-Origin Request|Content-Security-Policy)/;
 
-function killAll(ids) {
+export function killAll(ids) {
   for (const id of ids) {
     try {
       process.kill(id, 'SIGKILL');

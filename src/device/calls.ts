@@ -12,6 +12,7 @@ import { isRefused, settledOf } from './core/meta.js';
 import type { View } from './core/view.js';
 import type { Answers, Request } from './protocol/messages.js';
 import { fromWireError, toWire } from './protocol/values.js';
+import { queriesOf } from './query-source.js';
 
 /* The calls of a device's core, as promises with time limits. */
 
@@ -125,7 +126,10 @@ export async function writeWire(core: DeviceCore, parts: Parts, settles = false)
     const advice = 'Retry or dismiss the entries of device.problems.';
     throw new BaristaError('ERR_OVERLOADED', `the device has ${PROBLEMS_MAX} problems`, { advice });
   }
-  return new OutboxWrite(core, await promised<number>((done) => core.write(parts, done)));
+  const stored = promised<number>((done) => core.write(parts, done));
+  // A bound text field loses its caret unless it has the new value before the input event ends.
+  queriesOf(core).flush();
+  return new OutboxWrite(core, await stored);
 }
 
 class OutboxWrite implements DeviceWrite {

@@ -268,6 +268,29 @@ describe('a live query on a device', () => {
     ]);
   });
 
+  test('shows a write before the call returns, and shows a loop of writes in few results', async () => {
+    const orders = ordersOf(await STORES['a device']());
+    const [values, lists] = [record(orders, '0'), record(orders, OPEN)];
+    await orders.query(OPEN);
+    const writes = [orders.put('0', { state: 'open' })];
+    expect([values.at(-1), keysOf(lists.at(-1))]).toEqual([{ state: 'open' }, ['0']]);
+    for (let i = 1; i < 500; i++) writes.push(orders.put(`${i}`, { state: 'open' }));
+    await Promise.all(writes);
+    expect(lists.at(-1)).toHaveLength(500);
+    expect(lists.length).toBeLessThanOrEqual(10);
+  });
+
+  test('may write from its callback', async () => {
+    const notes = (await STORES['a device']()).collection('note/');
+    const values = [];
+    const show = (text) => values.push(text) === 2 && void notes.put('1', 'second');
+    onTestFinished(notes.live('1', show));
+    await notes.query();
+    await notes.put('1', 'first');
+    await notes.query();
+    expect(values).toEqual([undefined, 'first', 'second']);
+  });
+
   test('keeps the value when its write is confirmed', async () => {
     const world = new World();
     const device = await world.device(await world.cluster('a'));

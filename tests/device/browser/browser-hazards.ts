@@ -145,6 +145,47 @@ export function browserHazards(browser) {
     expect([await server.count('sold'), (await tab.state()).problems]).toEqual([10, []]);
   });
 
+  test('after an eviction the device downloads again, and reports the writes that it had not sent', async () => {
+    const [site, server] = [await startSite(), await startServer()];
+    const tab = await browser.tab(site);
+    await tab.run((app) => {
+      // WebKitGTK has no storage manager.
+      if (navigator.storage === undefined) return;
+      const persist = navigator.storage.persist.bind(navigator.storage);
+      app.asked = 0;
+      navigator.storage.persist = () => persist(app.asked++);
+    });
+    await tab.open({ servers: [server.url] });
+    await tab.put('sent', 'tea');
+    await tab.increment();
+    await tab.synced();
+    server.set('down');
+    await tab.put('unsent', 'cake');
+    expect(await tab.state()).toMatchObject({ persistent: false, pending: 1, oldestPending: expect.any(Number) });
+    expect(await tab.run((app) => navigator.storage === undefined || app.asked === 1)).toBe(true);
+    await tab.run(() => fetch('/evict'));
+    await eventually(tab.state).toMatchObject({ pending: 0, problems: ['unsure shop/unsent'] });
+    server.set('up');
+    await tab.increment(10);
+    await tab.run((app) => app.device.problems[0].retry());
+    await tab.synced();
+    expect([await tab.values(), await server.count('sold')]).toEqual([{ sent: 'tea', unsent: 'cake' }, 11]);
+  });
+
+  test('an old tab makes way for an upgrade, and its outbox survives', async () => {
+    const site = await startSite();
+    const [old, upgraded] = [await browser.tab(site, { servers: [] }), await browser.tab(site)];
+    await old.put('order', 'tea');
+    await upgraded.run(async (app) => (await app.result(indexedDB.open('barista/pad/ana', 1_000))).close());
+    await eventually(old.state).toMatchObject({ error: 'ERR_VERSION_MISMATCH' });
+    expect(await old.run((app) => app.codeOf(app.shop.put('order', 'cake')))).toBe('ERR_VERSION_MISMATCH');
+    expect(await old.run((app) => app.codeOf(app.open({ servers: [] })))).toBe('ERR_VERSION_MISMATCH');
+    expect((await upgraded.run((app) => app.dump())).outbox[1]).toEqual([expect.stringContaining('tea')]);
+  });
+}
+
+/** The hazards that need a profile on disk, with a small quota. */
+export function diskHazards(browser) {
   test('with a full storage a write rejects and changes nothing, and the device still opens', async () => {
     const [site, server] = [await startSite(), await startServer()];
     await browser.limit(site.origin);
@@ -178,42 +219,6 @@ export function browserHazards(browser) {
     await tab.run((app) => app.result(indexedDB.deleteDatabase('filler')));
     await eventually(() => tab.run((app) => app.codeOf(app.shop.put('order', 'cake')))).toBe('resolved');
     await eventually(() => tab.wake().then(() => server.get('shop/order'))).toBe('cake');
-  });
-
-  test('after an eviction the device downloads again, and reports the writes that it had not sent', async () => {
-    const [site, server] = [await startSite(), await startServer()];
-    const tab = await browser.tab(site);
-    await tab.run((app) => {
-      const persist = navigator.storage.persist.bind(navigator.storage);
-      app.asked = 0;
-      navigator.storage.persist = () => persist(app.asked++);
-    });
-    await tab.open({ servers: [server.url] });
-    await tab.put('sent', 'tea');
-    await tab.increment();
-    await tab.synced();
-    server.set('down');
-    await tab.put('unsent', 'cake');
-    expect(await tab.state()).toMatchObject({ persistent: false, pending: 1, oldestPending: expect.any(Number) });
-    expect(await tab.run((app) => app.asked)).toBe(1);
-    await tab.run(() => fetch('/evict'));
-    await eventually(tab.state).toMatchObject({ pending: 0, problems: ['unsure shop/unsent'] });
-    server.set('up');
-    await tab.increment(10);
-    await tab.run((app) => app.device.problems[0].retry());
-    await tab.synced();
-    expect([await tab.values(), await server.count('sold')]).toEqual([{ sent: 'tea', unsent: 'cake' }, 11]);
-  });
-
-  test('an old tab makes way for an upgrade, and its outbox survives', async () => {
-    const site = await startSite();
-    const [old, upgraded] = [await browser.tab(site, { servers: [] }), await browser.tab(site)];
-    await old.put('order', 'tea');
-    await upgraded.run(async (app) => (await app.result(indexedDB.open('barista/pad/ana', 1_000))).close());
-    await eventually(old.state).toMatchObject({ error: 'ERR_VERSION_MISMATCH' });
-    expect(await old.run((app) => app.codeOf(app.shop.put('order', 'cake')))).toBe('ERR_VERSION_MISMATCH');
-    expect(await old.run((app) => app.codeOf(app.open({ servers: [] })))).toBe('ERR_VERSION_MISMATCH');
-    expect((await upgraded.run((app) => app.dump())).outbox[1]).toEqual([expect.stringContaining('tea')]);
   });
 
   test('a killed browser has lost no resolved write, and torn no batch', async () => {

@@ -9,7 +9,7 @@ import { afterAll, beforeAll, expect, onTestFinished } from 'vitest';
 import { chromiumOptions } from '../../support/browser.js';
 import { PLAIN_HOST } from './site.js';
 
-/* Each launcher returns `newPage`, `close`, `kill`, and `limit`, which gives an origin a quota of some megabytes. */
+/* Each launcher returns `newPage` and `close`. For `diskHazards` it adds `kill`, and `limit`, which sets a small quota. */
 
 /** Firefox logs a failed connection as an error of the page. */
 const NETWORK_NOTICE = /^(?:Firefox can.t establish|The connection to ws|Cross-Origin Request|Content-Security-Policy)/;

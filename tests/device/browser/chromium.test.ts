@@ -1,6 +1,6 @@
 import { describe } from 'vitest';
 import { hasChromium } from '../../support/browser.js';
-import { browserHazards, cacheHazard } from './browser-hazards.js';
+import { browserHazards, cacheHazard, diskHazards } from './browser-hazards.js';
 import { startChromium, useBrowser } from './browsers.js';
 import { serverHazards } from './server-hazards.js';
 
@@ -8,5 +8,6 @@ describe.skipIf(!hasChromium)('a device in Chromium', () => {
   const browser = useBrowser(startChromium);
   serverHazards(browser);
   browserHazards(browser);
+  diskHazards(browser);
   cacheHazard(browser);
 });

@@ -1,6 +1,6 @@
 import { describe } from 'vitest';
 import { hasTool } from '../../support/tools.js';
-import { browserHazards } from './browser-hazards.js';
+import { browserHazards, diskHazards } from './browser-hazards.js';
 import { findFirefox, startFirefox, useBrowser } from './browsers.js';
 import { serverHazards } from './server-hazards.js';
 
@@ -10,4 +10,5 @@ describe.skipIf(!hasFirefox)('a device in Firefox', () => {
   const browser = useBrowser(startFirefox);
   serverHazards(browser);
   browserHazards(browser);
+  diskHazards(browser);
 });

@@ -7,6 +7,7 @@ import { hasWebKit, startWebKit } from './webkit.js';
 
 const isInstalled = hasTool(hasWebKit(), 'WebKitGTK: apt-get install webkit2gtk-driver xvfb xauth dbus-daemon');
 
+// Under WebDriver, WebKit keeps its storage in memory, so the hazards of a disk do not apply.
 describe.skipIf(!isInstalled)('a device in WebKitGTK', () => {
   const browser = useBrowser(startWebKit);
   serverHazards(browser);

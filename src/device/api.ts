@@ -1,4 +1,4 @@
-import type { Attachment } from '../attachments/attachment.js';
+import type { Attachment, TransferOptions } from '../attachments/attachment.js';
 import type { AttachmentSource } from '../attachments/hashing.js';
 import type { AttachmentReference } from '../attachments/reference.js';
 import type { BaristaError } from '../base/errors.js';
@@ -100,6 +100,8 @@ export interface DeviceStatus {
   readonly oldestPending: number | null;
   /** The number of attachments whose content no server has confirmed yet. `synced` does not wait for them. */
   readonly uploads: number;
+  /** The bytes of these attachments that are still to be sent. */
+  readonly uploadBytes: number;
   /** True while the device is online, and has stored all that the server has sent. */
   readonly caughtUp: boolean;
   /** False if the platform may evict the storage, including its pending writes. */
@@ -247,10 +249,20 @@ export interface DevicePutOptions {
   readonly signal?: AbortSignal;
 }
 
+export interface UploadedOptions extends WaitOptions {
+  /** Called with the number of bytes that a server has. */
+  readonly onProgress?: (bytes: number) => void;
+}
+
 /** The write of an attachment. The waits of `DeviceWrite` cover only its reference. */
 export interface AttachmentWrite extends DeviceWrite {
-  /** Waits until a server has stored the content, or no longer needs it because the key was overwritten. */
-  uploaded(options?: WaitOptions): Promise<void>;
+  /**
+   * Waits until a server has stored the content, or no longer needs it because the key was overwritten. Rejects if the
+   * content becomes a problem, and with ERR_ABORTED if the upload is cancelled.
+   */
+  uploaded(options?: UploadedOptions): Promise<void>;
+  /** Like `DeviceAttachments.cancel`, for this upload only. */
+  cancel(): Promise<boolean>;
 }
 
 /** The keys with one prefix, as files of up to 1 GiB. The device holds their references, and fetches content on demand. */
@@ -270,11 +282,21 @@ export interface DeviceAttachments {
   get(key: string, options?: WaitOptions): Promise<Attachment | undefined>;
   /** Returns the attachment for a reference of the key, such as one from a scan or a conflict. */
   open(key: string, reference: AttachmentReference): Attachment;
+  /** Deletes the key, and discards content that `upload` has stored for it and no write refers to. */
   delete(key: string): Promise<DeviceWrite>;
+  /** The bytes that a server has of the key's latest upload; undefined if there is none. `device.subscribe` reports changes. */
+  progress(key: string): { readonly sent: number; readonly size: number } | undefined;
+  /** Discards the key's uploads, and deletes the key if it refers to one of them. Resolves to false if there is none. */
+  cancel(key: string): Promise<boolean>;
+  /** Keeps the key's content on the device, also after it changes, until `unpin`. Resolves once the device has it. */
+  pin(key: string, options?: TransferOptions): Promise<void>;
+  unpin(key: string): Promise<void>;
+  /** The pinned keys, in order. */
+  pinned(): readonly string[];
 }
 
 /** The result of `withAttachments`. */
 export interface AttachmentSupport {
-  /** The most content that the device keeps for reading offline, in bytes, besides its pending uploads. */
+  /** The most content that the device keeps for reading offline, in bytes, besides its uploads and pins. */
   readonly cacheBytes: number;
 }

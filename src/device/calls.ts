@@ -132,6 +132,11 @@ export async function writeWire(core: DeviceCore, parts: Parts, settles = false)
   return new OutboxWrite(core, await stored);
 }
 
+/** Stands for all writes that servers have accepted so far. */
+export function lastWrite(core: DeviceCore): DeviceWrite {
+  return new OutboxWrite(core, core.meta.mark);
+}
+
 class OutboxWrite implements DeviceWrite {
   readonly #core: DeviceCore;
   readonly #number: number;

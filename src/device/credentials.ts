@@ -50,8 +50,8 @@ export class Credentials {
   }
 }
 
-/** The origins whose servers do not allow cookies: those of earlier releases, and those that allow every origin. */
-const cookieless = new Set<string>();
+/** Whether the server at each origin allows cookies. Those of earlier releases do not, nor those that allow every origin. */
+const allowsCookies = new Map<string, boolean>();
 
 /**
  * A `fetch` that sends the server's cookies from a page of another origin too, as a WebSocket does. A browser hides the
@@ -61,21 +61,24 @@ export async function fetchWithCookies(url: string, init: RequestInit): Promise<
   const { origin } = new URL(url);
   if (origin === ((globalThis as { readonly origin?: string }).origin ?? origin)) return fetch(url, init);
   let failure: unknown = new TypeError('the server now allows cookies');
-  if (!cookieless.has(origin)) {
+  if (allowsCookies.get(origin) !== false) {
     try {
-      return await fetch(url, { ...init, credentials: 'include' });
+      const response = await fetch(url, { ...init, credentials: 'include' });
+      allowsCookies.set(origin, true);
+      return response;
     } catch (thrown) {
-      if (init.signal?.aborted) throw thrown;
+      // After a failure the server is tested again, in case its configuration has changed.
+      if (init.signal?.aborted || allowsCookies.delete(origin)) throw thrown;
       failure = thrown;
     }
   }
   const response = await fetch(url, init);
   if (!response.headers.has('access-control-allow-credentials')) {
     // The error page of a proxy says nothing about the server.
-    if (response.ok) cookieless.add(origin);
+    if (response.ok) allowsCookies.set(origin, false);
     return response;
   }
   // The server does allow cookies, so its answer to a request without them does not count.
-  cookieless.delete(origin);
+  allowsCookies.set(origin, true);
   throw failure;
 }

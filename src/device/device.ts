@@ -27,7 +27,8 @@ import type {
   Problem,
   WaitOptions,
 } from './api.js';
-import { type AttachmentModule, UPLOADS } from './attachments/module.js';
+import { UPLOADS } from './attachments/core/records.js';
+import type { AttachmentModule } from './attachments/module.js';
 import { waitFor, writeParts } from './calls.js';
 import { Collection, Counters, Sets } from './collection.js';
 import type { DeviceCore } from './core/device-core.js';
@@ -55,6 +56,8 @@ export class OpenDevice implements Device {
   /** The last status, and its fields as JSON. */
   #status: readonly [string, DeviceStatus] | null = null;
   readonly #problems: Problems;
+  /** The problems of writes, those of content, and both together. */
+  #joined: readonly (readonly Problem[])[] = [];
   /** What the listeners were last called for. */
   #announced: readonly unknown[] = [];
   #isAnnouncing = false;
@@ -76,6 +79,7 @@ export class OpenDevice implements Device {
       pending: pending.count,
       oldestPending: pending.oldest,
       uploads: uploads?.count ?? 0,
+      uploadBytes: uploads?.bytesLeft ?? 0,
       persistent: this.#persistent,
       followed: meta.follow,
       denied: meta.denied,
@@ -91,17 +95,25 @@ export class OpenDevice implements Device {
   }
 
   get problems(): readonly Problem[] {
-    return this.#problems.list;
+    const [writes, content = []] = [this.#problems.list, this.#attachments?.problems];
+    if (content.length === 0) return writes;
+    if (this.#joined[0] !== writes || this.#joined[1] !== content)
+      this.#joined = [writes, content, [...writes, ...content]];
+    return this.#joined[2] as readonly Problem[];
+  }
+
+  /** Null without the option `attachments`. */
+  get content(): AttachmentModule | null {
+    return this.#attachments;
   }
 
   async dismiss(problems: readonly Problem[]): Promise<void> {
     if (!Array.isArray(problems) || problems.some((it) => typeof it?.id !== 'string')) {
       throw new BaristaError('ERR_OPTION', 'dismiss takes an array of entries of device.problems');
     }
-    return dismissProblems(
-      this.core,
-      problems.map(({ id }) => id),
-    );
+    const ids = problems.map(({ id }) => id);
+    await this.#attachments?.dismiss(ids);
+    return dismissProblems(this.core, ids);
   }
 
   /** Records whether the platform has promised not to evict the storage. */
@@ -190,8 +202,9 @@ export class OpenDevice implements Device {
     if (options.keep === true) return this.end(loggedOut());
     const { core } = this;
     await promised((done) => core.refresh(done));
-    const uploads = (await this.#storage.blobs?.list(UPLOADS))?.length ?? 0;
-    const [pending, problems] = [core.pending.count + Number(core.isWriting) + uploads, core.problems.size];
+    const unsent = options.discard === true ? 0 : await this.#attachments?.unsent();
+    const uploads = unsent ?? (await this.#storage.blobs?.list(UPLOADS))?.length ?? 0;
+    const [pending, problems] = [core.pending.count + Number(core.isWriting) + uploads, this.problems.length];
     if (pending + problems > 0 && options.discard !== true) {
       const advice =
         'Wait for device.synced() and status.uploads, and settle device.problems, or pass { keep: true } or { discard: true }.';

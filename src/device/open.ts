@@ -6,9 +6,11 @@ import { checkOptions, checkPrefix, kindName, type OptionNames } from '../client
 import { ProgramProcedures } from '../client/session/procedures.js';
 import { Procedures } from '../kv/machine/procedures.js';
 import type { Device, DeviceOptions } from './api.js';
+import { Budget } from './attachments/core/budget.js';
+import type { BlobPort } from './attachments/core/records.js';
 import type { AttachmentStarter } from './attachments/module.js';
 import { DeviceCore } from './core/device-core.js';
-import type { DeviceStorage, StoragePort } from './core/storage.js';
+import type { BlobStorage, DeviceStorage, StoragePort } from './core/storage.js';
 import { Credentials } from './credentials.js';
 import { OpenDevice } from './device.js';
 import type { Dial } from './protocol/messages.js';
@@ -89,22 +91,24 @@ export async function openOn(platform: Platform, options: DeviceOptions): Promis
   for (const procedure of own) registry.register(procedure);
   const storage = options.storage ?? (await platform.openStorage(name, user, options));
   const credentials = new Credentials(token);
+  const [clock, random, blobs] = [{ now: () => Date.now() }, strongRandom(), blobPortOf(storage.blobs)];
+  const budget = new Budget(blobs, clock, TIMERS);
   const core = new DeviceCore({
     user,
     servers,
     token: (done) => settle(async () => (await credentials.renew()).token, done, noToken),
     procedures,
-    storage: portOf(storage),
+    storage: storage.blobs === undefined ? portOf(storage) : budget.guard(portOf(storage)),
     dial: platform.dial,
-    clock: { now: () => Date.now() },
+    clock,
     timers: TIMERS,
-    random: strongRandom(),
+    random,
   });
   const device = new OpenDevice(core, storage, user);
   try {
     await promised((done) => core.follow('open', follow, done));
     queriesOf(core, storage.blobs);
-    const parts = { core, device, servers, credentials, blobs: storage.blobs };
+    const parts = { core, device, servers, credentials, blobs, budget, clock, timers: TIMERS, random };
     if (attachments !== undefined) await device.startAttachments((changed) => attachments.start({ ...parts, changed }));
     platform.start(device, name, options);
   } catch (thrown) {
@@ -141,8 +145,20 @@ function settle<T>(call: () => Promise<T>, done: Done<T>, errorOf: (thrown: unkn
   );
 }
 
+function failed(thrown: unknown): BaristaError {
+  return toBaristaError(thrown, 'ERR_STORAGE');
+}
+
+function blobPortOf(blobs: BlobStorage | undefined): BlobPort {
+  const absent = (): Promise<void> => Promise.reject(wrong('attachments need a storage with `blobs`'));
+  return {
+    put: (name, bytes, isDurable, done) => settle(() => blobs?.put(name, bytes, isDurable) ?? absent(), done, failed),
+    list: (prefix, done) => settle(async () => blobs?.list(prefix) ?? [], done, failed),
+    delete: (prefix, done) => settle(async () => blobs?.delete(prefix), done, failed),
+  };
+}
+
 function portOf(storage: DeviceStorage): StoragePort {
-  const failed = (thrown: unknown): BaristaError => toBaristaError(thrown, 'ERR_STORAGE');
   return {
     append: (record, done) => settle(() => storage.append(record), done, failed),
     load: (outboxAfter, journalAfter, done) => settle(() => storage.load(outboxAfter, journalAfter), done, failed),

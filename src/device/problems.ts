@@ -48,11 +48,11 @@ export class Problems {
 
   constructor(core: DeviceCore) {
     this.#core = core;
-    core.problems.onChange = (stored, isAdded) => {
+    core.problems.listeners.add((stored, isAdded) => {
       this.#list = null;
       if (isAdded) this.#byId?.set(stored.id, problemOf(core, stored));
       else this.#byId?.delete(stored.id);
-    };
+    });
   }
 
   /** The same array until it changes. */

@@ -24,6 +24,7 @@ const OPENING: DeviceStatus = {
   paused: false,
   download: null,
   uploads: 0,
+  uploadBytes: 0,
 };
 
 const subscribeToNothing = () => () => undefined;

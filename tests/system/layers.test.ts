@@ -23,7 +23,8 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   'device/protocol': ['kv/machine'],
   'device/core': ['device/protocol', 'kv/machine'],
   'device/service': ['device/protocol', ...KV, 'kv/feed'],
-  device: ['attachments', 'device/core', 'device/protocol', 'client', 'disk', ...KV],
+  'device/attachments/core': ['attachments', 'device/core', 'device/protocol'],
+  device: ['attachments', 'device/attachments/core', 'device/core', 'device/protocol', 'client', 'disk', ...KV],
   react: ['client', 'device'],
   'kv/storage': ['disk', 'kv/core'],
   'group/raft': [],
@@ -45,6 +46,8 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     'rpc',
     'client',
     'lab/check',
+    'attachments',
+    'device/attachments/core',
     'device/core',
     'device/protocol',
     'device/service',
@@ -113,7 +116,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
 
 /** Code that takes time, randomness and I/O as inputs, so that a seed replays a cluster. */
 const DETERMINISTIC =
-  /^src\/(?:base|disk|kv|device\/(?:core|protocol|service)|group\/(?:raft|machine|host|postgres\/failover)|lab)\//;
+  /^src\/(?:base|disk|kv|device\/(?:attachments\/core|core|protocol|service)|group\/(?:raft|machine|host|postgres\/failover)|lab)\//;
 
 /** Adapters to the file system, and the simulated databases, which run the real SQLite. */
 const ADAPTERS = /\/node\/|^src\/lab\/sim\/sqlite\/simulated-/;

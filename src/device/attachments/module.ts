@@ -1,27 +1,43 @@
 import type { BaristaError } from '../../base/errors.js';
-import type { AttachmentSupport, Device, DeviceAttachments } from '../api.js';
+import type { Random } from '../../base/random.js';
+import type { Clock, Timers } from '../../base/time.js';
+import type { AttachmentSupport, Device, DeviceAttachments, Problem } from '../api.js';
 import type { DeviceCore } from '../core/device-core.js';
-import type { BlobStorage } from '../core/storage.js';
 import type { Credentials } from '../credentials.js';
+import type { Budget } from './core/budget.js';
+import type { ContentNotice } from './core/contents.js';
+import type { BlobPort } from './core/records.js';
 
-/* All that a device knows of attachments. The rest is bundled only if the application calls `withAttachments`. */
-
-/** The prefix of the blobs that queue uploads. */
-export const UPLOADS = 'q/';
+/* With the budget, all that a device knows of attachments. The rest is bundled only with `withAttachments`. */
 
 export interface AttachmentParts {
   readonly core: DeviceCore;
-  readonly device: Pick<Device, 'collection'>;
+  readonly device: Pick<Device, 'collection' | 'user'>;
   readonly servers: readonly string[];
   readonly credentials: Credentials;
-  readonly blobs: BlobStorage | undefined;
-  /** Called when `uploads` may have changed. */
+  readonly blobs: BlobPort;
+  readonly budget: Budget;
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly random: Random;
+  /** Called when `uploads` or `problems` may have changed. */
   readonly changed: () => void;
 }
 
 export interface AttachmentModule {
-  /** The number of queued uploads, and the last failure of one. */
-  readonly uploads: { readonly count: number; readonly error: BaristaError | null };
+  /** The number of uploads, their bytes that no server has yet, and the last failure of one. */
+  readonly uploads: { readonly count: number; readonly bytesLeft: number; readonly error: BaristaError | null };
+  /** The same array until it changes. */
+  readonly problems: readonly Problem[];
+  /** Discards the content of those of its problems that have these IDs. */
+  dismiss(ids: readonly string[]): Promise<void>;
+  /** Sends a notice to the other tabs. */
+  tell: (notice: ContentNotice) => void;
+  receive(notice: ContentNotice): void;
+  /** Makes this tab upload although it does not lead, because the leader cannot. */
+  standIn(isNeeded: boolean): void;
+  /** The number of contents that a logout would lose. */
+  unsent(): Promise<number>;
   under(prefix: string): DeviceAttachments;
 }
 

@@ -1,230 +1,334 @@
-import { type Attachment, attachmentOf, type TransferOptions } from '../../attachments/attachment.js';
 import { type AttachmentSource, BLOCK_BYTES, blocksOf, Hasher, hexOf } from '../../attachments/hashing.js';
 import { type AttachmentReference, checkedType, REFERENCES } from '../../attachments/reference.js';
-import { concatBytes } from '../../base/byte-codec.js';
+import { textOf } from '../../base/byte-codec.js';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
+import { fail, promised, succeed } from '../../base/outcome.js';
 import { checkedMs, checkOptions, fullKey } from '../../client/session/arguments.js';
 import type {
   AttachmentSupport,
   AttachmentWrite,
   DeviceAttachments,
+  DeviceCollection,
   DevicePutOptions,
   DeviceWrite,
-  WaitOptions,
+  Problem,
+  UploadedOptions,
 } from '../api.js';
-import { WAIT_OPTIONS } from '../calls.js';
-import type { DeviceCore } from '../core/device-core.js';
-import { Contents, type Held } from './contents.js';
-import { ContentHttp, REQUEST_MS } from './http.js';
+import { lastWrite, WAIT_OPTIONS } from '../calls.js';
+import { fromWireError } from '../protocol/values.js';
+import { type ContentNotice, Contents, isUpload } from './core/contents.js';
+import { CoreKeys } from './core/core-keys.js';
+import type { Entry } from './core/ledger.js';
+import type { ContentProblem, Held } from './core/records.js';
+import { ContentHttp } from './http.js';
 import type { AttachmentModule, AttachmentParts, AttachmentStarter } from './module.js';
-import { Uploader } from './uploader.js';
+import { Pins } from './pins.js';
+import { Reader } from './reader.js';
+import { checkLive, pause, run } from './waits.js';
 
 /** The default limit of the content that a device keeps besides its pending uploads. */
 const CACHE_BYTES = 256 * 1024 * 1024;
-/** The pause before a download is tried again, or the end of an upload is looked for again. */
-const POLL_MS = 250;
 const UPLOADED_MS = 3_600_000;
+/** How long a logout waits for the answer whether a server still has the device's content, and how often it looks. */
+const CHECKS_MS = 10_000;
+const LOOK_MS = 20;
+/** The beginning of the ID of a problem with content. */
+const PROBLEM = 'content ';
 
 /**
  * Returns the option `attachments` of `openDevice`. `cacheBytes` limits the content that the device keeps for reading
- * offline, besides its pending uploads. Default: 256 MiB.
+ * offline, besides pinned content and content that the servers do not have durably yet. Default: 256 MiB.
  */
 export function withAttachments(options: { readonly cacheBytes?: number } = {}): AttachmentSupport {
   checkOptions(options, { cacheBytes: true }, 'withAttachments');
   const { cacheBytes = CACHE_BYTES } = options;
   if (!(cacheBytes >= 0)) throw new BaristaError('ERR_OPTION', 'cacheBytes must be a number from 0');
-  const starter: AttachmentStarter = {
-    cacheBytes,
-    start: async (parts) => {
-      const transfers = new Transfers(parts, cacheBytes);
-      await transfers.uploads.queued();
-      transfers.uploads.wake();
-      return transfers;
-    },
-  };
+  const starter: AttachmentStarter = { cacheBytes, start: (parts) => new Transfers(parts, cacheBytes).start() };
   return starter;
 }
 
-/** Stores, uploads, fetches and caches the content of a device's attachments. */
+/** The public side of a device's attachments. */
 class Transfers implements AttachmentModule {
-  readonly uploads: Uploader;
-  readonly #core: DeviceCore;
-  readonly #device: AttachmentParts['device'];
-  readonly #servers: readonly string[];
+  tell: AttachmentModule['tell'] = () => undefined;
+  readonly #parts: AttachmentParts;
+  readonly #keys: CoreKeys;
   readonly #contents: Contents;
   readonly #http: ContentHttp;
+  readonly #reader: Reader;
+  readonly #pins: Pins;
+  /** The references under their full keys. */
+  readonly #references: DeviceCollection<AttachmentReference>;
+  /** The callers that wait for each upload. */
+  readonly #waiting = new Map<string, Set<() => void>>();
+  /** The listed problems; null after a change. */
+  #problems: readonly Problem[] | null = null;
+  readonly #problemOf = new WeakMap<ContentProblem, Problem>();
+  #isStandIn = false;
+  /** The number of calls that are storing content. */
+  #storing = 0;
 
-  constructor({ core, device, servers, credentials, blobs, changed }: AttachmentParts, cacheBytes: number) {
-    [this.#core, this.#device, this.#servers] = [core, device, servers];
-    this.#contents = new Contents(blobs, cacheBytes);
-    this.#http = new ContentHttp(credentials);
-    this.uploads = new Uploader(core, this.#contents, this.#http, changed);
+  constructor(parts: AttachmentParts, cacheBytes: number) {
+    const { core, servers, credentials, device, changed } = parts;
+    const [keys, http] = [new CoreKeys(core, servers), new ContentHttp(credentials, device.user)];
+    const contents = new Contents({
+      ...parts,
+      keys,
+      cacheBytes,
+      blockBytes: BLOCK_BYTES,
+      send: (server, held, offset, bytes, done) =>
+        void http.upload(server, held, offset, bytes).then(
+          (receipt) => done(succeed(receipt)),
+          (thrown) => done(fail(toBaristaError(thrown))),
+        ),
+      tell: (notice) => this.tell(notice),
+      changed: (id) => {
+        for (const wake of this.#waiting.get(id ?? '') ?? []) wake();
+        changed();
+      },
+    });
+    contents.ledger.subscribe((before, after) => {
+      if (before?.problem !== after?.problem) this.#problems = null;
+    });
+    const reader = new Reader(core, servers, contents, http);
+    [this.#parts, this.#keys, this.#contents, this.#http, this.#reader] = [parts, keys, contents, http, reader];
+    this.#references = device.collection('', REFERENCES);
+    this.#pins = new Pins({ contents, keys, reader, changed, referenceOf: (key) => this.#references.get(key) });
+    core.subscribe(({ kind }) => {
+      this.#lead();
+      if (kind !== 'closed') return;
+      http.close();
+      for (const all of this.#waiting.values()) for (const wake of all) wake();
+    });
+  }
+
+  get uploads(): AttachmentModule['uploads'] {
+    const { count, bytesLeft, error } = this.#contents;
+    return { count, bytesLeft, error: error ?? this.#pins.error };
+  }
+
+  get problems(): readonly Problem[] {
+    this.#problems ??= Array.from(this.#contents.problems.values(), (entry) => this.#listed(entry));
+    return this.#problems;
+  }
+
+  async start(): Promise<this> {
+    await run(this.#contents.ledger.load());
+    return this;
+  }
+
+  receive(notice: ContentNotice): void {
+    this.#contents.receive(notice);
+    if (notice.kind === 'pin' && notice.hash !== null) this.#pins.watch(notice.key);
+  }
+
+  async dismiss(ids: readonly string[]): Promise<void> {
+    const own = ids.filter((id) => id.startsWith(PROBLEM)).map((id) => id.slice(PROBLEM.length));
+    for (const id of own) if (this.#contents.problems.has(id)) await this.#discard(id);
+  }
+
+  standIn(isNeeded: boolean): void {
+    this.#isStandIn = isNeeded;
+    this.#lead();
+  }
+
+  async unsent(): Promise<number> {
+    const contents = this.#contents;
+    await run(contents.ledger.load());
+    // After a restore, only the answers to the checks show which content must be sent again.
+    for (const until = performance.now() + CHECKS_MS; contents.isBusy && contents.count === 0; ) {
+      if (performance.now() > until) return 1;
+      await pause(LOOK_MS, undefined, () => () => undefined);
+    }
+    return contents.count + this.#storing;
   }
 
   under(prefix: string): DeviceAttachments {
-    const references = this.#device.collection(prefix, REFERENCES);
-    const open = (key: string, { hash, size, type }: AttachmentReference): Attachment => {
-      const held = { id: hash, key: fullKey(prefix, key), hash, size, at: Date.now() };
-      const discard = (): Promise<void> => this.#contents.evict((other) => other.hash !== hash);
-      return attachmentOf(
-        { hash, size, type },
-        (start, end, options) => this.#read(held, start, end, options),
-        discard,
-      );
-    };
+    const references = this.#parts.device.collection(prefix, REFERENCES);
+    const { ledger } = this.#contents;
+    const open: DeviceAttachments['open'] = (key, reference) => this.#reader.open(fullKey(prefix, key), reference);
+    const uploadsOn = (key: string): Entry[] => ledger.onKey(fullKey(prefix, key)).filter(isUpload);
     return {
       prefix,
       references,
       open,
       put: async (key, content, options = {}) => {
         checkOptions(options, { type: true, ttlMs: true, signal: true }, 'put');
-        const [held, reference] = await this.#store(fullKey(prefix, key), content, options);
-        const { ttlMs } = options;
-        const write = await references
-          .put(key, reference, ttlMs === undefined ? {} : { ttlMs })
-          .catch(async (thrown) => {
-            await this.#contents.remove(held).catch(() => undefined);
-            this.uploads.wake(true);
-            throw thrown;
-          });
-        // Without this record, content whose key was overwritten only stays longer.
-        await this.#contents.queue({ ...held, stage: 'written' }).catch(() => undefined);
-        return Object.assign(write, {
-          uploaded: (limits = {}) => this.#uploaded(write, held, limits),
-        }) satisfies AttachmentWrite;
+        return this.#put(fullKey(prefix, key), content, options);
       },
       upload: async (key, content, options = {}) => {
         checkOptions(options, { type: true, signal: true }, 'upload');
-        return (await this.#store(fullKey(prefix, key), content, options))[1];
+        return referenceOf(await this.#store(fullKey(prefix, key), content, options, false));
       },
       get: async (key, options) => {
         const reference = await references.get(key, options);
         return reference && open(key, reference);
       },
-      delete: (key) => references.delete(key),
+      delete: async (key) => {
+        const drafts = uploadsOn(key);
+        const write = await references.delete(key);
+        for (const { id } of drafts) if (ledger.entries.get(id)?.stage === 'stored') await this.#discard(id);
+        return write;
+      },
+      progress: (key) => {
+        const last = uploadsOn(key).sort((a, b) => b.at - a.at)[0];
+        return last && { sent: this.#contents.sentOf(last), size: last.size };
+      },
+      cancel: async (key) => {
+        const cancelled = [];
+        for (const { id } of uploadsOn(key)) cancelled.push(await this.#cancel(id));
+        return cancelled.includes(true);
+      },
+      pin: async (key, options = {}) => {
+        checkOptions(options, { ...WAIT_OPTIONS, onProgress: true }, 'pin');
+        return this.#pins.pin(fullKey(prefix, key), options);
+      },
+      unpin: async (key) => this.#pins.unpin(fullKey(prefix, key)),
+      pinned: () =>
+        [...ledger.pins.keys()].flatMap((key) => (key.startsWith(prefix) ? key.slice(prefix.length) : [])).sort(),
     };
   }
 
-  async #store(
-    key: string,
-    source: AttachmentSource,
-    { type, signal }: DevicePutOptions,
-  ): Promise<[Held, AttachmentReference]> {
-    const contents = this.#contents;
-    const checked = checkedType(type ?? (source instanceof Blob ? source.type : undefined));
+  #lead(): void {
+    const { core } = this.#parts;
+    const isUploader = core.closed === null && (core.isLeader || this.#isStandIn);
+    this.#contents.lead(isUploader);
+    this.#pins.activate(isUploader);
+  }
+
+  async #put(key: string, source: AttachmentSource, options: DevicePutOptions): Promise<AttachmentWrite> {
+    const { ttlMs } = options;
+    const held = await this.#store(key, source, options, true);
+    const write = await this.#references
+      .put(key, referenceOf(held), ttlMs === undefined ? {} : { ttlMs })
+      .catch(async (thrown) => {
+        // The write may have been stored, and then needs its content.
+        if ((thrown as BaristaError).code !== 'ERR_OUTCOME') await this.#discard(held.id).catch(() => undefined);
+        throw thrown;
+      });
+    return Object.assign(write, {
+      uploaded: (limits: UploadedOptions = {}) => this.#uploaded(write, held, limits),
+      cancel: () => this.#cancel(held.id),
+    });
+  }
+
+  async #store(key: string, source: AttachmentSource, options: DevicePutOptions, isPut: boolean): Promise<Held> {
+    const [contents, { core }] = [this.#contents, this.#parts];
+    const type = checkedType(options.type ?? (source instanceof Blob ? source.type : undefined));
     const id = hexOf(crypto.getRandomValues(new Uint8Array(12)));
-    let held: Held = { id, key, hash: '', size: 0, at: Date.now(), stage: 'storing' };
+    let held: Held = { id, key, hash: '', size: 0, type, at: Date.now(), stage: 'storing', isPut };
     const hasher = new Hasher();
-    this.#check(signal);
-    await contents.queue(held);
+    checkLive(core, options.signal);
+    this.#storing += 1;
     try {
+      await run(contents.queue(held));
       for await (const block of blocksOf(source)) {
-        this.#check(signal);
-        const store = (): Promise<void> => contents.putBlock(held, hasher.size / BLOCK_BYTES, block);
-        // If the storage is full, the cache yields.
-        await store().catch(() => this.uploads.evict(0).then(store));
+        checkLive(core, options.signal);
+        await run(contents.putBlock(held, hasher.size / BLOCK_BYTES, block, true));
         await hasher.add(block);
       }
-      const content = await hasher.content();
-      held = { ...held, ...content, stage: 'stored' };
-      await contents.queue(held);
-      await contents.enter(held, true);
-      await this.uploads.queued();
-      this.uploads.wake();
-      return [held, { ...content, type: checked }];
+      held = { ...held, ...(await hasher.content()), stage: 'stored' };
+      await run(contents.queue(held));
+      return held;
     } catch (thrown) {
-      await contents.remove(held).catch(() => undefined);
+      await promised((done) => contents.ledger.remove(held, done)).catch(() => undefined);
       throw thrown;
+    } finally {
+      this.#storing -= 1;
     }
   }
 
-  async #uploaded(write: DeviceWrite, { id }: Held, options: WaitOptions): Promise<void> {
-    checkOptions(options, WAIT_OPTIONS, 'uploaded');
-    const { timeoutMs = UPLOADED_MS } = options;
-    const until = performance.now() + timeoutMs;
-    await write.accepted({ ...options, timeoutMs });
-    while ((await this.uploads.queued()).some((held) => held.id === id)) {
-      if (performance.now() > until) {
+  async #uploaded(write: DeviceWrite | null, { id }: Held, options: UploadedOptions): Promise<void> {
+    checkOptions(options, { ...WAIT_OPTIONS, onProgress: true }, 'uploaded');
+    const { onProgress, timeoutMs = UPLOADED_MS, ...limits } = options;
+    const until = performance.now() + checkedMs('timeoutMs', timeoutMs);
+    const contents = this.#contents;
+    const subscribe = (wake: () => void): (() => void) => {
+      const all = (this.#waiting.get(id) ?? new Set()).add(wake);
+      this.#waiting.set(id, all);
+      return () => void (all.delete(wake) && all.size === 0 && this.#waiting.delete(id));
+    };
+    await write?.accepted({ ...limits, timeoutMs });
+    for (let reported = 0; ; await pause(until - performance.now(), limits.signal, subscribe)) {
+      const entry = contents.ledger.entries.get(id);
+      if (contents.discarded.has(id)) throw new BaristaError('ERR_ABORTED', 'the upload was cancelled');
+      if (entry?.problem !== undefined) throw fromWireError(entry.problem);
+      if (entry !== undefined && contents.sentOf(entry) > reported) {
+        reported = contents.sentOf(entry);
+        onProgress?.(reported);
+      }
+      if (entry?.isQueued !== true) return;
+      checkLive(this.#parts.core, limits.signal);
+      if (performance.now() >= until) {
         throw new BaristaError('ERR_TIMEOUT', `the upload took more than ${timeoutMs} ms`, { advice: 'It continues.' });
       }
-      await pause();
-      this.#check(options.signal);
     }
   }
 
-  async *#read(wanted: Held, start: number, end: number, options: TransferOptions): AsyncGenerator<Uint8Array> {
-    const contents = this.#contents;
-    const ignore = (): void => undefined;
-    this.#check(options.signal);
-    // Content that the device wrote is complete, whereas a download may not be.
-    const found = await contents.list(`e/${wanted.hash}/`);
-    const held = { ...(found.find(({ stage }) => stage !== undefined) ?? wanted), at: Date.now() };
-    if (found.length > 0) await contents.enter(held).catch(ignore);
-    for (let offset = start; offset < end; ) {
-      const index = Math.floor(offset / BLOCK_BYTES);
-      const first = index * BLOCK_BYTES;
-      const last = Math.min(first + BLOCK_BYTES, end);
-      const cached = found.length === 0 ? undefined : await contents.block(held, index);
-      const isKept = offset === first && (last < end || end === wanted.size) && wanted.size <= contents.cacheBytes;
-      const pieces: Uint8Array[] = [];
-      while (offset < last) {
-        this.#check(options.signal);
-        const piece =
-          cached?.subarray(offset - first, last - first) ?? (await this.#fetch(wanted, offset, last, options));
-        offset = cached === undefined ? offset + piece.length : last;
-        pieces.push(piece);
-        if (offset === last && isKept && cached === undefined) {
-          // A cache that cannot be written does not fail the read.
-          await contents
-            .enter(held)
-            .then(() => (index === 0 ? this.uploads.evict() : undefined))
-            .then(() => contents.list(`e/${held.hash}/${held.id}`))
-            .then(([entry]) => entry && contents.putBlock(held, index, concatBytes(pieces)))
-            .catch(ignore);
+  /** The key is deleted first if it shows this content, so that an interruption leaves no reference without content. */
+  async #cancel(id: string): Promise<boolean> {
+    const [keys, { ledger }] = [this.#keys, this.#contents];
+    await run(keys.refresh());
+    const entry = ledger.entries.get(id);
+    if (entry?.isQueued !== true) return false;
+    const { key, hash, stage } = entry;
+    const shown = await run(keys.shown(key));
+    const { isWritten, isReplaced, problem } = keys.reference(key, hash);
+    if (problem !== null) {
+      const advice = 'Dismiss the problem, which discards the content.';
+      throw new BaristaError('ERR_OPTION', `the write of ${JSON.stringify(key)} is listed as a problem`, { advice });
+    }
+    const isShown = shown === undefined ? isWritten && !isReplaced : shown === hash;
+    const hasTwin = ledger.onKey(key).some((other) => other.id !== id && other.hash === hash && other.stage);
+    if (stage !== 'stored' && isShown && !hasTwin) {
+      await this.#references.delete(key).catch(async (thrown) => {
+        if ((thrown as BaristaError).code !== 'ERR_STORAGE') throw thrown;
+        // In a full storage, only the content can make room for the deletion.
+        await this.#discard(id);
+        await run(this.#parts.budget.settle());
+        await this.#references.delete(key);
+      });
+    }
+    await this.#discard(id);
+    return true;
+  }
+
+  async #discard(id: string): Promise<void> {
+    checkLive(this.#parts.core, undefined);
+    await promised((done) => this.#contents.discard(id, done));
+  }
+
+  #listed(entry: Entry): Problem {
+    const { id, key } = entry;
+    const stored = entry.problem as ContentProblem;
+    const { ledger } = this.#contents;
+    const problem: Problem = this.#problemOf.get(stored) ?? {
+      id: PROBLEM + id,
+      kind: stored.kind,
+      writes: [{ key, kind: 'put', value: textOf(REFERENCES.encode(referenceOf(entry))) as string }],
+      error: fromWireError(stored),
+      wonBy: null,
+      retry: async () => {
+        checkLive(this.#parts.core, undefined);
+        const current = ledger.entries.get(id);
+        if (current?.problem === undefined || current.isEvicted === true || stored.kind === 'lost') {
+          const why = current?.problem
+            ? 'the device no longer has the content'
+            : 'the problem was retried or dismissed';
+          throw new BaristaError('ERR_GONE', why, { advice: 'Check the current value.' });
         }
-        // The caller may change or transfer the bytes that it receives.
-        yield isKept && offset < last ? piece.slice() : piece;
-      }
-    }
-  }
-
-  /** Fetches the next piece of a range. It tries every server, until it has made no progress for the timeout. */
-  async #fetch(held: Held, offset: number, end: number, options: TransferOptions): Promise<Uint8Array> {
-    const { timeoutMs = REQUEST_MS, signal } = options;
-    const core = this.#core;
-    let error = new BaristaError('ERR_CONN', 'the device has no server');
-    const reports = new Set<string>();
-    for (let until = performance.now() + checkedMs('timeoutMs', timeoutMs); ; await pause()) {
-      for (const server of new Set([core.linkState.server ?? [], this.#servers].flat())) {
-        try {
-          return await this.#http.pace.run(async (bytesMax) => {
-            this.#check(signal);
-            const length = Math.min(bytesMax, end - offset);
-            const headers = { range: `bytes=${offset}-${offset + length - 1}` };
-            const bytes = await this.#http.send(server, held, { method: 'GET', headers }, timeoutMs, signal);
-            if (bytes.length === length) return [bytes, length];
-            throw new BaristaError('ERR_PROTOCOL', `${server} sent an invalid reply`);
-          });
-        } catch (thrown) {
-          this.#check(signal);
-          error = toBaristaError(thrown);
-          if (error.code === 'ERR_DENIED') throw error;
-          // The message says how much of the content has reached the server, so a new one is progress.
-          if (error.code === 'ERR_NO_CONTENT' && reports.size < reports.add(error.message).size)
-            until = performance.now() + timeoutMs;
-        }
-      }
-      const isOffline = offset === 0 && error.code === 'ERR_CONN' && core.linkState.link === 'offline';
-      if (isOffline || performance.now() > until) throw error;
-    }
-  }
-
-  #check(signal: AbortSignal | undefined): void {
-    if (this.#core.closed !== null) throw this.#core.closed;
-    if (signal?.aborted) throw new BaristaError('ERR_ABORTED', 'the caller aborted', { cause: signal.reason });
+        this.#http.forgetRenewal();
+        ledger.save({ ...current, problem: undefined, isQueued: true });
+        // The reference was accepted, so it is not written again: that could undo a later write.
+        const write = lastWrite(this.#parts.core);
+        return Object.assign(write, { accepted: (limits = {}) => this.#uploaded(null, current, limits) });
+      },
+      dismiss: () => this.dismiss([PROBLEM + id]),
+    };
+    this.#problemOf.set(stored, problem);
+    return problem;
   }
 }
 
-function pause(): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, POLL_MS));
+function referenceOf({ hash, size, type }: Held): AttachmentReference {
+  return { hash, size, type: checkedType(type) };
 }

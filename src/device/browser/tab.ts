@@ -1,3 +1,4 @@
+import type { ContentNotice } from '../attachments/core/contents.js';
 import type { LinkCommand, LinkState } from '../core/device-core.js';
 import { LOGGED_OUT, loggedOut, type OpenDevice } from '../device.js';
 import { Election } from './election.js';
@@ -16,6 +17,9 @@ interface Message {
   stored?: true;
   /** The sender leads. */
   link?: LinkState;
+  /** With `link`: the sender uploads content. Otherwise each tab that can does so. */
+  uploads?: true;
+  content?: ContentNotice;
   logout?: true;
   /** The application has called `pause`, `resume` or `reconnect`. A paused tab also answers a hello with `pause`. */
   command?: LinkCommand;
@@ -56,6 +60,8 @@ export class Tab {
       core.lead(isLeader);
       this.#watch();
     });
+    if (device.content !== null)
+      device.content.tell = (content) => this.#channel?.postMessage({ content } satisfies Message);
     const listening = new AbortController();
     const on = (target: EventTarget | undefined, types: string, listener: () => void): void => {
       for (const type of types.split(' ')) target?.addEventListener?.(type, listener, { signal: listening.signal });
@@ -94,12 +100,14 @@ export class Tab {
       this.#channel = new BroadcastChannel(this.#name);
       this.#channel.onmessage = ({ data }) => this.#receive(data ?? {});
     }
+    this.#device.content?.receive({ kind: 'reload' });
     if (this.#hasServers) this.#election.join();
     this.#greet();
   }
 
   #pause(): void {
     this.#isActive = false;
+    this.#device.content?.standIn(false);
     this.#election.leave();
     this.#watch();
   }
@@ -120,10 +128,11 @@ export class Tab {
   }
 
   #receive(message: Message): void {
-    const { ask, link, logout, command } = message;
+    const { ask, link, logout, command, content } = message;
     const { isLeader } = this.#election;
     if (logout) return void this.#device.end(loggedOut(' in another tab')).catch(() => undefined);
     this.#isAlone = false;
+    if (content !== undefined) return this.#device.content?.receive(content);
     if (command !== undefined) this.#device.core.command(command, false);
     if (ask !== undefined) this.#sentLink = '';
     if (ask === 'hello') {
@@ -131,6 +140,7 @@ export class Tab {
       this.#send({ stored: true, ...(this.#device.core.isPaused && { command: 'pause' }) });
     } else if (ask === 'probe' && isLeader) this.#send({});
     if (link !== undefined && !isLeader) {
+      this.#device.content?.standIn(this.#isActive && message.uploads !== true);
       this.#mayTakeOver ||= link.link === 'online';
       // The leader may be an old tab whose token has expired, so this tab tries its own token.
       const isRefused = link.link === 'offline' && !/^ERR_(CONN|TIMEOUT)$/.test(link.error?.code ?? '');
@@ -178,6 +188,7 @@ export class Tab {
     if (link !== undefined && JSON.stringify(link) !== this.#sentLink) {
       this.#sentLink = JSON.stringify(link);
       message.link = link;
+      if (this.#device.content !== null) message.uploads = true;
     }
     if (Object.keys(message).length > 0) this.#channel?.postMessage(message);
   }

@@ -11,7 +11,7 @@ import { type FollowMode, followed } from './following.js';
 import type { Update } from './journal.js';
 import { Link } from './link.js';
 import { type Meta, settledOf } from './meta.js';
-import type { Parts, PendingPart } from './outbox.js';
+import type { Outbox, Parts, PendingPart } from './outbox.js';
 import type { ProblemList, StoredProblem } from './problem-list.js';
 import type { StoragePort } from './storage.js';
 import { Store } from './store.js';
@@ -121,6 +121,11 @@ export class DeviceCore {
   get pending(): { readonly count: number; readonly oldest: number | null } {
     const { outbox, meta } = this.#store;
     return { count: outbox.pendingCount, oldest: outbox.after(settledOf(meta), 1)[0]?.at ?? null };
+  }
+
+  /** The writes in memory. It is another object after the storage was erased or replaced. */
+  get outbox(): Outbox {
+    return this.#store.outbox;
   }
 
   get isLeader(): boolean {

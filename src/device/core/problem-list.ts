@@ -42,7 +42,7 @@ export class ProblemList {
   /** The pages of the last checkpoint. */
   pages: readonly ProblemPage[] = [];
   /** Called with each problem that is added or removed. */
-  onChange: (problem: StoredProblem, isAdded: boolean) => void = () => undefined;
+  readonly listeners = new Set<(problem: StoredProblem, isAdded: boolean) => void>();
   readonly #byId = new Map<string, PlacedProblem>();
   readonly #byPage = new Groups<number, PlacedProblem>();
   readonly #byKey = new Groups<string, StoredProblem>();
@@ -149,7 +149,7 @@ export class ProblemList {
     for (const [key] of problem.parts) this.#byKey.set(key, problem, isAdded);
     this.#changed.add(pageOf(placed));
     this.version += 1;
-    this.onChange(problem, isAdded);
+    for (const listener of this.listeners) listener(problem, isAdded);
   }
 }
 

@@ -28,6 +28,9 @@ export const TURN_MS = 5_000;
 /** The inactivity timeout of a call to a peer. The last piece of an upload waits for a flush. */
 export const CALL_MS = 30_000;
 
+/** How long a peer may take to say whether it has some content. */
+export const ASK_MS = 2_000;
+
 /** The first and the longest pause before peers are asked again for content that none of them had. */
 export const RETRY_MS_MIN = 200;
 export const RETRY_MS_MAX = 5 * 60_000;

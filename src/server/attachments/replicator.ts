@@ -9,7 +9,7 @@ import { isUnreachable } from '../../base/retry/failures.js';
 import type * as messages from '../../kv/core/messages/attachment.js';
 import type { ReplicaConnection } from '../../rpc/client.js';
 import { type ContentStore, claimOf } from './content-store.js';
-import { CALL_MS, MISSING_PAGE, RETRY_MS_MAX, RETRY_MS_MIN, TURN_MS, WANTED_MAX } from './limits.js';
+import { ASK_MS, CALL_MS, MISSING_PAGE, RETRY_MS_MAX, RETRY_MS_MIN, TURN_MS, WANTED_MAX } from './limits.js';
 
 type Name = messages.AttachmentName;
 
@@ -117,6 +117,21 @@ export class Replicator {
     return (referenced) => {
       for (const claim of claims) if (!referenced.has(claim)) this.#wanted.delete(claim);
     };
+  }
+
+  /** True if a reachable peer has the content. One that lacks it is prompted to fetch it. */
+  async isAtPeer(name: Name): Promise<boolean> {
+    if (this.#isClosed) return false;
+    this.#updatePeers();
+    const request = { name, offset: name.size, bytesMax: 1, replicates: true };
+    const ask = async ({ connection }: Peer): Promise<void> => {
+      const reply = promised<messages.ReadAttachmentReply>((done) => connection.readAttachment(request, ASK_MS, done));
+      if ((await reply).bytes === null) throw gone();
+    };
+    return Promise.any([...this.#peers.values()].map(ask)).then(
+      () => true,
+      () => false,
+    );
   }
 
   async close(): Promise<void> {

@@ -109,6 +109,19 @@ export class AttachmentService {
     return refers(storage.base(key)) || storage.history(key).some(refers) || driver.retainedConflicts().some(refers);
   }
 
+  /** Names the incarnation of the storage. Content that one has had stays, but the next may lack it. */
+  get holder(): string {
+    return this.#parts.driver.feeds.core.origin;
+  }
+
+  get hasPeers(): boolean {
+    return this.#parts.driver.peers.size > 0;
+  }
+
+  isAtPeer(name: messages.AttachmentName): Promise<boolean> {
+    return this.#replicator.isAtPeer(name);
+  }
+
   /** Resolves when nothing uses the storage or the files any more. */
   async close(): Promise<void> {
     clearTimeout(this.#timer);

@@ -5,7 +5,7 @@ export type RequestHeaders = Readonly<Record<string, string | readonly string[] 
 
 /** What a device or an HTTP client presents. None of it is verified. */
 export interface Credentials {
-  /** The user that a device names; undefined for a request to the HTTP API. */
+  /** The user that a device names, also for its attachments; undefined for any other HTTP request. */
   readonly user: string | undefined;
   /** The device's token, or the bearer token of a request. */
   readonly token: string | undefined;
@@ -76,12 +76,12 @@ export interface JwtOptions {
   readonly secret?: string | Uint8Array | undefined;
   /** A public key or certificate in PEM form, or the path of a file with one, or with a JWK or a JWK set. */
   readonly publicKey?: string | undefined;
-  /** The HTTPS address of the issuer's JWK set. */
+  /** The HTTPS address of the issuer's JWK set, or of its certificates by key ID. */
   readonly jwksUrl?: string | undefined;
   /** The required `iss` claim. Default: any. */
   readonly issuer?: string | undefined;
-  /** The required `aud` claim. Default: only tokens without an audience are accepted. */
-  readonly audience?: string | undefined;
+  /** The required `aud` claim, or several of which a token must name one. Default: only tokens without an audience are accepted. */
+  readonly audience?: string | readonly string[] | undefined;
   /** How far the issuer's clock may differ. Default: 30,000. */
   readonly clockToleranceMs?: number | undefined;
   /** Templates of the prefixes that a user may read, such as `shop/{shops}/` with a claim; `*` for all. */

@@ -39,9 +39,10 @@ export function attachmentsRoute(parts: Parts): WebRoute {
     checkMethod(call, 'GET', 'HEAD', 'PUT', 'PATCH');
     const { request, path, query } = call;
     const grant = await call.grant();
+    call.response.setHeader('barista-holder', encodeURI(parts.attachments.holder));
     const isRead = request.method === 'GET' || request.method === 'HEAD';
     const encoded = path.length > 1 ? path : `/${encodeURIComponent(query.get('key') ?? '')}`;
-    const key = keyOf(encoded, grant, isRead ? 'read' : 'write');
+    const key = keyOf(encoded, grant, isRead || isQuestion(call) ? 'read' : 'write');
     checkParameters(call, request.method === 'PUT' ? ['key', 'ttlMs'] : ['key', 'hash', 'size']);
     const own = [...inFlight].filter(({ user }) => user === grant.user).length;
     if (inFlight.size >= TRANSFERS_MAX || own >= USER_TRANSFERS_MAX) {
@@ -100,9 +101,20 @@ async function receivePiece({ attachments }: Host, call: WebCall, key: string): 
   const bytes = await readBody(call.request, BLOCK_BYTES);
   if (!attachments.isReferenced(name))
     throw new HttpError(409, 'ERR_GONE', `${quoted(key)} does not refer to this content`);
-  sendJson(call.response, 200, {
-    received: await attachments.store.write({ key, upload: null, content: name, offset, bytes }),
-  });
+  const { store, hasPeers } = attachments;
+  const asks = isQuestion(call);
+  // All bytes may have arrived before a crash that kept them from being verified. The next piece completes them.
+  const known = async (): Promise<number> =>
+    store.has(name) ? name.size : Math.min(await store.received(name), name.size - 1);
+  const received = await (asks ? known() : store.write({ key, upload: null, content: name, offset, bytes }));
+  const mayAsk = bytes.length === 0;
+  const replicated = received >= name.size && (!hasPeers || (mayAsk && (await attachments.isAtPeer(name))));
+  sendJson(call.response, 200, { received, replicated });
+}
+
+/** A piece without bytes only asks how much the server has. It changes nothing, unless the content is empty. */
+function isQuestion({ request: { method, headers }, query }: WebCall): boolean {
+  return method === 'PATCH' && headers['content-length'] === '0' && countOf(query.get('size')) > 0;
 }
 
 async function currentOf({ all }: Host, key: string): Promise<AttachmentReference> {
@@ -117,7 +129,13 @@ async function sendContent(host: Host, call: WebCall, key: string): Promise<void
     ? { ...nameOf(call, key), type: BYTES_TYPE }
     : await currentOf(host, key);
   const etag = `"${hash}"`;
-  const range = (request.headers['if-range'] ?? etag) === etag ? rangeOf(call, size) : null;
+  const { 'if-match': ifMatch = '*', 'if-none-match': ifNoneMatch = '', 'if-range': ifRange = etag } = request.headers;
+  const lists = (tags: string): boolean => tags.split(',').some((tag) => ['*', etag].includes(tag.trim()));
+  if (!lists(ifMatch)) throw new HttpError(412, 'ERR_CONFLICT', `the content of ${quoted(key)} has changed`);
+  // Unlike If-Match, this compares weakly (RFC 9110, section 13.1.2).
+  if (lists(ifNoneMatch.replaceAll('W/', ''))) return void response.writeHead(304, { etag }).end();
+  // Ranges are defined only for GET (RFC 9110, section 14.2).
+  const range = request.method === 'GET' && ifRange === etag ? rangeOf(call, size) : null;
   const [start, end] = range ?? [0, size];
   const read = async (offset: number): Promise<Uint8Array> => {
     const asked = { name: { key, hash, size }, offset, bytesMax: Math.max(1, end - offset), replicates: false };
@@ -128,9 +146,8 @@ async function sendContent(host: Host, call: WebCall, key: string): Promise<void
     throw new BaristaError('ERR_NO_CONTENT', `the server has ${received} of the ${size} bytes of ${quoted(key)}`);
   };
   const first = await read(start);
-  const [essence = ''] = type.split(/ ?;/);
   response.writeHead(range === null ? 200 : 206, {
-    'content-type': PASSIVE_TYPE.test(essence) ? essence : BYTES_TYPE,
+    'content-type': servedType(type),
     'content-disposition': 'attachment',
     'content-length': end - start,
     'accept-ranges': 'bytes',
@@ -148,6 +165,14 @@ async function sendContent(host: Host, call: WebCall, key: string): Promise<void
   }
   // After the header, a failure can only break off the response, which `pipeline` does.
   await pipeline(pieces(), response).catch(() => undefined);
+}
+
+/** Of the parameters only a charset is kept, because a browser may read another type from the others. */
+function servedType(type: string): string {
+  const [essence = ''] = type.split(/ ?;/);
+  if (!PASSIVE_TYPE.test(essence)) return BYTES_TYPE;
+  const charset = /^text\//i.test(essence) ? /; *charset=("?)([\w.:-]+)\1 *(?:;|$)/i.exec(type)?.[2] : undefined;
+  return charset === undefined ? essence : `${essence}; charset=${charset}`;
 }
 
 /** Returns the start and the exclusive end of a single range; null for the whole content. */

@@ -2,6 +2,7 @@ import { type IncomingMessage, type ServerResponse, STATUS_CODES } from 'node:ht
 import type { Duplex } from 'node:stream';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
 import type { Log } from '../../base/log.js';
+import { quoted } from '../../base/printable.js';
 import { LocalRoute } from '../../client/session/local-route.js';
 import type { DeviceCounts } from '../../device/service/ports.js';
 import { DeviceService } from '../../device/service/service.js';
@@ -20,6 +21,7 @@ import { DEVICES_MAX_DEFAULT, HOOK_MS_DEFAULT, PENDING_MAX, REFUSAL_LOG_MS } fro
 import { hasAccessRule } from './options.js';
 import { OriginPolicy } from './origins.js';
 import { pollRoute } from './polls.js';
+import { RecentGrants } from './recent-grants.js';
 import { acceptSocket } from './sockets.js';
 import { validatorOf } from './validation.js';
 
@@ -44,7 +46,7 @@ const SECURITY_HEADERS = {
 };
 
 const EXPOSED_HEADERS =
-  '*, accept-ranges, allow, content-disposition, content-range, etag, retry-after, www-authenticate';
+  '*, accept-ranges, allow, barista-holder, content-disposition, content-range, etag, retry-after, www-authenticate';
 
 /** Serves devices and the HTTP API under one path prefix, on any HTTP server. */
 export class WebEndpoint {
@@ -55,6 +57,7 @@ export class WebEndpoint {
   readonly #connections: Connections;
   readonly #routes: ReadonlyMap<string, WebRoute>;
   readonly #log: Log;
+  readonly #recent = new RecentGrants();
   /** The requests that are being authenticated. */
   #authenticating = 0;
   #quietUntil = 0;
@@ -137,6 +140,7 @@ export class WebEndpoint {
   }
 
   disconnect(user: string): void {
+    this.#recent.revoke(user);
     const error = new BaristaError('ERR_CLOSED', 'the server asks the device to authenticate again');
     for (const connection of [...this.#connections.service.connections]) {
       if (connection.grant?.user === user) connection.fail(error);
@@ -193,15 +197,27 @@ export class WebEndpoint {
       });
       return void response.end();
     }
-    await route({ request, response, path, query: new URLSearchParams(query), grant: () => this.#grantOf(request) });
+    const grant = (): Promise<WebGrant> =>
+      name === 'attachments' && 'barista-user' in headers
+        ? this.#recent.grantOf(headers, (user) => this.#grantOf(request, user))
+        : this.#grantOf(request, undefined);
+    try {
+      await route({ request, response, path, query: new URLSearchParams(query), grant });
+    } catch (thrown) {
+      // The user may be given the permission, and then tries again with the same cookie.
+      if (thrown instanceof BaristaError && thrown.code === 'ERR_DENIED') this.#recent.forget(headers);
+      throw thrown;
+    }
   }
 
-  async #grantOf({ headers }: IncomingMessage): Promise<WebGrant> {
+  async #grantOf({ headers }: IncomingMessage, user: string | undefined): Promise<WebGrant> {
     const token = /^Bearer +(\S+)$/i.exec(headers.authorization ?? '')?.[1];
     if (this.#authenticating >= PENDING_MAX) throw new BaristaError('ERR_OVERLOADED', 'the server is busy');
     this.#authenticating += 1;
     try {
-      return await this.#connections.authenticate({ user: undefined, token, headers });
+      const grant = await this.#connections.authenticate({ user, token, headers });
+      if ((user ?? grant.user) === grant.user) return grant;
+      throw new BaristaError('ERR_DENIED', `the credentials are not those of ${quoted(user ?? '')}`);
     } catch (thrown) {
       const error = toBaristaError(thrown);
       if (error.code !== 'ERR_DENIED') throw error;

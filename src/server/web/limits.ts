@@ -54,6 +54,10 @@ export const GRANTED_PREFIXES_MAX = 1_024;
 export const JWKS_TIMEOUT_MS = 5_000;
 export const JWKS_CACHE_MS = 600_000;
 export const JWKS_PAUSE_MS = 30_000;
+export const JWKS_REDIRECTS_MAX = 5;
+/** How long the pieces of a device's attachments share one authentication, and the most that are remembered. */
+export const GRANT_MS = 60_000;
+export const GRANTS_MAX = 20_000;
 /** The most requests for attachments in flight, in total and of one user. */
 export const TRANSFERS_MAX = 256;
 export const USER_TRANSFERS_MAX = 64;

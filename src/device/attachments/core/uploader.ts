@@ -1,0 +1,375 @@
+import { BaristaError } from '../../../base/errors.js';
+import type { Done } from '../../../base/outcome.js';
+import type { Random } from '../../../base/random.js';
+import { runTask, type Task, until } from '../../../base/task.js';
+import type { Cancel, Clock, Timers } from '../../../base/time.js';
+import type { Keys, KeysEvent } from './keys.js';
+import type { Entry, Ledger } from './ledger.js';
+import type { ContentProblem, Held } from './records.js';
+import { Turns } from './turns.js';
+
+/** The most uploads in progress. Each holds one block in memory. */
+const UPLOADS_MAX = 4;
+/** The pause after a failure. It doubles up to the maximum, and is shortened by up to half at random. */
+const PAUSE_MS = 250;
+const PAUSE_MS_MAX = 30_000;
+/** The longest pause for content that is listed as a problem, or only waits to be replicated. */
+const IDLE_MS_MAX = 600_000;
+/** Content is listed as a problem once a server that can be reached has failed to take it this often in a row. */
+const FAILURES_MAX = 6;
+/** How long content waits for its reference, or to be replicated, and how long the record of evicted content stays. */
+const KEPT_MS = 7 * 86_400_000;
+/** The most servers that a record names. */
+const HOLDERS_MAX = 8;
+
+/** The ranks of turns: decisions that need no server, uploads by the logarithm of their size, and checks. */
+const LOCAL = 0;
+const CHECK = 20;
+
+/** The failures that say nothing about one content. */
+const OF_LINK = /^ERR_(CONN|TIMEOUT|OVERLOADED|CLOSED|STORAGE|BEHIND|RETIRED)$/;
+
+/** A server's answer. `holder` names the incarnation of its storage; a server of an earlier release names none. */
+export type Receipt = { readonly holder: string | null } & (
+  | { readonly kind: 'received'; readonly bytes: number; readonly isReplicated: boolean }
+  /** The key does not refer to the content at this server. */
+  | { readonly kind: 'unreferenced' }
+  /** The user has no permission, even with a new token. */
+  | { readonly kind: 'denied'; readonly message: string }
+);
+
+export interface UploaderParts {
+  readonly keys: Keys;
+  readonly ledger: Ledger;
+  readonly blockBytes: number;
+  /** Sends as much of `bytes` as suits the link. Without bytes, it asks how much the server has. */
+  send(server: string, held: Held, offset: number, bytes: Uint8Array | null, done: Done<Receipt>): void;
+  /** A server has this many bytes of an upload. */
+  progressed(id: string, bytes: number): void;
+  /** `error` or `isBusy` may have changed. */
+  changed(): void;
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly random: Random;
+}
+
+/** The failures of one entry since its last progress, and its pause. */
+interface Backoff {
+  failures: number;
+  refusals: number;
+  cancel: Cancel | null;
+}
+
+/**
+ * Brings the content that a device wrote to the servers (docs/internals/protocol/devices.md). Content leaves the queue
+ * only if a server has it, its key no longer needs it, or the user discards it. One uploader for each storage is enough,
+ * and several are safe.
+ */
+export class Uploader {
+  /** The last failure, until an upload succeeds or none is left to fail. */
+  error: BaristaError | null = null;
+  readonly #parts: UploaderParts;
+  readonly #turns = new Turns();
+  readonly #running = new Set<string>();
+  readonly #backoffs = new Map<string, Backoff>();
+  /** The number of bytes that a server had at the end of an upload's last turn. */
+  readonly #offsets = new Map<string, number>();
+  /** The entries that the user may not ask the server about on this connection. */
+  readonly #unasked = new Set<string>();
+  #isActive = false;
+  #link = { servers: '', isStuck: false };
+  /** The incarnations that have answered on this connection. Until there is one, any may be behind its address. */
+  #holders = new Set<string>();
+  /** Stands for a server that names no incarnation. It changes with each connection. */
+  #unnamed = '';
+  /** The failures of the link in a row, and the pause of all transfers after the last. */
+  #failures = 0;
+  #cancelPause: Cancel | null = null;
+  #isDue = false;
+  #failed = '';
+
+  constructor(parts: UploaderParts) {
+    this.#parts = parts;
+    parts.keys.subscribe((event) => this.#react(event));
+    parts.ledger.subscribe((before, after) => {
+      const { id } = (after ?? before ?? { id: '' }) as Held;
+      const isRetried = before?.problem !== undefined && after?.problem === undefined;
+      if (after === undefined || isRetried || (after.isQueued && before?.isQueued === false)) this.#forget(id);
+      this.#consider(id);
+    });
+  }
+
+  /** True while there are requests to make on this connection, without waiting for anything. */
+  get isBusy(): boolean {
+    return this.#running.size > 0 || (this.#link.servers !== '' && this.#turns.lowest <= CHECK);
+  }
+
+  /** Starts or stops uploading. */
+  activate(isActive: boolean): void {
+    if (isActive === this.#isActive) return;
+    this.#isActive = isActive;
+    this.#restart();
+  }
+
+  #react(event: KeysEvent): void {
+    const { keys, ledger } = this.#parts;
+    if (event.kind === 'closed') this.activate(false);
+    else if (event.kind === 'written') this.#written(event.key, event.hash);
+    else if (event.kind === 'changed') {
+      if (event.keys === null) return this.#considerAll();
+      for (const key of event.keys) for (const { id } of ledger.onKey(key)) this.#consider(id);
+    } else {
+      const { servers, isStuck } = keys.link;
+      const before = this.#link;
+      this.#link = { servers: servers.join(' '), isStuck };
+      // A stuck device reconnects all the time, which must not disturb its uploads.
+      const isSame = before.servers === this.#link.servers || (isStuck && before.servers !== '');
+      if (servers.length > 0 && (!isSame || isStuck !== before.isStuck)) this.#restart();
+      else if (isStuck !== before.isStuck) this.#considerAll();
+    }
+  }
+
+  /** A reference that is written again needs its content again: the servers may have collected it. */
+  #written(key: string, hash: string): void {
+    const { ledger } = this.#parts;
+    if (!this.#isActive) return;
+    const own = ledger.onKey(key).filter((entry) => entry.hash === hash && entry.stage !== undefined);
+    if (own.length === 0) runTask(ledger.discover(hash), () => undefined);
+    if (own.some(({ isQueued }) => isQueued)) return;
+    for (const entry of own) ledger.save({ ...entry, holders: [], isQueued: entry.isEvicted !== true });
+  }
+
+  /** Forgets what held for the last connection. */
+  #restart(): void {
+    for (const { cancel } of this.#backoffs.values()) cancel?.();
+    this.#cancelPause?.();
+    for (const state of [this.#backoffs, this.#unasked, this.#offsets]) state.clear();
+    [this.#holders, this.#failures, this.#cancelPause] = [new Set(), 0, null];
+    this.#unnamed = `?${this.#parts.random.below(2 ** 32)}`;
+    if (!this.#isActive) this.error = null;
+    this.#considerAll();
+  }
+
+  #forget(id: string): void {
+    this.#backoffs.get(id)?.cancel?.();
+    for (const state of [this.#backoffs, this.#unasked, this.#offsets]) state.delete(id);
+    if (id !== this.#failed) return;
+    this.error = null;
+    this.#parts.changed();
+  }
+
+  #considerAll(): void {
+    for (const id of [...this.#parts.ledger.entries.keys()]) this.#consider(id);
+  }
+
+  /** Records what the keys show about an entry, and gives it a turn if there is something to do. */
+  #consider(id: string): void {
+    const { keys, ledger } = this.#parts;
+    const entry = ledger.entries.get(id);
+    if (entry?.stage === undefined) return this.#turns.set(id, null);
+    const { isPending, problem, isWritten } = keys.reference(entry.key, entry.hash);
+    const isOpen = problem === 'refused' || problem === 'unsure';
+    // Every tab notes this, because it decides whether the content counts as an upload.
+    if (entry.stage === 'stored' && (isWritten || problem !== null)) return ledger.save({ ...entry, stage: 'written' });
+    if (!this.#isActive) return this.#turns.set(id, null);
+    if (isOpen && !isWritten && entry.isEvicted !== true && entry.stage !== 'storing') {
+      // The content stays for a retry of the write. A server may have accepted an unsure one, whatever the user decides.
+      const stage = problem === 'refused' ? 'refused' : 'written';
+      if (!entry.isQueued || entry.stage !== stage) return ledger.save({ ...entry, stage, isQueued: true });
+    }
+    if (entry.stage === 'refused' && isWritten) return ledger.save({ ...entry, stage: 'written' });
+    const isWaiting = isPending ? !this.#link.isStuck : isOpen && !isWritten && problem === 'refused';
+    const isPaused = this.#running.has(id) || this.#backoffs.get(id)?.cancel != null;
+    this.#turns.set(id, isWaiting || isPaused ? null : this.#rankOf(entry));
+    this.#startSoon();
+  }
+
+  #startSoon(): void {
+    if (this.#isDue) return;
+    this.#isDue = true;
+    this.#parts.timers.soon(() => this.#start());
+  }
+
+  #rankOf(entry: Entry): number | null {
+    const { id, key, hash, stage, size, isQueued, isEvicted, isReplicated, holders = [], problem } = entry;
+    const isOld = this.#isOld(entry);
+    if (stage === 'storing' || stage === 'stored') return isOld ? LOCAL : null;
+    if (stage === 'refused' || (isEvicted === true && isOld && problem === undefined)) return LOCAL;
+    if (this.#unasked.has(id)) {
+      return isQueued && this.#parts.keys.reference(key, hash).problem === null ? CHECK : null;
+    }
+    if (isQueued) return 1 + Math.ceil(Math.log2(1 + size / 65_536));
+    const isKnown = this.#holders.size > 0 && [...this.#holders].every((holder) => holders.includes(holder));
+    return isKnown && (isReplicated === true || isEvicted === true) ? null : CHECK;
+  }
+
+  #isOld({ at }: Entry): boolean {
+    return this.#parts.clock.now() - at > KEPT_MS;
+  }
+
+  #start(): void {
+    const { keys, ledger, changed } = this.#parts;
+    while (this.#isActive && this.#running.size < UPLOADS_MAX) {
+      const [rank, { servers }] = [this.#turns.lowest, keys.link];
+      if (rank > CHECK || (rank > LOCAL && (servers.length === 0 || this.#cancelPause !== null))) break;
+      // One answer shows which incarnation is there, and normally that it needs no further check.
+      if (rank === CHECK && this.#holders.size === 0 && this.#running.size > 0) break;
+      const entry = ledger.entries.get(this.#turns.take() as string) as Entry;
+      const server = servers[this.#failures % servers.length] as string;
+      this.#running.add(entry.id);
+      runTask(rank === LOCAL ? this.#tidy(entry) : this.#transfer(entry, server, rank), (outcome) => {
+        this.#running.delete(entry.id);
+        if (!outcome.ok) this.#fail(entry.id, outcome.error);
+        this.#consider(entry.id);
+        this.#startSoon();
+      });
+    }
+    this.#isDue = false;
+    changed();
+  }
+
+  /** Removes content whose write was dismissed or never made, and old records. */
+  *#tidy({ id, key, hash }: Entry): Task<void> {
+    const { keys, ledger } = this.#parts;
+    // Another tab may have written the reference since the last refresh.
+    yield* keys.refresh();
+    const isShown = (yield* keys.shown(key)) === hash;
+    const entry = ledger.entries.get(id);
+    if (entry === undefined || this.#rankOf(entry) !== LOCAL) return;
+    const { isWritten, problem } = keys.reference(key, hash);
+    if (!entry.isQueued || entry.stage === 'storing') ledger.remove(entry);
+    else if (isShown || isWritten || problem === 'lost') ledger.save({ ...entry, stage: 'written' });
+    else if (problem !== null) this.#pause(id, PAUSE_MS_MAX);
+    else ledger.remove(entry);
+  }
+
+  /** Sends pieces from wherever the server is, until it has all of them or a smaller upload is waiting. */
+  *#transfer(first: Entry, server: string, rank: number): Task<void> {
+    const { keys, ledger, blockBytes, send, progressed } = this.#parts;
+    const { id, key, size } = first;
+    let [index, block]: [number, Uint8Array | undefined] = [-1, undefined];
+    // Content that a server has had, or should not need, is only asked about.
+    let offset = rank === CHECK || first.holders !== undefined ? null : (this.#offsets.get(id) ?? 0);
+    for (let stalls = 0; ; ) {
+      const at = offset ?? 0;
+      if (offset !== null && at < size && Math.floor(at / blockBytes) !== index) {
+        index = Math.floor(at / blockBytes);
+        block = yield* ledger.block(first, index);
+      }
+      const bytes = offset === null ? null : (block?.subarray(at % blockBytes) ?? null);
+      const [holders, { isCaughtUp }] = [this.#holders, keys.link];
+      const receipt = yield* until<Receipt>((done) => send(server, first, bytes === null ? 0 : at, bytes, done));
+      this.#failures = 0;
+      const holder = receipt.holder ?? this.#unnamed;
+      if (holders === this.#holders && !holders.has(holder)) {
+        // An incarnation replaces the earlier ones of its replica.
+        for (const other of holders) if (other.split('#')[0] === holder.split('#')[0]) holders.delete(other);
+        holders.add(holder);
+        this.#considerAll();
+      }
+      const entry = ledger.entries.get(id);
+      if (entry === undefined || !this.#isActive) return;
+      if (receipt.kind !== 'received') return yield* this.#refused(entry, receipt, holder, isCaughtUp);
+      if (receipt.bytes >= size) return this.#settle(entry, holder, receipt.isReplicated || this.#isOld(entry));
+      if (entry.isEvicted === true || (offset !== null && bytes === null)) {
+        const message = `the server lacks the content of ${JSON.stringify(key)}, and the device no longer has it`;
+        throw new BaristaError('ERR_NO_CONTENT', message);
+      }
+      if (!entry.isQueued) {
+        ledger.save({ ...entry, holders: [], isQueued: true, isReplicated: false });
+      } else if (bytes !== null && receipt.bytes <= at && ++stalls > 1) {
+        throw BaristaError.of('ERR_CONN', `${server} keeps losing the beginning of an upload`);
+      }
+      if (bytes !== null && receipt.bytes > at) this.#backoffs.delete(id);
+      offset = receipt.bytes;
+      this.#offsets.set(id, offset);
+      progressed(id, offset);
+      const isOvertaken = this.#turns.lowest < (this.#rankOf(ledger.entries.get(id) ?? entry) ?? CHECK);
+      if (bytes !== null && (isOvertaken || !keys.link.servers.includes(server))) return;
+    }
+  }
+
+  *#refused(
+    { id, key, hash }: Entry,
+    receipt: Exclude<Receipt, { kind: 'received' }>,
+    holder: string,
+    wasCaughtUp: boolean,
+  ): Task<void> {
+    const { keys, ledger } = this.#parts;
+    yield* keys.refresh();
+    const shown = yield* keys.shown(key);
+    const entry = ledger.entries.get(id);
+    if (entry === undefined) return;
+    const { isChanging, problem, isReplaced } = keys.reference(key, hash);
+    // Only the server's latest state tells that a write is not about to be sent again.
+    if (isChanging || !wasCaughtUp || !keys.link.isCaughtUp) return void this.#pause(id, PAUSE_MS_MAX);
+    const isNeeded = shown === undefined ? !isReplaced : shown === hash;
+    if (problem !== null) return void this.#unasked.add(id);
+    if (!isNeeded && isReplaced && entry.isQueued && receipt.kind === 'unreferenced') return ledger.remove(entry);
+    if (!isNeeded && (entry.isQueued || receipt.kind === 'unreferenced')) return this.#settle(entry, holder, true);
+    if (!entry.isQueued && receipt.kind === 'denied') return void this.#unasked.add(id);
+    // A server had this content before. Others may have replaced a key that the device cannot see, or the server lags.
+    if (!entry.isQueued && shown === undefined) {
+      return this.#isOld(entry) ? this.#settle(entry, holder, true) : void this.#pause(id, IDLE_MS_MAX);
+    }
+    if (receipt.kind === 'denied') {
+      this.#list(entry, { kind: 'refused', code: 'ERR_DENIED', message: receipt.message });
+      return void this.#pause(id, IDLE_MS_MAX, IDLE_MS_MAX);
+    }
+    // A proxy may have chosen a server that lags.
+    const message = `the server does not know that ${JSON.stringify(key)} refers to this content`;
+    throw BaristaError.of('ERR_GONE', message, { advice: 'The device keeps the content, and tries again.' });
+  }
+
+  /** Ends an upload or a check. */
+  #settle(entry: Entry, holder: string, isReplicated: boolean): void {
+    const before = entry.holders ?? [];
+    const holders = [...before.filter((other) => other !== holder && other[0] !== '?'), holder].slice(-HOLDERS_MAX);
+    const next = { ...entry, holders, isReplicated: isReplicated || entry.isReplicated === true };
+    const isNew = entry.isQueued || entry.problem !== undefined || !before.includes(holder);
+    if (isNew) this.#forget(entry.id);
+    if (isNew || next.isReplicated !== entry.isReplicated) {
+      this.#parts.ledger.save({ ...next, isQueued: false, problem: undefined });
+    }
+    // Behind one address there may be several servers, and the next request may not reach one that was never asked.
+    const isKnown = [...this.#holders].every((other) => holders.includes(other));
+    if (!next.isReplicated || !isKnown) this.#pause(entry.id, IDLE_MS_MAX);
+  }
+
+  #fail(id: string, error: BaristaError): void {
+    const { ledger, timers } = this.#parts;
+    const entry = ledger.entries.get(id);
+    if (entry === undefined || !this.#isActive) return;
+    const { code, message } = error;
+    [this.error, this.#failed] = [error, id];
+    const backoff = this.#pause(id, entry.problem === undefined ? PAUSE_MS_MAX : IDLE_MS_MAX);
+    if (!OF_LINK.test(code) && ++backoff.refusals >= FAILURES_MAX) {
+      const isLost = code === 'ERR_NO_CONTENT' || code === 'ERR_CONTENT_MISMATCH';
+      this.#list(entry, { kind: isLost ? 'lost' : code === 'ERR_GONE' ? 'unsure' : 'refused', code, message });
+    }
+    // Credentials that the server does not accept fail all content alike.
+    if (!(OF_LINK.test(code) || code === 'ERR_DENIED') || this.#cancelPause !== null) return;
+    this.#cancelPause = timers.after(Math.min(PAUSE_MS * 2 ** this.#failures++, PAUSE_MS_MAX) / 4, () => {
+      this.#cancelPause = null;
+      this.#start();
+    });
+  }
+
+  #list(entry: Entry, problem: ContentProblem): void {
+    if (entry.problem?.code !== problem.code) this.#parts.ledger.save({ ...entry, problem });
+  }
+
+  #pause(id: string, msMax: number, msMin = PAUSE_MS): Backoff {
+    const { timers, random } = this.#parts;
+    const backoff = this.#backoffs.get(id) ?? { failures: 0, refusals: 0, cancel: null };
+    const ms = Math.min(msMin * 2 ** backoff.failures++, msMax);
+    this.#backoffs.set(id, backoff);
+    backoff.cancel?.();
+    if (!this.#isActive) return backoff;
+    backoff.cancel = timers.after(ms - random.below(ms / 2), () => {
+      backoff.cancel = null;
+      this.#consider(id);
+    });
+    return backoff;
+  }
+}

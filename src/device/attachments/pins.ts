@@ -1,0 +1,151 @@
+import type { TransferOptions } from '../../attachments/attachment.js';
+import { BLOCK_BYTES } from '../../attachments/hashing.js';
+import type { AttachmentReference } from '../../attachments/reference.js';
+import type { BaristaError } from '../../base/errors.js';
+import { promised } from '../../base/outcome.js';
+import { isUnder } from '../protocol/values.js';
+import type { Contents } from './core/contents.js';
+import type { Keys } from './core/keys.js';
+import type { Reader } from './reader.js';
+import { run } from './waits.js';
+
+/** The pause before the content of a pinned key is fetched again after a failure. */
+const RETRY_MS = 30_000;
+/** The most pinned keys that are fetched at once in the background. */
+const FETCHES_MAX = 4;
+
+interface PinsParts {
+  readonly contents: Contents;
+  readonly keys: Keys;
+  readonly reader: Reader;
+  /** Reads the reference of a full key. */
+  referenceOf(key: string): Promise<AttachmentReference | undefined>;
+  changed(): void;
+}
+
+/** Keeps the current content of pinned keys on the device. */
+export class Pins {
+  /** Why the content of a pinned key is not on the device. */
+  error: BaristaError | null = null;
+  readonly #parts: PinsParts;
+  /** The keys that may show other content than the device has. */
+  readonly #due = new Set<string>();
+  readonly #running = new Set<string>();
+  readonly #failed = new Set<string>();
+  #timer: ReturnType<typeof setTimeout> | undefined;
+  #isActive = false;
+  #readable = '';
+
+  constructor(parts: PinsParts) {
+    const { keys, contents } = parts;
+    const { pins } = contents.ledger;
+    this.#parts = parts;
+    keys.subscribe((event) => {
+      if (event.kind === 'changed' && this.#isActive) {
+        const readable = JSON.stringify(keys.readable);
+        const changed = readable === this.#readable ? event.keys : null;
+        this.#readable = readable;
+        for (const key of changed ?? pins.keys()) if (pins.has(key)) this.#due.add(key);
+      }
+      this.#start();
+    });
+  }
+
+  /** Starts or stops fetching in the background. */
+  activate(isActive: boolean): void {
+    if (isActive === this.#isActive) return;
+    this.#isActive = isActive;
+    clearTimeout(this.#timer);
+    this.#timer = undefined;
+    for (const key of isActive ? this.#parts.contents.ledger.pins.keys() : []) this.#due.add(key);
+    this.#start();
+  }
+
+  /** Another tab has pinned the key, and may be closed before it has the content. */
+  watch(key: string): void {
+    this.#retryLater(key);
+  }
+
+  /** Pins the key, and fetches its content. If that fails, the pin stays, and the content is fetched later. */
+  async pin(key: string, options: TransferOptions): Promise<void> {
+    const reference = await this.#parts.referenceOf(key);
+    await run(this.#parts.contents.pin({ key, hash: reference?.hash ?? '' }));
+    await this.#fetch(key, reference, options).catch((thrown) => {
+      this.#retryLater(key);
+      throw thrown;
+    });
+  }
+
+  async unpin(key: string): Promise<void> {
+    await promised((done) => this.#parts.contents.ledger.unpin(key, done));
+    this.#succeeded(key);
+  }
+
+  #start(): void {
+    if (this.#due.size === 0) return;
+    for (const key of this.#isActive && this.#parts.keys.link.isCaughtUp ? this.#due : []) {
+      if (this.#running.size >= FETCHES_MAX) return;
+      if (this.#running.has(key)) continue;
+      this.#due.delete(key);
+      this.#running.add(key);
+      void this.#update(key)
+        .then(
+          () => this.#succeeded(key),
+          (thrown) => {
+            this.error = thrown;
+            this.#retryLater(key);
+            this.#parts.changed();
+          },
+        )
+        .then(() => {
+          this.#running.delete(key);
+          this.#start();
+        });
+    }
+  }
+
+  async #update(key: string): Promise<void> {
+    const { contents, keys, referenceOf } = this.#parts;
+    const { pins } = contents.ledger;
+    if (!isUnder(keys.readable, key)) return this.unpin(key);
+    const reference = await referenceOf(key);
+    const hash = reference?.hash ?? '';
+    if (!pins.has(key)) return;
+    if (pins.get(key) !== hash) await run(contents.pin({ key, hash }));
+    else if (reference === undefined || (await this.#hasEnd(reference))) return;
+    await this.#fetch(key, reference, {});
+  }
+
+  /** A pin stores the blocks in order, so the last one shows that an earlier run has finished. */
+  async #hasEnd({ hash, size }: AttachmentReference): Promise<boolean> {
+    const { ledger } = this.#parts.contents;
+    for (const entry of ledger.withHash(hash)) {
+      if (await run(ledger.block(entry, Math.ceil(size / BLOCK_BYTES) - 1))) return true;
+    }
+    return false;
+  }
+
+  async #fetch(key: string, reference: AttachmentReference | undefined, options: TransferOptions): Promise<void> {
+    const { reader, contents } = this.#parts;
+    const pieces = reference && reader.open(key, reference, true).stream(options).getReader();
+    while (pieces !== undefined && !(await pieces.read()).done) {
+      if (contents.ledger.pins.get(key) !== reference?.hash) return pieces.cancel();
+    }
+  }
+
+  #succeeded(key: string): void {
+    if (!this.#failed.delete(key) || this.#failed.size > 0) return;
+    this.error = null;
+    this.#parts.changed();
+  }
+
+  #retryLater(key: string): void {
+    this.#failed.add(key);
+    if (!this.#isActive) return;
+    this.#timer ??= setTimeout(() => {
+      this.#timer = undefined;
+      for (const failed of this.#failed) this.#due.add(failed);
+      this.#start();
+    }, RETRY_MS);
+  }
+}

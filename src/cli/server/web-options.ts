@@ -17,7 +17,7 @@ interface WebFlags {
   readonly webJwtKey?: string;
   readonly webJwtJwks?: string;
   readonly webJwtIssuer?: string;
-  readonly webJwtAudience?: string;
+  readonly webJwtAudience: readonly string[];
   readonly webJwtLeeway?: number;
   readonly webRead: readonly string[];
   readonly webWrite: readonly string[];
@@ -43,7 +43,7 @@ export function addWebAccessOptions(command: Command): Command {
     .option('--web-jwt-key <file>', 'require tokens that this public key or JWK set verifies')
     .option('--web-jwt-jwks <url>', 'require tokens that the JWK set at this URL verifies')
     .option('--web-jwt-issuer <iss>', 'the issuer that tokens must name')
-    .option('--web-jwt-audience <aud>', 'the audience that tokens must name')
+    .addOption(repeated('--web-jwt-audience <aud>', 'an audience that tokens may name', 'tokens without one'))
     .addOption(repeated('--web-read <template>', 'a key prefix that a token may read, such as menu/', 'none'))
     .addOption(
       repeated('--web-write <template>', 'a key prefix that a token may write and read, such as user/{sub}/', 'none'),
@@ -103,7 +103,7 @@ function jwtOf(flags: WebFlags): JwtOptions | undefined {
   const { webJwtSecretFile: file, webJwtKey: publicKey, webJwtJwks: jwksUrl, webRead: read, webWrite: write } = flags;
   const claims = {
     issuer: flags.webJwtIssuer,
-    audience: flags.webJwtAudience,
+    audience: flags.webJwtAudience.length === 0 ? undefined : flags.webJwtAudience,
     clockToleranceMs: flags.webJwtLeeway,
   };
   const sources = [file, publicKey, jwksUrl].filter((source) => source !== undefined).length;

@@ -1,11 +1,20 @@
 import { createPublicKey, createSecretKey, type KeyObject } from 'node:crypto';
-import { createLocalJWKSet, createRemoteJWKSet, errors, type JWTPayload, type JWTVerifyGetKey, jwtVerify } from 'jose';
+import {
+  createLocalJWKSet,
+  createRemoteJWKSet,
+  customFetch,
+  errors,
+  type JWTPayload,
+  type JWTVerifyGetKey,
+  jwtVerify,
+} from 'jose';
 import { BaristaError, messageOf } from '../../base/errors.js';
 import type { Log } from '../../base/log.js';
 import { isUserName, outermost } from '../../device/protocol/values.js';
 import type { JwtOptions } from './api.js';
 import type { WebGrant } from './http.js';
 import { readKeyText } from './key-files.js';
+import { fetchKeySet, isSafeForKeys, keySetOf } from './key-sets.js';
 import {
   CLOCK_TOLERANCE_MS_DEFAULT,
   JWKS_CACHE_MS,
@@ -43,7 +52,7 @@ export function tokenVerifier(options: JwtOptions, log: Log): (token: string | u
     clockTolerance: clockToleranceMs / 1_000,
     requiredClaims: ['sub', 'exp'],
     ...(issuer !== undefined && { issuer }),
-    ...(audience !== undefined && { audience }),
+    ...(audience !== undefined && { audience: [audience].flat() }),
   };
   return async (token) => {
     if (token === undefined) throw denied('the server requires a token');
@@ -102,7 +111,8 @@ function publicKeys(text: string): Keys {
   let key: KeyObject;
   try {
     const json = text.trimStart().startsWith('{') ? JSON.parse(text) : undefined;
-    if (json?.keys !== undefined) return { algorithms: ASYMMETRIC, keyFor: createLocalJWKSet(json) };
+    const set = keySetOf(json);
+    if (set !== null) return { algorithms: ASYMMETRIC, keyFor: createLocalJWKSet(set) };
     key = createPublicKey(json === undefined ? text : { key: json, format: 'jwk' });
   } catch (thrown) {
     throw wrong(`the public key for tokens is not PEM, a JWK or a JWK set: ${messageOf(thrown)}`);
@@ -119,14 +129,14 @@ function publicKeys(text: string): Keys {
 /** While the issuer is unreachable, the last fetched keys stay in use. */
 function remoteKeys(address: string, log: Log): JWTVerifyGetKey {
   const url = URL.canParse(address) ? new URL(address) : null;
-  const isLocal = url?.protocol === 'http:' && ['localhost', '127.0.0.1', '[::1]'].includes(url.hostname);
-  if (url === null || (url.protocol !== 'https:' && !isLocal)) {
+  if (url === null || !isSafeForKeys(url)) {
     throw wrong('the URL of the JWK set must begin with https://, or with http://localhost');
   }
   const remote = createRemoteJWKSet(url, {
     timeoutDuration: JWKS_TIMEOUT_MS,
     cacheMaxAge: JWKS_CACHE_MS,
     cooldownDuration: JWKS_PAUSE_MS,
+    [customFetch]: fetchKeySet,
   });
   let pausedUntil = 0;
   return async (header, token) => {

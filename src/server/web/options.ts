@@ -44,7 +44,10 @@ const JWT: Rules<JwtOptions> = {
   publicKey: TEXT,
   jwksUrl: TEXT,
   issuer: TEXT,
-  audience: TEXT,
+  audience: [
+    (value) => [value].flat().length > 0 && [value].flat().every(TEXT[0]),
+    'a string that is not empty, or an array of such strings',
+  ],
   clockToleranceMs: integer(0, 3_600_000),
   read: TEXTS,
   write: TEXTS,

@@ -44,15 +44,16 @@ export function expandTemplates(templates: readonly Template[], claims: Claims):
   return granted;
 }
 
-/** A name with dots is a claim of that name, such as a URL, or else a path into nested claims. */
-function claimOf(claims: Claims, name: string): unknown {
-  if (Object.hasOwn(claims, name)) return claims[name];
-  let value: unknown = claims;
-  for (const step of name.split('.')) {
-    value =
-      typeof value === 'object' && value !== null && Object.hasOwn(value, step) ? (value as Claims)[step] : undefined;
+/** A name with dots is a path into nested claims. A step may itself have dots, as a URL does; the longest one wins. */
+function claimOf(claims: unknown, name: string): unknown {
+  if (typeof claims !== 'object' || claims === null) return undefined;
+  if (Object.hasOwn(claims, name)) return (claims as Claims)[name];
+  for (let dot = name.lastIndexOf('.'); dot > 0; dot = name.lastIndexOf('.', dot - 1)) {
+    const step = name.slice(0, dot);
+    const value = Object.hasOwn(claims, step) ? claimOf((claims as Claims)[step], name.slice(dot + 1)) : undefined;
+    if (value !== undefined) return value;
   }
-  return value;
+  return undefined;
 }
 
 /** Escapes so that different claims give different segments, and none contains a slash or begins a reserved key. */

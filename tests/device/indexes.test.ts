@@ -136,6 +136,13 @@ describe('a stored index', () => {
     expect(data.files.size).toBe(0);
   });
 
+  test.each(['\n', '\uffee😀', '\ufeff\0'])('keeps the characters %j', async (text) => {
+    const { start } = await shop((i) => ({ guest: `${text}${i}` }));
+    await firstQuery(start, byGuest, {});
+    const { keys, calls } = await firstQuery(start, byGuest, { equals: `${text}1500` });
+    expect([keys, calls <= CHECKS_MAX]).toEqual([['01500'], true]);
+  });
+
   test('is built again if it is damaged', async () => {
     const { start, data } = await shop();
     await firstQuery(start, byTable, SEVEN);

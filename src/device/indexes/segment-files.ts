@@ -20,6 +20,19 @@ export type Segment = readonly [
   expiring: readonly (readonly [key: string, at: number])[],
 ];
 
+/** A line of JSON, and then the listings as lines if UTF-8 lines can hold them. Splitting is faster than parsing. */
+function textOfSegment(segment: Segment): string {
+  const [page, listings, ...rest] = segment;
+  if (listings.some((listing) => /[\n\ud800-\udfff]/.test(listing))) return JSON.stringify(segment);
+  return [JSON.stringify([page, [], ...rest]), ...listings].join('\n');
+}
+
+function segmentOf(text: string): Segment {
+  const lines = text.split('\n');
+  const [page, listings, ...rest] = JSON.parse(lines.shift() as string) as Segment;
+  return [page, lines.length > 0 ? lines : listings, ...rest];
+}
+
 /** The ID changes with the index's declaration. */
 export type Manifest = readonly [id: string, prefix: string, name: string];
 
@@ -45,7 +58,7 @@ export class SegmentFiles {
     this.#core = core;
     this.#blobs = blobs;
     core.subscribe(({ kind }) => kind === 'data' && this.#sweep());
-    this.#opened = this.#list<Manifest>(MANIFESTS).then((manifests) => {
+    this.#opened = this.#list<Manifest>(MANIFESTS, JSON.parse).then((manifests) => {
       for (const manifest of manifests) this.#manifests.set(manifest[0], manifest);
       this.#sweep();
     });
@@ -56,7 +69,7 @@ export class SegmentFiles {
     await this.#opened;
     for (const [other, ...rest] of this.#manifests.values())
       if (other !== id && rest[0] === prefix && rest[1] === name) this.erase(other);
-    const segments = await this.#list<Segment>(`${INDEXES}${id}/`);
+    const segments = await this.#list(`${INDEXES}${id}/`, segmentOf);
     const pages = new Set(this.#names.map(([, page]) => page));
     for (const [page] of segments) if (!pages.has(page)) this.#delete(`${INDEXES}${id}/${page}/`);
     if (segments.length > 0) this.#manifests.set(id, [id, prefix, name]);
@@ -68,14 +81,17 @@ export class SegmentFiles {
     const [id, prefix] = manifest;
     if (!this.#holds(prefix)) return false;
     if (this.#isFull || this.#core.closed !== null) return true;
-    const put = async (name: string, content: unknown): Promise<void> => {
-      const bytes = bytesOf(JSON.stringify(content));
+    const put = async (name: string, text: string): Promise<void> => {
+      const bytes = bytesOf(text);
       if (bytes.length <= BLOB_BYTES_MAX) await this.#blobs?.put(name, bytes, false);
     };
     const current = segments.filter(([page]) => this.#names.some((name) => name[1] === page));
     this.#manifests.set(id, manifest);
     // The manifest is first, and is written each time, since another tab may have deleted it.
-    const puts = [put(`${MANIFESTS}${id}/`, manifest), ...current.map((it) => put(`${INDEXES}${id}/${it[0]}/`, it))];
+    const puts = [
+      put(`${MANIFESTS}${id}/`, JSON.stringify(manifest)),
+      ...current.map((it) => put(`${INDEXES}${id}/${it[0]}/`, textOfSegment(it))),
+    ];
     if ((await Promise.allSettled(puts)).some(({ status }) => status === 'rejected')) {
       this.#isFull = true;
       this.erase(id);
@@ -112,9 +128,9 @@ export class SegmentFiles {
   }
 
   /** A damaged blob makes all count as missing. They are then built and stored again. */
-  async #list<T>(prefix: string): Promise<T[]> {
+  async #list<T>(prefix: string, parse: (text: string) => T): Promise<T[]> {
     try {
-      return ((await this.#blobs?.list(prefix)) ?? []).map((bytes) => JSON.parse(textOf(bytes) ?? '') as T);
+      return ((await this.#blobs?.list(prefix)) ?? []).map((bytes) => parse(textOf(bytes) ?? ''));
     } catch {
       this.#delete(prefix === MANIFESTS ? INDEXES : prefix);
       return [];

@@ -49,7 +49,11 @@ test('schemas, hooks, stores and problems have types that a strict application c
   onTestFinished(() => rmSync(folder, { recursive: true }));
   writeFileSync(`${folder}/main.ts`, APPLICATION);
   const options = '--ignoreConfig --strict --noEmit --skipLibCheck --module nodenext --target es2023'.split(' ');
-  const run = promisify(execFile)(process.execPath, ['node_modules/typescript/bin/tsc', ...options, `${folder}/main.ts`]);
+  const run = promisify(execFile)(process.execPath, [
+    'node_modules/typescript/bin/tsc',
+    ...options,
+    `${folder}/main.ts`,
+  ]);
   expect((await run.catch((failure) => failure)).stdout).toBe('');
   await run;
 });

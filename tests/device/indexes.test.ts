@@ -143,6 +143,28 @@ describe('a stored index', () => {
     expect([keys, calls <= CHECKS_MAX]).toEqual([['01500'], true]);
   });
 
+  test('is deleted by a tab that was opened before it was stored', async () => {
+    const { start, data, world } = await shop();
+    const early = await start({ net: { up: false } });
+    await firstQuery(start, byGuest, {});
+    await early.unfollow('order/');
+    await world.pass(0);
+    expect(data.files.size).toBe(0);
+  });
+
+  test('makes room for a write in a full storage, and still answers', async () => {
+    const { start, data, world } = await shop();
+    const storage = storageOn(data);
+    const { append } = storage;
+    const full = new BaristaError('ERR_STORAGE', 'the quota is full');
+    storage.append = (record) => (data.files.size > 0 ? Promise.reject(full) : append(record));
+    const { orders } = await start({ storage, net: { up: false } });
+    orders.index('table', byTable);
+    expect([await orders.count({ index: 'table', equals: 7 }), data.files.size > 0]).toEqual([30, true]);
+    await world.until(orders.put('new', { table: 7 }));
+    expect([await orders.count({ index: 'table', equals: 7 }), data.files.size]).toEqual([31, 0]);
+  });
+
   test('is built again if it is damaged', async () => {
     const { start, data } = await shop();
     await firstQuery(start, byTable, SEVEN);

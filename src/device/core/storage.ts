@@ -31,7 +31,7 @@ export interface StorageCommit {
  * `BaristaError`, normally ERR_STORAGE, and never hang. `checkDeviceStorage` tests an implementation.
  */
 export interface DeviceStorage {
-  /** Holds the content of attachments. Without it, a device can read attachments from a server, but not put them. */
+  /** Holds stored indexes and the content of attachments. Without it, a device can read attachments from a server, but not put them. */
   readonly blobs?: BlobStorage;
   /**
    * Adds a record to the outbox, and resolves to its number once it would survive a power failure. Numbers start at 1,
@@ -50,6 +50,10 @@ export interface DeviceStorage {
   /** Completes the calls in flight, and releases the storage. */
   close(): Promise<void>;
 }
+
+/** The blobs of stored indexes, which may be deleted at any time. `i/-/ID/` describes one, and `i/ID/PAGE/` is a segment. */
+export const INDEXES = 'i/';
+export const MANIFESTS = 'i/-/';
 
 /** Stores bytes of up to 1 MiB under ASCII names. Each method is one transaction. `destroy` deletes them too. */
 export interface BlobStorage {

@@ -1,14 +1,10 @@
 import { bytesOf, textOf } from '../../base/byte-codec.js';
 import { hashText } from '../../base/hash.js';
 import type { DeviceCore } from '../core/device-core.js';
+import { isLoaded } from '../core/meta.js';
 import type { PageName } from '../core/pages.js';
-import type { BlobStorage } from '../core/storage.js';
-import { isUnder } from '../protocol/values.js';
+import { type BlobStorage, INDEXES, MANIFESTS } from '../core/storage.js';
 
-/** The prefix of all blobs of indexes. They are a cache, and may be deleted at any time. */
-export const INDEXES = 'i/';
-/** `i/-/ID/` describes a stored index, and `i/ID/PAGE/` is its segment for one page. */
-const MANIFESTS = 'i/-/';
 const BLOB_BYTES_MAX = 1024 * 1024;
 
 /** The part of an index that one page yields. Pages are never modified, so it is valid for as long as its page exists. */
@@ -57,11 +53,15 @@ export class SegmentFiles {
   constructor(core: DeviceCore, blobs: BlobStorage | undefined) {
     this.#core = core;
     this.#blobs = blobs;
-    core.subscribe(({ kind }) => kind === 'data' && this.#sweep());
-    this.#opened = this.#list<Manifest>(MANIFESTS, JSON.parse).then((manifests) => {
-      for (const manifest of manifests) this.#manifests.set(manifest[0], manifest);
+    let { loaded } = core.meta;
+    core.subscribe(({ kind }) => {
+      if (kind !== 'data') return;
       this.#sweep();
+      // Another tab may have stored an index of a prefix that is gone.
+      if (loaded !== core.meta.loaded && loaded.some((prefix) => !this.#holds(prefix))) void this.#readManifests();
+      ({ loaded } = core.meta);
     });
+    this.#opened = this.#readManifests();
   }
 
   /** Reads the segments of an index, and deletes those of its other declarations and of pages that are gone. */
@@ -105,6 +105,12 @@ export class SegmentFiles {
     this.#delete(`${MANIFESTS}${id}/`);
   }
 
+  async #readManifests(): Promise<void> {
+    for (const manifest of await this.#list<Manifest>(MANIFESTS, JSON.parse))
+      this.#manifests.set(manifest[0], manifest);
+    this.#sweep();
+  }
+
   /** Starts its deletions within the event, so that they precede a `close` that follows `unfollow`. */
   #sweep(): void {
     for (const [id, prefix] of this.#manifests.values()) if (!this.#holds(prefix)) this.erase(id);
@@ -123,8 +129,7 @@ export class SegmentFiles {
   }
 
   #holds(prefix: string): boolean {
-    const { loaded, follow } = this.#core.meta;
-    return isUnder(loaded, prefix) && isUnder(follow, prefix);
+    return isLoaded(this.#core.meta, prefix);
   }
 
   /** A damaged blob makes all count as missing. They are then built and stored again. */

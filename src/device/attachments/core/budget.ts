@@ -2,7 +2,7 @@ import type { BaristaError } from '../../../base/errors.js';
 import { type Done, fail, type Outcome, succeed } from '../../../base/outcome.js';
 import { runTask, type Task, until } from '../../../base/task.js';
 import type { Clock, Timers } from '../../../base/time.js';
-import type { StoragePort } from '../../core/storage.js';
+import { INDEXES, MANIFESTS, type StoragePort } from '../../core/storage.js';
 import { type BlobPort, ENTRIES, evict, type Held, listed, PINS, type Pin, UPLOADS } from './records.js';
 
 /** A write that finds the storage full evicts a quarter of the cache, and at least this much. */
@@ -124,12 +124,14 @@ export class Budget {
     });
   }
 
-  /** Fetched content goes first. Content that only one server has goes last, and only if the storage is surely full. */
+  /**
+   * Fetched content goes first. Stored indexes go before the content that only one server has, which goes last, and only
+   * if the storage is surely full.
+   */
   *#evict(isFull: boolean): Task<boolean> {
     const blobs = this.#blobs;
     // An upload is queued before its entry is made, so this order sees every queued entry as queued.
     const entries = yield* listed(blobs, ENTRIES);
-    if (entries.length === 0) return false;
     const pinned = new Set((yield* listed<Pin>(blobs, PINS)).map(({ hash }) => hash));
     const queued = new Set((yield* listed(blobs, UPLOADS)).map(({ id }) => id));
     const rankOf = ({ stage, isReplicated }: Held): number => (stage === undefined ? 0 : isReplicated ? 1 : 2);
@@ -137,6 +139,13 @@ export class Budget {
       .filter((held) => !held.isEvicted && !queued.has(held.id) && !pinned.has(held.hash) && !this.isQueued(held))
       .filter((held) => isFull || rankOf(held) < 2)
       .sort((a, b) => rankOf(a) - rankOf(b) || a.at - b.at);
+    if (cached.every((held) => rankOf(held) === 2)) {
+      const indexes = yield* until<readonly Uint8Array[]>((done) => blobs.list(MANIFESTS, done));
+      if (indexes.length > 0) {
+        yield* until<void>((done) => blobs.delete(INDEXES, done));
+        return true;
+      }
+    }
     let bytes = Math.max(YIELD_BYTES_MIN, cached.reduce((sum, { size }) => sum + size, 0) / 4);
     for (const held of cached) {
       if (bytes <= 0 || rankOf(held) > rankOf(cached[0] as Held)) break;

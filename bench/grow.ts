@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Client, connect } from '../src/client/library.js';
+import { besidePendingPatches, besidePendingWrites, besideProblems } from './grow-device.js';
 import { besideNodes, putBesideSessions, putBesideWatches } from './grow-group.js';
 import { KEY_BYTES } from './load.js';
 import { type Row, report } from './measure.js';
@@ -197,4 +198,16 @@ const [sparse, dense] = [await besideNodes(10_000), await besideNodes(100_000)];
 row('group: keys.list of one key beside 10,000 and 100,000 others', sparse.keys, dense.keys, 'µs');
 row('  a page of 10 of as many children', sparse.children, dense.children, 'µs');
 row('  a session with one node, from open to close', sparse.session, dense.session, 'µs');
+
+// The first round compiles the code.
+await besidePendingWrites(3_000);
+const [light, heavy] = [await besidePendingWrites(300), await besidePendingWrites(30_000)];
+row('device: each of 300 and 30,000 concurrent puts, CPU time', light.import, heavy.import, 'µs');
+row('  a put beside as many pending writes', light.put, heavy.put, 'µs');
+row('  a scan of 20 of them', light.scan, heavy.scan, 'µs');
+const patches = [await besidePendingPatches(300), await besidePendingPatches(30_000)] as const;
+row('  a patch and a read beside as many pending patches of the key', ...patches, 'µs');
+const [calm, troubled] = [await besideProblems(300), await besideProblems(30_000)];
+row('  dismissing one of as many problems', calm.dismiss, troubled.dismiss, 'µs');
+row('  an accepted put beside 100 and 9,000 problems', calm.put, troubled.put, 'µs');
 report('grow', rows);

@@ -76,7 +76,10 @@ export function plan(state: Planned, update: Update, { text, age }: Last, newId:
     added: state.problems.placed(update.problems ?? []),
     removed: (update.dismissed ?? []).filter((id) => state.problems.has(id)),
   };
-  const { added, ...keys } = planKeys(state, update, age, newId);
+  // Dismissing the last problem frees their pages. A tab of an earlier release notices a format only in a checkpoint.
+  const isEmptied = state.problems.pages.length > 0 && problems.removed.length === state.problems.size;
+  const isDue = age >= JOURNAL_MAX || isEmptied || state.meta.format !== FORMAT;
+  const { added, ...keys } = planKeys(state, update, isDue, newId);
   let entry: JournalEntry = { meta, ...keys, ...(problems.added.length + problems.removed.length > 0 && { problems }) };
   if (keys.pages !== undefined) {
     const paged = state.problems.paged(problems, newId);
@@ -92,7 +95,7 @@ export function plan(state: Planned, update: Update, { text, age }: Last, newId:
 function planKeys(
   { meta, pages }: Planned,
   { meta: { contact = meta.contact }, changes = new Map(), pages: mode }: Update,
-  age: number,
+  isCheckpointDue: boolean,
   newId: () => string,
 ): Pick<JournalEntry, 'changes' | 'pages' | 'garbage'> & Pick<Plan, 'added'> {
   const { overlay, names } = pages;
@@ -105,8 +108,7 @@ function planKeys(
     const kept = new Set(rewritten.map(([, id]) => id));
     return { added, pages: rewritten, garbage: names.map(([, id]) => id).filter((id) => !kept.has(id)) };
   }
-  // A tab of an earlier release notices a new format only in a checkpoint.
-  if (age < JOURNAL_MAX && meta.format === FORMAT) return { added: new Map(), changes: [...changes.values()] };
+  if (!isCheckpointDue) return { added: new Map(), changes: [...changes.values()] };
   return { added: new Map(), pages: names, changes: [...new Map([...overlay, ...changes]).values()] };
 }
 

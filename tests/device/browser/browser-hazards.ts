@@ -33,6 +33,19 @@ export function browserHazards(browser) {
     for (const each of [tab, other]) await eventually(each.values).toEqual({ 1: 'tea', 2: 'cake', 3: 'soup' });
   });
 
+  test('a pause in one tab holds for all, also for a new one, until any of them resumes', async () => {
+    const { site, server, tab, options } = await setUp(browser);
+    const other = await browser.tab(site, options);
+    await other.run((app) => app.device.pause());
+    await eventually(() => server.devices.connected).toBe(0);
+    const third = await browser.tab(site, options);
+    await eventually(() => third.run((app) => app.device.status.paused)).toBe(true);
+    await third.put('1', 'tea');
+    await eventually(tab.state).toMatchObject({ link: 'offline', pending: 1 });
+    await third.run((app) => app.device.resume());
+    await eventually(() => server.get('shop/1')).toBe('tea');
+  });
+
   test('a live query shows the writes of another tab, and its attachment is uploaded after that has closed', async () => {
     const [site, server] = [await startSite(), await startServer()];
     const open = async () => {

@@ -25,7 +25,11 @@ async function each(count: number, operation: (i: number) => Promise<unknown>): 
 
 /** Runs `work` on a paused device that has synced. The server refuses all writes under `refused/`. */
 async function withDevice<T>(work: (device: Device) => Promise<T>): Promise<T> {
-  const authorize = (): { user: string; read: string[]; write: string[] } => ({ user: 'ana', read: [''], write: ['own/'] });
+  const authorize = (): { user: string; read: string[]; write: string[] } => ({
+    user: 'ana',
+    read: [''],
+    write: ['own/'],
+  });
   await using server = await openReplica({ id: 'a', web: { listen: 0, authorize } });
   const options = { name: 'pad', user: 'ana', token: 'any', dataDir: freshPath('device'), follow: ['own/'] };
   const device = await openDevice({ ...options, servers: [server.web as string] });
@@ -65,7 +69,8 @@ export function besideProblems(problems: number): Promise<Readonly<Record<'put' 
     const rows = device.collection('own/row/');
     device.resume();
     await device.synced(SLOW);
-    const dismiss = await timed(async () => device.problems[0]?.dismiss());
+    const listed = device.problems;
+    const dismiss = await timed(async (i) => listed[i]?.dismiss());
     // A device with 10,000 problems rejects new writes.
     await device.dismiss(device.problems.slice(9_000));
     return { dismiss, put: await timed(async (i) => (await rows.put(`${i}`, 'x')).accepted()) };

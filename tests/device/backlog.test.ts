@@ -96,6 +96,17 @@ test('a short scan reads only its own keys beside many pending ones', async () =
   apply.mockRestore();
 });
 
+test('a backlog that the server refuses is not sent many times over', async () => {
+  const world = new World();
+  const [a] = await world.cluster('a');
+  a.grant.write = [];
+  const device = await world.device([a], OFFLINE);
+  await many(2_000, (i) => device.collection('row/').put(`${i}`, 'x'));
+  await device.sync();
+  expect(device.problems).toHaveLength(2_000);
+  expect(device.net.sent.flatMap(({ writes = [] }) => writes).length).toBeLessThan(5_000);
+});
+
 describe('beside many problems', () => {
   async function withProblems(count) {
     const world = new World();

@@ -20,6 +20,8 @@ const BEHIND_MS = 5_000;
 /** The pause before a delayed push is repeated. It doubles each time, and then the device tries the next server. */
 const PUSH_RETRY_MS = 250;
 const PUSH_RETRIES_MAX = 6;
+/** The most writes of the push after a delayed one. */
+const PUSH_WRITES_MIN = 16;
 /** How often a device with writes that are not stable asks about them. */
 const STABLE_CHECK_MS = 60_000;
 /** The error of the device's corrected clock that is considered normal. */
@@ -69,7 +71,7 @@ export class SyncSession implements Session {
   #helloAt = 0;
   /** The server's mark; null while a push is in flight, or none may be sent. */
   #mark: Mark | null = null;
-  #push = { at: 0, after: 0, bytes: PAGE_BYTES_MIN, isFull: false, sentBefore: 0, failures: 0 };
+  #push = { at: 0, after: 0, bytes: PAGE_BYTES_MIN, count: PUSH_WRITES_MAX, isFull: false, sentBefore: 0, failures: 0 };
   readonly #timers = new Map<string, Cancel>();
   #hasEnded = false;
 
@@ -273,7 +275,7 @@ export class SyncSession implements Session {
     if (welcome.coverage === 'behind' && last < (welcome.resend ? meta.trimmed : meta.confirmed)) return;
     const writes: PushedWrite[] = [];
     let room = this.#push.bytes;
-    for (const write of outbox.after(last, PUSH_WRITES_MAX)) {
+    for (const write of outbox.after(last, this.#push.count)) {
       if (room <= 0) break;
       const { number, tag, after, seen } = write;
       const parts = outbox.isRefused(number) ? [] : write.parts;
@@ -310,6 +312,8 @@ export class SyncSession implements Session {
     const { clock, random, store } = context;
     const push = this.#push;
     if (push.isFull) push.bytes = nextPageBytes(push.bytes, clock.now() - push.at);
+    // A server takes only a few refused writes at a time, and the rest of a long push would be sent many times.
+    push.count = error === undefined ? Math.min(2 * push.count, PUSH_WRITES_MAX) : PUSH_WRITES_MIN;
     // A server accepts nothing after the mark of a copy.
     if (copiedBy(store, mark, 0) !== null) context.sentUpTo = push.sentBefore;
     if (yield* this.#isRenewed(mark)) return;

@@ -96,14 +96,17 @@ test('a short scan reads only its own keys beside many pending ones', async () =
   apply.mockRestore();
 });
 
-test('a backlog that the server refuses is not sent many times over', async () => {
+test('a backlog that the server refuses is sent without pauses, and not many times over', async () => {
   const world = new World();
   const [a] = await world.cluster('a');
   a.grant.write = [];
   const device = await world.device([a], OFFLINE);
   await many(2_000, (i) => device.collection('row/').put(`${i}`, 'x'));
+  const begun = Date.now();
   await device.sync();
   expect(device.problems).toHaveLength(2_000);
+  // The clock is simulated, and a round trip takes 2 ms.
+  expect(Date.now() - begun).toBeLessThan(1_000);
   expect(device.net.sent.flatMap(({ writes = [] }) => writes).length).toBeLessThan(5_000);
 });
 

@@ -20,8 +20,8 @@ const BEHIND_MS = 5_000;
 /** The pause before a delayed push is repeated. It doubles each time, and then the device tries the next server. */
 const PUSH_RETRY_MS = 250;
 const PUSH_RETRIES_MAX = 6;
-/** The most writes of the push after a delayed one. */
-const PUSH_WRITES_MIN = 16;
+/** The most writes of the push after a delayed one: a few more than a server refuses at a time. */
+const PUSH_WRITES_MIN = 24;
 /** How often a device with writes that are not stable asks about them. */
 const STABLE_CHECK_MS = 60_000;
 /** The error of the device's corrected clock that is considered normal. */
@@ -71,7 +71,16 @@ export class SyncSession implements Session {
   #helloAt = 0;
   /** The server's mark; null while a push is in flight, or none may be sent. */
   #mark: Mark | null = null;
-  #push = { at: 0, after: 0, bytes: PAGE_BYTES_MIN, count: PUSH_WRITES_MAX, isFull: false, sentBefore: 0, failures: 0 };
+  #push = {
+    at: 0,
+    after: 0,
+    heard: 0,
+    bytes: PAGE_BYTES_MIN,
+    count: PUSH_WRITES_MAX,
+    isFull: false,
+    sentBefore: 0,
+    failures: 0,
+  };
   readonly #timers = new Map<string, Cancel>();
   #hasEnded = false;
 
@@ -291,6 +300,7 @@ export class SyncSession implements Session {
       ...this.#push,
       at: context.clock.now() || 1,
       after: mark.number,
+      heard: meta.mark,
       isFull: room <= 0,
       sentBefore: context.sentUpTo,
     };
@@ -331,6 +341,11 @@ export class SyncSession implements Session {
     const delay = error ?? stuck;
     this.pushError = delay === undefined ? null : fromWireError(delay);
     if (this.pushError === null) {
+      push.failures = 0;
+      return this.#pushAfter(mark);
+    }
+    // The server may wait for the device to store refusals, and their state can arrive before this reply.
+    if (error?.code === 'ERR_BEHIND' && store.meta.mark > push.heard) {
       push.failures = 0;
       return this.#pushAfter(mark);
     }

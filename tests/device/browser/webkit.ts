@@ -1,6 +1,8 @@
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
 import { createServer, request } from 'node:http';
+import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { vi } from 'vitest';
 import { eventually, killAll } from './browsers.js';
@@ -9,6 +11,13 @@ import { PLAIN_HOST } from './site.js';
 /* WebKitGTK's MiniBrowser, through WebKitWebDriver. Playwright's own WebKit is a patched build that Debian does not have. */
 
 const POLL_MS = 10;
+const CALL_MS_MAX = 90_000;
+/** On a busy machine the driver sometimes never answers the request for a session, before any page has loaded. */
+const START_MS_MAX = 30_000;
+const STARTS_MAX = 6;
+/** A session bus without services. The usual one starts desktop portals, which mount a file system in the profile. */
+const BUS = `<busconfig><type>session</type><listen>unix:tmpdir=/tmp</listen>
+  <policy context="default"><allow send_destination="*"/><allow receive_sender="*"/><allow own="*"/></policy></busconfig>`;
 
 export function hasWebKit() {
   const found = 'command -v WebKitWebDriver && command -v xvfb-run && command -v dbus-run-session';
@@ -33,7 +42,7 @@ function proxy() {
   });
 }
 
-export async function startWebKit(profile) {
+export async function startWebKit(profile, attempt = 1) {
   const [probe, sink] = [createServer(), proxy()];
   const [port, proxied] = [await listening(probe), `127.0.0.1:${await listening(sink)}`];
   await once(probe.close(), 'close');
@@ -46,11 +55,18 @@ export async function startWebKit(profile) {
     NO_AT_BRIDGE: '1',
     WEBKIT_DISABLE_COMPOSITING_MODE: '1',
   };
-  const command = ['-a', 'dbus-run-session', '--', 'WebKitWebDriver', '--host=127.0.0.1', `--port=${port}`];
-  const driver = spawn('xvfb-run', command, { env, detached: true, stdio: 'ignore' });
+  writeFileSync(join(profile, 'bus.conf'), BUS);
+  const bus = ['dbus-run-session', `--config-file=${join(profile, 'bus.conf')}`, '--'];
+  const command = ['-a', ...bus, 'WebKitWebDriver', '--host=127.0.0.1', `--port=${port}`];
+  const driver = spawn('xvfb-run', command, { env, detached: true, stdio: ['ignore', 'ignore', 'pipe'] });
+  let log = '';
+  driver.stderr.on('data', (text) => {
+    log = `${log}${text}`.slice(-4_000);
+  });
   const exited = once(driver, 'exit');
-  const call = async (method, path, body) => {
-    const response = await fetch(`http://127.0.0.1:${port}${path}`, { method, body: JSON.stringify(body) });
+  const call = async (method, path, body, limitMs = CALL_MS_MAX) => {
+    const signal = AbortSignal.timeout(limitMs);
+    const response = await fetch(`http://127.0.0.1:${port}${path}`, { method, body: JSON.stringify(body), signal });
     const { value } = await response.json();
     if (!response.ok) throw new Error(`${method} ${path}: ${value.error} ${value.message}`);
     return value;
@@ -69,11 +85,12 @@ export async function startWebKit(profile) {
     const alwaysMatch = {
       proxy: { proxyType: 'manual', httpProxy: proxied, sslProxy: proxied, noProxy: ['127.0.0.1', 'localhost'] },
     };
-    session = `/session/${(await call('POST', '/session', { capabilities: { alwaysMatch } })).sessionId}`;
+    session = `/session/${(await call('POST', '/session', { capabilities: { alwaysMatch } }, START_MS_MAX)).sessionId}`;
     first = await call('GET', `${session}/window`);
-  } catch (thrown) {
+  } catch (cause) {
     await stop();
-    throw thrown;
+    if (cause.name === 'TimeoutError' && attempt < STARTS_MAX) return startWebKit(profile, attempt + 1);
+    throw new Error(`WebKit did not start: ${log}`, { cause });
   }
   // A session runs one command at a time, in its current window.
   let last = Promise.resolve();

@@ -131,6 +131,7 @@ const ACTION_MEANINGS: Readonly<Record<Action['kind'], string>> = {
   deviceRoam: "breaks the device's connections, and leads its next one to the replica",
   deviceDisk: "acts on the device's storage; power undoes its latest commits",
   deviceCopy: 'replaces the storage of the device by a copy of that of FROM',
+  attachments: 'gives each later put of the device 100 bytes of content; the storage is full at the quota (0: never)',
   deviceClock: "sets the error of the device's clock",
   grant:
     'sets the prefixes that new connections of the device may read and write, and the lifetime of its tokens (0: unlimited)',

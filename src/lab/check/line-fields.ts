@@ -231,6 +231,15 @@ export const LINES: Readonly<Record<LineType, Fields>> = {
       from: optional(name),
     },
   },
+  deviceContent: {
+    fields: {
+      at: moment,
+      by: name,
+      state: oneOf('stored', 'received', 'kept', 'held', 'listed', 'forbidden'),
+      key: name,
+      write: name,
+    },
+  },
   deviceStore: {
     fields: { at: moment, replica: name, entries, conflicts: orNull(entries), clockErrorMs: orNull(moment) },
   },

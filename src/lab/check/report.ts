@@ -36,6 +36,7 @@ export const DEVICE_CHECKS = [
   'device-later-wins',
   'device-conflicts',
   'device-convergence',
+  'device-content',
 ] as const;
 
 export type CheckName = (typeof CHECKS | typeof DEVICE_CHECKS)[number];

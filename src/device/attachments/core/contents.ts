@@ -89,6 +89,11 @@ export class Contents {
     return this.#isUploader && this.#uploader.isBusy;
   }
 
+  /** True while a failure has left it open whether a server has some content. */
+  get isRetrying(): boolean {
+    return this.#isUploader && this.#uploader.isRetrying;
+  }
+
   sentOf({ id, isQueued, size }: Entry): number {
     return isQueued ? (this.#sent.get(id) ?? 0) : size;
   }

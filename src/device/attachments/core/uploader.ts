@@ -57,6 +57,8 @@ export interface UploaderParts {
 interface Backoff {
   failures: number;
   refusals: number;
+  /** False if the last attempt had an answer that only needs time. */
+  hasFailed: boolean;
   cancel: Cancel | null;
 }
 
@@ -102,6 +104,12 @@ export class Uploader {
   /** True while there are requests to make on this connection, without waiting for anything. */
   get isBusy(): boolean {
     return this.#running.size > 0 || (this.#link.servers !== '' && this.#turns.lowest <= CHECK);
+  }
+
+  /** True while content that is not listed as a problem waits to be tried again after a failure. */
+  get isRetrying(): boolean {
+    const { entries } = this.#parts.ledger;
+    return [...this.#backoffs].some(([id, { hasFailed }]) => hasFailed && entries.get(id)?.problem === undefined);
   }
 
   /** Starts or stops uploading. */
@@ -168,17 +176,16 @@ export class Uploader {
     const entry = ledger.entries.get(id);
     if (entry?.stage === undefined) return this.#turns.set(id, null);
     const { isPending, problem, isWritten } = keys.reference(entry.key, entry.hash);
-    const isOpen = problem === 'refused' || problem === 'unsure';
     // Every tab notes this, because it decides whether the content counts as an upload.
     if (entry.stage === 'stored' && (isWritten || problem !== null)) return ledger.save({ ...entry, stage: 'written' });
     if (!this.#isActive) return this.#turns.set(id, null);
-    if (isOpen && !isWritten && entry.isEvicted !== true && entry.stage !== 'storing') {
-      // The content stays for a retry of the write. A server may have accepted an unsure one, whatever the user decides.
-      const stage = problem === 'refused' ? 'refused' : 'written';
-      if (!entry.isQueued || entry.stage !== stage) return ledger.save({ ...entry, stage, isQueued: true });
+    // The content of a refused write stays for a retry. That of an unsure one is sent, in case a server has accepted it.
+    const isRefused = problem === 'refused' && !isWritten;
+    if (isRefused && entry.isEvicted !== true && entry.stage === 'written') {
+      return ledger.save({ ...entry, stage: 'refused', isQueued: true });
     }
-    if (entry.stage === 'refused' && isWritten) return ledger.save({ ...entry, stage: 'written' });
-    const isWaiting = isPending ? !this.#link.isStuck : isOpen && !isWritten && problem === 'refused';
+    if (entry.stage === 'refused' && (isWritten || problem === 'unsure')) return ledger.save({ ...entry, stage: 'written' });
+    const isWaiting = isPending ? !this.#link.isStuck : isRefused;
     const isPaused = this.#running.has(id) || this.#backoffs.get(id)?.cancel != null;
     this.#turns.set(id, isWaiting || isPaused ? null : this.#rankOf(entry));
     this.#startSoon();
@@ -327,7 +334,7 @@ export class Uploader {
     const holders = [...before.filter((other) => other !== holder && other[0] !== '?'), holder].slice(-HOLDERS_MAX);
     const next = { ...entry, holders, isReplicated: isReplicated || entry.isReplicated === true };
     const isNew = entry.isQueued || entry.problem !== undefined || !before.includes(holder);
-    if (isNew) this.#forget(entry.id);
+    if (isNew || this.#backoffs.get(entry.id)?.hasFailed === true) this.#forget(entry.id);
     if (isNew || next.isReplicated !== entry.isReplicated) {
       this.#parts.ledger.save({ ...next, isQueued: false, problem: undefined });
     }
@@ -343,6 +350,7 @@ export class Uploader {
     const { code, message } = error;
     [this.error, this.#failed] = [error, id];
     const backoff = this.#pause(id, entry.problem === undefined ? PAUSE_MS_MAX : IDLE_MS_MAX);
+    backoff.hasFailed = true;
     if (!OF_LINK.test(code) && ++backoff.refusals >= FAILURES_MAX) {
       const isLost = code === 'ERR_NO_CONTENT' || code === 'ERR_CONTENT_MISMATCH';
       this.#list(entry, { kind: isLost ? 'lost' : code === 'ERR_GONE' ? 'unsure' : 'refused', code, message });
@@ -361,9 +369,10 @@ export class Uploader {
 
   #pause(id: string, msMax: number, msMin = PAUSE_MS): Backoff {
     const { timers, random } = this.#parts;
-    const backoff = this.#backoffs.get(id) ?? { failures: 0, refusals: 0, cancel: null };
+    const backoff = this.#backoffs.get(id) ?? { failures: 0, refusals: 0, hasFailed: false, cancel: null };
     const ms = Math.min(msMin * 2 ** backoff.failures++, msMax);
     this.#backoffs.set(id, backoff);
+    backoff.hasFailed = false;
     backoff.cancel?.();
     if (!this.#isActive) return backoff;
     backoff.cancel = timers.after(ms - random.below(ms / 2), () => {

@@ -1,5 +1,6 @@
 import type { Recording } from '../recording.js';
 import type { Findings } from '../report.js';
+import { checkContent } from './content.js';
 import { PresumedDeviceExcuses, RecordedDeviceExcuses } from './excuses.js';
 import { checkOutcomes } from './outcomes.js';
 import { DeviceRecord, isUnder } from './record.js';
@@ -24,4 +25,5 @@ export function checkDevices(recording: Recording, findings: Findings): void {
     : new PresumedDeviceExcuses(recording);
   checkViews(record, excuses, findings);
   checkOutcomes(record, excuses, findings);
+  checkContent(record, findings);
 }

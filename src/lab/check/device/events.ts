@@ -76,7 +76,23 @@ export interface DeviceStoreEvent {
   readonly clockErrorMs: number | null;
 }
 
+/** The content of an attachment, whose reference is the value that `write` puts. */
+export interface DeviceContentEvent {
+  readonly type: 'deviceContent';
+  readonly at: number;
+  /** The device, or the replica. */
+  readonly by: string;
+  /**
+   * During the run, a device has `stored` the content, and a replica has `received` all of it. After the faults have
+   * ended, a replica has `kept` it, and a device has `held` it, has `listed` a problem, or is `forbidden` to read its key.
+   */
+  readonly state: 'stored' | 'received' | 'kept' | 'held' | 'listed' | 'forbidden';
+  readonly key: string;
+  readonly write: string;
+}
+
 export type DeviceEvent =
+  | DeviceContentEvent
   | DeviceWriteEvent
   | DeviceResultEvent
   | DeviceMessageEvent

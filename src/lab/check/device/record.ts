@@ -60,7 +60,7 @@ export class DeviceRecord {
       } else if (event.type === 'deviceView') {
         if (event.problems !== undefined) shown.set(event.tab, event.problems);
         if (event.final !== undefined) this.problems.set(event.device, shown.get(event.tab) ?? []);
-      } else {
+      } else if (event.type === 'deviceLife') {
         const { device, from = '' } = event;
         this.lives.push(event);
         if (event.event === 'backup') backups.set(device, new Set(this.held.get(device)));

@@ -41,6 +41,7 @@ export const DEVICE_ACTIONS = {
   deviceDisk: { device: DEVICE, how: choice('power', 'full', 'slow', 'mend', 'erase', 'backup', 'restore') },
   deviceCopy: { device: DEVICE, from: text('FROM', checkId) },
   deviceClock: { device: DEVICE, skewMs: whole('SKEW_MS', -Number.MAX_SAFE_INTEGER) },
+  attachments: { device: DEVICE, cacheBytes: whole('CACHE_BYTES', 0), quotaBytes: whole('QUOTA_BYTES', 0) },
   grant: { device: DEVICE, read: PREFIXES, write: PREFIXES, tokenMs: MS },
 };
 

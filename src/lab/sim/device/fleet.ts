@@ -17,6 +17,7 @@ import { replicasOf } from '../plan-names.js';
 import type { ReplicaNetwork } from '../replica-calls.js';
 import type { SimMachine } from '../sim-machine.js';
 import { DEVICE_KEYS, type DeviceAction } from './actions.js';
+import { ContentServers } from './content-servers.js';
 import { SimDevice } from './sim-device.js';
 import type { Accepted } from './stream.js';
 import { nameIn } from './tab.js';
@@ -24,6 +25,7 @@ import { operationsOf, recordedPart } from './writes.js';
 
 /** Derives the seeds of the devices from that of the plan. */
 const DEVICES = 0xde71ce;
+const CONTENT = 0xc0de;
 /** Replicas drop old conflicts, so their lists are judged only while no clock was wrong by this much. */
 const CONFLICTS_KEPT_MS = 86_400_000;
 
@@ -34,6 +36,7 @@ export class Fleet {
   readonly #network: ReplicaNetwork;
   readonly #machines: ReadonlyMap<string, SimMachine>;
   readonly #services = new WeakMap<Driver, DeviceService>();
+  readonly #stores: ContentServers;
   readonly #names = new Map<number | string, string>();
   /** The names of the writes of ordinary clients, in the order of their client times. */
   readonly #direct: string[] = [];
@@ -43,9 +46,17 @@ export class Fleet {
     this.#network = network;
     this.#machines = machines;
     const seeds = seededRandom(plan.seed ^ DEVICES);
-    const shared = { network, servers: replicasOf(plan), names: this.#names, accept: this.#accept.bind(this) };
+    this.#stores = new ContentServers(network, machines, seededRandom(plan.seed ^ CONTENT));
+    const shared = {
+      network,
+      stores: this.#stores,
+      servers: replicasOf(plan),
+      names: this.#names,
+      accept: this.#accept.bind(this),
+    };
     for (const id of plan.devices ?? []) {
-      this.devices.set(id, new SimDevice({ id, random: seededRandom(seeds.below(2 ** 32)), ...shared }));
+      const seed = seeds.below(2 ** 32);
+      this.devices.set(id, new SimDevice({ id, random: seededRandom(seed), seed: seed ^ CONTENT, ...shared }));
     }
   }
 
@@ -89,6 +100,7 @@ export class Fleet {
       const clockErrorMs = clock === 'logical' ? null : errorMs;
       recorder.history({ type: 'deviceStore', at: scheduler.now, replica, entries, conflicts, clockErrorMs });
     }
+    this.#stores.observeEnd();
     for (const device of this.devices.values()) device.observeEnd();
     // A tab may have to load pages first.
     scheduler.runUntil(scheduler.now + 1_000);

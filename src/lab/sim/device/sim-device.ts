@@ -1,12 +1,15 @@
 import { BaristaError, messageOf } from '../../../base/errors.js';
 import { fail, succeed } from '../../../base/outcome.js';
-import type { Random } from '../../../base/random.js';
+import { type Random, seededRandom } from '../../../base/random.js';
 import type { Channel, ChannelEvents } from '../../../device/protocol/messages.js';
 import { isUnder } from '../../../device/protocol/values.js';
 import type { DeviceLifeEvent } from '../../check/device/events.js';
 import { SimProcess } from '../process.js';
 import type { ReplicaHost, ReplicaNetwork } from '../replica-calls.js';
 import { DEVICE_KEYS, type DeviceAction } from './actions.js';
+import { SimAttachments } from './attachments.js';
+import type { BlobData } from './blobs.js';
+import type { ContentServers } from './content-servers.js';
 import { type DeviceData, SimDeviceStorage } from './storage.js';
 import { type Accepted, SimStream } from './stream.js';
 import { SimTab, type TabParts } from './tab.js';
@@ -25,6 +28,9 @@ export interface SimDeviceParts extends Pick<TabParts, 'names'> {
   readonly random: Random;
   /** The IDs of all replicas, including those that join later. */
   readonly servers: readonly string[];
+  readonly stores: ContentServers;
+  /** Seeds the attachments, so that they draw nothing from `random`. */
+  readonly seed: number;
   /** Serves a connection, in the process of the replica. */
   accept(device: SimDevice, replica: string, channel: Channel): Accepted;
 }
@@ -36,6 +42,8 @@ export class SimDevice {
   rights: Rights = { read: [DEVICE_KEYS], write: [DEVICE_KEYS], tokenMs: 0 };
   readonly #parts: SimDeviceParts;
   readonly #host: ReplicaHost;
+  readonly #attachments: SimAttachments;
+  #blobsBackup: BlobData = new Map();
   readonly #tabs = new Map<number, SimTab>();
   /** For each tab that is about to be killed, the steps that it still takes. */
   readonly #stepsLeft = new Map<SimProcess, number>();
@@ -54,6 +62,13 @@ export class SimDevice {
     this.id = parts.id;
     this.#host = parts.network.host(parts.id);
     this.storage = new SimDeviceStorage(parts.network.scheduler, parts.random);
+    this.#attachments = new SimAttachments({
+      ...parts,
+      device: parts.id,
+      random: seededRandom(parts.seed),
+      isFull: () => this.storage.isFull,
+      route: (server) => (this.#isUp ? { replica: this.#replicaAt(server), rights: this.rights } : null),
+    });
     this.#open(1, true);
   }
 
@@ -61,7 +76,11 @@ export class SimDevice {
     const { recorder } = this.#parts.network;
     switch (action.kind) {
       case 'deviceWrite':
-        return this.#in(action.tab, (tab) => tab.write(action));
+        return this.#in(action.tab, (tab) => this.#attachments.write(tab, action));
+      case 'attachments':
+        this.#attachments.enable(action.cacheBytes, action.quotaBytes);
+        for (const number of this.#tabs.keys()) this.#in(number, (tab) => this.#attachments.open(tab));
+        return;
       case 'follow':
         return this.#in(action.tab, ({ core, checked }) => core.follow('add', [action.prefix], checked));
       case 'unfollow':
@@ -100,7 +119,10 @@ export class SimDevice {
 
   /** Replaces the storage by a copy of that of another device. */
   copyFrom(other: SimDevice): void {
-    this.#restart(() => this.storage.replace(other.storage.copy()));
+    this.#restart(() => {
+      this.storage.replace(other.storage.copy());
+      this.#attachments.blobs.replace(other.#attachments.blobs.data);
+    });
     this.#note('copy', other.id);
   }
 
@@ -108,6 +130,7 @@ export class SimDevice {
   heal(): void {
     [this.#isUp, this.storage.isFull, this.storage.isSlow] = [true, false, false];
     this.#isHealed = true;
+    this.#attachments.isHealed = true;
     this.rights = { ...this.rights, tokenMs: 0 };
     this.#stepsLeft.clear();
     for (const { process } of this.#tabs.values()) process.resume();
@@ -124,12 +147,14 @@ export class SimDevice {
     if (tab?.isReady !== true) return `${this.id} is not open`;
     const { pending, linkState } = tab.core;
     if (this.#streams.some(([stream]) => stream.isReceiving)) return `a message is on its way to ${this.id}`;
-    if (pending.count === 0 && linkState.caughtUp) return null;
+    if (pending.count === 0 && linkState.caughtUp) return this.#attachments.unsettledIn(tab);
     return `${this.id} is ${linkState.link} with ${pending.count} pending writes: ${linkState.error?.message}`;
   }
 
   /** Records the final view of each tab. */
   observeEnd(): void {
+    const leader = this.#tabs.get(1);
+    if (leader !== undefined) this.#attachments.observeEnd(leader, this.rights.read);
     for (const tab of this.#tabs.values()) {
       tab.process.run(() => tab.observe(tab.core.meta.follow.filter((it) => isUnder(this.rights.read, it))));
     }
@@ -157,6 +182,11 @@ export class SimDevice {
     if (how === 'restore' && backup === null) return;
     if (how === 'full' || how === 'slow') this.#parts.network.recorder.fault(`device-${how}`);
     else if (how !== 'mend') this.#note(how);
+    const { blobs } = this.#attachments;
+    if (how === 'power') blobs.losePower();
+    else if (how === 'restore') blobs.replace(this.#blobsBackup);
+    else if (how === 'backup') this.#blobsBackup = new Map(blobs.data);
+    else if (how === 'erase') blobs.erase();
     if (how === 'power') this.#restart(() => storage.losePower());
     else if (how === 'restore') this.#restart(() => storage.replace(backup as DeviceData));
     else if (how === 'backup') this.#backup = storage.copy();
@@ -182,7 +212,7 @@ export class SimDevice {
     const tab: SimTab = new SimTab({
       ...{ device: this.id, name, process, recorder, names, random, servers, user: USER },
       token: (done) => done(this.#isUp ? succeed(undefined) : fail(new BaristaError('ERR_CONN', 'no network'))),
-      storage: this.storage.portOf(process),
+      storage: this.#attachments.guard(this.storage.portOf(process), process),
       dial: (server, events) => this.#dial(server, events, process),
       onStored: () => this.#tabs.forEach(refresh),
     });
@@ -193,6 +223,7 @@ export class SimDevice {
         tab.checked(outcome);
         if (!outcome.ok) return void process.after(1_000, load);
         tab.isReady = true;
+        this.#attachments.open(tab);
         tab.core.lead(this.#isHealed ? number === 1 : leads);
       });
     process.run(load);
@@ -224,12 +255,17 @@ export class SimDevice {
     const dialled = servers.indexOf(server);
     if (this.#next !== null) this.#shift = servers.indexOf(this.#next) - dialled + servers.length;
     this.#next = null;
-    const replica = servers[(dialled + this.#shift) % servers.length] as string;
+    const replica = this.#replicaAt(server);
     const ends = { network, from: this.#host, process, to: network.host(replica), events };
     const stream = new SimStream({ ...ends, accept: (channel) => accept(this, replica, channel) });
     this.#streams = [...this.#streams.filter(([it]) => it.isOpen), [stream, process]];
     if (!this.#isUp) stream.break();
     return stream;
+  }
+
+  #replicaAt(server: string): string {
+    const { servers } = this.#parts;
+    return servers[(servers.indexOf(server) + this.#shift) % servers.length] as string;
   }
 
   #breakStreams(): void {

@@ -54,6 +54,7 @@ export function drawDeviceWorkload(parts: DeviceWorkloadParts): PlannedAction[] 
     const count = Math.ceil((perHour * pickOf([0.3, 1, 3], random) * devices.length * durationMs) / HOUR_MS);
     for (let i = 0; i < count; i++) draw.fault(name);
   }
+  if (random.below(2) === 0) for (const device of devices) draw.attachments(device);
   return draw.actions;
 }
 
@@ -80,6 +81,15 @@ class DeviceDraw {
       this.#add(100, { kind: 'follow', device, tab: 1, prefix });
     }
     this.#add(100, { kind: 'deviceRoam', device, replica: this.#pick(this.#parts.ids) });
+  }
+
+  /** The quota ends with the faults, because refused content stays until a user dismisses it. */
+  attachments(device: string): void {
+    const { hasFaults, durationMs } = this.#parts;
+    const cacheBytes = this.#pick([0, 300, 1_000_000]);
+    const quotaBytes = hasFaults ? this.#pick([0, 0, 1_000]) : 0;
+    this.#add(0, { kind: 'attachments', device, cacheBytes, quotaBytes });
+    if (quotaBytes > 0) this.#add(durationMs - 1, { kind: 'attachments', device, cacheBytes, quotaBytes: 0 });
   }
 
   writes(): void {

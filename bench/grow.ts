@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Client, connect } from '../src/client/library.js';
+import { besideUploads } from './grow-attachments.js';
 import { besidePendingPatches, besidePendingWrites, besideProblems } from './grow-device.js';
 import { besideNodes, putBesideSessions, putBesideWatches } from './grow-group.js';
 import { KEY_BYTES } from './load.js';
@@ -191,6 +192,11 @@ for (const valueBytes of [100, 1_000, 4_096, 10_000, 100_000]) {
   const measure = `disk for each byte, values of ${valueBytes} B, while written twice and at the end`;
   rows.push({ measure, barista: most.toFixed(2), beside: atEnd.toFixed(2), ratio: (most / atEnd).toFixed(2) });
 }
+
+const [trickle, flood] = [await besideUploads(300), await besideUploads(30_000)];
+row('device: a put of an attachment beside 300 and 30,000 uploads', trickle.put, flood.put, 'µs');
+row('  a read of one', trickle.read, flood.read, 'µs');
+row('  an upload of one', trickle.upload, flood.upload, 'µs');
 
 row('group: a put beside 0 and 500 idle watches', await putBesideWatches(0), await putBesideWatches(500), 'µs');
 row('group: a put beside 0 and 20,000 sessions', await putBesideSessions(0), await putBesideSessions(20_000), 'µs');

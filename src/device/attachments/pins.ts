@@ -9,8 +9,9 @@ import type { Keys } from './core/keys.js';
 import type { Reader } from './reader.js';
 import { run } from './waits.js';
 
-/** The pause before the content of a pinned key is fetched again after a failure. */
+/** The pause before the content of a pinned key is fetched again after a failure, and if it did not fit. */
 const RETRY_MS = 30_000;
+const FULL_RETRY_MS = 3_600_000;
 /** The most pinned keys that are fetched at once in the background. */
 const FETCHES_MAX = 4;
 
@@ -66,12 +67,13 @@ export class Pins {
     this.#retryLater(key);
   }
 
-  /** Pins the key, and fetches its content. If that fails, the pin stays, and the content is fetched later. */
+  /** Pins the key, and fetches its content. If the network fails, the pin stays, and the content is fetched later. */
   async pin(key: string, options: TransferOptions): Promise<void> {
     const reference = await this.#parts.referenceOf(key);
     await run(this.#parts.contents.pin({ key, hash: reference?.hash ?? '' }));
-    await this.#fetch(key, reference, options).catch((thrown) => {
-      this.#retryLater(key);
+    await this.#fetch(key, reference, options).catch(async (thrown) => {
+      if (/^ERR_(STORAGE|ABORTED|DENIED)$/.test((thrown as BaristaError).code)) await this.unpin(key);
+      else this.#retryLater(key);
       throw thrown;
     });
   }
@@ -93,7 +95,7 @@ export class Pins {
           () => this.#succeeded(key),
           (thrown) => {
             this.error = thrown;
-            this.#retryLater(key);
+            this.#retryLater(key, thrown.code === 'ERR_STORAGE' ? FULL_RETRY_MS : RETRY_MS);
             this.#parts.changed();
           },
         )
@@ -113,7 +115,12 @@ export class Pins {
     if (!pins.has(key)) return;
     if (pins.get(key) !== hash) await run(contents.pin({ key, hash }));
     else if (reference === undefined || (await this.#hasEnd(reference))) return;
-    await this.#fetch(key, reference, {});
+    await this.#fetch(key, reference, {}).catch((thrown) => {
+      // A part of the content is of no use, and would keep the storage full.
+      const part = contents.ledger.entries.get(hash);
+      if (thrown.code === 'ERR_STORAGE' && part !== undefined) contents.ledger.evict(part, Date.now());
+      throw thrown;
+    });
   }
 
   /** A pin stores the blocks in order, so the last one shows that an earlier run has finished. */
@@ -139,13 +146,13 @@ export class Pins {
     this.#parts.changed();
   }
 
-  #retryLater(key: string): void {
+  #retryLater(key: string, ms = RETRY_MS): void {
     this.#failed.add(key);
     if (!this.#isActive) return;
     this.#timer ??= setTimeout(() => {
       this.#timer = undefined;
       for (const failed of this.#failed) this.#due.add(failed);
       this.#start();
-    }, RETRY_MS);
+    }, ms);
   }
 }

@@ -211,7 +211,7 @@ export class WebEndpoint {
   }
 
   async #grantOf({ headers }: IncomingMessage, user: string | undefined): Promise<WebGrant> {
-    const token = /^Bearer +(\S+)$/i.exec(headers.authorization ?? '')?.[1];
+    const token = /^Bearer +(\S.*)$/i.exec(headers.authorization ?? '')?.[1];
     if (this.#authenticating >= PENDING_MAX) throw new BaristaError('ERR_OVERLOADED', 'the server is busy');
     this.#authenticating += 1;
     try {

@@ -155,3 +155,20 @@ test('names and users that differ only in their separator have their own databas
   }
   expect(await indexedDB.databases()).toHaveLength(2);
 });
+
+test('in Firefox, a connection whose key generator is stale reuses no number of the outbox', async () => {
+  vi.stubGlobal('navigator', { userAgent: 'Mozilla/5.0 Gecko/20100101 Firefox/140.0' });
+  const { Database } = await import('../../../src/device/browser/database.ts?firefox');
+  const append = async (record) => {
+    const database = new Database('pad', { lost: () => undefined, ended: () => undefined });
+    const connection = await database.connect();
+    const results = await database.transact(connection, ['outbox'], 'strict', (store) => [store('outbox').add(record)]);
+    database.close();
+    return [results?.[0], connection._rawDatabase.rawObjectStores.get('outbox').keyGenerator];
+  };
+  await append('a');
+  const [number, generator] = await append('b');
+  // Firefox reads the generator of the next connection before the last transaction of this one has committed.
+  generator.num -= 1;
+  expect([number, (await append('c'))[0]]).toEqual([2, 3]);
+});

@@ -46,7 +46,7 @@ function wrong(line: object | string): string {
 
 const TYPES =
   'session, write, read, state, life, groupChange, groupRead, transaction, ' +
-  'deviceWrite, deviceResult, deviceMessage, deviceView, deviceLife, deviceStore';
+  'deviceWrite, deviceResult, deviceMessage, deviceView, deviceLife, deviceContent, deviceStore';
 
 describe('a history as JSON lines', () => {
   test('is read as it was written', () => {

@@ -26,6 +26,7 @@ describe('templates', () => {
     ['shop/{shops}/{sub}/', { shops: [7, '8/x', '', null, {}, ['9']], sub: 'ana' }, ['shop/7/ana/', 'shop/8%2Fx/ana/']],
     ['shop/{app.shop}/', { app: { shop: 7 } }, ['shop/7/']],
     ['shop/{https://a.example/shop}/', { 'https://a.example/shop': 7 }, ['shop/7/']],
+    ['shop/{https://a.example/app.shops}/', { 'https://a.example/app': { shops: [7] } }, ['shop/7/']],
     ['shop/{shop}/', {}, []],
     ['shop/{constructor.name}/', {}, []],
     ['*', {}, ['']],
@@ -103,6 +104,44 @@ describe('a token', () => {
         'must be signed with',
       );
     }
+  });
+
+  test('may name any of several audiences', async () => {
+    const check = verifier({ ...JWT, audience: ['web', 'ios'] });
+    for (const aud of ['web', 'ios']) expect((await check(await tokenOf({ sub: 'ana', aud }))).user).toBe('ana');
+    await expect(check(await tokenOf({ sub: 'ana', aud: 'tv' }))).rejects.toThrow('another audience');
+  });
+
+  test('is verified by keys behind a redirect, or in PEM form by their IDs, and the log says why others fail', async () => {
+    const pair = ecPair();
+    const bodies = {
+      '/set': { keys: [jwkOf(pair, 'k')] },
+      '/pem': { k: pemOf(pair) },
+      '/discovery': { jwks_uri: '/set' },
+    };
+    const redirects = { '/moved': '/set', '/loop': '/loop', '/insecure': 'data:,' };
+    const issuer = await httpServer(({ url }, response) => {
+      if (url in redirects) response.writeHead(302, { location: redirects[url] }).end();
+      else response.writeHead(url in bodies ? 200 : 404).end(JSON.stringify(bodies[url]));
+    });
+    const token = await tokenOf({ sub: 'ana' }, { key: pair.privateKey, alg: 'ES256', kid: 'k' });
+    const outcome = (path) =>
+      new Promise((resolve) => {
+        const log = { ...SILENT_LOG, warn: (_, message) => resolve(message) };
+        tokenVerifier(
+          { write: JWT.write, jwksUrl: issuer.url + path },
+          log,
+        )(token).then(({ user }) => resolve(user), resolve);
+      });
+    const expected = {
+      '/moved': 'ana',
+      '/pem': 'ana',
+      '/loop': 'more than 5 times',
+      '/insecure': 'does not use HTTPS',
+      '/discovery': 'use its jwks_uri',
+      '/none': 'status 404',
+    };
+    for (const [path, text] of Object.entries(expected)) expect(await outcome(path)).toContain(text);
   });
 
   test('is verified by a JWK set through a rotation and an outage of the issuer', async () => {

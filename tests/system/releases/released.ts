@@ -10,12 +10,12 @@ const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
  * Unpacks the command line of a release where it finds its dependencies. Returns its path.
  * The archive has that release's `main.cjs` and `main-code.cjs` of `dist/src/bin`, and for c795b88 `sql-process.js`.
  */
-function unpacked(commit: string): string {
+function unpacked(commit: string, archive = 'barista', file = 'dist/src/bin/main.cjs'): string {
   mkdirSync(join(ROOT, 'dist/earlier'), { recursive: true });
   const folder = mkdtempSync(join(ROOT, `dist/earlier/${commit}-`));
-  execFileSync('tar', ['-xzf', join(ROOT, `tests/system/releases/release-${commit}/barista.tar.gz`), '-C', folder]);
+  execFileSync('tar', ['-xzf', join(ROOT, `tests/system/releases/release-${commit}/${archive}.tar.gz`), '-C', folder]);
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
-  return join(folder, 'dist/src/bin/main.cjs');
+  return join(folder, file);
 }
 
 /** Release c795b88, the first with groups. */
@@ -26,4 +26,9 @@ export function releaseWithGroups(): string {
 /** Release 63b92299, the first with data directory format 3, and the last without trails and histories of starts. */
 export function releaseWithFormat3(): string {
   return unpacked('63b92299');
+}
+
+/** `barista/device` of release 63b92299: its `library.ts` for a platform, bundled by esbuild. */
+export function releasedDeviceLibrary(platform: 'node' | 'browser'): string {
+  return unpacked('63b92299', 'device-library', `${platform}.mjs`);
 }

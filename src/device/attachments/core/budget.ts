@@ -13,6 +13,9 @@ const ATTEMPTS_MAX = 32;
 /** How many of these attempts follow the last eviction. */
 const LATE_ATTEMPTS = 5;
 
+/** Content that can be fetched again displaces only other such content. */
+export type Use = 'fetched' | 'own';
+
 interface Append {
   /** The position among the calls. */
   readonly position: number;
@@ -33,20 +36,20 @@ export class Budget {
   readonly #blobs: BlobPort;
   readonly #clock: Clock;
   readonly #timers: Timers;
-  /** The writes that wait for the eviction in progress. */
-  #waiting: Done<boolean>[] = [];
+  /** The writes that wait for an eviction in progress: those of fetched content, and all others. */
+  readonly #waiting: Readonly<Record<Use, Done<boolean>[]>> = { fetched: [], own: [] };
 
   constructor(blobs: BlobPort, clock: Clock, timers: Timers) {
     [this.#blobs, this.#clock, this.#timers] = [blobs, clock, timers];
   }
 
   /** Repeats a write that fails with ERR_STORAGE, for as long as the cache has something to give. */
-  *write<T>(start: (done: Done<T>) => void, failure?: BaristaError): Task<T> {
+  *write<T>(start: (done: Done<T>) => void, use: Use = 'own', failure?: BaristaError): Task<T> {
     let error = failure;
     for (let attempt = 0, late = 0; ; attempt++) {
       if (error !== undefined) {
         if (error.code !== 'ERR_STORAGE' || attempt > ATTEMPTS_MAX) throw error;
-        if (yield* this.#makeRoom(error)) late = LATE_ATTEMPTS;
+        if (yield* this.#makeRoom(error, use)) late = LATE_ATTEMPTS;
         else if (late-- === 0) throw error;
         yield* this.settle();
       }
@@ -72,7 +75,7 @@ export class Budget {
       if (first === undefined || inFlight > 0 || isRetrying) return;
       isRetrying = true;
       runTask(
-        this.write<number>((done) => storage.append(first.record, done), first.error),
+        this.write<number>((done) => storage.append(first.record, done), 'own', first.error),
         (outcome) => {
           const rest = delayed.slice(1);
           [delayed, isRetrying] = [[], false];
@@ -115,11 +118,11 @@ export class Budget {
   }
 
   /** True if it has evicted something. Concurrent writes share one eviction. */
-  #makeRoom(error: BaristaError): Task<boolean> {
+  #makeRoom(error: BaristaError, use: Use): Task<boolean> {
     return until((done) => {
-      if (this.#waiting.push(done) > 1) return;
-      runTask(this.#evict(/full|quota|space/i.test(error.message)), (outcome) => {
-        for (const waiting of this.#waiting.splice(0)) waiting(succeed(outcome.ok && outcome.value));
+      if (this.#waiting[use].push(done) > 1) return;
+      runTask(this.#evict(use, /full|quota|space/i.test(error.message)), (outcome) => {
+        for (const waiting of this.#waiting[use].splice(0)) waiting(succeed(outcome.ok && outcome.value));
       });
     });
   }
@@ -128,7 +131,7 @@ export class Budget {
    * Fetched content goes first. Stored indexes go before the content that only one server has, which goes last, and only
    * if the storage is surely full.
    */
-  *#evict(isFull: boolean): Task<boolean> {
+  *#evict(use: Use, isFull: boolean): Task<boolean> {
     const blobs = this.#blobs;
     // An upload is queued before its entry is made, so this order sees every queued entry as queued.
     const entries = yield* listed(blobs, ENTRIES);
@@ -137,9 +140,9 @@ export class Budget {
     const rankOf = ({ stage, isReplicated }: Held): number => (stage === undefined ? 0 : isReplicated ? 1 : 2);
     const cached = entries
       .filter((held) => !held.isEvicted && !queued.has(held.id) && !pinned.has(held.hash) && !this.isQueued(held))
-      .filter((held) => isFull || rankOf(held) < 2)
+      .filter((held) => (use === 'own' && isFull) || rankOf(held) < 2)
       .sort((a, b) => rankOf(a) - rankOf(b) || a.at - b.at);
-    if (cached.every((held) => rankOf(held) === 2)) {
+    if (use === 'own' && cached.every((held) => rankOf(held) === 2)) {
       const indexes = yield* until<readonly Uint8Array[]>((done) => blobs.list(MANIFESTS, done));
       if (indexes.length > 0) {
         yield* until<void>((done) => blobs.delete(INDEXES, done));

@@ -1,7 +1,7 @@
 import { BaristaError } from '../../../base/errors.js';
 import { type Done, succeed } from '../../../base/outcome.js';
 import { runTask, type Task } from '../../../base/task.js';
-import type { Budget } from './budget.js';
+import type { Budget, Use } from './budget.js';
 import { Cache } from './cache.js';
 import { type Entry, evicted, Ledger, type LedgerNotice, pinOf } from './ledger.js';
 import { type BlobPort, blockOf, encoded, entryOf, type Held, type Pin, UPLOADS } from './records.js';
@@ -145,12 +145,12 @@ export class Contents {
 
   /** Records fetched content, before its first block. */
   *enter(held: Held): Task<void> {
-    yield* this.#put(entryOf(held), encoded(held), false);
+    yield* this.#put(entryOf(held), encoded(held), false, 'fetched');
     this.ledger.announce({ kind: 'entry', id: held.id, entry: { ...held, isQueued: false } });
   }
 
   putBlock(held: Held, index: number, bytes: Uint8Array, isDurable: boolean): Task<void> {
-    return this.#put(blockOf(held, index), bytes, isDurable);
+    return this.#put(blockOf(held, index), bytes, isDurable, held.stage === undefined ? 'fetched' : 'own');
   }
 
   *pin(pin: Pin): Task<void> {
@@ -158,9 +158,9 @@ export class Contents {
     this.ledger.announce({ kind: 'pin', ...pin });
   }
 
-  #put(name: string, bytes: Uint8Array, isDurable: boolean): Task<void> {
+  #put(name: string, bytes: Uint8Array, isDurable: boolean, use: Use = 'own'): Task<void> {
     const { budget, blobs } = this.#parts;
-    return budget.write((done) => blobs.put(name, bytes, isDurable, done));
+    return budget.write((done) => blobs.put(name, bytes, isDurable, done), use);
   }
 
   #share(notice: ContentNotice): void {

@@ -184,7 +184,8 @@ export class Uploader {
     if (isRefused && entry.isEvicted !== true && entry.stage === 'written') {
       return ledger.save({ ...entry, stage: 'refused', isQueued: true });
     }
-    if (entry.stage === 'refused' && (isWritten || problem === 'unsure')) return ledger.save({ ...entry, stage: 'written' });
+    if (entry.stage === 'refused' && (isWritten || problem === 'unsure'))
+      return ledger.save({ ...entry, stage: 'written' });
     const isWaiting = isPending ? !this.#link.isStuck : isRefused;
     const isPaused = this.#running.has(id) || this.#backoffs.get(id)?.cancel != null;
     this.#turns.set(id, isWaiting || isPaused ? null : this.#rankOf(entry));

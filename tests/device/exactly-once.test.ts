@@ -70,6 +70,22 @@ describe('a write whose reply was lost', () => {
     expect([a, b, c].map((server) => server.get('n/sold'))).toEqual(['15', '15', '15']);
   });
 
+  test('counts once when the mark before it has expired at the next server', async () => {
+    const world = new World();
+    const [a, b] = await world.cluster('a', 'b');
+    const device = await world.device([a, b]);
+    await device.counters('n/').increment('sold', 10);
+    await device.sync();
+    await world.exchange(a, b);
+    world.jump(399.5 * DAY);
+    await incrementUnheard(world, device, 1);
+    a.stop();
+    world.jump(DAY);
+    await device.sync();
+    await world.exchange(a, b);
+    expect([a.get('n/sold'), b.get('n/sold'), device.problems]).toEqual(['11', '11', []]);
+  });
+
   test('is unsure once the mark may have expired', async () => {
     const world = new World();
     const [a] = await world.cluster('a');

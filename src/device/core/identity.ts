@@ -13,11 +13,13 @@ import { writersOf } from './writers.js';
 /** The margin for the error of the device's clock. */
 const EXPIRED_MS = MARK_TTL_MS - 86_400_000;
 
-/** A reason to give up a writer, and the test for the pending writes that a server may have accepted from it. */
+/** A reason to distrust a mark, and the test for the pending writes that a server may have accepted. */
 export interface Doubt {
   readonly message: string;
   /** The first number that is not affected, because it belongs to a later writer; infinity if there is none. */
   readonly before: number;
+  /** True if a copy uses the writer too, so that the writes which are not unsure need another. */
+  readonly isShared: boolean;
   isUnsure(write: QueuedWrite): boolean;
 }
 
@@ -31,12 +33,13 @@ export function copiedBy(store: Store, mark: Mark, sentUpTo: number): Doubt | nu
   const own = mark.number === meta.mark ? meta.tag : outbox.find(mark.number)?.tag;
   if (own === mark.tag) return null;
   const writers = writersOf(store);
-  const at = writers.findIndex(([name]) => name === mark.writer);
+  const at = writers.findLastIndex(([name]) => name === mark.writer);
   const before = (at < 0 ? undefined : writers[at + 1]?.[1]) ?? Number.POSITIVE_INFINITY;
   if (own === undefined && mark.number <= meta.trimmed && mark.number < before) return null;
   return {
     message: 'the device was copied or restored, and its copy may have sent the write',
     before,
+    isShared: true,
     // A write that both copies have has the same `at` in both, so that comparison holds however wrong any clock was. An
     // earlier release marks only `made`, which follows the clock of one server, and that may have been ahead.
     isUnsure: ({ number, made, at }) =>
@@ -55,15 +58,18 @@ export function expiredAt({ meta, outbox }: Store, report: MarkReport, isRewound
   const [oldest] = outbox.after(settledOf(meta), 1);
   if (mark.number > 0 || !((meta.mark > 0 && !isRewound) || (oldest !== undefined && isUnsure(oldest)))) return null;
   const message = 'the write is so old that no server remembers whether it was accepted';
-  return { message, before: Number.POSITIVE_INFINITY, isUnsure };
+  return { message, before: Number.POSITIVE_INFINITY, isShared: false, isUnsure };
 }
 
-/** The update that gives up a writer. Its unsure writes become problems, and its later ones get a new writer. */
-export function renewed({ meta, outbox }: Store, { message, before, isUnsure }: Doubt, random: Random): Update {
+/** The update after which the device sends no write up to the last unsure one. Those become problems. */
+export function renewed(store: Store, { message, before, isShared, isUnsure }: Doubt, random: Random): Update {
+  const { meta, outbox } = store;
   const pending = outbox.after(settledOf(meta)).filter(({ number }) => number < before);
   const unsure = pending.slice(0, pending.findLastIndex(isUnsure) + 1);
   const first = Math.max(Math.min((unsure.at(-1)?.number ?? settledOf(meta)) + 1, before), meta.first);
-  const writer: Writer[] = first < before ? [[randomHex(random, WRITER_DIGITS), first]] : [];
+  // Another replica may have accepted the later writes since the mark expired here. Only their writer identifies them.
+  const [own] = writersOf(store).findLast(([, from]) => from <= first) as Writer;
+  const writer: Writer[] = first < before ? [[isShared ? randomHex(random, WRITER_DIGITS) : own, first]] : [];
   const writers = [...meta.writers.filter(([, from]) => from !== first || first >= before), ...writer];
   const marks = meta.mark >= first ? {} : { mark: 0, tag: 0 };
   const history = first >= before ? {} : { confirmed: 0, stable: [] };

@@ -1,5 +1,5 @@
 import type { Excuse, Findings } from '../report.js';
-import type { DeviceStoreEvent } from './events.js';
+import type { DeviceLifeEvent, DeviceStoreEvent } from './events.js';
 import type { DeviceExcuses } from './excuses.js';
 import { type DeviceRecord, describeWrite, isUnder, type RecordedWrite } from './record.js';
 
@@ -135,7 +135,10 @@ class OutcomeCheck {
 
   /** True if `a` was certainly made before `b`, also by the clocks that decide. */
   #isBefore(a: RecordedWrite, b: RecordedWrite): boolean {
-    if (a.tab !== undefined && a.tab === b.tab) return a.end < b.at;
+    // Numbers order the writes of one storage. After an erasure the tab is another device, and only clocks do.
+    const isErasure = ({ device, event, at }: DeviceLifeEvent): boolean =>
+      device === a.by && event === 'erase' && at >= a.at && at <= b.end;
+    if (a.tab !== undefined && a.tab === b.tab && !this.#record.lives.some(isErasure)) return a.end < b.at;
     return a.end + this.#errorOf(a) + this.#errorOf(b) + 2 < b.at;
   }
 

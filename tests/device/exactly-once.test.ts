@@ -1,5 +1,5 @@
-import { describe, expect, test } from 'vitest';
-import { memoryStorage } from './memory-storage.js';
+import { describe, expect, test, vi } from 'vitest';
+import { continueWriter, memoryStorage } from './memory-storage.js';
 import { DAY, MINUTE, World } from './world.js';
 
 /** Makes increments that the device's first server accepts, while no reply and no state reaches the device. */
@@ -72,26 +72,26 @@ describe('a write whose reply was lost', () => {
 
   test('counts once when the mark before it has expired at the next server', async () => {
     const world = new World();
-    const [a, b] = await world.cluster('a', 'b');
+    const [a, b, c] = await world.cluster('a', 'b', 'c');
     const device = await world.device([a, b]);
     await device.counters('n/').increment('sold', 10);
     await device.sync();
-    await world.exchange(a, b);
-    world.jump(399.5 * DAY);
+    await world.compact([a, b, c], 399.5 * DAY);
     await incrementUnheard(world, device, 1);
     a.stop();
-    world.jump(DAY);
+    await world.compact([b, c], 40 * DAY);
     await device.sync();
+    expect(device.core.meta.renewals).toBe(1);
     await world.exchange(a, b);
     expect([a.get('n/sold'), b.get('n/sold'), device.problems]).toEqual(['11', '11', []]);
   });
 
   test('is unsure once the mark may have expired', async () => {
     const world = new World();
-    const [a] = await world.cluster('a');
+    const [a, b] = await world.cluster('a', 'b');
     const device = await world.device([a]);
     await incrementUnheard(world, device, 1);
-    world.jump(401 * DAY);
+    await world.compact([a, b], 401 * DAY);
     await device.counters('n/').increment('sold', 5);
     await device.sync();
     expect(a.get('n/sold')).toBe('6');
@@ -193,6 +193,18 @@ describe('a server that was restored from a backup', () => {
 });
 
 describe('a refused write', () => {
+  test('is stored durably before the server is told that it may forget the refusal', async () => {
+    const world = new World();
+    const [a] = await world.cluster('a');
+    a.grant.write = [];
+    const device = await world.device([a]);
+    const commit = vi.spyOn(device.storage, 'commit');
+    await device.counters('n/').increment('sold');
+    await device.sync();
+    const refusals = commit.mock.calls.filter(([{ entry }]) => entry.includes('ERR_DENIED'));
+    expect(refusals.map(([{ isDurable }]) => isDurable)).toEqual([true]);
+  });
+
   test.each(['a server that has not heard of it', 'a restored server'])('never takes effect at %s', async (where) => {
     const world = new World();
     const servers = await (where === 'a restored server' ? world.cluster('a') : world.cluster('a', 'b'));
@@ -245,7 +257,7 @@ test('after a restore, an expired value stays expired, and a set change that arr
 });
 
 describe('a device that was restored from a backup', () => {
-  test('takes a new ID, sends its new writes, and reports the older pending ones as unsure', async () => {
+  test('gives up its writer, sends its new writes, and reports the older pending ones as unsure', async () => {
     const world = new World();
     const [a] = await world.cluster('a');
     const phone = await world.device([a]);
@@ -264,7 +276,7 @@ describe('a device that was restored from a backup', () => {
     expect(copy.problems).toMatchObject([{ kind: 'unsure', writes: [{ by: 1 }] }]);
   });
 
-  test('reports that a restored server may lack the writes of its former ID', async () => {
+  test('reports that a restored server may lack the writes of its former writer', async () => {
     const world = new World();
     const [a] = await world.cluster('a');
     const backup = a.backup();
@@ -305,6 +317,8 @@ describe('a device that was restored from a backup', () => {
     const phone = await world.device([a]);
     await phone.sync();
     const copy = await world.device([b], { storage: memoryStorage(structuredClone(phone.storage.data)) });
+    // Copies of a running device continue one writer.
+    for (const { storage } of [phone, copy]) continueWriter(storage);
     for (const by of [1, 2]) await phone.counters('n/').increment('sold', by);
     await phone.sync();
     await world.pass(10 * MINUTE);

@@ -39,3 +39,9 @@ export function memoryStorage(data = emptyData()) {
   };
   return storage;
 }
+
+/** Keeps the device on this storage from beginning a writer, like one whose memory was copied with it. */
+export function continueWriter(storage) {
+  const { append } = storage;
+  storage.append = (record) => append(JSON.stringify({ ...JSON.parse(record), writer: undefined }));
+}

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { json } from '../../src/client/session/json-codec.js';
-import { memoryStorage } from './memory-storage.js';
+import { continueWriter, memoryStorage } from './memory-storage.js';
 import { DAY, MINUTE, World } from './world.js';
 
 const OFFLINE = { net: { up: false } };
@@ -145,6 +145,26 @@ test("a state does not show a write twice when another tab's new writer has sent
   expect([...shown].filter(Boolean)).toEqual(['1']);
 });
 
+test('a tab does not take a mark for expired because another tab has confirmed a write since its hello', async () => {
+  const world = new World();
+  const [a] = await world.cluster('a');
+  const first = await world.device([a]);
+  await first.sync();
+  const held = [];
+  const connect = a.service.connect.bind(a.service);
+  a.service.connect = (channel, authorize) =>
+    connect({ ...channel, send: (text) => held.push(() => channel.send(text)) }, authorize);
+  const second = await world.device([a], { storage: memoryStorage(first.storage.data) });
+  await world.pass(100);
+  a.service.connect = connect;
+  await first.counters('n/').increment('sold');
+  await first.sync();
+  await new Promise((resolve) => second.core.refresh(resolve));
+  for (const send of held) send();
+  await world.pass(1_000);
+  expect([second.core.meta.renewals, second.status.caughtUp, a.get('n/sold')]).toEqual([0, true, '1']);
+});
+
 describe('a copy of a device', () => {
   test('keeps its writes when its replica stays away beyond the horizon', async () => {
     const world = new World();
@@ -215,8 +235,7 @@ describe('a copy of a device', () => {
     await phone.offline();
     const snapshot = structuredClone(phone.storage.data);
     const clone = await world.device([a], { storage: memoryStorage(snapshot), ...OFFLINE });
-    const { append } = clone.storage;
-    clone.storage.append = (record) => append(JSON.stringify({ ...JSON.parse(record), writer: undefined }));
+    continueWriter(clone.storage);
     await clone.counters('n/').increment('sold', 100);
     world.jump(MINUTE);
     for (const by of [1, 2]) await phone.counters('n/').increment('sold', by);

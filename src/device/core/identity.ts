@@ -48,7 +48,7 @@ export function copiedBy(store: Store, mark: Mark, sentUpTo: number): Doubt | nu
   };
 }
 
-/** Not null if the server has no mark because it may have expired. `isRewound`: the server has lost writes. */
+/** Not null if the server lacks a mark because it may have expired. `isRewound`: the server has lost writes. */
 export function expiredAt({ meta, outbox }: Store, report: MarkReport, isRewound: boolean): Doubt | null {
   const { mark, time, ahead } = report;
   // A replica's clock that jumped ahead, even briefly, has aged the marks by as much.
@@ -56,7 +56,8 @@ export function expiredAt({ meta, outbox }: Store, report: MarkReport, isRewound
   // A write without a time may have been sent at the last contact.
   const isUnsure = ({ made }: QueuedWrite): boolean => meta.contact > 0 && (made || meta.contact) < now - EXPIRED_MS;
   const [oldest] = outbox.after(settledOf(meta), 1);
-  if (mark.number > 0 || !((meta.mark > 0 && !isRewound) || (oldest !== undefined && isUnsure(oldest)))) return null;
+  const isGone = mark.number < meta.mark && !isRewound;
+  if (!isGone && !(mark.number === 0 && oldest !== undefined && isUnsure(oldest))) return null;
   const message = 'the write is so old that no server remembers whether it was accepted';
   return { message, before: Number.POSITIVE_INFINITY, isShared: false, isUnsure };
 }

@@ -216,21 +216,26 @@ export class SyncSession implements Session {
     const offset = this.#context.offset ?? 0;
     // From now on a server may have the device's writes.
     if (store.meta.contact === 0) yield* store.update(() => ({ meta: { contact: time, ahead, offset, cluster } }));
-    const isExpired = (): Doubt | null => expiredAt(store, welcome, coverage !== 'covered');
-    if (yield* this.#isRenewed(mark, coverage === 'behind' ? undefined : isExpired)) return;
+    if (yield* this.#isRenewed(mark, coverage === 'behind' ? null : welcome)) return;
     if (coverage !== 'behind') {
       this.#timers.get('behind')?.();
       yield* download.begin(welcome);
     } else if (serverCount > 1) this.#after('behind', BEHIND_MS, () => link.fail(behindError(link.server)));
     // After a restore, the device first learns which of its writes are pending again.
-    if (isFirst && coverage !== 'rewound' && isExpired() === null) this.#pushAfter(mark);
+    if (isFirst && coverage !== 'rewound' && expiredAt(store, welcome, coverage === 'behind') === null)
+      this.#pushAfter(mark);
   }
 
   /** Gives up a writer if the mark calls for that. True if the session ends. */
-  *#isRenewed(mark: Mark, isExpired?: () => Doubt | null): Task<boolean> {
+  *#isRenewed(mark: Mark, report: MarkReport | null = null): Task<boolean> {
     const context = this.#context;
-    const { store } = context;
-    const doubt = (): Doubt | null => copiedBy(store, mark, context.sentUpTo) ?? isExpired?.() ?? null;
+    const { store, download } = context;
+    // The mark may only be older than a state or a writer that another tab has stored since the hello.
+    const expired = (): Doubt | null =>
+      report !== null && download.isCurrent && this.#coversWriters(report)
+        ? expiredAt(store, report, this.welcome?.coverage === 'rewound')
+        : null;
+    const doubt = (): Doubt | null => copiedBy(store, mark, context.sentUpTo) ?? expired();
     if (doubt() === null) return this.#hasEnded;
     // Another tab may have made the write, or given up the writer already.
     const isRenewed = yield* store.update(() => {
@@ -251,7 +256,7 @@ export class SyncSession implements Session {
     if (!(yield* download.take(page))) return void (this.#hasEnded || link.restart());
     if (end === undefined) return;
     const isRewound = welcome.coverage === 'rewound';
-    if (yield* this.#isRenewed(end.mark, () => expiredAt(store, end, isRewound))) return;
+    if (yield* this.#isRenewed(end.mark, end)) return;
     const offset = this.#context.offset ?? 0;
     const isCurrent = (): boolean => this.#terms === this.#currentTerms && this.#coversWriters(end);
     const more = () => (isCurrent() ? { version: randomHex(random, 16), offset } : null);
@@ -328,7 +333,7 @@ export class SyncSession implements Session {
     if (copiedBy(store, mark, 0) !== null) context.sentUpTo = push.sentBefore;
     if (yield* this.#isRenewed(mark)) return;
     // The mark has expired, so the next welcome must decide which writes may be sent.
-    if (mark.number === 0 && push.after > 0) return context.link.restart();
+    if (mark.number < push.after) return context.link.restart();
     if (error?.code === 'ERR_DENIED' && this.#authorized < (store.outbox.after(mark.number, 1)[0]?.number ?? 0)) {
       // The user may have gained the permission since the hello. Without a token, a cookie may have changed.
       const token = yield* this.#currentToken();

@@ -27,7 +27,8 @@ export const NO_MARK: StoredMark = { mark: { number: 0, tag: 0, made: 0 }, refus
 /** Reads a writer's mark from the claimed state. */
 export function readMark(state: Claimed, client: ClientId, now: number): StoredMark {
   const key = markKeyOf(client);
-  const found = state.read(key, state.entryOf(key), now);
+  // A clock that is years ahead would otherwise hide the mark of a write that the replica has just received.
+  const found = state.read(key, state.entryOf(key), now, true);
   if (found === null || isRefused(found)) return NO_MARK;
   const [number, tag, made, ...entries] = JSON.parse(lossyTextOf(found.value)) as MarkValue;
   const [, at, heard] = entries.find(([of]) => of === 0) ?? [];

@@ -119,8 +119,8 @@ export class ClaimedState<Op, Value> {
     return { base: storage.base(key), history: storage.history(key) };
   }
 
-  /** The value of a key at the wall clock `now`; null if it is absent. */
-  read(key: string, entry: KeyEntry<Op>, now: number): ClaimedValue<Value> | Refused | null {
+  /** The value of a key at the wall clock `now`; null if it is absent. `evenExpired` holds until it is compacted. */
+  read(key: string, entry: KeyEntry<Op>, now: number, evenExpired = false): ClaimedValue<Value> | Refused | null {
     const { log, clock } = this.#parts;
     const isClaimed = (write: AcceptStamp): boolean => log.seen.includes(write);
     const folded = this.hasUnclaimed(key, entry)
@@ -129,7 +129,7 @@ export class ClaimedState<Op, Value> {
     if (folded === null) return null;
     if (folded.kind === 'unknown') return refused('ERR_PROCEDURE', missingProcedureMessage(key, folded));
     const { value, last, expires } = folded;
-    if (expires !== null && isExpired(folded, clock.reading(now))) return null;
+    if (expires !== null && !evenExpired && isExpired(folded, clock.reading(now))) return null;
     const isTimed = expires !== null && clock.kind === 'hybrid';
     const expiresAt = isTimed ? Math.ceil(clock.wallAt(expires, now) / HYBRID_TICKS_PER_MS) : null;
     return { value, stamp: stampOf(last), expiresAt };

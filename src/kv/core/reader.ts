@@ -223,12 +223,13 @@ export class Reader<Op, Value> {
 
   /** True if a snapshot page has delivered one part of a batch whose other parts may still follow. */
   #isTorn(base: Write<Op> | null, seen: VersionVector): boolean {
-    const { integration, members } = this.#parts;
+    const { log, integration, members } = this.#parts;
     if (integration.staging.isInstalling) return true;
     if (base?.part !== true) return false;
-    const isComing = (origin: Origin): boolean =>
-      integration.awaited !== null || members.hasMember(replicaIdOf(origin));
-    return stampsOf(base).some(({ origin, acceptTime }) => !seen.covers(origin, acceptTime) && isComing(origin));
+    // No page follows a write that was recovered from a hub.
+    const isComing = (stamp: AcceptStamp): boolean =>
+      !log.replaced.includes(stamp) && (integration.awaited !== null || members.hasMember(replicaIdOf(stamp.origin)));
+    return stampsOf(base).some((stamp) => !seen.includes(stamp) && isComing(stamp));
   }
 
   #behind(): Refused {

@@ -6,6 +6,7 @@ import { Acceptor } from './acceptor.js';
 import { Comparisons } from './anti-entropy/comparison.js';
 import { Gaps } from './anti-entropy/gaps.js';
 import { Integration } from './anti-entropy/integration.js';
+import { KeyExchange } from './anti-entropy/key-exchange.js';
 import { Responder } from './anti-entropy/responder.js';
 import { Transfers } from './anti-entropy/transfers.js';
 import { askWithin, newsWithin, partOf, type ReplicaRestrictions, type Trust } from './anti-entropy/trust.js';
@@ -104,6 +105,7 @@ export class Replica<Op, Value> {
   /** The run number, which grows with each start. */
   readonly life: number;
   readonly reader: Reader<Op, Value>;
+  readonly exchange: KeyExchange<Op, Value>;
   readonly #storage: ReplicaStorage<Op>;
   readonly #parts: CoreParts<Op, Value>;
   readonly #clock: AcceptClock;
@@ -186,6 +188,7 @@ export class Replica<Op, Value> {
       integration.awaited = { from: origin, vector: log.baseVector.clone(), isBehind: true };
     }
     [this.#integration, this.#correction] = [integration, correction];
+    this.exchange = new KeyExchange(parts, integration);
     this.#undeliverable = new Undeliverable(parts);
     this.#acceptor = new Acceptor(parts, integration, config.hasCopies === false ? null : this.#runId);
     this.#responder = new Responder({ ...parts, integration, correction, keyCount: () => storage.keyCount });
@@ -461,8 +464,8 @@ export class Replica<Op, Value> {
     return this.#log.prune();
   }
 
-  /** Runs one step of compaction and expiry. True if more work remains. */
-  compact(now: number): boolean {
+  /** Runs one step of compaction, and drops values that expired up to `expiredUpTo`. True if more work remains. */
+  compact(now: number, expiredUpTo = TIME_MAX): boolean {
     const { log, retention } = this.#parts;
     retention.advance(this.#steady?.() ?? now);
     this.#observe(now);
@@ -476,7 +479,7 @@ export class Replica<Op, Value> {
     if (tombstones !== log.archive.tombstones) this.#saveState();
     if (!this.hasToCompact(now)) return isSweeping;
     const holds = { plausible: this.#correction.plausible(now), undeliverable: () => this.#undeliverable.firsts };
-    return compactDue(this.#parts, this.#integration, holds, now) || isSweeping;
+    return compactDue(this.#parts, this.#integration, { ...holds, expiredUpTo }, now) || isSweeping;
   }
 
   /** Sets how long writes wait for absent members, for the whole cluster; null for no limit. */

@@ -75,6 +75,8 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
   readonly peers = new Set<string>();
   /** The errors of the `peers` that have never responded. */
   readonly unmetBecause = new Map<string, BaristaError>();
+  /** Returns the accept time up to which expired values may be dropped. A hub may have yet to receive later ones. */
+  expiredUpTo: (() => number) | null = null;
   #replica: Replica<KvOperation, Uint8Array>;
   readonly #config: DriverConfig;
   readonly #gate: FlushGate;
@@ -135,7 +137,8 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
         this.#correctClock();
         const claimed = this.#replica.seen();
         const more =
-          this.#outage.ofWrites === null && this.feeds.quietly(() => this.#replica.compact(config.clock.now()));
+          this.#outage.ofWrites === null &&
+          this.feeds.quietly(() => this.#replica.compact(config.clock.now(), this.expiredUpTo?.()));
         this.#gate.changed('claims');
         // Compaction may have claimed writes of replicas that are gone.
         if (!claimed.dominates(this.#replica.seen())) this.#notifyNeighbours();
@@ -267,6 +270,19 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
     if (isRefused(reply)) return BaristaError.of(reply.code, reply.message);
     this.#answers.changed();
     return null;
+  }
+
+  /** Runs a step that changes the core through its `exchange`. Throws during an outage. */
+  exchange<T>(step: (core: Replica<KvOperation, Uint8Array>) => T): T {
+    if (this.#outage.ofWrites !== null) throw this.#outage.ofWrites;
+    this.#answers.watches.wakeAll();
+    const result = step(this.#replica);
+    this.#gate.changed('own writes');
+    this.#gate.changed('claims');
+    this.#leaveCopy(null);
+    this.#notifyNeighbours();
+    this.#answers.changed();
+    return result;
   }
 
   /** Passes a write to the core. Returns an error instead during an outage or overload. */
@@ -582,7 +598,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
   }
 
   /** Takes a new incarnation, with all accepted writes, if another process issues stamps under this origin. */
-  #leaveCopy(peer: ReplicaId): void {
+  #leaveCopy(peer: ReplicaId | null): void {
     const { copied, hasLeft, origin } = this.#replica;
     if (copied === null || hasLeft || !this.#config.settings.leavesCopies) return;
     if (this.#outage.ofWrites !== null || !this.#mayRenew) return;

@@ -80,6 +80,13 @@ export class WatchHandler {
     if (this.#due.size > 0) this.#checkSoon.ask();
   }
 
+  /** Wakes all watches before a step that may report keys without changing them. */
+  wakeAll(): void {
+    const current = this.#core.reader.watches.standing;
+    for (const wait of this.#waiting) if (wait.from === null) this.#wake(wait, current);
+    this.#idle.clear();
+  }
+
   /** Answers all waiting watches with the current state, and cancels every timer. */
   close(): void {
     for (const wait of [...this.#waiting]) this.#end(wait);

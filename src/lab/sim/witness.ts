@@ -91,9 +91,9 @@ export class Witness {
       this.#recordForks(replica);
       return reply;
     };
-    replica.compact = (now) => {
+    replica.compact = (...step) => {
       const before = replica.seen();
-      const more = compact.call(replica, now);
+      const more = compact.apply(replica, step);
       this.#compacted(replica, before);
       return more;
     };

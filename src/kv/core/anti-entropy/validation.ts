@@ -202,7 +202,7 @@ function checkStamps<Op, Value>(
 }
 
 /** True if the trail of a base, if it has one, is a floor and then operations of its key that can be replayed. */
-function hasSoundTrail<Op, Value>(base: Write<Op>, time: number, rules: KeyRules<Op, Value>): boolean {
+export function hasSoundTrail<Op, Value>(base: Write<Op>, time: number, rules: KeyRules<Op, Value>): boolean {
   const { isBlind, reads } = rules.machine;
   try {
     const { floor = null, writes = [] } = trailOf(base, rules) ?? {};

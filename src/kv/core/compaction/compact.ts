@@ -19,10 +19,15 @@ export interface Extent<Op> {
   readonly settled: number;
   /** True if the write must stay in the log, and with it all later ones. */
   readonly waits: (write: Write<Op>) => boolean;
+  /** Values that expire after this accept time are not dropped. Absent: `upTo`. */
+  readonly expiredUpTo?: number;
 }
 
 /** Compacts the next claimed writes. It stops before one that needs a missing merge procedure. True if more remain. */
-export function compactLog<Op, Value>(log: WriteLog<Op, Value>, { upTo, settled, waits }: Extent<Op>): boolean {
+export function compactLog<Op, Value>(
+  log: WriteLog<Op, Value>,
+  { upTo, settled, waits, expiredUpTo = upTo }: Extent<Op>,
+): boolean {
   const { compactionWrites: writesMax, compactionBytes } = log.limits;
   const { machine } = log.rules;
   const merge = new RunMerge<Op>(log.order);
@@ -63,7 +68,7 @@ export function compactLog<Op, Value>(log: WriteLog<Op, Value>, { upTo, settled,
   for (const key of keys) if (key.startsWith(MARK_KEYS)) dropCopies(log, key);
   if (due.length > 0) log.truncated();
   const expired: Write<Op>[] = [];
-  for (const base of log.archive.expiring(upTo)) if (expired.push(base) >= writesMax) break;
+  for (const base of log.archive.expiring(Math.min(upTo, expiredUpTo))) if (expired.push(base) >= writesMax) break;
   for (const base of expired) {
     const isAwaited = anyNeedsReplay(base, log.storage.history(base.key), log.rules);
     log.setBase(
@@ -146,7 +151,7 @@ interface Due<Op> {
   readonly settled: number;
 }
 
-function nextBase<Op, Value>(
+export function nextBase<Op, Value>(
   base: Write<Op> | null,
   { blind, operations, retries, settled }: Due<Op>,
   rules: KeyRules<Op, Value>,

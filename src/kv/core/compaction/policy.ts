@@ -13,13 +13,15 @@ interface Holds {
   /** The accept time up to which this replica's clock is known to be right. */
   readonly plausible: number;
   readonly undeliverable: () => readonly AcceptStamp[];
+  /** Values that expire after this accept time are not dropped. */
+  readonly expiredUpTo: number;
 }
 
 /** Compacts some of the writes that are stable, or older than the horizon. True if more are left. */
 export function compactDue<Op, Value>(
   parts: CoreParts<Op, Value>,
   integration: Integration<Op, Value>,
-  { plausible, undeliverable }: Holds,
+  { plausible, undeliverable, expiredUpTo }: Holds,
   now: number,
 ): boolean {
   const { self, log, clock, wall, members, retention, trust, save } = parts;
@@ -45,7 +47,7 @@ export function compactDue<Op, Value>(
   );
   const heldBytes = log.trails.bytes;
   const isFolding = log.trails.fold(Math.min(sure, upTo));
-  if (upTo <= log.emptyUpTo && !hasExpired(log, upTo)) {
+  if (upTo <= log.emptyUpTo && !hasExpired(log, Math.min(upTo, expiredUpTo))) {
     if (heldBytes !== log.trails.bytes) save();
     return isFolding;
   }
@@ -58,7 +60,7 @@ export function compactDue<Op, Value>(
     acceptTime > sure &&
     !isBlind(operation) &&
     (reads(operation).length > 0 || log.trails.isFull(key) || (isOutvoted && effectOf(operation) === 'other'));
-  const more = compactLog(log, { upTo, settled: log.trails.isSpent ? upTo : sure, waits });
+  const more = compactLog(log, { upTo, settled: log.trails.isSpent ? upTo : sure, waits, expiredUpTo });
   save();
   return more || isFolding || log.archive.isOverfull(log.limits.tombstonesMax);
 }

@@ -1,4 +1,4 @@
-import { compareKeys } from '../../../base/ids.js';
+import { compareKeys, isQuarantineId, replicaIdOf } from '../../../base/ids.js';
 import { ARCHIVE_KEYS } from '../../../base/limits.js';
 import { countBefore } from '../../../base/maps.js';
 import { merged } from '../anti-entropy/snapshot-transfer.js';
@@ -72,8 +72,12 @@ export class PrefixWalk<Op, Value> {
     told: VersionVector,
     upTo: VersionVector,
   ): Generator<KeyTrace<Op>, undefined> {
-    const { storage, archive, ledger, order } = this.#log;
+    const { storage, archive, ledger, order, seen, replaced } = this.#log;
+    // Writes that were recovered from a hub are never claimed. The claim that ends a recovery stands for them.
+    const hasRecovery = [...(told.missing(upTo)?.entries() ?? [])].some(([it]) => isQuarantineId(replicaIdOf(it)));
+    const isRecovered = (stamp: AcceptStamp): boolean => !seen.includes(stamp) && replaced.includes(stamp);
     const isNew = (stamp: AcceptStamp): boolean => upTo.includes(stamp) && !told.includes(stamp);
+    const isNewInBase = (stamp: AcceptStamp): boolean => isNew(stamp) || (hasRecovery && isRecovered(stamp));
     const latest = upTo.highestTime();
     // A watch that has received nothing needs neither deletes nor overwritten writes.
     const isResumed = told.highestTime() > 0;
@@ -86,9 +90,9 @@ export class PrefixWalk<Op, Value> {
       const end = countBefore(history.length, (at) => (history[at] as Write<Op>).acceptTime <= latest);
       const writes = history.slice(0, end).filter(isNew);
       const base = storage.base(key) ?? (isResumed ? archive.tombstone(key) : null);
-      const isWithin = base !== null && (upTo.includes(base) || told.includes(base));
+      const isWithin = base !== null && (upTo.includes(base) || told.includes(base) || isRecovered(base));
       // Merging two bases inexactly can change the value without adding a write.
-      const isChanged = isWithin && (base.summary?.isInexact === true || stampsOf(base).some(isNew));
+      const isChanged = isWithin && (base.summary?.isInexact === true || stampsOf(base).some(isNewInBase));
       // A write that lost can still have changed the value: its retry, which was delivered, no longer takes effect.
       const conflict = losers.get(key);
       const hasLoser = isWithin && conflict !== undefined && order(conflict.lost.stamp, base) < 0;

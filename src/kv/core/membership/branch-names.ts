@@ -17,7 +17,10 @@ export interface Rename {
 }
 
 /** The renames that the sender of a batch would make, in order, if it learned of the forks. */
-export function renamesOf<Op>({ starts = [], seen }: PullBatch<Op>, forks: readonly Fork[]): readonly Rename[] {
+export function renamesOf(
+  { starts = [], seen }: Pick<PullBatch<unknown>, 'starts' | 'seen'>,
+  forks: readonly Fork[],
+): readonly Rename[] {
   const renames: Rename[] = [];
   let timelines = starts;
   for (const known of forks) {

@@ -1,0 +1,151 @@
+import type { Origin } from '../../../base/ids.js';
+import { HYBRID_TICKS_PER_MS } from '../clock.js';
+import { nextBase } from '../compaction/compact.js';
+import { stampsOf } from '../compaction/summary.js';
+import { Effects, setsValue } from '../log/effects.js';
+import type { Lineage } from '../membership/lineage.js';
+import { freshOrigin } from '../membership/restamp.js';
+import { rewriteBase } from '../membership/rewrite.js';
+import type { Timeline } from '../membership/starts.js';
+import type { Fork } from '../messages/messages.js';
+import type { CoreParts } from '../parts.js';
+import { VersionVector } from '../version-vector.js';
+import type { AcceptStamp, Write } from '../write.js';
+import type { Integration } from './integration.js';
+import { joinEntries } from './snapshot-transfer.js';
+import { hasSoundTrail } from './validation.js';
+
+/** An earlier result of `KeyExchange.fold`, and the number of claimed writes in the log that it includes. */
+export interface FoldedPrefix<Op> {
+  readonly state: Write<Op> | null;
+  readonly count: number;
+}
+
+/**
+ * Exchanges the states of single keys with a store that is no replica, such as a hub. A state is a base. That store may
+ * have only some keys, so it never adds to the claims.
+ */
+export class KeyExchange<Op, Value> {
+  readonly #parts: CoreParts<Op, Value>;
+  readonly #integration: Integration<Op, Value>;
+
+  constructor(parts: CoreParts<Op, Value>, integration: Integration<Op, Value>) {
+    this.#parts = parts;
+    this.#integration = integration;
+  }
+
+  get lineage(): Pick<Lineage<Op>, 'forks' | 'timelineOf'> {
+    return this.#parts.log.lineage;
+  }
+
+  /** False for a restricted replica: no peer would accept the merged bases from it. */
+  get mayMerge(): boolean {
+    return !this.#parts.trust?.own();
+  }
+
+  /** True if the write is claimed, under this stamp or a corrected one. */
+  holds({ origin, acceptTime }: AcceptStamp): boolean {
+    const { log, corrections } = this.#parts;
+    if (acceptTime === 0 || log.lineage.holds(origin, acceptTime)) return true;
+    const isCorrected = corrections.all.some(
+      (it) => it.origin === origin && it.after < acceptTime && acceptTime <= it.upTo,
+    );
+    return isCorrected && log.replaced.covers(origin, acceptTime);
+  }
+
+  /** The base or tombstone of a key; null if it has neither. */
+  baseOf(key: string): Write<Op> | null {
+    const { log } = this.#parts;
+    const base = log.storage.base(key) ?? log.archive.tombstone(key);
+    return base && log.withSummary(base, log.baseVector);
+  }
+
+  /** The claimed writes on a key that are in the log. */
+  claimedOn(key: string): readonly Write<Op>[] {
+    const { storage, seen } = this.#parts.log;
+    return storage.history(key).filter((write) => seen.includes(write));
+  }
+
+  /**
+   * Returns the base that compacting `claimed` would produce, with a trail of up to `trailBytesMax`, and changes nothing.
+   * The replica must have the merge procedures of these writes.
+   */
+  fold(key: string, claimed: readonly Write<Op>[], trailBytesMax: number, from?: FoldedPrefix<Op>): Write<Op> | null {
+    const { log } = this.#parts;
+    const { state, count } = from ?? { state: this.baseOf(key), count: 0 };
+    if (count === claimed.length) return state;
+    const under = log.readsOthers(key) ? log.rulesUnder((write) => log.seen.includes(write)) : log.rules;
+    const rules = { ...under, limits: { ...log.limits, trailBytesMax } };
+    const effects = new Effects(claimed, log.rules);
+    const [operations, retries]: [Write<Op>[], Write<Op>[]] = [[], []];
+    let blind: Write<Op> | undefined;
+    for (const [at, write] of claimed.entries()) {
+      const isEffective = effects.take(write);
+      if (at < count) continue;
+      if (!rules.machine.isBlind(write.operation)) (isEffective ? operations : retries).push(write);
+      else if (isEffective && setsValue(write, rules)) blind = write;
+    }
+    return nextBase(state, { blind, operations, retries, settled: 0 }, rules);
+  }
+
+  /** The wall clock, in milliseconds, at an accept time; null if the clock is logical. */
+  wallAt(acceptTime: number, now: number): number | null {
+    const { clock } = this.#parts;
+    return clock.kind === 'hybrid' ? Math.ceil(clock.wallAt(acceptTime, now) / HYBRID_TICKS_PER_MS) : null;
+  }
+
+  /** True if the accept time is beyond the drift limit. */
+  isAhead(acceptTime: number, now: number): boolean {
+    return acceptTime > this.#parts.clock.limit(now);
+  }
+
+  /** True if a state from outside has the form of a base. */
+  isSound(state: Write<Op>): boolean {
+    const { log, trust } = this.#parts;
+    const isValid = log.rules.machine.isBlind(state.operation) && trust?.isValid(state.key, state.operation) !== false;
+    return isValid && hasSoundTrail(state, latestTimeOf(state), log.rules);
+  }
+
+  /** Records a fork that was found in the other store. False if it was known. */
+  resolve(fork: Fork): boolean {
+    return this.#integration.forks.resolve(fork);
+  }
+
+  /** Merges sound states into the bases. `theirs` covers their writes. Peers receive them only after `publish`. */
+  merge(states: readonly Write<Op>[], theirs: VersionVector): void {
+    const { log, clock, save } = this.#parts;
+    const latest = states.reduce((time, state) => Math.max(time, latestTimeOf(state)), 0);
+    clock.observe(latest);
+    log.baseTime = Math.max(log.baseTime, latest);
+    // Neither sessions nor scans may wait for claims that may never come. Peers of edition 3 need the mark removed.
+    for (const { origin, acceptTime } of states.flatMap(stampsOf)) log.replaced.raise(origin, acceptTime);
+    const single = ({ part: _, ...write }: Write<Op>): Write<Op> => write;
+    const entries = states.map((state) =>
+      rewriteBase(state, (write) => (write.part ? single(write) : write), log.rules),
+    );
+    joinEntries(log, entries, new VersionVector(), theirs);
+    save();
+  }
+
+  /**
+   * Ends a merge of the writes in these timelines. Peers and watches read the bases only if they lack a compacted write,
+   * so the replica claims one, of an origin that has no other use.
+   */
+  publish(timelines: ReadonlyMap<Origin, Timeline>, now: number): void {
+    const { self, log, clock, save } = this.#parts;
+    for (const [origin, timeline] of timelines) {
+      log.lineage.extend(origin, timeline);
+      log.replaced.raise(origin, timeline.reach);
+    }
+    const marker = new VersionVector([[freshOrigin(self, 'merged'), clock.next(0, now) ?? clock.latest]]);
+    log.claim(marker);
+    log.baseVector.merge(marker);
+    log.baseTime = Math.max(log.baseTime, marker.highestTime());
+    save();
+  }
+}
+
+/** The highest accept time in a base. */
+export function latestTimeOf(base: Write<unknown>): number {
+  return stampsOf(base).reduce((time, { acceptTime }) => Math.max(time, acceptTime), 0);
+}

@@ -6,7 +6,7 @@ source scripts/step.sh
 export CI=${CI:-true}
 
 # Debian packages that `npm test` and `npm run gen` need.
-test_packages=(postgresql thrift-compiler python3-thrift gcc libc6-dev rsync openssl systemd bsdutils util-linux
+test_packages=(postgresql pgbouncer thrift-compiler python3-thrift gcc libc6-dev rsync openssl systemd bsdutils util-linux
   chromium fonts-dejavu-core fonts-liberation)
 
 # Installs the Debian packages that are missing. Without root or apt-get it names them, and the tests that need them fail.

@@ -29,10 +29,12 @@ const PAGE_ROWS = 50;
 const SMALL_PAGE_ROWS = 17;
 const [BULK_ROWS, BULK_CONNECTIONS] = [1_000, 4];
 /** About the size of the cursor of a site with three replicas. */
-const CURSOR = 'x'.repeat(400);
+const CURSOR = 'x'.repeat(650);
 const REPORT = { replica: 'till-1', backlog: 0, applied: [], problem: null };
-const BULK = `insert into hub.values (site, key, value, json, stamp, copy)
-  select site, key, value, value::jsonb, stamp, 1 from unnest($1::text[], $2::text[], $3::text[], $4::text[]) as new (site, key, value, stamp)`;
+/** The part of a put's state that the rows of a till share. The whole state has 82 bytes. */
+const STATE = randomBytes(62);
+const BULK = `insert into hub.values (site, key, value, json, stamp, copy, changed)
+  select site, key, value, value::jsonb, stamp, 1, 0 from unnest($1::text[], $2::text[], $3::text[], $4::text[]) as new (site, key, value, stamp)`;
 
 interface Site {
   readonly name: string;
@@ -70,6 +72,7 @@ function saleOf(i: number): HubRow {
     value: Buffer.from(value),
     stamp: `${3_682_850_000_000_000 + i}@till-1#1798266979000`,
     expires: null,
+    state: Buffer.concat([randomBytes(20), STATE]),
   };
 }
 
@@ -178,6 +181,8 @@ function cpuRow(measured: string, ours: readonly number[], name: string, theirs:
 }
 
 await engine.init();
+// Each round empties the table, which would otherwise reset the sites.
+await pool.query('alter table hub.values disable trigger barista_truncated');
 const workers = [await startWorker(), await startWorker()];
 const allSites: Site[] = [];
 for (let i = 0; i < Math.max(...SITES); i++) {

@@ -1,10 +1,8 @@
-import { checkId, checkKey, checkValue } from '../base/checks.js';
+import { checkId, checkKey } from '../base/checks.js';
 import { BaristaError } from '../base/errors.js';
-import { didYouMean } from '../base/nearest.js';
 import { quoted } from '../base/printable.js';
-import { isReservedKey } from '../base/reserved-keys.js';
-import { DEFAULT_FEED, type Engine, type Entry, newPageId, type Site } from './engine.js';
-import { FEEDS_PER_SITE_MAX } from './limits.js';
+import { DEFAULT_FEED, type Engine, newPageId, type Site } from './engine.js';
+import { FEEDS_PER_SITE_MAX, PREFIXES_PER_SITE_MAX } from './limits.js';
 import { hashOfToken, newToken } from './worker/credentials.js';
 
 /** How often `resetSite` tries to get between two pages of a busy site. */
@@ -14,18 +12,26 @@ const RESET_ATTEMPTS_MAX = 20;
 export interface SiteChanges {
   readonly feeds?: readonly string[] | undefined;
   readonly authority?: string | undefined;
+  /** The empty prefix stands for all keys. */
+  readonly prefixes?: readonly string[] | undefined;
   readonly isTokenNew?: boolean;
 }
 
 /** Registers a site, or changes its settings. Returns its token if one was created. */
 export async function addSite(engine: Engine, name: string, changes: SiteChanges = {}): Promise<string | null> {
-  const { feeds, authority, isTokenNew = false } = changes;
+  const { feeds, authority, prefixes, isTokenNew = false } = changes;
   if ((feeds?.length ?? 0) > FEEDS_PER_SITE_MAX) {
     throw new BaristaError('ERR_OPTION', `a site can receive at most ${FEEDS_PER_SITE_MAX} feeds`);
   }
+  if ((prefixes?.length ?? 0) > PREFIXES_PER_SITE_MAX) {
+    throw new BaristaError('ERR_OPTION', `a site can have at most ${PREFIXES_PER_SITE_MAX} prefixes`);
+  }
+  const wrong = prefixes?.map((prefix) => (prefix === '' ? null : checkKey(prefix))).find((error) => error !== null);
+  if (wrong != null) throw wrong;
+  await requireNoRename(engine, name);
   const before = await engine.site(name);
-  if (before !== null && feeds === undefined && authority === undefined && !isTokenNew) {
-    const advice = 'Nothing was changed. To change it, pass --feeds, --site-ca or --new-token.';
+  if (before !== null && (feeds ?? authority ?? prefixes) === undefined && !isTokenNew) {
+    const advice = 'Nothing was changed. To change it, pass --feeds, --prefixes, --site-ca or --new-token.';
     throw new BaristaError('ERR_HUB', `site ${name} is already registered`, { advice });
   }
   const token = isTokenNew || (before === null && authority === undefined) ? newToken() : null;
@@ -33,6 +39,7 @@ export async function addSite(engine: Engine, name: string, changes: SiteChanges
     feeds: feeds ?? before?.feeds ?? [DEFAULT_FEED],
     tokenHash: token === null ? (before?.tokenHash ?? null) : hashOfToken(token),
     authority: authority ?? before?.authority ?? null,
+    prefixes: prefixes?.includes('') === true ? null : (prefixes ?? before?.prefixes ?? null),
   });
   return token;
 }
@@ -46,17 +53,56 @@ export async function siteNamed(engine: Engine, name: string): Promise<Site> {
   });
 }
 
-/** Appends entries with distinct keys to a feed, atomically. It admits only what every site can apply. */
-export async function sendToFeed(engine: Engine, feed: string, entries: readonly Entry[]): Promise<void> {
-  for (const { key, value } of entries) {
-    const wrong = checkKey(key) ?? (value === null ? null : checkValue(value));
-    if (wrong !== null) throw wrong;
-    if (isReservedKey(key)) throw new BaristaError('ERR_INVALID_KEY', `the key ${quoted(key)} is reserved`);
+/** Rejects the site's token and certificates. */
+export async function revokeSite(engine: Engine, name: string): Promise<void> {
+  await engine.register(name, { ...(await siteNamed(engine, name)), tokenHash: null, authority: null });
+}
+
+/** Renames a site with all its rows, or finishes such a rename. Its replicas keep their cluster name and credentials. */
+export async function renameSite(engine: Engine, from: string, to: string): Promise<void> {
+  const wrong = checkId(to);
+  if (wrong !== null) throw wrong;
+  if ((await engine.site(to))?.renamedFrom !== from) {
+    await siteNamed(engine, from);
+    for (const name of [from, to]) await requireNoRename(engine, name);
+    if (!(await engine.rename(from, to)))
+      throw new BaristaError('ERR_HUB', `site ${to} is already registered`, { advice: 'Nothing was changed.' });
   }
-  if (await engine.send(feed, entries)) return;
-  const message = `the hub has no feed ${quoted(feed)}${didYouMean(feed, [...(await engine.heads()).keys()])}`;
-  throw new BaristaError('ERR_HUB', message, {
-    advice: 'Create it with its first site: barista hub add SITE --feeds NAME',
+  while (await engine.move(from, to));
+}
+
+/** Removes a site with all its rows. If that is interrupted, the site stays revoked. */
+export async function removeSite(engine: Engine, name: string): Promise<void> {
+  await siteNamed(engine, name);
+  await requireNoRename(engine, name);
+  await revokeSite(engine, name);
+  // An open connection must ask for the new position, and its credentials are then checked.
+  await resetSite(engine, name);
+  while (await engine.move(name, null));
+}
+
+/** Tries again to store the rows that were set aside. Returns the number of those that still are. */
+export async function retryRows(engine: Engine, name: string): Promise<number> {
+  await siteNamed(engine, name);
+  for (let after: string | null = ''; after !== null; ) after = await engine.retry(name, after);
+  return (await engine.rejections()).find(({ site }) => site === name)?.count ?? 0;
+}
+
+/** Removes a replica from the status. It returns with its next contact. */
+export async function forgetReplica(engine: Engine, site: string, replica: string): Promise<void> {
+  await siteNamed(engine, site);
+  if (!replica.includes('\0') && (await engine.forget(site, replica))) return;
+  throw new BaristaError('ERR_HUB', `site ${site} has no replica ${quoted(replica)}`, {
+    advice: '`barista hub status` lists the replicas.',
+  });
+}
+
+async function requireNoRename(engine: Engine, name: string): Promise<void> {
+  const sites = await engine.sitesOf(name);
+  const site = sites.find((it) => it.renamedFrom !== null && (it.name === name || it.renamedFrom === name));
+  if (site === undefined) return;
+  throw new BaristaError('ERR_HUB', `the rename of site ${site.renamedFrom} is unfinished`, {
+    advice: `Nothing was changed. Run \`barista hub rename ${site.renamedFrom} ${site.name}\` first.`,
   });
 }
 
@@ -65,7 +111,7 @@ export async function resetSite(engine: Engine, name: string): Promise<void> {
   for (let attempt = 0; attempt < RESET_ATTEMPTS_MAX; attempt++) {
     const { position: before } = await siteNamed(engine, name);
     const position = { ...before, page: newPageId(), cursor: null };
-    if (await engine.commit(name, { follows: before.page, position, rows: [], report: null })) return;
+    if ((await engine.commit(name, { follows: before.page, position, rows: [], report: null })) !== null) return;
   }
   throw new BaristaError('ERR_HUB', `site ${name} is sending too fast to be reset`, {
     advice: 'Nothing was changed. Try again.',

@@ -1,4 +1,5 @@
 import { randomBytes } from 'node:crypto';
+import { HUB_KEYS } from '../base/reserved-keys.js';
 
 /** A key with its value; null for a delete. */
 export interface Entry {
@@ -12,6 +13,10 @@ export interface Row extends Entry {
   readonly stamp: string;
   /** Unix milliseconds; null if the value does not expire. */
   readonly expires: number | null;
+  /** What a merge needs besides the value (site/state-codec.ts). Absent in rows from release 63b92299. */
+  readonly state?: Uint8Array | undefined;
+  /** Set in a delete that stands for a value which expired before it was sent. */
+  readonly isMissed?: boolean | undefined;
 }
 
 /** The latest put or delete of a key in a feed. */
@@ -32,7 +37,7 @@ export interface Position {
   readonly isWhole: boolean;
 }
 
-/** A replica's account of its site. */
+/** A replica's account of itself. Release 63b92299 sends only the required fields. */
 export interface Report {
   readonly replica: string;
   /** The approximate number of changes still to send; 0 only if there are none. */
@@ -41,6 +46,32 @@ export interface Report {
   readonly applied: readonly (readonly [feed: string, seq: number])[];
   /** Why the site cannot send, or cannot apply a feed; null if it can. */
   readonly problem: string | null;
+  readonly origin?: string;
+  readonly isSending?: boolean;
+  /** How long ago nothing was missing in either direction; null if that has not been so since the replica started. */
+  readonly lagMs?: number | null;
+  /** Set if nothing is missing now, provided that the site is still at this page. */
+  readonly caughtUpWith?: string | undefined;
+  /** Its version vector, and the members that it knows. They are omitted from the report in a page. */
+  readonly seen?: readonly (readonly [origin: string, time: number])[];
+  readonly members?: readonly string[];
+}
+
+/** The last report of a replica that was not part of a page. Times are in Unix milliseconds of the engine. */
+export interface Contact {
+  readonly site: string;
+  readonly report: Report;
+  readonly firstAt: number;
+  readonly contactAt: number;
+  readonly caughtUpAt: number | null;
+}
+
+/** The rows of a site that are set aside, with the key and the reason of one. */
+export interface Rejections {
+  readonly site: string;
+  readonly count: number;
+  readonly key: string;
+  readonly reason: string;
 }
 
 export interface Page {
@@ -60,12 +91,23 @@ export interface Registration {
   readonly tokenHash: string | null;
   /** The CA certificates of the site's replicas, in PEM; null if certificates are not accepted. */
   readonly authority: string | null;
+  /** The prefixes of the keys that the site sends; null for all keys. */
+  readonly prefixes: readonly string[] | null;
 }
 
-export interface Site extends Registration {
+export interface Credentials extends Pick<Registration, 'tokenHash' | 'authority'> {
   readonly name: string;
+  /** The time of the last registration, in Unix milliseconds of the engine; 0 if that is unknown. */
+  readonly registeredAt: number;
+}
+
+export interface Site extends Registration, Credentials {
+  /** The name of the site's cluster. It differs from that of the site after a rename. */
+  readonly cluster: string;
+  /** The former name while a rename is unfinished; else null. */
+  readonly renamedFrom: string | null;
   readonly position: Position;
-  /** The last report; null before the first. */
+  /** The last report of a sending replica; null before the first. */
   readonly report: Report | null;
   /** The times of the last report, and of the last one without a backlog, in Unix milliseconds of the engine. */
   readonly contactAt: number | null;
@@ -77,36 +119,99 @@ export interface Site extends Registration {
  * Implementations pass the suite in tests/hub/engine-conformance.ts.
  */
 export interface Engine {
-  /** Creates whatever tables and indexes are missing. */
+  /** Creates whatever is missing, and upgrades an earlier revision of the schema. */
   init(): Promise<void>;
-  /** The version of the schema; null before `init`. */
-  version(): Promise<number | null>;
+  /** The version and the revision of the schema; null before `init`. */
+  version(): Promise<{ readonly version: number; readonly revision: number } | null>;
+  /** Rejects unless the engine accepts writes. */
+  probe(): Promise<void>;
   /** Adds a site and its feeds, or replaces its registration. */
   register(site: string, registration: Registration): Promise<void>;
   site(site: string): Promise<Site | null>;
   sites(): Promise<readonly Site[]>;
+  /** The sites that have this name, had it before an unfinished rename, or have it for their cluster. */
+  sitesOf(cluster: string): Promise<readonly Site[]>;
+  /** The credentials of the sites that were registered at this time or later. */
+  credentials(since: number): Promise<readonly Credentials[]>;
+  /** Renames a site, and sets `renamedFrom`. Its rows stay under the former name. False if the name is taken. */
+  rename(site: string, to: string): Promise<boolean>;
+  /**
+   * Moves some rows of the site `from` to the site `to`, or deletes them if that is null. True if more may remain. The
+   * last call clears `renamedFrom`, or removes the site.
+   */
+  move(from: string, to: string | null): Promise<boolean>;
   /** Records a contact, and returns the site. */
   report(site: string, report: Report): Promise<Site | null>;
+  /** The contacts of a site's replicas, or those of all sites. */
+  contacts(site: string | null): Promise<readonly Contact[]>;
+  /** Removes the contacts of a replica ID or an origin. False if there were none. */
+  forget(site: string, replica: string): Promise<boolean>;
   /**
-   * Stores a page if it follows the site's position, and otherwise returns false. A row that equals the stored one is
-   * not written again, so triggers and change streams see each change once.
+   * Stores a page if it follows the site's position, and otherwise returns null. A row that equals the stored one is
+   * not written again, so triggers and change streams see each change once. A row that the engine rejects is set aside,
+   * and the result has the reasons.
    */
-  commit(site: string, page: Page): Promise<boolean>;
+  commit(site: string, page: Page): Promise<readonly string[] | null>;
+  rejections(): Promise<readonly Rejections[]>;
+  /**
+   * Tries again to store some rejected rows after the key `after`, and dismisses missed ones. Returns where to continue;
+   * null at the end.
+   */
+  retry(site: string, after: string): Promise<string | null>;
+  /** Tries again to store some rows of any site that were only locked. */
+  retryLocked(): Promise<void>;
   /** Removes obsolete rows among the next keys after `after`. Returns where to continue; null at the end. */
   sweep(site: string, after: string): Promise<string | null>;
   get(site: string, key: string): Promise<Row | null>;
   /** Returns a page of the rows that follow the key `after`, in an order of the engine. '' precedes all keys. */
   rows(site: string, after: string): Promise<readonly Row[]>;
-  /** Appends entries with distinct keys to a feed. Returns false if there is no such feed. */
-  send(feed: string, entries: readonly Entry[]): Promise<boolean>;
+  /** Like `rows`, with the states, and with deleted, rejected and internal rows. */
+  states(site: string, after: string): Promise<readonly Row[]>;
+  /** Like `states`, for the first of these keys, and as many more as fit. Keys without a row give null. */
+  statesOf(site: string, keys: readonly string[]): Promise<readonly (Row | null)[]>;
+  /** Appends entries with distinct keys to a feed. False if there is no such feed, or its head is not `expected`. */
+  send(feed: string, entries: readonly Entry[], expected?: number): Promise<boolean>;
   /** Returns a page of the entries with numbers above `after`, in order. */
   feed(feed: string, after: number): Promise<readonly FeedEntry[]>;
+  /** True if the feed never issued this number, as far as the engine knows. It was then restored from a backup. */
+  hasLost(feed: string, seq: number): Promise<boolean>;
   /** The highest number in each feed; 0 for an empty one. */
   heads(): Promise<ReadonlyMap<string, number>>;
   close(): Promise<void>;
 }
 
+/** Workers refuse another version. A revision only adds to the schema, so workers of earlier ones keep running. */
 export const SCHEMA_VERSION = 1;
+export const SCHEMA_REVISION = 2;
+
+/** Two states of a key include the same writes if they share this many leading bytes. */
+export const STATE_HEAD_BYTES = 11;
+
+export const MISSED_REASON = 'the value expired at the site before it was sent';
+
+/** Where an engine keeps a row. Head office sees values, and the changes that deleted and missed rows stand for. */
+export type RowKind = 'value' | 'deleted' | 'missed' | 'internal';
+
+export function kindOf({ key, value, isMissed }: Row): RowKind {
+  if (key.startsWith(HUB_KEYS)) return 'internal';
+  return value !== null ? 'value' : isMissed === true ? 'missed' : 'deleted';
+}
+
+/** The approximate size of a row in a message. */
+export function sizeOfRow({ key, value, stamp, state }: Entry & Partial<Row>): number {
+  return key.length + (value?.length ?? 0) + (stamp?.length ?? 0) + (state?.length ?? 0);
+}
+
+/** The name under which the contacts of a replica are recorded. */
+export function reporterOf({ origin, replica }: Report): string {
+  return origin ?? replica;
+}
+
+/** How long before the report its replica was caught up; null if that is unknown. `page` is the site's, if known. */
+export function lagOf({ lagMs, backlog, caughtUpWith }: Report, page: string | null = null): number | null {
+  if (caughtUpWith === page) return 0;
+  return lagMs === undefined ? (backlog === 0 ? 0 : null) : lagMs;
+}
 
 /** The feed that `init` creates, and that a new site follows by default. */
 export const DEFAULT_FEED = 'all';

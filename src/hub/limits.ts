@@ -15,10 +15,31 @@ export const MESSAGE_BYTES_MAX = 8 * MIB;
 
 export const FEEDS_PER_SITE_MAX = 32;
 
+export const PREFIXES_PER_SITE_MAX = 64;
+
+/** A list changes a feed, and a site's keys, atomically up to this number of changed entries, and this size. */
+export const LIST_ENTRIES_MAX = 100_000;
+export const LIST_BYTES_MAX = 16 * MIB;
+/** `barista hub load` holds the whole file in memory. These limit its entries. */
+export const LOAD_ENTRIES_MAX = 5_000_000;
+export const LOAD_BYTES_MAX = 1024 * MIB;
+
+/** The trail in a row's state: of a counter, whose increments commute, and of other values. */
+export const COUNTER_TRAIL_BYTES_MAX = 1 * KIB;
+export const TRAIL_BYTES_MAX = 8 * KIB;
+/** The size of a row's state. Its trail may begin with an earlier value. */
+export const STATE_BYTES_MAX = 4 * MIB;
+
+/** How long a site keeps an expired value that the hub lacks. */
+export const EXPIRED_KEPT_MS = 30 * 86_400_000;
+
+/** The number of replicas of one site that the status lists. The one with the oldest contact is dropped first. */
+export const REPLICAS_PER_SITE_MAX = 64;
+
 /** The length of the problem that a site reports. */
 export const PROBLEM_LENGTH_MAX = 1_000;
 
-/** The number of rows that one call examines when it removes the rows of earlier copies. */
+/** The number of rows that one call examines when it removes or moves rows. */
 export const SWEEP_ROWS_MAX = 1_000;
 
 /** The nesting of a value that the engines also store as JSON. MongoDB allows 100 levels in all. */
@@ -27,6 +48,8 @@ export const JSON_DEPTH_MAX = 90;
 /** The time limit of a statement in the engine. A worker waits half as long again for an engine that hangs. */
 export const STATEMENT_MS_MAX = 20_000;
 export const ENGINE_CALL_MS_MAX = 30_000;
+/** How long a page waits for a lock in PostgreSQL. Its rows are then stored one by one, and locked ones set aside. */
+export const LOCK_MS_MAX = 500;
 export const ENGINE_CONNECT_MS_MAX = 10_000;
 export const ENGINE_CONNECTIONS_MAX = 16;
 
@@ -37,6 +60,8 @@ export const SITE_CONNECTIONS_MAX = 32;
 export const WORKER_HELD_BYTES_MAX = 256 * MIB;
 /** How often a worker looks for new entries in the feeds. */
 export const FEED_POLL_MS = 1_000;
+/** Every so many polls, a worker tests a write, and retries the rows that were locked. */
+export const POLLS_PER_PROBE = 3;
 /** How long a worker relies on the last check of a site's credentials and feeds. */
 export const RECHECK_MS = 30_000;
 
@@ -48,7 +73,7 @@ export const SILENCE_MS_MAX = 30_000;
 export interface Pace {
   /** The interval of an idle replica's calls to the hub. */
   readonly reportMs: number;
-  /** How long a replica leaves pending work to the replica that sent the last page. */
+  /** How long a replica leaves work to the others, and after how long it takes a silent one for absent. */
   readonly takeoverMs: number;
   /** How long new writes are gathered into one page. */
   readonly lingerMs: number;

@@ -1,5 +1,5 @@
 import { BaristaError, messageOf } from '../base/errors.js';
-import { type Engine, SCHEMA_VERSION } from './engine.js';
+import { type Engine, SCHEMA_REVISION, SCHEMA_VERSION } from './engine.js';
 import { ENGINE_CALL_MS_MAX } from './limits.js';
 
 const URL_ADVICE = 'Use postgres://USER@HOST:PORT/DATABASE or mongodb://HOST:PORT/DATABASE.';
@@ -12,15 +12,20 @@ export async function openEngine(url: string): Promise<Engine> {
   return guarded(await engineAt(url));
 }
 
-/** Rejects unless the engine holds a hub that this version can use. */
+/** Rejects unless the engine holds a hub that this version can use. It upgrades an earlier revision of the schema. */
 export async function requireSchema(engine: Engine): Promise<void> {
-  const version = await engine.version();
-  if (version === SCHEMA_VERSION) return;
-  throw version === null
-    ? new BaristaError('ERR_HUB', 'the database contains no hub', { advice: 'Run `barista hub init` first.' })
-    : new BaristaError('ERR_HUB', `the hub has schema version ${version}, not ${SCHEMA_VERSION}`, {
-        advice: 'Upgrade Barista on this machine.',
-      });
+  const found = await engine.version();
+  if (found === null)
+    throw new BaristaError('ERR_HUB', 'the database contains no hub', { advice: 'Run `barista hub init` first.' });
+  if (found.version !== SCHEMA_VERSION) {
+    const advice = 'Upgrade Barista on this machine.';
+    throw new BaristaError('ERR_HUB', `the hub has schema version ${found.version}, not ${SCHEMA_VERSION}`, { advice });
+  }
+  if (found.revision >= SCHEMA_REVISION) return;
+  await engine.init().catch((cause) => {
+    const advice = 'Run `barista hub init` as the owner of the tables, while no long transaction uses them.';
+    throw new BaristaError('ERR_ENGINE', `cannot upgrade the schema: ${messageOf(cause)}`, { cause, advice });
+  });
 }
 
 async function engineAt(url: string): Promise<Engine> {

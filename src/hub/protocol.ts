@@ -2,32 +2,81 @@ import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import { ByteReader, ByteWriter } from '../base/byte-codec.js';
 import { checkId, checkKey, checkValue, hasControlCharacter } from '../base/checks.js';
 import { BaristaError, type ErrorCode, isErrorCode, messageOf } from '../base/errors.js';
+import { ORIGINS_MAX } from '../base/limits.js';
 import type { Position, Report, Row } from './engine.js';
-import { FEEDS_PER_SITE_MAX, MESSAGE_BYTES_MAX, MESSAGE_ROWS_MAX, PROBLEM_LENGTH_MAX } from './limits.js';
+import {
+  FEEDS_PER_SITE_MAX,
+  MESSAGE_BYTES_MAX,
+  MESSAGE_ROWS_MAX,
+  PAGE_BYTES_MAX,
+  PROBLEM_LENGTH_MAX,
+  STATE_BYTES_MAX,
+} from './limits.js';
 
 /*
  * A site makes one call at a time over a WebSocket. No call names a site: the connection's credentials do.
  * docs/internals/protocol/hub.md describes the messages.
  */
 
-export const SUBPROTOCOL = 'barista-hub.1';
-/** The request header with the site's name, percent-encoded. */
+export const SUBPROTOCOL = 'barista-hub.2';
+/** That of release 63b92299. Its sites make a subset of the calls, so workers serve them too. */
+export const FIRST_SUBPROTOCOL = 'barista-hub.1';
+/** The request header with the name of the site's cluster, percent-encoded. */
 export const SITE_HEADER = 'barista-site';
 
 export type Request =
   /** Asks for the site's position and feeds. A report also counts as a contact. */
-  | { readonly call: 'state'; readonly report: Report | null }
+  | { readonly call: 'state'; readonly report: Report | null; readonly wantsPeers?: boolean }
   /** The message's rows are those of the page. */
   | { readonly call: 'commit'; readonly follows: string; readonly position: Position; readonly report: Report }
   | { readonly call: 'sweep'; readonly after: string }
-  | { readonly call: 'feed'; readonly feed: string; readonly after: number };
+  /** Asks for the stored rows with the keys of the message's rows. */
+  | { readonly call: 'fetch'; readonly bytesMax: number }
+  /** Asks for the next stored rows that have a write after the accept time `since`. */
+  | { readonly call: 'scan'; readonly after: string; readonly since: number; readonly bytesMax: number }
+  | { readonly call: 'feed'; readonly feed: string; readonly after: number; readonly bytesMax: number };
+
+/** Another replica of the site, as of its last report. */
+export interface Peer {
+  readonly replica: string;
+  readonly seen: NonNullable<Report['seen']>;
+  readonly silentMs: number;
+  /** True if it has reported since the caller first did. The caller is then not its replacement. */
+  readonly isConcurrent: boolean;
+}
 
 export interface Replies {
-  readonly state: { readonly position: Position; readonly heads: readonly (readonly [feed: string, head: number])[] };
+  readonly state: {
+    readonly position: Position;
+    readonly heads: readonly (readonly [feed: string, head: number])[];
+    readonly prefixes: readonly string[] | null;
+    readonly peers?: readonly Peer[];
+  };
   readonly commit: { readonly isCommitted: boolean };
   readonly sweep: { readonly next: string | null };
-  /** The numbers of the entries, which are the message's rows. */
-  readonly feed: { readonly seqs: readonly number[] };
+  /** The number of leading keys that the message's rows answer. */
+  readonly fetch: { readonly count: number };
+  /** The position is read after the rows. */
+  readonly scan: { readonly next: string | null; readonly position: Position };
+  readonly feed: {
+    /** The numbers of the entries, which are the message's rows. */
+    readonly seqs: readonly number[];
+    /** True if no entry follows, so that every list so far is complete. */
+    readonly isLast: boolean;
+    /** True if the engine has lost the entry `after`. */
+    readonly isLost: boolean;
+  };
+}
+
+/** A site's way to its hub. */
+export interface HubCalls {
+  /** Called when a feed has grown, or an idle connection was lost. */
+  onWake: () => void;
+  call<Name extends Request['call']>(
+    request: Request & { readonly call: Name },
+    rows?: readonly Row[],
+  ): Promise<Message<Replies[Name]>>;
+  close(): void;
 }
 
 export interface Failure {
@@ -52,17 +101,21 @@ const DEFLATED = 1;
 const DEFLATE_BYTES_MIN = 512;
 const HAS_VALUE = 1;
 const EXPIRES = 2;
+const HAS_STATE = 4;
+const IS_MISSED = 8;
 
 /** Compresses each message separately. WebSocket's own compression would keep 300 kB for each connection. */
 export function encodeMessage(head: Request | Response, rows: readonly Row[] = []): Uint8Array {
   const writer = new ByteWriter();
   writer.text(JSON.stringify(head));
-  for (const { key, value, stamp, expires } of rows) {
-    writer.number((value === null ? 0 : HAS_VALUE) | (expires === null ? 0 : EXPIRES));
+  for (const { key, value, stamp, expires, state, isMissed } of rows) {
+    const extras = (state === undefined ? 0 : HAS_STATE) | (isMissed === true ? IS_MISSED : 0);
+    writer.number((value === null ? 0 : HAS_VALUE) | (expires === null ? 0 : EXPIRES) | extras);
     writer.text(key);
     writer.text(stamp);
     if (value !== null) writer.bytes(value);
     if (expires !== null) writer.number(expires);
+    if (state !== undefined) writer.bytes(state);
   }
   const body = writer.take();
   const isShort = body.length < DEFLATE_BYTES_MIN;
@@ -93,7 +146,9 @@ export function decodeMessage(bytes: Uint8Array): Message<unknown> & { readonly 
       if (rows.length === MESSAGE_ROWS_MAX) throw new RangeError(`more than ${MESSAGE_ROWS_MAX} rows`);
       const [flags, key, stamp] = [reader.number(), text(), text()];
       const value = flags & HAS_VALUE ? reader.view() : null;
-      rows.push({ key, value, stamp, expires: flags & EXPIRES ? reader.number() : null });
+      const expires = flags & EXPIRES ? reader.number() : null;
+      const state = flags & HAS_STATE ? reader.view() : undefined;
+      rows.push({ key, value, stamp, expires, state, isMissed: (flags & IS_MISSED) !== 0 });
     }
     return { head, rows, size: body.length };
   } catch (cause) {
@@ -103,13 +158,17 @@ export function decodeMessage(bytes: Uint8Array): Message<unknown> & { readonly 
 
 /** Validates a message from a site, and drops unknown fields. Throws ERR_PROTOCOL. */
 export function requestOf({ head, rows }: Message<unknown>): Request {
-  const { call, report, follows, position, after, feed } = fieldsOf(head);
-  if (call === 'state') return { call, report: report === null ? null : reportOf(report) };
-  if (call === 'sweep' && typeof after === 'string' && (after === '' || checkKey(after) === null))
-    return { call, after };
-  if (call === 'feed' && isId(feed) && isCount(after)) return { call, feed, after };
+  const { call, report, wantsPeers, follows, position, after, since, feed, bytesMax: asked } = fieldsOf(head);
+  const isAfterKey = typeof after === 'string' && (after === '' || checkKey(after) === null);
+  const bytesMax = isCount(asked) ? Math.min(asked, PAGE_BYTES_MAX) : PAGE_BYTES_MAX;
+  if (call === 'state') return { call, report: report === null ? null : reportOf(report), wantsPeers: !!wantsPeers };
+  if (call === 'sweep' && isAfterKey) return { call, after };
+  if (call === 'scan' && isAfterKey && isCount(since)) return { call, after, since, bytesMax };
+  if (call === 'fetch' && rows.length > 0 && rows.every(({ key }) => checkKey(key) === null)) return { call, bytesMax };
+  if (call === 'feed' && isId(feed) && isCount(after)) return { call, feed, after, bytesMax };
   if (call !== 'commit' || !isId(follows)) throw malformed('unknown call, or invalid arguments');
-  for (const { key, value, stamp, expires } of rows) {
+  for (const { key, value, stamp, expires, state } of rows) {
+    if ((state?.length ?? 0) > STATE_BYTES_MAX) throw malformed('oversized state');
     const wrong = checkKey(key) ?? (value === null ? null : checkValue(value));
     if (wrong !== null) throw malformed(wrong.message);
     if (stamp.length > STAMP_LENGTH_MAX || hasControlCharacter(stamp)) throw malformed('invalid stamp');
@@ -132,6 +191,8 @@ export function errorOf(failure: unknown): BaristaError {
 
 const STAMP_LENGTH_MAX = 300;
 const DATE_MS_MAX = 8.64e15;
+/** About 30 years. */
+const LAG_MS_MAX = 1e12;
 
 function afterVarint(bytes: Uint8Array, start: number): number {
   let at = start;
@@ -149,13 +210,32 @@ function positionOf(position: unknown): Position {
 }
 
 function reportOf(report: unknown): Report {
-  const { replica, backlog, applied, problem } = fieldsOf(report);
+  const { replica, backlog, applied, problem, origin, isSending, lagMs, caughtUpWith, seen, members } =
+    fieldsOf(report);
   const isApplied = (pair: unknown): boolean =>
     Array.isArray(pair) && pair.length === 2 && isId(pair[0]) && isCount(pair[1]);
   const areApplied = Array.isArray(applied) && applied.length <= FEEDS_PER_SITE_MAX && applied.every(isApplied);
   const isProblem = problem === null || (typeof problem === 'string' && problem.length <= PROBLEM_LENGTH_MAX);
-  if (isId(replica) && isCount(backlog) && areApplied && isProblem) return { replica, backlog, applied, problem };
+  if (!isId(replica) || !isCount(backlog) || !areApplied || !isProblem) throw malformed('invalid report');
+  const required = { replica, backlog, applied, problem };
+  if (origin === undefined) return required;
+  if (!isOrigin(origin) || (lagMs !== null && !(isCount(lagMs) && lagMs <= LAG_MS_MAX)))
+    throw malformed('invalid report');
+  const own = { ...required, origin, isSending: isSending === true, lagMs };
+  if (seen === undefined) return own;
+  const isEntry = (pair: unknown): boolean =>
+    Array.isArray(pair) && pair.length === 2 && isOrigin(pair[0]) && isCount(pair[1]);
+  if (isListOf(seen, isEntry) && isListOf(members, isOrigin))
+    return { ...own, seen, members, ...(isId(caughtUpWith) && { caughtUpWith }) };
   throw malformed('invalid report');
+}
+
+function isListOf(list: unknown, isItem: (item: unknown) => boolean): list is never[] {
+  return Array.isArray(list) && list.length <= ORIGINS_MAX && list.every(isItem);
+}
+
+function isOrigin(text: unknown): text is string {
+  return typeof text === 'string' && isId(/^(.+)#\d{1,16}$/s.exec(text)?.[1]);
 }
 
 function fieldsOf(object: unknown): Readonly<Record<string, unknown>> {

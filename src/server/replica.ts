@@ -409,8 +409,8 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
     }
     if (options.web !== undefined) await (await openWeb()).listen(options.web);
     if (options.hub !== undefined) {
-      const { Uplink } = await import('../hub/site/uplink.js');
-      uplink = new Uplink(options.hub, { driver, certificates, log });
+      const { connectToHub } = await import('../hub/site/connect.js');
+      uplink = connectToHub(options.hub, { driver, certificates, log });
     }
   } catch (thrown) {
     await new Promise<void>((resolve) => close(resolve));

@@ -46,6 +46,13 @@ test.each([
   ['Hub page', hub.PAGE_BYTES_MAX / 1024, hub.PAGE_BYTES_MIN / 1024, hub.SLOW_PAGE_MS / 1_000],
   ['Hub message', hub.MESSAGE_BYTES_MAX / MIB, hub.MESSAGE_ROWS_MAX],
   ['Feeds per site', hub.FEEDS_PER_SITE_MAX],
+  ['Prefixes per site', hub.PREFIXES_PER_SITE_MAX],
+  ['Atomic change of feeds', hub.LIST_ENTRIES_MAX, hub.LIST_BYTES_MAX / MIB],
+  ['File for `barista hub load`', hub.LOAD_ENTRIES_MAX, hub.LOAD_BYTES_MAX / MIB],
+  ['Expired values that the hub', hub.EXPIRED_KEPT_MS / 86_400_000],
+  ['Operations that a row keeps', hub.TRAIL_BYTES_MAX / 1024, hub.COUNTER_TRAIL_BYTES_MAX / 1024],
+  ['Replicas of a site', hub.REPLICAS_PER_SITE_MAX],
+  ['Wait of a page', hub.LOCK_MS_MAX],
   ['Connections per worker', hub.WORKER_CONNECTIONS_MAX, hub.ENGINE_CONNECTIONS_MAX],
   ['Keys compared', CORE_LIMITS.compareKeys],
 ])('docs/reference/limits.md has the limits of the code: %s', (name, ...limits) => {

@@ -9,12 +9,16 @@ import { SILENT_LOG } from '../../src/base/log.js';
 import { promised } from '../../src/base/outcome.js';
 import { LocalRoute } from '../../src/client/session/local-route.js';
 import { openSession } from '../../src/client/session/replica-session.js';
-import { addSite, sendToFeed } from '../../src/hub/admin.js';
+import { addSite } from '../../src/hub/admin.js';
+import { sendToFeed } from '../../src/hub/lists.js';
 import { openEngine } from '../../src/hub/open-engine.js';
+import { isBehind, readStatus } from '../../src/hub/status.js';
 import { Worker } from '../../src/hub/worker/worker.js';
+import { CORE_LIMITS } from '../../src/kv/core/limits.js';
 import { Procedures } from '../../src/kv/machine/procedures.js';
 import { startReplica } from '../../src/server/replica.js';
 import { allRows } from './engine-conformance.js';
+import { sql } from './postgres-server.js';
 import { until } from './until.js';
 
 const PACE = { reportMs: 100, takeoverMs: 400, lingerMs: 5, intervalMs: 20, retryMsMax: 100 };
@@ -125,6 +129,35 @@ export class Chain {
     return atHub;
   }
 
+  async status(site) {
+    return (await readStatus(this.engine)).find((one) => one.site === site);
+  }
+
+  untilStatus(site, expected) {
+    return until('the status is as expected', async () => expect(await this.status(site)).toMatchObject(expected));
+  }
+
+  /** Waits until the status says that the site has been caught up since now. */
+  untilCaughtUp(site, since = Date.now()) {
+    return until('the site is caught up', async () => {
+      const status = await this.status(site);
+      expect(isBehind(status, since), JSON.stringify(status)).toBe(false);
+    });
+  }
+
+  untilHubHas(site, expected) {
+    return until('the hub has the values', async () => expect(await this.content(site)).toEqual(expected));
+  }
+
+  /** Saves the tables of the hub. Returns the function that restores them. */
+  async backUp() {
+    const tables = ['sites', 'values', 'states', 'replicas', 'feeds', 'feed_entries', 'feed_gaps'];
+    const snapshot = tables.map((table) => `create table saved_${table} as table hub.${table}`);
+    await sql(this.url, `begin isolation level repeatable read; ${snapshot.join(';')}; commit`);
+    const restore = tables.map((table) => `delete from hub.${table}; insert into hub.${table} table saved_${table}`);
+    return () => until('the tables are restored', () => sql(this.url, restore.join(';')));
+  }
+
   /** Sends keys with their values, or null for a delete. */
   send(feed, values) {
     const entries = Object.entries(values).map(([key, value]) => ({
@@ -134,10 +167,16 @@ export class Chain {
     return sendToFeed(this.engine, feed, entries);
   }
 
-  /** A link to the worker that can be down, or drop each connection after it has carried `bytesMax` towards the hub. */
+  /** A link to the worker that can be down, or drop each connection after `bytesMax` towards the hub or `downMax` from it. */
   async link() {
     const sockets = new Set();
-    const link = { isDown: false, bytesMax: Number.POSITIVE_INFINITY, bytes: 0, connections: 0 };
+    const link = {
+      isDown: false,
+      bytesMax: Number.POSITIVE_INFINITY,
+      downMax: Number.POSITIVE_INFINITY,
+      bytes: 0,
+      connections: 0,
+    };
     const server = createServer((site) => {
       if (link.isDown) return site.destroy();
       link.connections += 1;
@@ -151,7 +190,12 @@ export class Chain {
         link.bytes += Math.min(chunk.length, room);
         if (chunk.length > room) drop();
       });
-      hub.pipe(site);
+      let down = 0;
+      hub.on('data', (chunk) => {
+        down += chunk.length;
+        if (down > link.downMax) drop();
+        else site.write(chunk);
+      });
       for (const socket of [site, hub]) sockets.add(socket.on('error', drop).on('close', drop));
     });
     await once(server.listen(0, '127.0.0.1'), 'listening');
@@ -174,3 +218,20 @@ export async function writeMany(session, count, operationOf) {
     await session.batch(Array.from({ length: Math.min(128, count - first) }, (_, i) => operationOf(first + i)));
   }
 }
+
+/** Changes limits of the core until the test ends. */
+export function lowerLimits(limits) {
+  const before = { ...CORE_LIMITS };
+  Object.assign(CORE_LIMITS, limits);
+  onTestFinished(() => void Object.assign(CORE_LIMITS, before));
+}
+
+export const untilHas = (replica, expected) =>
+  until('the replica has the values', async () => expect(await replica.content()).toEqual(expected));
+
+/** Compacts all writes of a replica whose retry window is 0. */
+export const compactAll = (replica) =>
+  until('the log is empty', async () => {
+    await replica.compact();
+    return replica.driver.feeds.core.logSize === 0;
+  });

@@ -87,6 +87,8 @@ describe.skipIf(MISSING !== null)('barista hub', () => {
       fails('get nobody a', 1, 'the hub has no site "nobody"'),
       fails('get shop a', 1, 'ERR_KEY'),
       fails('reset shop', 2, 'Add --yes'),
+      fails('remove shop', 2, 'Add --yes'),
+      fails('forget shop till', 1, 'has no replica'),
       fails('status --port 1', 2, 'hub status has no option --port'),
     ]);
     expect(await run('status --behind 1h')).toMatchObject({
@@ -96,6 +98,24 @@ describe.skipIf(MISSING !== null)('barista hub', () => {
 
     writeFileSync(join(folder, 'prices.csv'), 'key,value\nprice/tea,1\nprice/tea,2\nprice/milk,1\n');
     expect((await run('load prices.csv')).stdout).toBe('sent 2 entries to the feed all');
+    const list = Array.from({ length: 3_000 }, (_, i) => `price/${i === 2_498 ? 'caf\xe9' : i};2,40\r\n`);
+    writeFileSync(join(folder, 'sheet.csv'), `article;price\r\nprice/tea;3\r\n${list.join('')}`, 'latin1');
+    const sheet = 'load sheet.csv --key article --value price';
+    expect(await run(sheet)).toMatchObject({
+      stderr: expect.stringMatching(/line 2501.*--encoding.*Nothing was sent/s),
+    });
+    const { stdout: differences } = await run(`${sheet} --encoding windows-1252 --replace --dry-run`);
+    expect(differences.split('\n')).toEqual(
+      expect.arrayContaining([
+        '~ "price/tea" "2" -> "3"',
+        '+ "price/café" "2,40"',
+        '- "price/milk" "1"',
+        'would send 3,002 entries to the feed all, 1 of them deletes',
+      ]),
+    );
+    expect((await run('load prices.csv')).stdout).toBe('sent 0 entries to the feed all, 2 unchanged');
+    writeFileSync(join(folder, 'empty.csv'), 'key,value\n');
+    await fails('load empty.csv --replace', 2, 'would delete all keys');
     await Promise.all([run('delete price/milk'), run('put --feed north notice -', { input: 'closed\non Monday' })]);
     const worker = await new Daemon(['hub', 'serve', '--engine', url, '--port', '0', '--metrics-port', '0']).start();
     const till = await openReplica({ id: 'till', cluster: 'shop', history: 'whole', hub: [worker.at], hubToken });
@@ -116,6 +136,7 @@ describe.skipIf(MISSING !== null)('barista hub', () => {
       backlog: 0,
       feeds: { all: true, north: true },
       problem: null,
+      replicas: [{ replica: 'till', backlog: 0 }],
     });
     expect(await run('status --behind 1h')).toMatchObject({ exitCode: 0, stdout: '' });
     await till.close();
@@ -139,5 +160,9 @@ describe.skipIf(MISSING !== null)('barista hub', () => {
     await until('the replica shows the refusal', async () =>
       (await restored.status()).notices.join().includes('does not accept these credentials'),
     );
+    expect((await run('rename shop closed')).exitCode).toBe(0);
+    expect((await run('get closed sold')).stdout).toBe('3');
+    expect((await run('remove closed --yes')).exitCode).toBe(0);
+    expect([(await run('status')).stdout, (await sql(url, count))[0].count]).toEqual(['', 0]);
   });
 });

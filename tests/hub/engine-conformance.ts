@@ -1,7 +1,9 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { newPageId } from '../../src/hub/engine.js';
+import { removeSite, renameSite, retryRows } from '../../src/hub/admin.js';
+import { MISSED_REASON, newPageId } from '../../src/hub/engine.js';
 import { JSON_DEPTH_MAX, PAGE_ROWS_MAX, SWEEP_ROWS_MAX } from '../../src/hub/limits.js';
+import { loadList } from '../../src/hub/lists.js';
 import { openEngine } from '../../src/hub/open-engine.js';
 import { until } from './until.js';
 
@@ -85,6 +87,7 @@ export const allRows = (engine, site) => allPages((last) => engine.rows(site, la
  * - `create()`: returns the URL of an empty database.
  * - `keysWithJson(url, site)` and `keysWithTotal(url, site, digits)`: queries of head office. The second finds the
  *   values whose field `total` equals an integer.
+ * - `refuse(url, site)`: makes the database reject the value `bad` for the site. Returns the function that ends that.
  * - `versionOf(url, site, key)`: returns something that changes whenever the row is written.
  */
 export function runEngineConformance(database) {
@@ -102,7 +105,7 @@ export function runEngineConformance(database) {
     Object.fromEntries((await allRows(engine, site)).map(({ key, value }) => [key, `${value}`]));
 
   async function newSite(feeds = [], name = `shop-${++names}`) {
-    await engine.register(name, { feeds, tokenHash: 'hash', authority: null });
+    await engine.register(name, { feeds, tokenHash: 'hash', authority: null, prefixes: null });
     return name;
   }
 
@@ -117,7 +120,7 @@ export function runEngineConformance(database) {
   }
 
   async function commit(site, rows, fields) {
-    expect(await engine.commit(site, await pageOf(site, rows, fields))).toBe(true);
+    expect(await engine.commit(site, await pageOf(site, rows, fields))).toEqual([]);
   }
 
   async function sweep(site) {
@@ -140,18 +143,19 @@ export function runEngineConformance(database) {
     const site = await newSite();
     await commit(site, [row('a', '1')]);
     await engine.init();
-    expect([await engine.version(), await contentOf(site)]).toEqual([1, { a: '1' }]);
+    expect([await engine.version(), await contentOf(site)]).toEqual([{ version: 1, revision: 2 }, { a: '1' }]);
   });
 
   test('a new registration keeps the position', async () => {
     const site = await newSite(['all']);
     await commit(site, [], { cursor: 'here', copy: 3 });
-    await engine.register(site, { feeds: ['a,"b"', '$c'], tokenHash: null, authority: 'pem' });
+    await engine.register(site, { feeds: ['a,"b"', '$c'], tokenHash: null, authority: 'pem', prefixes: ['a\0', '$'] });
     const expected = {
       name: site,
       feeds: ['a,"b"', '$c'],
       tokenHash: null,
       authority: 'pem',
+      prefixes: ['a\0', '$'],
       position: { cursor: 'here', copy: 3 },
     };
     expect(await engine.site(site)).toMatchObject(expected);
@@ -193,10 +197,10 @@ export function runEngineConformance(database) {
   test('a repeated or late page changes nothing', async () => {
     const site = await newSite();
     const late = await pageOf(site, [row('a', 'old'), row('b', null)]);
-    expect(await engine.commit(site, late)).toBe(true);
+    expect(await engine.commit(site, late)).toEqual([]);
     await commit(site, [row('a', 'new'), row('b', 'new')]);
     const before = await engine.site(site);
-    expect(await engine.commit(site, late)).toBe(false);
+    expect(await engine.commit(site, late)).toBeNull();
     expect([await contentOf(site), await engine.site(site)]).toEqual([{ a: 'new', b: 'new' }, before]);
   });
 
@@ -219,7 +223,7 @@ export function runEngineConformance(database) {
     const outcomes = await Promise.all(
       pages.map((page, i) => engine.commit(sites[i], i % 2 ? page : { ...page, follows: 'other' })),
     );
-    expect(outcomes).toEqual(sites.map((_, i) => i % 2 === 1));
+    expect(outcomes).toEqual(sites.map((_, i) => (i % 2 ? [] : null)));
     expect(await Promise.all(sites.map(contentOf))).toEqual(
       sites.map((site, i) => (i % 2 ? { new: site } : { old: site })),
     );
@@ -290,6 +294,148 @@ export function runEngineConformance(database) {
       totals.map((total) => row(total, `{"total":${total}}`)),
     );
     for (const total of totals) expect(await database.keysWithTotal(url, site, total)).toEqual([total]);
+  });
+
+  const stated = (key, value, state) => ({ ...row(key, value), state: Buffer.from(state) });
+  const shownState = (one) => one && `${one.key}=${one.value} ${one.state}`;
+  const allStates = (site) => allPages((last) => engine.states(site, last?.key ?? ''));
+  const rejectionsOf = async (site) => (await engine.rejections()).find((one) => one.site === site);
+
+  test('deleted and internal rows keep their state, and head office sees neither', async () => {
+    const site = await newSite();
+    await commit(site, [stated('a', '1', 'A'), stated('b', '2', 'B'), stated('\0hub/feed/all', '7', 'F')]);
+    await commit(site, [stated('b', null, 'gone'), stated('c', null, 'never')]);
+    await commit(site, [stated('c', '3', 'C')]);
+    expect(await contentOf(site)).toEqual({ a: '1', c: '3' });
+    const shown = ['\0hub/feed/all=7 F', 'a=1 A', 'b=null gone', 'c=3 C'];
+    expect((await allStates(site)).map(shownState).sort()).toEqual(shown);
+    const asked = await engine.statesOf(site, ['c', 'none', 'b', '\0hub/feed/all']);
+    expect(asked.map(shownState)).toEqual([shown[3], null, shown[2], shown[0]]);
+  });
+
+  test('states come in pages, and none is skipped', async () => {
+    const site = await newSite();
+    const rows = Array.from({ length: 2_400 }, (_, i) => stated(`k${i}`, i % 3 === 0 ? null : 'x'.repeat(500), 's'));
+    for (let at = 0; at < rows.length; at += 800) await commit(site, rows.slice(at, at + 800));
+    expect((await allStates(site)).map(({ key }) => key).sort()).toEqual(rows.map(({ key }) => key).sort());
+    const keys = rows.slice(0, PAGE_ROWS_MAX).map(({ key }) => key);
+    const found = await engine.statesOf(site, keys);
+    expect(found.length).toBeLessThan(keys.length);
+    expect(found.map(({ key }) => key)).toEqual(keys.slice(0, found.length));
+  });
+
+  test('a sweep keeps expired rows', async () => {
+    const site = await newSite();
+    await commit(site, [
+      { ...row('sale', 'tea'), expires: 1_000 },
+      { ...row('hold', 'x'), expires: 4e12 },
+    ]);
+    await commit(site, [], { copy: 1, isWhole: true });
+    await sweep(site);
+    expect(await contentOf(site)).toEqual({ sale: 'tea' });
+  });
+
+  test('a rejected row is set aside with its reason, until it is corrected or retried', async () => {
+    const site = await newSite();
+    await commit(site, [row('b', 'old')]);
+    const accept = await database.refuse(url, site);
+    const rows = [row('a', '1'), stated('b', 'bad', 'B'), row('c', 'bad'), row('d', 'bad'), row('e', '5')];
+    expect(await engine.commit(site, await pageOf(site, rows))).toEqual(Array(3).fill(expect.any(String)));
+    expect(await contentOf(site)).toEqual({ a: '1', b: 'old', e: '5' });
+    expect((await engine.statesOf(site, ['b'])).map(shownState)).toEqual(['b=bad B']);
+    await commit(site, [row('c', '3'), row('d', null)]);
+    expect(await rejectionsOf(site)).toMatchObject({
+      count: 1,
+      key: 'b',
+      reason: expect.stringMatching(/check|validation/),
+    });
+    expect(await retryRows(engine, site)).toBe(1);
+    await accept();
+    expect(await retryRows(engine, site)).toBe(0);
+    expect(await contentOf(site)).toEqual({ a: '1', b: 'bad', c: '3', e: '5' });
+    expect((await engine.statesOf(site, ['b'])).map(shownState)).toEqual(['b=bad B']);
+  });
+
+  test('a missed value is reported until a retry dismisses it', async () => {
+    const site = await newSite();
+    await commit(site, [row('sale', 'older')]);
+    await commit(site, [{ ...stated('sale', null, 'S'), isMissed: true }]);
+    expect([await contentOf(site), await rejectionsOf(site)]).toEqual([
+      {},
+      { site, count: 1, key: 'sale', reason: MISSED_REASON },
+    ]);
+    expect(await retryRows(engine, site)).toBe(0);
+  });
+
+  test('each replica has a contact of its own', async () => {
+    const site = await newSite();
+    const { page } = (await engine.site(site)).position;
+    const of = (replica, more) => ({
+      ...report(0),
+      replica,
+      origin: `${replica}#1`,
+      isSending: false,
+      lagMs: null,
+      ...more,
+    });
+    await engine.report(site, of('a', { lagMs: 60_000, caughtUpWith: 'another page' }));
+    await engine.report(site, of('b', { lagMs: 60_000, caughtUpWith: page }));
+    await engine.report(site, of('$c', { problem: 'a \0 b' }));
+    const lags = (await engine.contacts(site)).map((it) => [
+      it.report.replica,
+      it.caughtUpAt && it.contactAt - it.caughtUpAt,
+    ]);
+    expect(lags).toEqual([
+      ['$c', null],
+      ['a', 60_000],
+      ['b', 0],
+    ]);
+    expect([await engine.forget(site, 'a'), await engine.forget(site, 'a')]).toEqual([true, false]);
+    expect((await engine.contacts(null)).filter((it) => it.site === site)).toHaveLength(2);
+  });
+
+  test('a site is renamed and removed with all its rows', async () => {
+    const [site, other] = [await newSite(), await newSite()];
+    const many = Array.from({ length: SWEEP_ROWS_MAX }, (_, i) => row(`${i}`, `{"total":${i}}`));
+    await commit(site, many);
+    await commit(site, [stated('gone', null, 'G'), stated(ODD_KEYS[0], 'x', 'X'), stated('\0hub/history', 'h', 'H')]);
+    await commit(other, [row('theirs', '1')]);
+    await engine.report(site, report(0));
+    const [before, states] = [await engine.site(site), await allStates(site)];
+    await expect(renameSite(engine, site, other)).rejects.toThrow('already registered');
+    expect(await engine.rename(site, 'renamed')).toBe(true);
+    expect(await engine.sitesOf(site)).toMatchObject([{ name: 'renamed', renamedFrom: site }]);
+    await renameSite(engine, site, 'renamed');
+    expect(await engine.sitesOf(site)).toEqual([{ ...before, name: 'renamed', registeredAt: expect.any(Number) }]);
+    expect([await allStates('renamed'), await contentOf(site)]).toEqual([states, {}]);
+    expect(await database.keysWithTotal(url, 'renamed', '7')).toEqual(['7']);
+    expect(await engine.contacts('renamed')).toHaveLength(1);
+    await renameSite(engine, 'renamed', site);
+    expect((await allStates(site)).map(shownState)).toEqual(states.map(shownState));
+    await removeSite(engine, site);
+    expect([await engine.site(site), await contentOf(site), await engine.contacts(site)]).toEqual([null, {}, []]);
+    expect((await allStates(site)).filter(({ value, state }) => value !== null || state !== undefined)).toEqual([]);
+    expect(await contentOf(other)).toEqual({ theirs: '1' });
+  });
+
+  test('a list sends only its differences, and a feed knows the numbers that it has issued', async () => {
+    await newSite(['list']);
+    const load = async (values, options) => {
+      const list = new Map(Object.entries(values).map(([key, value]) => [key, Buffer.from(value)]));
+      const { differences } = await loadList(engine, 'list', list, { isReplacing: false, isDryRun: false, ...options });
+      return differences.map(({ key, before, value }) => `${key} ${before} ${value}`);
+    };
+    expect(await load({ tea: '2', milk: '1', none: '' })).toHaveLength(3);
+    const first = (await engine.heads()).get('list');
+    const next = { tea: '3', none: '', cake: '4' };
+    expect(await load(next, { isDryRun: true })).toEqual(['tea 2 3', 'cake null 4']);
+    expect(await load(next, { isReplacing: true })).toEqual(['tea 2 3', 'cake null 4', 'milk 1 null']);
+    expect(await load(next, { isReplacing: true })).toEqual([]);
+    expect(await engine.send('list', [row('tea', '9')], first)).toBe(false);
+    const seqs = (await allEntries('list', first)).map(({ seq }) => seq);
+    expect(seqs).toHaveLength(3);
+    const lost = await Promise.all([first, first + 1, ...seqs, seqs[2] + 1].map((seq) => engine.hasLost('list', seq)));
+    expect(lost).toEqual([false, true, false, false, false, true]);
   });
 
   test('a feed has the latest put or delete of each key, in order', async () => {

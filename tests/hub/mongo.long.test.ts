@@ -1,14 +1,25 @@
+import { randomUUID } from 'node:crypto';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { execa } from 'execa';
 import { Decimal128 } from 'mongodb';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { pageOf } from '../support/as-printed.js';
+import { releaseWithFormat3 } from '../system/releases/released.js';
+import { Chain, untilHas } from './chain.js';
 import { runEngineConformance } from './engine-conformance.js';
 import { runKills } from './kills.js';
 import { HAS_MONGO, inMongo, MongoCluster, ROUTER } from './mongo-cluster.js';
+import { Daemon } from './processes.js';
+import { until } from './until.js';
 
 describe.skipIf(!HAS_MONGO)('sharded MongoDB as an engine', () => {
   let cluster = null;
+  let began = null;
   beforeAll(async () => {
     cluster = new MongoCluster();
     await cluster.start();
+    began = (await inMongo(cluster.newDatabase(), (db) => db.command({ ping: 1 }))).operationTime;
   });
   afterAll(() => cluster?.end());
 
@@ -27,8 +38,77 @@ describe.skipIf(!HAS_MONGO)('sharded MongoDB as an engine', () => {
     create: () => cluster.newDatabase(),
     keysWithJson: (url, site) => keysWhere(url, { site, json: { $exists: true } }),
     keysWithTotal: (url, site, total) => keysWhere(url, { site, 'json.total': Decimal128.fromString(total) }),
+    refuse: async (url, site) => {
+      const validate = (validator) => inMongo(url, (db) => db.command({ collMod: 'rows', validator }));
+      await validate({ $nor: [{ site, value: 'bad' }] });
+      return () => validate({});
+    },
     versionOf: (url, site, key) =>
-      inMongo(url, async (db) => `${(await db.collection('rows').findOne({ site, key }))._id}`),
+      inMongo(
+        url,
+        async (db) => (await storedSince(db, began)).filter((it) => it.startsWith(`${site} ${key} `)).length,
+      ),
+  });
+
+  test('the documented job sees an update as one change, and the key of a delete', async () => {
+    const url = cluster.newDatabase();
+    const chain = await Chain.start(url);
+    const changesSince = new Function(`return ${/```js\n(.*?)```/s.exec(pageOf('operate/hub-queries.md'))[1]}`)();
+    let token = null;
+    const job = async () => {
+      const found = await inMongo(url, (db) => changesSince(db, token ?? undefined));
+      expect(found.token).not.toEqual(token);
+      token = found.token;
+      return found.changes
+        .map(({ site, key, isDeleted, value }) => `${site} ${key} ${isDeleted ? 'deleted' : value}`)
+        .sort();
+    };
+    const [ship, town] = [await chain.replica('ship', 'till'), await chain.replica('town', 'till')];
+    await ship.session.put('price', '2.00');
+    await town.session.put('offer', 'soup');
+    await Promise.all([ship, town].map((till) => chain.untilSent(till)));
+    await job();
+    await ship.session.put('price', '2.50');
+    await town.session.delete('offer');
+    await Promise.all([ship, town].map((till) => chain.untilSent(till)));
+    expect(await job()).toEqual(['ship price 2.50', 'town offer deleted']);
+    await Promise.all([ship.stop(), town.stop()]);
+    // The token of an idle collection must advance, or it would fall out of the oplog.
+    expect(await job()).toEqual([]);
+  });
+
+  test('a hub of release 63b92299 is upgraded, and an emptied site recovers its rows', async () => {
+    const [url, old] = [cluster.newDatabase(), releaseWithFormat3()];
+    const run = (...words) => execa(process.execPath, [old, 'hub', ...words], { env: { BARISTA_ENGINE: url } });
+    await until('the hub is initialized', () => run('init'));
+    const { stdout: token } = await run('add', 'shop');
+    const chain = await Chain.start(url);
+    chain.tokens.set('shop', token);
+    writeFileSync(join(chain.folder, 'token'), token);
+    const worker = await new Daemon(['hub', 'serve', '--engine', url, '--port', '0'], old).start();
+    const hub = ['--hub', worker.at, '--hub-token-file', join(chain.folder, 'token')];
+    const lost = await new Daemon(['server', '--id', 'till', '--cluster', 'shop', '--port', '0', ...hub], old).start();
+    for (const key of ['a', 'b']) await run('put', key, '1');
+    await chain.untilHubHas('shop', { a: '1', b: '1' });
+    await Promise.all([lost.kill(), worker.kill()]);
+    const till = await chain.replica('shop', 'till');
+    await untilHas(till, { a: '1', b: '1' });
+    await chain.untilCaughtUp('shop');
+    await till.session.increment('a');
+    await till.session.delete('b');
+    await chain.untilHubHas('shop', { a: '2' });
+  });
+
+  test('a worker that starts while the router is down becomes ready', async () => {
+    const url = cluster.newDatabase();
+    const { worker: first } = await Chain.start(url);
+    first.close();
+    await cluster.kill(ROUTER);
+    const worker = await new Daemon(['hub', 'serve', '--engine', url, '--port', '0']).start();
+    const readiness = async () => (await fetch(`http://${worker.at}/ready`)).status;
+    expect(await readiness()).toBe(503);
+    cluster.run(ROUTER);
+    await until('the worker is ready', async () => (await readiness()) === 200);
   });
 
   test('a hub loses and repeats nothing through kills of the router and of primaries', {
@@ -44,7 +124,7 @@ describe.skipIf(!HAS_MONGO)('sharded MongoDB as an engine', () => {
       sites: 4,
       audit: async () => {
         const { operationTime } = await inMongo(url, (db) => db.command({ ping: 1 }));
-        return () => inMongo(url, (db) => insertedSince(db, operationTime));
+        return () => inMongo(url, (db) => storedSince(db, operationTime));
       },
       faults: {
         'the router': () => restart(ROUTER),
@@ -62,16 +142,23 @@ describe.skipIf(!HAS_MONGO)('sharded MongoDB as an engine', () => {
   });
 });
 
-/** Lists the rows that were inserted since a time, as a change stream of head office would see them. */
-async function insertedSince(db, startAtOperationTime) {
+/** Lists the versions of rows that were stored since a time, as a change stream of head office would see them. */
+async function storedSince(db, startAtOperationTime) {
   const rows = db.collection('rows');
-  await rows.insertOne({ site: 'end', key: 'end' });
-  const versions = [];
-  for await (const { fullDocument } of rows.watch([{ $match: { operationType: 'insert' } }], {
-    startAtOperationTime,
-  })) {
-    const { site, key, stamp, value } = fullDocument;
-    if (site === 'end') break;
+  const end = randomUUID();
+  await rows.insertOne({ site: end, key: 'end' });
+  const [versions, known] = [[], new Map()];
+  const pipeline = [{ $match: { operationType: { $in: ['insert', 'update'] } } }];
+  for await (const { documentKey, fullDocument, updateDescription } of rows.watch(pipeline, { startAtOperationTime })) {
+    const name = JSON.stringify(documentKey._id);
+    const { site, key, stamp, value } = {
+      ...known.get(name),
+      ...documentKey,
+      ...fullDocument,
+      ...updateDescription?.updatedFields,
+    };
+    if (site === end) break;
+    known.set(name, { stamp, value });
     if (key !== '') versions.push(`${site} ${key} ${stamp} ${value}`);
   }
   return versions;

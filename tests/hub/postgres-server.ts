@@ -4,6 +4,7 @@ import { chownSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import pg from 'pg';
+import { afterAll, beforeAll } from 'vitest';
 import { findInstallation } from '../../src/group/postgres/server/installation.js';
 import { freePort } from '../support/ports.js';
 import { until } from './until.js';
@@ -49,8 +50,8 @@ export class PostgresServer {
     return this.urlOf(name);
   }
 
-  async run() {
-    const settings = ['listen_addresses=127.0.0.1', 'unix_socket_directories=', 'fsync=off'];
+  async run(more = []) {
+    const settings = ['listen_addresses=127.0.0.1', 'unix_socket_directories=', 'fsync=off', ...more];
     const words = ['-D', this.folder, '-p', `${this.port}`, ...settings.flatMap((setting) => ['-c', setting])];
     this.child = spawn(this.program('postgres'), words, this.options);
     await until('PostgreSQL answers', () => sql(this.urlOf('postgres'), 'select'));
@@ -67,4 +68,14 @@ export class PostgresServer {
     await this.crash();
     rmSync(this.folder, { recursive: true, force: true });
   }
+}
+
+/** Runs a server for the tests of a `describe`. Returns the function that gives it. */
+export function serverForAll() {
+  let server = null;
+  beforeAll(async () => {
+    server = await PostgresServer.start();
+  });
+  afterAll(() => server?.end());
+  return () => server;
 }

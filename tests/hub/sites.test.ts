@@ -2,16 +2,16 @@ import { randomBytes } from 'node:crypto';
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { openDevice } from '../../src/device/node/library.js';
 import { resetSite } from '../../src/hub/admin.js';
 import { decodeCursor } from '../../src/hub/site/cursor.js';
-import { appliedOf, applyEntries, LocalStore } from '../../src/hub/site/feeds.js';
-import { CORE_LIMITS } from '../../src/kv/core/limits.js';
+import { appliedOf, markerPart } from '../../src/hub/site/feeds.js';
+import { LocalStore } from '../../src/hub/site/local-store.js';
 import { restoreSite } from '../../src/server/backup/restore-site.js';
 import { MISSING } from '../group/postgres/installed.js';
 import { freePort } from '../support/ports.js';
-import { Chain, writeMany } from './chain.js';
+import { Chain, compactAll, lowerLimits, untilHas, writeMany } from './chain.js';
 import { allRows, digest, ODD_KEYS, ODD_VALUES } from './engine-conformance.js';
 import { PostgresServer, sql } from './postgres-server.js';
 import { until } from './until.js';
@@ -19,13 +19,6 @@ import { until } from './until.js';
 const BYTES = { encode: (value) => value, decode: (bytes) => bytes };
 const noise = (bytes) => randomBytes(bytes / 2).toString('hex');
 const sale = (i) => ({ kind: 'put', key: `sale/${100_000 + i}`, value: noise(200) });
-
-/** Changes limits of the core until the test ends. */
-function lowerLimits(limits) {
-  const before = { ...CORE_LIMITS };
-  Object.assign(CORE_LIMITS, limits);
-  onTestFinished(() => void Object.assign(CORE_LIMITS, before));
-}
 
 describe.skipIf(MISSING !== null)('sites and their hub', () => {
   let server = null;
@@ -37,15 +30,6 @@ describe.skipIf(MISSING !== null)('sites and their hub', () => {
   const newChain = async () => Chain.start(await server.newDatabase());
   const untilReported = (chain, site, expected) =>
     until('the site has reported', async () => expect((await chain.engine.site(site)).report).toMatchObject(expected));
-  const untilHas = (replica, expected) =>
-    until('the replica has the values', async () => expect(await replica.content()).toEqual(expected));
-
-  /** Compacts all writes of a replica whose retry window is 0. */
-  const compactAll = (replica) =>
-    until('the log is empty', async () => {
-      await replica.compact();
-      return replica.driver.feeds.core.logSize === 0;
-    });
 
   test('the hub gets the current value of every kind of write, and each site has its own rows', async () => {
     const chain = await newChain();
@@ -119,10 +103,12 @@ describe.skipIf(MISSING !== null)('sites and their hub', () => {
     const old = await chain.engine.feed('all', 0);
     await chain.send('all', { 'price/tea': '3' });
     await untilHas(till, { 'price/tea': '3' });
-    const store = new LocalStore(till.driver);
-    const applying = applyEntries(store, 'all', 0, old);
-    expect(await appliedOf(store, 'all')).toBe(old[0].seq);
-    await applying;
+    const store = new LocalStore(till.driver, 'late', Date.now);
+    store.write([
+      { key: 'price/tea', operation: { kind: 'put', value: old[0].value } },
+      markerPart('all', 0, old[0].seq),
+    ]);
+    expect(appliedOf(store, 'all')).toBe(old[0].seq);
     await untilHas(till, { 'price/tea': '3' });
   });
 
@@ -186,7 +172,7 @@ describe.skipIf(MISSING !== null)('sites and their hub', () => {
     const offline = await chain.replica('shop', 'till', { ...options, hub: null });
     await writeMany(offline.session, 4_000, sale);
     await offline.stop();
-    // The second page fails, and its first half is the last to commit.
+    // The second page fails, and a smaller one is the last to commit.
     let commits = 0;
     const commit = (...words) =>
       [1, 3].includes(++commits) ? chain.engine.commit(...words) : Promise.reject(new Error('full'));
@@ -195,7 +181,7 @@ describe.skipIf(MISSING !== null)('sites and their hub', () => {
     await until('pages fail', () => commits > 3);
     const sent = Object.keys(await chain.content('shop'));
     const { walked } = decodeCursor((await chain.engine.site('shop')).position.cursor);
-    expect(sent.at(-1) > walked.upTo).toBe(true);
+    expect(walked.upTo).toBe(sent.at(-1));
     for (const key of [sent[0], sent.at(-1)]) await first.session.delete(key);
     await first.stop();
     await chain.untilSent(await chain.replica('shop', 'till', options));
@@ -206,7 +192,7 @@ describe.skipIf(MISSING !== null)('sites and their hub', () => {
     const chain = await newChain();
     let rows = 0;
     const commit = async (site, page) => {
-      rows += page.rows.length;
+      rows += page.rows.filter(({ key }) => !key.startsWith('\0')).length;
       await chain.engine.commit(site, page);
       throw new Error('connection reset');
     };
@@ -261,37 +247,33 @@ describe.skipIf(MISSING !== null)('sites and their hub', () => {
     await till.session.put('old', '1');
     await till.session.put('gone', '1');
     await chain.untilSent(till);
-    const tables = ['sites', 'values', 'feeds', 'feed_entries'];
-    const snapshot = tables.map((table) => `create table saved_${table} as table hub.${table}`);
-    await sql(chain.url, `begin isolation level repeatable read; ${snapshot.join(';')}; commit`);
+    const restore = await chain.backUp();
     await till.session.delete('gone');
     for (const price of ['2', '3', '4']) await chain.send('all', { price });
     await untilHas(till, { old: '1', price: '4' });
     await chain.untilSent(till);
-    const restore = tables.map((table) => `delete from hub.${table}; insert into hub.${table} table saved_${table}`);
-    await sql(chain.url, restore.join(';'));
+    await restore();
     await chain.send('all', { price: '5' });
     await untilHas(till, { old: '1', price: '5' });
     await chain.untilSent(till);
   });
 
-  test('an emptied site never empties the hub, until the operator resets it', async () => {
+  test('a reset removes the rows that the site does not have, except expired ones', async () => {
     const chain = await newChain();
     const lost = await chain.replica('shop', 'till');
     await writeMany(lost.session, 3, sale);
-    const rows = await chain.untilSent(lost);
+    await lost.session.put('receipt', 'x', { ttlMs: 1 });
+    await until('the hub has the receipt', async () => (await chain.engine.get('shop', 'receipt')) !== null);
     await lost.stop();
+    await resetSite(chain.engine, 'shop');
     const empty = await chain.replica('shop', 'till');
     await empty.session.put('new', '1');
-    await chain.send('all', { price: '2' });
-    await untilReported(chain, 'shop', {
-      problem: expect.stringMatching(/lacks writes that the hub has.*hub restore shop/),
-    });
-    await untilHas(empty, { new: '1', price: '2' });
-    expect(await chain.content('shop')).toEqual(rows);
-    await resetSite(chain.engine, 'shop');
-    expect(await chain.untilSent(empty)).toEqual({ new: '1', price: '2' });
-    await untilReported(chain, 'shop', { problem: null });
+    await chain.untilHubHas('shop', { new: '1' });
+    await chain.untilCaughtUp('shop');
+    expect([await empty.content(), await chain.engine.get('shop', 'receipt')]).toEqual([
+      { new: '1' },
+      expect.anything(),
+    ]);
   });
 
   test('a restored site continues where the lost one ended, without a new copy', async () => {
@@ -364,23 +346,26 @@ describe.skipIf(MISSING !== null)('sites and their hub', () => {
     await chain.untilSent(till);
   });
 
-  test('once tombstones were dropped, a site sends a new copy and the deleted rows go', async () => {
+  test('once tombstones were dropped, a site still deletes the rows, and expired ones stay', async () => {
     const chain = await newChain();
     const options = { dataDir: join(chain.folder, 'till'), retryWindowMs: 0 };
     lowerLimits({ aloneWritesMax: 0, tombstonesMax: 10 });
     const before = await chain.replica('shop', 'till', options);
+    await before.session.put('receipt', 'x', { ttlMs: 1 });
     await writeMany(before.session, 100, sale);
     await chain.untilSent(before);
     await before.stop();
     const offline = await chain.replica('shop', 'till', { ...options, hub: null });
     for (let i = 0; i < 60; i++) await offline.session.delete(sale(i).key);
+    await writeMany(offline.session, 60, (i) => ({ kind: 'put', key: `scan/${i}`, value: 'x', ttlMs: 1 }));
+    await pause(5);
     await compactAll(offline);
     await until('tombstones are dropped', async () => {
       await offline.compact();
-      return offline.driver.feeds.core.counts.tombstones <= 10;
+      return offline.driver.feeds.core.counts.tombstones <= 20;
     });
     await offline.stop();
     expect(Object.keys(await chain.untilSent(await chain.replica('shop', 'till', options)))).toHaveLength(40);
-    expect((await chain.engine.site('shop')).position.copy).toBe(2);
+    expect((await chain.engine.get('shop', 'receipt')).value.toString()).toBe('x');
   });
 });

@@ -1,6 +1,8 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { BaristaError } from '../../base/errors.js';
+import type { EntryForm } from '../../formats/entry-reader.js';
 import { LOG_LEVELS, type LogLevel } from '../../server/log.js';
+import { formOf, formOptions } from '../form-options.js';
 import { host, id, oneOf, portOrAny, ttl } from '../option-values.js';
 import { rejectInapplicableOptions } from '../subcommand-options.js';
 
@@ -10,6 +12,10 @@ const ARGUMENTS = {
   serve: [],
   add: ['SITE'],
   revoke: ['SITE'],
+  rename: ['SITE', 'NAME'],
+  remove: ['SITE'],
+  forget: ['SITE', 'REPLICA'],
+  retry: ['SITE'],
   put: ['KEY', 'VALUE'],
   delete: ['KEY'],
   load: ['FILE'],
@@ -31,9 +37,12 @@ export interface HubFlags {
   readonly metricsHost: string;
   readonly logLevel: LogLevel;
   readonly feeds?: readonly string[];
+  readonly prefixes?: readonly string[];
   readonly siteCa?: string;
   readonly newToken?: true;
   readonly feed: string;
+  readonly replace?: true;
+  readonly dryRun?: true;
   readonly behind?: number;
   readonly json?: true;
   readonly id?: string;
@@ -45,6 +54,8 @@ export interface HubRequest extends HubFlags {
   readonly action: Action;
   /** The arguments of the action. */
   readonly words: readonly string[];
+  /** The format of the file to load. */
+  readonly form: EntryForm;
 }
 
 const HELP = `
@@ -57,11 +68,17 @@ Actions:
   serve          run a worker
   add SITE       register a site and print its token, or change its settings
   revoke SITE    reject the site's token and certificates; its rows stay
+  rename SITE NAME
+                 rename a site and its rows; its replicas need no change
+  remove SITE    delete a site and its rows; requires --yes
+  forget SITE REPLICA
+                 drop a replica that is gone from the status
+  retry SITE     try again to store the rows that were set aside
   put KEY VALUE  send a value to the sites of a feed; "-" reads standard input
   delete KEY     delete a key at the sites of a feed
-  load FILE      send the entries of a CSV or JSON Lines file to a feed
+  load FILE      send the changes in a CSV or JSON Lines file to a feed
   get SITE KEY   print a site's value
-  status         print each site's last contact, backlog and feeds
+  status         print each replica's last contact, backlog and feeds
   restore SITE   create a data directory from the site's rows
   reset SITE     have the site send everything again, and then remove the rows
                  that it no longer has; requires --yes
@@ -105,15 +122,25 @@ export function addHubCommand(program: Command, run: (request: HubRequest) => Pr
         .default('info'),
     )
     .option('--feeds <names>', 'for add: the feeds that the site receives (default: "all")', names)
+    .option(
+      '--prefixes <prefixes>',
+      'for add: send only the keys with these prefixes, separated by commas; "" for all keys',
+      prefixes,
+    )
     .option('--site-ca <file>', "for add: accept replica certificates from the site's CA, and create no token")
     .option('--new-token', "for add: replace the site's token")
     .option('--feed <name>', 'for put, delete and load: the feed', id, 'all')
+    .option('--replace', 'for load: also delete the keys of the feed that the file does not have')
+    .option('--dry-run', 'for load: print the differences, and send nothing')
     .option('--behind <duration>', 'for status: list only sites with a problem, or not caught up for this long', ttl)
     .option('--json', 'for status and serve: print JSON')
     .option('--id <id>', 'for restore: the ID of the new replica', id)
     .option('--data-dir <dir>', 'for restore: an empty or new directory')
-    .option('--yes', 'for reset: confirm it')
+    .option('--yes', 'for reset and remove: confirm it')
     .addHelpText('after', HELP);
+  const formats = formOptions();
+  for (const option of formats)
+    command.addOption(Object.assign(option, { description: `for load: ${option.description}` }));
   command.action(async (action: Action, words: readonly string[], flags: HubFlags) => {
     const needed = ARGUMENTS[action];
     if (words.length !== needed.length) {
@@ -123,14 +150,18 @@ export function addHubCommand(program: Command, run: (request: HubRequest) => Pr
     rejectInapplicableOptions<Action>(command, action, {
       ...Object.fromEntries(serving.map((name) => [name, ['serve'] as const])),
       feeds: ['add'],
+      prefixes: ['add'],
       siteCa: ['add'],
       newToken: ['add'],
       feed: ['put', 'delete', 'load'],
+      ...Object.fromEntries(formats.map((option) => [option.attributeName(), ['load'] as const])),
+      replace: ['load'],
+      dryRun: ['load'],
       behind: ['status'],
       json: ['status', 'serve'],
       id: ['restore'],
       dataDir: ['restore'],
-      yes: ['reset'],
+      yes: ['reset', 'remove'],
     });
     if (action === 'restore' && (flags.id === undefined || !flags.dataDir)) {
       throw new BaristaError('ERR_OPTION', 'hub restore requires --id and --data-dir');
@@ -138,8 +169,15 @@ export function addHubCommand(program: Command, run: (request: HubRequest) => Pr
     if (flags.tlsKey !== undefined && flags.tlsCert === undefined) {
       throw new BaristaError('ERR_OPTION', '--tls-key requires --tls-cert');
     }
-    await run({ ...flags, action, words });
+    await run({ ...flags, action, words, form: formOf(command.opts()) });
   });
+}
+
+/** Parses a comma-separated list of key prefixes. Spaces are part of a prefix. */
+function prefixes(text: string): readonly string[] {
+  const all = [...new Set(text.split(','))];
+  if (all.length > 1 && all.includes('')) throw new InvalidArgumentError('An empty prefix would match all keys.');
+  return all;
 }
 
 /** Parses a comma-separated list of names. An empty string is an empty list. */

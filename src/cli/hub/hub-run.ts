@@ -1,20 +1,27 @@
-import { createReadStream } from 'node:fs';
 import { checkId, checkKey } from '../../base/checks.js';
 import { BaristaError } from '../../base/errors.js';
-import { fileError } from '../../base/file-error.js';
 import { DEFAULT_LIMITS } from '../../base/limits.js';
-import { formatCount, printable, quoted } from '../../base/printable.js';
-import { readEntries } from '../../formats/entry-reader.js';
-import { addSite, resetSite, sendToFeed, siteNamed } from '../../hub/admin.js';
-import type { Engine, Entry } from '../../hub/engine.js';
-import { PAGE_BYTES_MAX, PAGE_ROWS_MAX } from '../../hub/limits.js';
+import { printable, quoted } from '../../base/printable.js';
+import {
+  addSite,
+  forgetReplica,
+  removeSite,
+  renameSite,
+  resetSite,
+  retryRows,
+  revokeSite,
+  siteNamed,
+} from '../../hub/admin.js';
+import type { Engine } from '../../hub/engine.js';
+import { sendToFeed } from '../../hub/lists.js';
 import { openEngine, requireSchema } from '../../hub/open-engine.js';
+import { isBehind, readStatus } from '../../hub/status.js';
 import { loadCredentials } from '../../net/tls/credentials.js';
 import { subjectOf } from '../../net/tls/subject.js';
-import { describeFailure, exitWhenOutputFails, withExtraAdvice } from '../failure.js';
+import { describeFailure, exitWhenOutputFails } from '../failure.js';
 import { forStandardOutput } from '../terminal-output.js';
 import type { HubRequest } from './hub-command.js';
-import { formatSites, isBehind, statusOf } from './hub-status.js';
+import { formatSites } from './hub-status.js';
 
 /** Runs an action of `barista hub`. Returns the exit status. */
 export async function runHub(request: HubRequest): Promise<number> {
@@ -39,7 +46,18 @@ async function change(engine: Engine, request: HubRequest): Promise<void> {
     case 'add':
       return add(engine, first, request);
     case 'revoke':
-      return engine.register(first, { ...(await siteNamed(engine, first)), tokenHash: null, authority: null });
+      return revokeSite(engine, first);
+    case 'rename':
+      return renameSite(engine, first, second);
+    case 'remove':
+      if (request.yes === true) return removeSite(engine, first);
+      throw new BaristaError('ERR_OPTION', `hub remove deletes site ${first} and all its rows`, {
+        advice: 'Nothing was changed. Add --yes to proceed, or keep the rows with `barista hub revoke`.',
+      });
+    case 'forget':
+      return forgetReplica(engine, first, second);
+    case 'retry':
+      return retry(engine, first);
     case 'put':
       return sendToFeed(engine, request.feed, [
         { key: first, value: second === '-' ? await standardInput() : Buffer.from(second) },
@@ -47,24 +65,30 @@ async function change(engine: Engine, request: HubRequest): Promise<void> {
     case 'delete':
       return sendToFeed(engine, request.feed, [{ key: first, value: null }]);
     case 'load':
-      return load(engine, request.feed, first);
+      return (await import('./load-run.js')).load(engine, first, request);
     case 'restore':
       return (await import('./restore-run.js')).restore(engine, await siteNamed(engine, first), request);
     case 'reset':
       if (request.yes === true) return resetSite(engine, first);
       throw new BaristaError('ERR_OPTION', `hub reset removes every row that site ${first} no longer has`, {
-        advice: 'Nothing was changed. Add --yes to proceed, or keep the rows with `barista hub restore`.',
+        advice:
+          'Nothing was changed. Add --yes to proceed. A site recovers the rows that it lacks without any command.',
       });
     default:
       return;
   }
 }
 
-async function add(engine: Engine, site: string, { feeds, siteCa, newToken }: HubRequest): Promise<void> {
+async function add(engine: Engine, site: string, { feeds, prefixes, siteCa, newToken }: HubRequest): Promise<void> {
   const wrong = checkId(site);
   if (wrong !== null) throw wrong;
   const authorities = siteCa === undefined ? undefined : loadCredentials({ ca: siteCa }).authorities;
-  const token = await addSite(engine, site, { feeds, authority: authorities?.join(''), isTokenNew: newToken === true });
+  const token = await addSite(engine, site, {
+    feeds,
+    prefixes,
+    authority: authorities?.join(''),
+    isTokenNew: newToken === true,
+  });
   if (token !== null) process.stdout.write(`${token}\n`);
   if (authorities?.some((one) => subjectOf(one).cluster === site) === false) {
     process.stderr.write(
@@ -90,42 +114,19 @@ async function get(engine: Engine, { words: [site = '', key = ''] }: HubRequest)
 }
 
 async function status(engine: Engine, { behind, json }: HubRequest): Promise<number> {
-  const [sites, heads, now] = [await engine.sites(), await engine.heads(), Date.now()];
-  const all = sites.map((site) => statusOf(site, heads));
+  const [all, now] = [await readStatus(engine), Date.now()];
   const listed = behind === undefined ? all : all.filter((site) => isBehind(site, now - behind));
   const lines = json === true ? listed.map((site) => JSON.stringify(site)) : await formatSites(listed, now);
   process.stdout.write(lines.map((line) => `${printable(line)}\n`).join(''));
   return behind !== undefined && listed.length > 0 ? 1 : 0;
 }
 
-async function load(engine: Engine, feed: string, path: string): Promise<void> {
-  const form = { format: null, encoding: null, keyColumn: null, valueColumn: null, header: true, separator: null };
-  const page = new Map<string, Entry>();
-  let [bytes, sent] = [0, 0];
-  const flush = async (): Promise<void> => {
-    await sendToFeed(engine, feed, [...page.values()]);
-    [bytes, sent] = [0, sent + page.size];
-    page.clear();
-  };
-  try {
-    for await (const entries of readEntries(path === '-' ? process.stdin : createReadStream(path), form)) {
-      for (const { line, key, value, untilMs } of entries) {
-        if (untilMs !== null) {
-          throw new BaristaError('ERR_SYNTAX', `line ${line}: entries of a feed cannot expire`, {
-            advice: 'Remove "until".',
-          });
-        }
-        page.set(key, { key, value });
-        bytes += key.length + value.length;
-        if (page.size >= PAGE_ROWS_MAX || bytes >= PAGE_BYTES_MAX) await flush();
-      }
-    }
-    await flush();
-  } catch (thrown) {
-    const error = thrown instanceof BaristaError ? thrown : fileError('ERR_OPTION', thrown, 'read', path);
-    throw withExtraAdvice(error, `${formatCount(sent)} entries were sent. It is safe to load the file again.`);
-  }
-  process.stdout.write(`${printable(`sent ${formatCount(sent)} entries to the feed ${feed}`)}\n`);
+async function retry(engine: Engine, site: string): Promise<void> {
+  const left = await retryRows(engine, site);
+  if (left === 0) return;
+  throw new BaristaError('ERR_HUB', `the database still rejects ${left} of the rows of site ${site}`, {
+    advice: 'They stay set aside. The view `rejected` has their keys and the reasons.',
+  });
 }
 
 async function standardInput(): Promise<Uint8Array> {

@@ -8,7 +8,7 @@ import type { HubRequest } from './hub-command.js';
 
 /** Restores a site, and prints the command that starts its replica. */
 export async function restore(engine: Engine, site: Site, { id = '', dataDir = '' }: HubRequest): Promise<void> {
-  const { keys, terms } = await restoreSite(engine, site, id, dataDir);
+  const { keys, terms, isComplete } = await restoreSite(engine, site, id, dataDir);
   const words = [
     ...['--id', id, '--cluster', terms.cluster, '--data-dir', dataDir],
     ...(terms.tieBreak === 'higher' ? [] : ['--tie-break', terms.tieBreak]),
@@ -16,6 +16,14 @@ export async function restore(engine: Engine, site: Site, { id = '', dataDir = '
     ...(terms.history === 'whole' ? ['--history', terms.history] : []),
     ...(terms.retryWindowMs === RETRY_WINDOW_MS_DEFAULT ? [] : ['--retry-window', `${terms.retryWindowMs}ms`]),
   ];
+  if (!isComplete) {
+    const warning = `barista: site ${site.name} had not finished sending, so the restored replica may lack keys and have parts of batches\n`;
+    process.stderr.write(printableLines(warning));
+  }
+  if (site.prefixes !== null)
+    process.stderr.write(
+      printableLines(`barista: site ${site.name} sends only the keys under ${site.prefixes.join(', ')}\n`),
+    );
   const start = `barista server ${words.map(inShell).join(' ')}`;
   const restored = `Restored ${formatCount(keys)} keys of site ${site.name}.`;
   process.stdout.write(printableLines(`${restored} Start the replica with its --hub options added:\n  ${start}\n`));

@@ -1,7 +1,8 @@
-import { type Command, InvalidArgumentError, Option } from 'commander';
+import { type Command, Option } from 'commander';
 import { BaristaError } from '../../base/errors.js';
 import type { EntryFormat } from '../../formats/entry.js';
-import { count, oneOf } from '../option-values.js';
+import { formatOption, formOf, formOptions, separatorOption } from '../form-options.js';
+import { count } from '../option-values.js';
 import { addCommand, onAction, PRINTING_HELP, type Run } from './client-command.js';
 import { handledBy } from './client-request.js';
 
@@ -115,18 +116,9 @@ function addLoad(program: Command, run: Run): void {
   const load = addCommand(program, 'load', 'nearest', TIMEOUT)
     .summary('load keys and values from JSON lines or CSV')
     .description('Loads keys and values from a JSON lines or CSV file into the store.')
-    .argument('[FILE]', 'the file (default or "-": standard input)')
-    .addOption(formatOption('detected from the content'))
-    .addOption(
-      new Option(
-        '--encoding <name>',
-        'the character encoding, such as windows-1252 (default: from the byte-order mark, or UTF-8)',
-      ).argParser(encoding),
-    )
-    .addOption(separatorOption('detected from the header'))
-    .option('--key <name>', 'the column or JSON field with the keys (default: "key")')
-    .option('--value <name>', 'the column or JSON field with the values (default: "value")')
-    .option('--no-header', 'the first line of the CSV is data: --key and --value take numbers (default: 1 and 2)')
+    .argument('[FILE]', 'the file (default or "-": standard input)');
+  for (const option of formOptions()) load.addOption(option);
+  load
     .option('--if-absent', 'do not overwrite existing keys')
     .addOption(
       new Option('--from-line <n>', 'skip the lines before this one').argParser(count(Number.MAX_SAFE_INTEGER)),
@@ -163,12 +155,7 @@ Examples:
       path: fileOf(path),
       ifAbsent: options['ifAbsent'] === true,
       fromLine: (options['fromLine'] as number | undefined) ?? null,
-      format: (options['format'] as EntryFormat | undefined) ?? null,
-      encoding: (options['encoding'] as string | undefined) ?? null,
-      separator: (options['separator'] as string | undefined) ?? null,
-      keyColumn: (options['key'] as string | undefined) ?? null,
-      valueColumn: (options['value'] as string | undefined) ?? null,
-      header: options['header'] === true,
+      ...formOf(options),
     }),
   );
 }
@@ -180,26 +167,4 @@ function fileOf(word: string | undefined): string | null {
       advice: 'Specify a file name, or omit the argument.',
     });
   return word === undefined || word === '-' ? null : word;
-}
-
-function formatOption(otherwise: string): Option {
-  return new Option('--format <format>', `jsonl or csv (default: ${otherwise})`).argParser(oneOf(['jsonl', 'csv']));
-}
-
-function separatorOption(otherwise: string): Option {
-  return new Option('--separator <character>', `the CSV column separator, or "tab" (default: ${otherwise})`).argParser(
-    (text) => {
-      if (text === 'tab' || text === '\\t') return '\t';
-      if (text.length === 1 && !/["\r\n]/.test(text)) return text;
-      throw new InvalidArgumentError('Expected one character, such as ";", or the word tab.');
-    },
-  );
-}
-
-function encoding(name: string): string {
-  try {
-    return new TextDecoder(name).encoding;
-  } catch {
-    throw new InvalidArgumentError('Expected an encoding such as windows-1252, utf-16le or shift_jis.');
-  }
 }

@@ -11,31 +11,37 @@ export interface SitePage {
   readonly page: Page;
 }
 
+/** The reasons of the rows that were set aside; null if the page did not follow its position. */
+type Outcome = readonly string[] | null;
+
 interface Waiting extends SitePage {
-  resolve(isCommitted: boolean): void;
+  resolve(outcome: Outcome): void;
   reject(error: unknown): void;
+}
+
+export interface Statements {
+  /** Stores pages of distinct sites, and returns the sites whose page followed its position. */
+  commitAll(pages: readonly SitePage[]): Promise<ReadonlySet<string>>;
+  /** Stores a page row by row, and sets aside the rows that fail. */
+  commitEach(page: SitePage): Promise<Outcome>;
+  /** True for an error that a single page may have caused. */
+  isOfOnePage(error: unknown): boolean;
 }
 
 /** Group commit: a statement costs as much as dozens of rows, and most pages are small. */
 export class CommitQueue {
-  readonly #commit: (pages: readonly SitePage[]) => Promise<ReadonlySet<string>>;
-  readonly #isOfOnePage: (error: unknown) => boolean;
+  readonly #statements: Statements;
   #waiting: Waiting[] = [];
   #running = 0;
+  /** The sites whose last page had a row that failed, or failed alone. They must not delay the others again. */
+  readonly #suspects = new Set<string>();
 
-  /**
-   * `commit` stores pages of distinct sites, and returns the sites whose page followed its position. `isOfOnePage` is true
-   * for an error that a single page may have caused.
-   */
-  constructor(
-    commit: (pages: readonly SitePage[]) => Promise<ReadonlySet<string>>,
-    isOfOnePage: (error: unknown) => boolean,
-  ) {
-    this.#commit = commit;
-    this.#isOfOnePage = isOfOnePage;
+  constructor(statements: Statements) {
+    this.#statements = statements;
   }
 
-  add(site: string, page: Page): Promise<boolean> {
+  add(site: string, page: Page): Promise<Outcome> {
+    if (this.#suspects.has(site)) return this.#runAlone({ site, page });
     return new Promise((resolve, reject) => {
       this.#waiting.push({ site, page, resolve, reject });
       if (this.#running < STATEMENTS_MAX) void this.#drain();
@@ -50,15 +56,22 @@ export class CommitQueue {
 
   async #run(group: readonly Waiting[]): Promise<void> {
     try {
-      const committed = await this.#commit(group);
-      for (const { site, resolve } of group) resolve(committed.has(site));
+      const committed = await this.#statements.commitAll(group);
+      for (const { site, resolve } of group) resolve(committed.has(site) ? [] : null);
     } catch (thrown) {
       // The engine is in trouble. Failing the waiting pages too keeps the queue short while their sites retry.
-      if (!this.#isOfOnePage(thrown)) for (const { reject } of [...group, ...this.#waiting.splice(0)]) reject(thrown);
-      else if (group.length === 1) group[0]?.reject(thrown);
-      // One site's page must not fail another's.
-      else await Promise.all(group.map((one) => this.#run([one])));
+      if (!this.#statements.isOfOnePage(thrown))
+        for (const { reject } of [...group, ...this.#waiting.splice(0)]) reject(thrown);
+      // One site's page must neither fail nor delay another's.
+      else for (const one of group) this.#runAlone(one).then(one.resolve, one.reject);
     }
+  }
+
+  async #runAlone(page: SitePage): Promise<Outcome> {
+    this.#suspects.add(page.site);
+    const outcome = await this.#statements.commitEach(page);
+    if (outcome?.length === 0) this.#suspects.delete(page.site);
+    return outcome;
   }
 
   #take(): readonly Waiting[] {
@@ -69,7 +82,7 @@ export class CommitQueue {
       group.set(next.site, next);
       rows += 1 + next.page.rows.length;
       bytes += next.page.position.cursor?.length ?? 0;
-      for (const { value } of next.page.rows) bytes += value?.length ?? 0;
+      for (const { value, state } of next.page.rows) bytes += (value?.length ?? 0) + (state?.length ?? 0);
     }
     return this.#waiting.splice(0, group.size);
   }

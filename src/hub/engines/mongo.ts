@@ -1,18 +1,25 @@
+import { setTimeout as pause } from 'node:timers/promises';
 import type * as Driver from 'mongodb';
-import { sameBytes, textOf } from '../../base/byte-codec.js';
-import { BaristaError } from '../../base/errors.js';
 import { compareKeys } from '../../base/ids.js';
+import { monotonicMs } from '../../net/system.js';
 import {
+  type Contact,
+  type Credentials,
   DEFAULT_FEED,
   type Engine,
   type Entry,
   type FeedEntry,
+  kindOf,
+  lagOf,
   newPageId,
   type Page,
   type Position,
   type Registration,
+  type Rejections,
   type Report,
   type Row,
+  reporterOf,
+  SCHEMA_REVISION,
   SCHEMA_VERSION,
   type Site,
 } from '../engine.js';
@@ -20,175 +27,347 @@ import {
   ENGINE_CALL_MS_MAX,
   ENGINE_CONNECT_MS_MAX,
   ENGINE_CONNECTIONS_MAX,
-  PAGE_BYTES_MAX,
-  PAGE_ROWS_MAX,
+  REPLICAS_PER_SITE_MAX,
   STATEMENT_MS_MAX,
   SWEEP_ROWS_MAX,
 } from '../limits.js';
-import { bsonOf } from './bson.js';
-import { isStorableJson } from './json.js';
+import {
+  type Collection,
+  entryOf,
+  type InSession,
+  pageOf,
+  rowOf,
+  SITE_KEY,
+  type StoredEntry,
+  type StoredRow,
+  type StoredSite,
+  siteOf,
+} from './mongo-documents.js';
+import { MongoRows, RowsRefused, WITHOUT_JSON } from './mongo-rows.js';
+import { createSchema } from './mongo-schema.js';
 
-const NAMESPACE_EXISTS = 48;
-const SHARD_KEY = { site: 'hashed', key: 1 } as const;
-/** A site's own document has this key, which no row has. It lies beside the rows, so most commits involve one shard. */
-const SITE_KEY = '';
-const ROW_FIELDS = { _id: 0, key: 1, value: 1, stamp: 1, expires: 1, copy: 1 } as const;
+/** How long a transaction is attempted again. The driver's `withTransaction` would outlast the call by 90 seconds. */
+const RETRIES_MS_MAX = ENGINE_CALL_MS_MAX - STATEMENT_MS_MAX;
+/** The number of keys in one filter, which keeps it below the size of a document. */
+const FILTER_KEYS_MAX = 2_000;
+/** The number of rejected rows that one call retries. Each that fails again costs a transaction. */
+const RETRIED_ROWS_MAX = 50;
+/** A gap in the numbers of a feed is remembered for a year. */
+const GAP_KEPT_US = 365 * 86_400_000_000;
+const LIMITED = { maxTimeMS: STATEMENT_MS_MAX } as const;
 
-interface StoredEntry {
-  readonly key: string;
-  readonly value: string | Uint8Array | null;
-}
-
-interface StoredRow extends StoredEntry {
-  readonly stamp: string;
-  readonly expires?: Date;
-  readonly copy: number;
-}
-
-interface StoredSite extends Registration {
+interface StoredContact {
   readonly site: string;
-  readonly position: Position;
-  readonly report?: Report;
-  readonly contactAt?: Date;
-  readonly caughtUpAt?: Date;
+  readonly reporter: string;
+  readonly report: Report;
+  readonly firstAt: Date;
+  readonly contactAt: Date;
+  readonly caughtUpAt?: Date | null;
 }
-
-type Collection = Driver.Collection<Driver.Document & { _id?: string }>;
-type InSession = { readonly session: Driver.ClientSession };
 
 /** A hub in a database of a MongoDB replica set or sharded cluster. */
 export class MongoEngine implements Engine {
   readonly #driver: typeof Driver;
   readonly #client: Driver.MongoClient;
-  readonly #rows: Collection;
+  readonly #rows: MongoRows;
+  /** The collection of the rows has the documents of the sites too. */
+  readonly #sites: Collection;
+  readonly #replicas: Collection;
   readonly #feeds: Collection;
   readonly #entries: Collection;
+  readonly #gaps: Collection;
   readonly #versions: Collection;
 
   constructor(driver: typeof Driver, url: string) {
     this.#driver = driver;
     this.#client = new driver.MongoClient(url, {
       w: 'majority',
+      wtimeoutMS: STATEMENT_MS_MAX,
       readConcernLevel: 'majority',
       readPreference: 'primary',
       promoteBuffers: true,
       maxPoolSize: ENGINE_CONNECTIONS_MAX,
+      connectTimeoutMS: ENGINE_CONNECT_MS_MAX,
       serverSelectionTimeoutMS: ENGINE_CONNECT_MS_MAX,
       waitQueueTimeoutMS: ENGINE_CONNECT_MS_MAX,
       socketTimeoutMS: ENGINE_CALL_MS_MAX,
     });
     const db = this.#client.db();
-    this.#rows = db.collection('rows');
+    this.#rows = new MongoRows(driver, db);
+    this.#sites = this.#rows.values;
+    this.#replicas = db.collection('replicas');
     this.#feeds = db.collection('feeds');
     this.#entries = db.collection('feed_entries');
+    this.#gaps = db.collection('feed_gaps');
     this.#versions = db.collection('schema_version');
   }
 
   async init(): Promise<void> {
-    const [db, admin] = [this.#client.db(), this.#client.db('admin')];
-    const { msg, setName } = await admin.command({ hello: 1 });
-    const isSharded = msg === 'isdbgrid';
-    if (!isSharded && setName === undefined) {
-      const advice = 'Use a replica set or a sharded cluster.';
-      throw new BaristaError('ERR_ENGINE', 'a standalone MongoDB server has no transactions', { advice });
-    }
-    if (isSharded) await admin.command({ shardCollection: this.#rows.namespace, key: SHARD_KEY });
-    else await this.#rows.createIndex(SHARD_KEY);
-    await this.#rows.createIndex({ key: 1 }, { name: 'sites', partialFilterExpression: { key: SITE_KEY } });
-    await this.#entries.createIndexes([{ key: { feed: 1, key: 1 }, unique: true }, { key: { feed: 1, seq: 1 } }]);
-    const pipeline = [{ $match: { key: { $gt: SITE_KEY } } }, { $unset: ['_id', 'copy'] }];
-    await db.createCollection('values', { viewOn: this.#rows.collectionName, pipeline }).catch((thrown) => {
-      if (thrown.code !== NAMESPACE_EXISTS) throw thrown;
-    });
+    const found = await this.version();
+    if ((found?.revision ?? 0) >= SCHEMA_REVISION) return;
+    await createSchema(this.#client, found !== null);
     await this.#addFeed(DEFAULT_FEED);
-    await this.#versions.updateOne({ _id: 'hub' }, { $max: { version: SCHEMA_VERSION } }, { upsert: true });
+    const $max = { version: SCHEMA_VERSION, revision: SCHEMA_REVISION };
+    await this.#versions.updateOne({ _id: 'hub' }, { $max }, { upsert: true });
   }
 
-  async version(): Promise<number | null> {
-    return (await this.#versions.findOne({ _id: 'hub' }))?.['version'] ?? null;
+  async version(): ReturnType<Engine['version']> {
+    // If the first connection fails, the driver closes its topology. Only an explicit call opens another.
+    await this.#client.connect();
+    const found = await this.#versions.findOne({ _id: 'hub' }, LIMITED);
+    return found && { version: found['version'], revision: found['revision'] ?? 1 };
   }
 
-  async register(site: string, { feeds, tokenHash, authority }: Registration): Promise<void> {
+  async probe(): Promise<void> {
+    await this.#versions.updateOne({ _id: 'hub' }, { $currentDate: { probedAt: true } }, LIMITED);
+  }
+
+  async register(site: string, { feeds, tokenHash, authority, prefixes }: Registration): Promise<void> {
     for (const feed of feeds) await this.#addFeed(feed);
     const position: Position = { page: newPageId(), cursor: null, copy: 0, isWhole: false };
     // The fixed `_id` keeps concurrent calls from inserting two documents.
-    const update = { $set: { feeds, tokenHash, authority }, $setOnInsert: { _id: site, position } };
-    await this.#rows.updateOne({ site, key: SITE_KEY }, update, { upsert: true });
+    const update = { $set: { feeds, tokenHash, authority, prefixes }, $setOnInsert: { _id: site, position } };
+    const $currentDate = { registeredAt: true } as const;
+    await this.#sites.updateOne({ site, key: SITE_KEY }, { ...update, $currentDate }, { upsert: true, ...LIMITED });
   }
 
   async site(site: string): Promise<Site | null> {
-    const stored = await this.#rows.findOne<StoredSite>({ site, key: SITE_KEY });
+    const stored = await this.#sites.findOne<StoredSite>({ site, key: SITE_KEY }, LIMITED);
     return stored === null ? null : siteOf(stored);
   }
 
-  async sites(): Promise<readonly Site[]> {
-    const stored = await this.#rows.find<StoredSite>({ key: SITE_KEY }).toArray();
-    return stored.map(siteOf).sort((a, b) => compareKeys(a.name, b.name));
+  sites(): Promise<readonly Site[]> {
+    return this.#sitesWhere({});
+  }
+
+  sitesOf(cluster: string): Promise<readonly Site[]> {
+    return this.#sitesWhere({ $or: [{ site: cluster }, { cluster }, { renamedFrom: cluster }] });
+  }
+
+  credentials(since: number): Promise<readonly Credentials[]> {
+    return this.#sitesWhere({ registeredAt: { $gte: new Date(since) } });
+  }
+
+  rename(site: string, to: string): Promise<boolean> {
+    return this.#persistently(async (inSession) => {
+      if ((await this.#sites.findOne({ site: to, key: SITE_KEY }, inSession)) !== null) return false;
+      const old = await this.#sites.findOneAndDelete({ site, key: SITE_KEY }, inSession);
+      if (old === null) return false;
+      const names = { _id: to, site: to, cluster: old['cluster'] ?? site, renamedFrom: site };
+      await this.#sites.insertOne({ ...old, ...names }, inSession);
+      await this.#sites.updateOne({ site: to, key: SITE_KEY }, { $currentDate: { registeredAt: true } }, inSession);
+      await this.#replicas.deleteMany({ site: to }, inSession);
+      await this.#replicas.updateMany({ site }, { $set: { site: to } }, inSession);
+      return true;
+    });
+  }
+
+  async move(from: string, to: string | null): Promise<boolean> {
+    const isMoved = await this.#persistently(async (inSession) => {
+      for (const collection of [this.#rows.others, this.#rows.values]) {
+        const filter = { site: from, key: { $gt: SITE_KEY } };
+        const { page } = await pageOf(collection.find<StoredRow>(filter, { ...inSession, ...WITHOUT_JSON }));
+        if (page.length === 0) continue;
+        await collection.deleteMany({ site: from, key: { $in: page.map(({ key }) => key) } }, inSession);
+        if (to === null) return true;
+        const named = page.map((stored) => ({ ...stored, _id: { site: to, key: stored.key }, site: to }));
+        if (collection === this.#rows.others) await collection.insertMany(named, inSession);
+        else await this.#insertValues(to, page, inSession);
+        return true;
+      }
+      return false;
+    });
+    if (isMoved) return true;
+    await this.#replicas.deleteMany({ site: from }, LIMITED);
+    if (to === null) await this.#sites.deleteOne({ site: from, key: SITE_KEY }, LIMITED);
+    else await this.#sites.updateOne({ site: to, key: SITE_KEY }, { $unset: { renamedFrom: true } }, LIMITED);
+    return false;
   }
 
   async report(site: string, report: Report): Promise<Site | null> {
-    const options = { returnDocument: 'after', maxTimeMS: STATEMENT_MS_MAX } as const;
-    const stored = await this.#rows.findOneAndUpdate({ site, key: SITE_KEY }, updateOf(report), options);
-    return stored === null ? null : siteOf(stored as unknown as StoredSite);
+    const fieldsOf = (lagMs: number | null): Driver.Document => {
+      const caughtUpAt = { $max: ['$caughtUpAt', lagMs === null ? null : { $subtract: ['$$NOW', lagMs] }] };
+      return { report: { $literal: JSON.parse(JSON.stringify(report)) }, contactAt: '$$NOW', caughtUpAt };
+    };
+    const options = { returnDocument: 'after', ...LIMITED } as const;
+    const stored =
+      report.isSending === false
+        ? await this.#sites.findOne({ site, key: SITE_KEY }, LIMITED)
+        : await this.#sites.findOneAndUpdate({ site, key: SITE_KEY }, [{ $set: fieldsOf(lagOf(report)) }], options);
+    if (stored === null) return null;
+    const contact = [
+      { $set: { ...fieldsOf(lagOf(report, stored['position'].page)), firstAt: { $ifNull: ['$firstAt', '$$NOW'] } } },
+    ];
+    const filter = { site, reporter: reporterOf(report) };
+    const { upsertedCount } = await this.#replicas.updateOne(filter, contact, { upsert: true, ...LIMITED });
+    if (upsertedCount > 0) {
+      const oldest = this.#replicas.find({ site }, LIMITED).sort({ contactAt: -1 }).skip(REPLICAS_PER_SITE_MAX);
+      for await (const { reporter } of oldest) await this.#replicas.deleteOne({ site, reporter }, LIMITED);
+    }
+    return siteOf(stored as unknown as StoredSite);
   }
 
-  commit(site: string, { follows, position, rows, report }: Page): Promise<boolean> {
-    return this.#atomically(async (inSession) => {
-      const expected = { site, key: SITE_KEY, 'position.page': follows };
-      const { matchedCount } = await this.#rows.updateOne(expected, updateOf(report, { position }), inSession);
-      if (matchedCount === 1 && rows.length > 0) await this.#store(site, rows, position.copy, inSession);
-      return matchedCount === 1;
+  async contacts(of: string | null): Promise<readonly Contact[]> {
+    const found = this.#replicas.find<StoredContact>(of === null ? {} : { site: of }, LIMITED);
+    return (await found.sort({ site: 1, reporter: 1 }).toArray()).map(
+      ({ site, report, firstAt, contactAt, caughtUpAt }) => {
+        const times = { firstAt: firstAt.getTime(), contactAt: contactAt.getTime() };
+        return { site, report, ...times, caughtUpAt: caughtUpAt?.getTime() ?? null };
+      },
+    );
+  }
+
+  async forget(site: string, replica: string): Promise<boolean> {
+    const filter = { site, $or: [{ reporter: replica }, { 'report.replica': replica }] };
+    if ((await this.#replicas.deleteMany(filter, LIMITED)).deletedCount === 0) return false;
+    await this.#sites.updateOne(
+      { site, key: SITE_KEY, 'report.replica': replica },
+      { $unset: { report: true } },
+      LIMITED,
+    );
+    return true;
+  }
+
+  commit(site: string, { follows, position, rows, report }: Page): Promise<readonly string[] | null> {
+    const $currentDate = report && { contactAt: true, ...(lagOf(report) === 0 && { caughtUpAt: true }) };
+    return this.#settingAside(async (refused, inSession) => {
+      const hasReasons = refused.size > 0 || rows.some((row) => kindOf(row) === 'missed');
+      const $set = { position, ...(report && { report }), ...(hasReasons && { hasReasons }) };
+      const old = await this.#sites.findOneAndUpdate(
+        { site, key: SITE_KEY, 'position.page': follows },
+        { $set, ...($currentDate && { $currentDate }) } as Driver.Document,
+        { ...inSession, ...LIMITED, projection: { hasReasons: 1 } },
+      );
+      if (old === null) return null;
+      await this.#rows.store(
+        { site, copy: position.copy, hasReasons: old['hasReasons'] === true },
+        rows,
+        refused,
+        inSession,
+      );
+      return [...refused.values()];
     });
   }
+
+  rejections(): Promise<readonly Rejections[]> {
+    const first = { key: { $first: '$key' }, reason: { $first: '$reason' } };
+    const pipeline = [
+      { $match: { reason: { $exists: true } } },
+      { $project: { site: 1, key: 1, reason: 1, isRejected: 1 } },
+      { $sort: { site: 1, isRejected: -1, key: 1 } },
+      { $group: { _id: '$site', count: { $sum: 1 }, ...first } },
+      { $project: { _id: 0, site: '$_id', count: 1, key: 1, reason: 1 } },
+    ];
+    return this.#rows.others.aggregate<Rejections>(pipeline, { hint: 'reasons', ...LIMITED }).toArray();
+  }
+
+  retry(site: string, after: string): Promise<string | null> {
+    const attempt = async (refused: ReadonlyMap<string, string>, inSession: InSession): Promise<string | null> => {
+      // This write conflicts with that of a page, which may replace the same rows.
+      const options = { ...inSession, ...LIMITED };
+      const old = await this.#sites.findOneAndUpdate({ site, key: SITE_KEY }, { $inc: { retries: 1 } }, options);
+      const filter = { site, key: { $gt: after }, reason: { $exists: true } };
+      const stored = await this.#rows.others
+        .find<StoredRow>(filter, options)
+        .sort({ key: 1 })
+        .limit(RETRIED_ROWS_MAX)
+        .toArray();
+      const missed = { site, key: { $in: stored.filter((it) => it.isRejected !== true).map(({ key }) => key) } };
+      await this.#rows.others.updateMany(missed, { $set: { kind: 'deleted' }, $unset: { reason: true } }, inSession);
+      const rejected = stored.filter(({ isRejected }) => isRejected).map(rowOf);
+      await this.#rows.store(
+        { site, copy: old?.['position'].copy ?? 0, hasReasons: true },
+        rejected,
+        refused,
+        inSession,
+      );
+      return stored.at(-1)?.key ?? null;
+    };
+    return this.#settingAside(attempt, (work) => this.#persistently(work));
+  }
+
+  /** A conflict with another transaction fails the whole page, so no row is set aside for a lock. */
+  async retryLocked(): Promise<void> {}
 
   async sweep(site: string, after: string): Promise<string | null> {
     const position = (await this.site(site))?.position;
     if (position?.isWhole !== true) return null;
-    const next = this.#rows.find<StoredRow>({ site, key: { $gt: after } }, { projection: { _id: 0, key: 1, copy: 1 } });
-    const rows = await next.sort({ key: 1 }).limit(SWEEP_ROWS_MAX).toArray();
-    const keys = rows.filter(({ copy }) => copy < position.copy).map(({ key }) => key);
+    const earlier = { site, copy: { $lt: position.copy } };
+    const next = this.#sites.find<StoredRow>(
+      { site, key: { $gt: after } },
+      { projection: { _id: 0, key: 1 }, ...LIMITED },
+    );
+    const keys = (await next.sort({ key: 1 }).limit(SWEEP_ROWS_MAX).toArray()).map(({ key }) => key);
+    const last = keys.at(-1) ?? null;
+    const isLive = { $or: [{ expires: { $exists: false } }, { $expr: { $gt: ['$expires', '$$NOW'] } }] };
     // Outside a transaction, a shard deletes rows one by one, and far more slowly.
-    const obsolete = { site, key: { $in: keys }, copy: { $lt: position.copy } };
-    if (keys.length > 0) await this.#atomically((inSession) => this.#rows.deleteMany(obsolete, inSession));
-    return rows.at(-1)?.key ?? null;
+    await this.#atomically(async (inSession) => {
+      await this.#rows.values.deleteMany({ ...earlier, key: { $in: keys }, ...isLive }, inSession);
+      await this.#rows.others.deleteMany(
+        { ...earlier, key: { $gt: after, ...(last !== null && { $lte: last }) } },
+        inSession,
+      );
+    });
+    return last;
   }
 
   async get(site: string, key: string): Promise<Row | null> {
-    const stored = await this.#rows.findOne<StoredRow>({ site, key }, { projection: ROW_FIELDS });
-    return stored === null ? null : rowOf(stored);
+    const stored = await this.#rows.values.findOne<StoredRow>({ site, key }, WITHOUT_JSON);
+    return stored === null ? null : visibleRowOf(stored);
   }
 
   async rows(site: string, after: string): Promise<readonly Row[]> {
-    const next = this.#rows.find<StoredRow>({ site, key: { $gt: after } }, { projection: ROW_FIELDS });
-    return (await pageOf(next.sort({ key: 1 }))).map(rowOf);
+    const next = this.#rows.values.find<StoredRow>({ site, key: { $gt: after } }, WITHOUT_JSON);
+    return (await pageOf(next.sort({ key: 1 }))).page.map(visibleRowOf);
   }
 
-  send(feed: string, entries: readonly Entry[]): Promise<boolean> {
+  states(site: string, after: string): Promise<readonly Row[]> {
+    return this.#rows.after(site, after);
+  }
+
+  statesOf(site: string, keys: readonly string[]): Promise<readonly (Row | null)[]> {
+    return this.#rows.of(site, keys);
+  }
+
+  send(feed: string, entries: readonly Entry[], expected?: number): Promise<boolean> {
     // Writers of one feed conflict on its document, so numbers become visible in order.
     const floor = { $max: ['$head', { $multiply: [{ $toLong: '$$NOW' }, 1_000] }] };
-    const raise = [{ $set: { head: { $add: [floor, entries.length] } } }];
-    const append = async (session: Driver.ClientSession): Promise<boolean> => {
-      const raised = await this.#feeds.findOneAndUpdate({ _id: feed }, raise, { session, returnDocument: 'after' });
-      if (raised === null || entries.length === 0) return raised !== null;
-      const first = raised['head'] - entries.length + 1;
-      await this.#entries.deleteMany({ feed, key: { $in: entries.map(({ key }) => key) } }, { session });
-      const documents = entries.map(({ key, value }, i) => ({ feed, key, value, seq: first + i }));
-      await this.#entries.insertMany(documents, { session });
+    const raise = [{ $set: { previous: '$head', head: { $add: [floor, entries.length] } } }];
+    const filter = { _id: feed, ...(expected !== undefined && { head: expected }) };
+    return this.#persistently(async (inSession) => {
+      if (entries.length === 0) return (await this.#feeds.findOne(filter, inSession)) !== null;
+      const raised = await this.#feeds.findOneAndUpdate(filter, raise, { ...inSession, returnDocument: 'after' });
+      if (raised === null) return false;
+      const upTo = raised['head'] - entries.length;
+      if (upTo > raised['previous']) await this.#gaps.insertOne({ feed, after: raised['previous'], upTo }, inSession);
+      await this.#gaps.deleteMany({ feed, upTo: { $lt: upTo - GAP_KEPT_US } }, inSession);
+      for (let at = 0; at < entries.length; at += FILTER_KEYS_MAX) {
+        const some = entries.slice(at, at + FILTER_KEYS_MAX);
+        await this.#entries.deleteMany({ feed, key: { $in: some.map(({ key }) => key) } }, inSession);
+        await this.#entries.insertMany(
+          some.map(({ key, value }, i) => ({ feed, key, value, seq: upTo + at + i + 1 })),
+          inSession,
+        );
+      }
       return true;
-    };
-    // The driver retries a transaction that was aborted by such a conflict.
-    return this.#client.withSession((session) => session.withTransaction(append));
+    });
   }
 
   async feed(feed: string, after: number): Promise<readonly FeedEntry[]> {
     // Outside a snapshot, a scan could pass the place of an entry and then see a later one.
-    const options = { readConcern: { level: 'snapshot' } } as const;
+    const options = { readConcern: { level: 'snapshot' }, ...LIMITED } as const;
     const next = this.#entries.find<StoredEntry & { seq: number }>({ feed, seq: { $gt: after } }, options);
-    return (await pageOf(next.sort({ seq: 1 }))).map((stored) => ({ ...entryOf(stored), seq: stored.seq }));
+    return (await pageOf(next.sort({ seq: 1 }))).page.map((stored) => ({ ...entryOf(stored), seq: stored.seq }));
+  }
+
+  async hasLost(feed: string, seq: number): Promise<boolean> {
+    if ((await this.#feeds.findOne({ _id: feed, head: { $lt: seq } }, LIMITED)) !== null) return true;
+    const gap = await this.#gaps.findOne({ feed, upTo: { $gte: seq } }, { sort: { upTo: 1 }, ...LIMITED });
+    return gap !== null && gap['after'] < seq;
   }
 
   async heads(): Promise<ReadonlyMap<string, number>> {
-    const feeds = await this.#feeds.find<{ _id: string; head: number }>({}).toArray();
+    const feeds = await this.#feeds.find<{ _id: string; head: number }>({}, LIMITED).toArray();
     return new Map(feeds.map(({ _id, head }) => [_id, head]));
   }
 
@@ -197,37 +376,58 @@ export class MongoEngine implements Engine {
   }
 
   async #addFeed(feed: string): Promise<void> {
-    await this.#feeds.updateOne({ _id: feed }, { $setOnInsert: { head: 0 } }, { upsert: true });
+    await this.#feeds.updateOne({ _id: feed }, { $setOnInsert: { head: 0 } }, { upsert: true, ...LIMITED });
   }
 
-  /** Replaces rows with at most three statements. An upsert for each row is planned separately, and costs far more. */
-  async #store(site: string, rows: readonly Row[], copy: number, inSession: InSession): Promise<void> {
-    const among = (some: readonly Row[]): Driver.Document => ({ site, key: { $in: some.map(({ key }) => key) } });
-    const options = { ...inSession, projection: ROW_FIELDS, batchSize: rows.length + 1 };
-    const stored = new Map<string, boolean>();
-    const sent = new Map(rows.map((row) => [row.key, row]));
-    for await (const old of this.#rows.find<StoredRow>(among(rows), options)) {
-      stored.set(old.key, old.copy === copy && areSame(rowOf(old), sent.get(old.key) as Row));
+  async #sitesWhere(filter: Driver.Document): Promise<readonly Site[]> {
+    const stored = await this.#sites.find<StoredSite>({ key: SITE_KEY, ...filter }, LIMITED).toArray();
+    return stored.map(siteOf).sort((a, b) => compareKeys(a.name, b.name));
+  }
+
+  /** Inserts values under another site. Each keeps its copy number. */
+  async #insertValues(site: string, page: readonly StoredRow[], inSession: InSession): Promise<void> {
+    for (const copy of new Set(page.map((stored) => stored.copy))) {
+      const rows = page.filter((stored) => stored.copy === copy).map(rowOf);
+      await this.#rows.store({ site, copy, hasReasons: false }, rows, new Map(), inSession);
     }
-    const outdated = rows.filter(({ key }) => stored.get(key) === false);
-    const added = rows.filter(({ key, value }) => value !== null && stored.get(key) !== true);
-    if (outdated.length > 0) await this.#rows.deleteMany(among(outdated), inSession);
-    const documents = added.map((row) => this.#documentOf(site, row, copy));
-    if (documents.length > 0) await this.#rows.insertMany(documents, inSession);
   }
 
-  #documentOf(site: string, { key, value, stamp, expires }: Row, copy: number): Driver.Document {
-    const text = textOf(value as Uint8Array);
-    const document: Driver.Document = { site, key, value: text ?? value, stamp, copy };
-    if (text !== null && isStorableJson(text)) document['json'] = bsonOf(text, this.#driver.Decimal128);
-    if (expires !== null) document['expires'] = new Date(expires);
-    return document;
+  /** A refused row aborts its transaction. So the next attempt gets the reasons so far, to set those rows aside. */
+  async #settingAside<T>(
+    work: (refused: ReadonlyMap<string, string>, inSession: InSession) => Promise<T>,
+    transaction = (attempt: (inSession: InSession) => Promise<T>): Promise<T> => this.#atomically(attempt),
+  ): Promise<T> {
+    const [refused, end] = [new Map<string, string>(), monotonicMs() + RETRIES_MS_MAX];
+    for (;;) {
+      try {
+        return await transaction((inSession) => work(refused, inSession));
+      } catch (thrown) {
+        // After a failure the site halves its page, until the time suffices.
+        if (!(thrown instanceof RowsRefused) || monotonicMs() > end) throw thrown;
+        for (const [key, reason] of thrown.reasons) refused.set(key, reason);
+      }
+    }
+  }
+
+  /** Attempts a transaction again while it conflicts with others. */
+  async #persistently<T>(work: (inSession: InSession) => Promise<T>): Promise<T> {
+    for (let [ms, end] = [5, monotonicMs() + RETRIES_MS_MAX]; ; ms = Math.min(2 * ms, 200)) {
+      try {
+        return await this.#atomically(work);
+      } catch (thrown) {
+        const isTransient =
+          thrown instanceof this.#driver.MongoError && thrown.hasErrorLabel('TransientTransactionError');
+        if (!isTransient || monotonicMs() > end) throw thrown;
+        await pause(ms * Math.random());
+      }
+    }
   }
 
   /** Attempts a transaction once. The driver's own retries would spin while a dead worker's transaction is open. */
   #atomically<T>(work: (inSession: InSession) => Promise<T>): Promise<T> {
     return this.#client.withSession(async (session) => {
-      session.startTransaction({ readConcern: { level: 'snapshot' }, writeConcern: { w: 'majority' } });
+      const writeConcern = { w: 'majority', wtimeoutMS: STATEMENT_MS_MAX } as const;
+      session.startTransaction({ readConcern: { level: 'snapshot' }, writeConcern, maxCommitTimeMS: STATEMENT_MS_MAX });
       const result = await work({ session });
       await session.commitTransaction();
       return result;
@@ -235,37 +435,7 @@ export class MongoEngine implements Engine {
   }
 }
 
-/** The update of a site's document that sets `fields`, and records the report, if any. */
-function updateOf(report: Report | null, fields: Driver.Document = {}): Driver.Document {
-  if (report === null) return { $set: fields };
-  const $currentDate = report.backlog === 0 ? { contactAt: true, caughtUpAt: true } : { contactAt: true };
-  return { $set: { ...fields, report }, $currentDate };
-}
-
-async function pageOf<Stored extends StoredEntry>(cursor: Driver.FindCursor<Stored>): Promise<readonly Stored[]> {
-  const page: Stored[] = [];
-  let size = 0;
-  for await (const stored of cursor.limit(PAGE_ROWS_MAX)) {
-    page.push(stored);
-    size += stored.key.length + (stored.value?.length ?? 0);
-    if (size >= PAGE_BYTES_MAX) break;
-  }
-  return page;
-}
-
-function siteOf({ site, feeds, tokenHash, authority, position, report, contactAt, caughtUpAt }: StoredSite): Site {
-  const times = { contactAt: contactAt?.getTime() ?? null, caughtUpAt: caughtUpAt?.getTime() ?? null };
-  return { name: site, feeds, tokenHash, authority, position, report: report ?? null, ...times };
-}
-
-function entryOf({ key, value }: StoredEntry): Entry {
-  return { key, value: typeof value === 'string' ? Buffer.from(value) : value };
-}
-
-function rowOf(stored: StoredRow): Row {
-  return { ...entryOf(stored), stamp: stored.stamp, expires: stored.expires?.getTime() ?? null };
-}
-
-function areSame(a: Row, b: Row): boolean {
-  return a.stamp === b.stamp && a.expires === b.expires && sameBytes(a.value ?? undefined, b.value ?? undefined);
+function visibleRowOf(stored: StoredRow): Row {
+  const { state: _, ...row } = rowOf(stored);
+  return row;
 }

@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
 import { textOf } from '../../base/byte-codec.js';
+import { kindOf, lagOf } from '../engine.js';
 import type { SitePage } from './commit-queue.js';
 import { isStorableJson } from './json.js';
 
@@ -30,35 +31,32 @@ export function keyArraysOf(keys: readonly string[]): readonly Buffer[] {
   return [arrayOf(TEXT, columns), arrayOf(BYTEA, exact)];
 }
 
-/** The parameters of the statement `commit`: 8 arrays for the sites, 2 for the deletes, and 8 for the other rows. */
+/** The parameters of the function `commit_pages`: 8 arrays for the sites, 9 for the values, and 9 for the other rows. */
 export function pageArraysOf(pages: readonly SitePage[]): readonly Buffer[] {
-  const [sites, deletes, puts] = [new Table(8), new Table(2), new Table(8)];
+  const [sites, values, others] = [new Table(8), new Table(9), new Table(9)];
   for (const { site, page } of pages) {
     const { follows, position, report, rows } = page;
-    const contact = report === null ? [null, null] : [JSON.stringify(report), `${report.backlog}`];
+    const contact = report === null ? [null, null] : [JSON.stringify(report), `${lagOf(report) === 0}`];
     sites.add([site, follows, position.page, position.cursor, `${position.copy}`, `${position.isWhole}`, ...contact]);
-    for (const { key, value, stamp, expires } of rows) {
-      const column = keyColumnOf(key);
-      if (value === null) {
-        deletes.add([site, column]);
-        continue;
-      }
-      const text = textOf(value);
+    for (const row of rows) {
+      const { key, value, stamp, expires, state = null } = row;
+      const [column, kind] = [keyColumnOf(key), kindOf(row)];
+      const text = value === null ? null : textOf(value);
       const isText = text !== null && !text.includes('\0');
-      const isJson = isText && isStorableJson(text);
-      puts.add([
+      (kind === 'value' ? values : others).add([
         site,
         column,
         column === key ? null : key,
         isText ? value : null,
         isText ? null : value,
-        isJson ? '' : null,
+        kind === 'value' && isText && isStorableJson(text) ? 'json' : kind,
         stamp,
         expires === null ? null : `${expires}`,
+        state,
       ]);
     }
   }
-  return [...sites.arrays(), ...deletes.arrays(), ...puts.arrays([2, 4])];
+  return [...sites.arrays(), ...values.arrays([2, 4, 8]), ...others.arrays([2, 4, 8])];
 }
 
 /** Turns rows into columns. */

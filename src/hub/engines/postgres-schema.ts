@@ -1,9 +1,9 @@
-import { DEFAULT_FEED, SCHEMA_VERSION } from '../engine.js';
+import { DEFAULT_FEED, SCHEMA_REVISION, SCHEMA_VERSION } from '../engine.js';
+import { CHANGE, FUNCTIONS } from './postgres-functions.js';
 
-/** One transaction. The lock serializes concurrent runs, which `if not exists` alone does not. */
-export const SCHEMA = `
-select pg_advisory_xact_lock(hashtext('barista hub init'));
-create schema if not exists hub;
+/** The tables of release 63b92299. `create schema if not exists` would need a privilege even if the schema exists. */
+const FIRST_REVISION = `
+do $$ begin if to_regnamespace('hub') is null then create schema hub; end if; end $$;
 create table if not exists hub.sites (
   site text collate "C" primary key,
   feeds text[] not null,
@@ -46,3 +46,83 @@ create table if not exists hub.schema_version (version integer primary key);
 insert into hub.feeds values ('${DEFAULT_FEED}') on conflict do nothing;
 insert into hub.schema_version values (${SCHEMA_VERSION}) on conflict do nothing;
 `;
+
+/**
+ * Rewrites no table, so it takes the same short time for any number of rows. Workers of the first revision keep running:
+ * the defaults and the triggers record their changes.
+ */
+const SECOND_REVISION = `
+alter table hub.sites
+  add column if not exists cluster text collate "C",
+  add column if not exists prefixes text,
+  add column if not exists renamed_from text collate "C",
+  add column if not exists registered_at timestamptz;
+create index if not exists sites_cluster on hub.sites (cluster) where cluster is not null;
+create index if not exists sites_renamed on hub.sites (renamed_from) where renamed_from is not null;
+create index if not exists sites_registered on hub.sites (registered_at);
+alter table hub.values
+  add column if not exists changed bigint not null default 0,
+  add column if not exists state bytea;
+alter table hub.values alter column changed set default ${CHANGE};
+create table if not exists hub.states (
+  site text collate "C" not null,
+  key text collate "C" not null,
+  kind text not null,
+  value text,
+  stamp text not null default '',
+  expires timestamptz,
+  key_bytes bytea,
+  value_bytes bytea,
+  state bytea,
+  copy integer not null default -1,
+  changed bigint,
+  is_rejected boolean not null default false,
+  is_locked boolean not null default false,
+  reason text,
+  primary key (site, key)
+);
+create index if not exists states_with_reason on hub.states (site, key) where reason is not null;
+create index if not exists states_locked on hub.states (site) where is_locked;
+create table if not exists hub.replicas (
+  site text collate "C" not null,
+  reporter text collate "C" not null,
+  replica text collate "C" not null,
+  report text not null,
+  first_at timestamptz not null default now(),
+  contact_at timestamptz not null,
+  caught_up_at timestamptz,
+  primary key (site, reporter)
+) with (fillfactor = 50);
+create table if not exists hub.feed_gaps (
+  feed text collate "C" not null,
+  after bigint not null,
+  up_to bigint not null,
+  primary key (feed, up_to)
+);
+create table if not exists hub.schema_revision (revision integer primary key, probed_at timestamptz);
+create or replace view hub.changes as
+  select site, key, false as is_deleted, value, json, stamp, expires, key_bytes, value_bytes, changed from hub.values
+  union all
+  select site, key, true, null, null, stamp, null, key_bytes, null, changed from hub.states as gone
+  where changed is not null and not exists (select from hub.values where site = gone.site and key = gone.key);
+create or replace view hub.rejected as
+  select site, key, reason, value, stamp, key_bytes, value_bytes from hub.states where reason is not null;
+${FUNCTIONS}
+drop trigger if exists barista_updated on hub.values;
+create trigger barista_updated before update on hub.values for each row
+  when (new.changed = old.changed and (new.stamp, new.value, new.value_bytes, new.expires)
+    is distinct from (old.stamp, old.value, old.value_bytes, old.expires))
+  execute function hub.note_update();
+drop trigger if exists barista_deleted on hub.values;
+create trigger barista_deleted after delete on hub.values for each row
+  when (old.expires is null or old.expires > now()) execute function hub.note_delete();
+drop trigger if exists barista_truncated on hub.values;
+create trigger barista_truncated after truncate on hub.values execute function hub.note_truncate();
+insert into hub.schema_revision values (${SCHEMA_REVISION}) on conflict do nothing;
+`;
+
+/** One transaction. The lock serializes concurrent runs, which `if not exists` alone does not. */
+export const SCHEMA = `
+select pg_advisory_xact_lock(hashtext('barista hub init'));
+${FIRST_REVISION}
+${SECOND_REVISION}`;

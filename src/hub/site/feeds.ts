@@ -1,109 +1,247 @@
-import { randomUUID } from 'node:crypto';
-import { bytesOf, lossyTextOf, utf8Length } from '../../base/byte-codec.js';
+import { bytesOf, sameBytes, utf8Length } from '../../base/byte-codec.js';
 import { checkKey, checkValue } from '../../base/checks.js';
-import type { ClientId } from '../../base/ids.js';
 import { BATCH_BYTES_MAX, BATCH_PARTS_MAX } from '../../base/limits.js';
-import { promised } from '../../base/outcome.js';
-import { HUB_KEYS, isReservedKey } from '../../base/reserved-keys.js';
-import type { Answering } from '../../kv/core/calls.js';
-import type { BatchPart, ReadReply, WriteReply } from '../../kv/core/messages/messages.js';
-import type { KvOperation } from '../../kv/machine/kv.js';
-import type { FeedEntry } from '../engine.js';
+import { isReservedKey } from '../../base/reserved-keys.js';
+import type { Entry } from '../engine.js';
+import { LIST_BYTES_MAX, LIST_ENTRIES_MAX } from '../limits.js';
 import { malformed } from '../protocol.js';
+import type { Downloads } from './downloads.js';
+import { FEED_KEYS } from './hub-view.js';
+import { HUB_CLIENTS, type LocalStore, type Part } from './local-store.js';
 
-type Part = BatchPart<KvOperation>;
-type Service = Answering<KvOperation, Uint8Array, 'read' | 'write'>;
-
-/** The room in a batch, beside a marker and the framing of its parts. */
+/** The room in a batch, beside the framing of its parts. */
 const ENTRIES_BYTES_MAX = BATCH_BYTES_MAX - 8 * 1024;
 
-/** Reads and writes a replica's keys as one client, including the hub's reserved keys. */
-export class LocalStore {
-  readonly #service: Service;
-  readonly #client = `hub-${randomUUID()}` as ClientId;
-  #clientTime = 0;
+/** Holds the names of the feeds that the site follows, as JSON. */
+const FOLLOWED_KEY = `${FEED_KEYS}s`;
 
-  constructor(service: Service) {
-    this.#service = service;
-  }
+/** The feeds of a site in their order, each with its highest number. */
+export type Heads = ReadonlyMap<string, number>;
 
-  async text(key: string): Promise<string | null> {
-    const reply = await promised<ReadReply<Uint8Array>>((done) => this.#service.read({ key, needs: null }, done));
-    return reply.kind === 'found' ? lossyTextOf(reply.value) : null;
-  }
+type Markers = readonly (readonly [key: string, seq: number])[];
 
-  /** The replica accepts the write before this returns. Writes of one tick become durable together. */
-  write(parts: readonly Part[]): Promise<WriteReply> {
-    const request = { client: this.#client, clientTime: ++this.#clientTime, after: 0, needs: null };
-    const [only] = parts;
-    return promised((done) =>
-      this.#service.write(only && parts.length === 1 ? { ...request, ...only } : { ...request, parts }, done),
-    );
-  }
+interface Followed {
+  readonly feeds: readonly string[] | null;
+  /** True if the site may lack entries before its markers. */
+  readonly mustRecheck?: boolean;
+  /** The markers from before they were recovered from the hub. The site may lack the writes of all later entries. */
+  readonly before?: Markers;
 }
 
-const markerOf = (feed: string): string => `${HUB_KEYS}feed/${feed}`;
+export const markerOf = (feed: string): string => `${FEED_KEYS}/${feed}`;
 
 /** The number of the last entry of a feed that the site has applied. It replicates with the entries. */
-export async function appliedOf(store: LocalStore, feed: string): Promise<number> {
-  return Number((await store.text(markerOf(feed))) ?? 0);
+export function appliedOf(store: LocalStore, feed: string): number {
+  return Number(store.text(markerOf(feed)) ?? 0);
 }
 
 /**
- * Applies the entries that follow `after`, in batches that each advance the feed's marker.
- *
  * Two replicas may apply the same entries, one of them late, so that old values overwrite newer ones. The marker is
- * therefore a merge that expects its predecessor, and otherwise takes the lower number. A late batch thus rewinds the
+ * therefore a merge that expects its predecessor, and otherwise takes the lower number. A late update thus rewinds the
  * marker, and the newer entries are applied again.
  */
-export async function applyEntries(
-  store: LocalStore,
-  feed: string,
-  after: number,
-  entries: readonly FeedEntry[],
-): Promise<void> {
-  const wrong = entries.find(
-    ({ key, value }) => checkKey(key) !== null || isReservedKey(key) || (value !== null && checkValue(value) !== null),
-  );
-  if (wrong !== undefined) throw malformed(`entry ${wrong.seq} of the feed ${feed} has an invalid key or value`);
-  const writes: Promise<unknown>[] = [];
-  let applied = after;
-  for (const batch of batchesOf(entries)) {
-    const last = batch.at(-1) as FeedEntry;
-    const expects = applied === 0 ? 'absent' : bytesOf(`${applied}`);
-    const marker: Part = {
-      key: markerOf(feed),
-      operation: { kind: 'merge', procedure: 'lowest@1', value: bytesOf(`${last.seq}`), expects },
-    };
-    // The copy keeps the log from retaining the whole message.
-    const parts = batch.map(
-      ({ key, value }): Part => ({
-        key,
-        operation: value === null ? { kind: 'delete' } : { kind: 'put', value: new Uint8Array(value) },
-      }),
-    );
-    // A value that fills a batch leaves no room for the marker, which then follows in the same flush.
-    const submissions = sizeOf(last) > ENTRIES_BYTES_MAX ? [parts, [marker]] : [[...parts, marker]];
-    for (const submission of submissions) writes.push(store.write(submission));
-    await Promise.all(writes.splice(0));
-    applied = last.seq;
+export function markerPart(feed: string, from: number, to: number): Part {
+  const expects = from === 0 ? 'absent' : bytesOf(`${from}`);
+  return { key: markerOf(feed), operation: { kind: 'merge', procedure: 'lowest@1', value: bytesOf(`${to}`), expects } };
+}
+
+/** The prefix of the keys in which replicas record the last entry that they have applied themselves. */
+const ownMarkersOf = (feed: string): string => `${FEED_KEYS}-by/${JSON.stringify(feed)}/`;
+
+/**
+ * By key, the numbers that replicas have reached. They differ from the feed's marker after concurrent updates. The engine
+ * may have lost one of them, which that marker no longer shows.
+ */
+function ownMarkers(store: LocalStore, feed: string): ReadonlyMap<string, number> {
+  const markers = new Map<string, number>();
+  store.core.reader.claimed.walk(ownMarkersOf(feed), null, (key) => {
+    const text = store.text(key);
+    if (text !== null) markers.set(key, Number(text));
+    return true;
+  });
+  return markers;
+}
+
+/** The present numbers of those keys that are markers of feeds. */
+export function markersAmong(store: LocalStore, keys: readonly string[]): Markers {
+  return keys.filter((key) => key.startsWith(markerOf(''))).map((key) => [key, Number(store.text(key) ?? 0)]);
+}
+
+/** Has the next update compare the site's keys with all entries of its feeds. */
+export function requireRecheck(store: LocalStore, before: Markers = []): void {
+  const followed = followedOf(store);
+  const earliest = new Map([...before, ...(followed.before ?? [])]);
+  store.write([followedPart({ ...followed, mustRecheck: true, before: [...earliest] })]);
+}
+
+/** True if the site has entries to apply, or must compare its keys with its feeds. */
+export function needsUpdate(store: LocalStore, heads: Heads): boolean {
+  const { feeds, mustRecheck = false } = followedOf(store);
+  // A site from release 63b92299 has markers, and has yet to record its feeds.
+  const isChanged = feeds === null ? [...heads.values()].some((head) => head > 0) : !isSameList(feeds, heads);
+  const isOpen = ([feed, head]: readonly [string, number]): boolean => {
+    const applied = appliedOf(store, feed);
+    return applied < head || (applied === head && [...ownMarkers(store, feed).values()].some((seq) => seq !== head));
+  };
+  return mustRecheck || isChanged || [...heads].some(isOpen);
+}
+
+/** The progress of an update in one feed. */
+interface Reading {
+  readonly feed: string;
+  /** The site's marker. */
+  applied: number;
+  /** The entries up to this number were applied before, and are only compared. */
+  readonly comparedUpTo: number;
+  /** The site has the writes of the entries up to this number, if it has applied them. */
+  readonly heldUpTo: number;
+  /** The markers of single replicas, and those of their numbers that are yet to be checked with the hub. */
+  readonly own: ReadonlyMap<string, number>;
+  readonly unchecked: number[];
+  after: number;
+  isDone: boolean;
+}
+
+interface Change extends Entry {
+  readonly isCompared: boolean;
+  readonly isHeld: boolean;
+}
+
+/**
+ * Downloads the new entries of a site's feeds, and then applies them in one tick. Scans, devices and peers therefore see
+ * all of a list or none of it.
+ */
+export class FeedUpdate {
+  readonly #store: LocalStore;
+  readonly #feeds: readonly string[];
+  readonly #followed: string | null;
+  readonly #readings: readonly Reading[];
+  readonly #changes = new Map<string, Change>();
+  #bytes = 0;
+
+  constructor(store: LocalStore, heads: Heads) {
+    const { feeds, mustRecheck = false, before } = followedOf(store);
+    // A feed that the site no longer follows may have overwritten the keys of the others.
+    const isRechecked = mustRecheck || (feeds !== null && !isSameList(feeds, heads));
+    this.#store = store;
+    this.#feeds = [...heads.keys()];
+    this.#followed = store.text(FOLLOWED_KEY);
+    this.#readings = [...heads].map(([feed, head]) => {
+      const applied = appliedOf(store, feed);
+      const isAdded = feeds !== null && !feeds.includes(feed);
+      const after = isRechecked ? 0 : applied;
+      // While the site is ahead of a restored engine, it keeps its values, and the status reports that.
+      const own = applied > head ? new Map<string, number>() : ownMarkers(store, feed);
+      const unchecked = after === 0 ? [] : [...new Set(own.values())].filter((seq) => seq !== applied);
+      const isDone = after >= head && unchecked.length === 0;
+      const heldUpTo = new Map(before).get(markerOf(feed)) ?? applied;
+      return { feed, applied, comparedUpTo: isAdded ? 0 : applied, heldUpTo, own, unchecked, after, isDone };
+    });
+  }
+
+  /** False if the site's feeds have changed, or another replica has applied entries meanwhile. */
+  isValid(heads: Heads): boolean {
+    const isUnmoved = this.#readings.every(({ feed, applied }) => appliedOf(this.#store, feed) === applied);
+    return isUnmoved && isSameList(this.#feeds, heads) && this.#store.text(FOLLOWED_KEY) === this.#followed;
+  }
+
+  /** Downloads a page, or applies the entries. True once the update is complete. */
+  async step(downloads: Downloads): Promise<boolean> {
+    const reading = this.#readings.find(({ isDone }) => !isDone);
+    if (reading !== undefined && this.#changes.size <= LIST_ENTRIES_MAX && this.#bytes <= LIST_BYTES_MAX) {
+      await this.#download(reading, downloads);
+      return false;
+    }
+    this.#apply(reading === undefined);
+    await this.#store.settle();
+    return reading === undefined;
+  }
+
+  async #download(reading: Reading, downloads: Downloads): Promise<void> {
+    const [unchecked] = reading.unchecked;
+    const { head, rows } = await downloads.feed(reading.feed, unchecked ?? reading.after);
+    reading.unchecked.shift();
+    // The engine was restored, and has lost entries that this site has applied and others have not.
+    if (head.isLost) reading.after = 0;
+    if (head.isLost || unchecked !== undefined) return;
+    for (const [i, { key, value }] of rows.entries()) {
+      const seq = head.seqs[i] ?? 0;
+      if (seq <= reading.after || checkKey(key) !== null || isReservedKey(key) || (value && checkValue(value) !== null))
+        throw malformed(`entry ${seq} of the feed ${reading.feed} is invalid`);
+      const isCompared = seq <= reading.comparedUpTo && this.#changes.get(key)?.isCompared !== false;
+      // The copy keeps the log from retaining the whole message.
+      const change = { key, value: value && new Uint8Array(value), isCompared, isHeld: seq <= reading.heldUpTo };
+      this.#changes.set(key, change);
+      this.#bytes += sizeOf(change);
+      reading.after = seq;
+    }
+    reading.isDone = head.isLast;
+  }
+
+  #apply(isLast: boolean): void {
+    const store = this.#store;
+    const due = [...this.#changes.values()].filter((change) => !change.isCompared || this.#isOutdated(change));
+    const moved = this.#readings.filter(({ applied, after }) => after > applied);
+    const parts = moved.map(({ feed, applied, after }) => markerPart(feed, applied, after));
+    const followed = { feeds: this.#feeds };
+    if (isLast && this.#followed !== JSON.stringify(followed)) parts.push(followedPart(followed));
+    // A restricted replica fails here, before it has applied the entries that it may write.
+    if (parts.length > 0) store.write(parts);
+    for (const batch of batchesOf(due)) store.write(batch);
+    this.#changes.clear();
+    this.#bytes = 0;
+    for (const reading of this.#readings)
+      for (const part of this.#ownParts(reading, moved.includes(reading))) store.write([part]);
+    for (const reading of moved) reading.applied = reading.after;
+  }
+
+  /** Replaces the markers of single replicas, once they are checked. */
+  #ownParts({ feed, own, after, isDone }: Reading, hasMoved: boolean): readonly Part[] {
+    const key = ownMarkersOf(feed) + this.#store.core.id;
+    const checked = [...own].filter(([other, seq]) => isDone && (hasMoved ? other !== key : seq !== after));
+    const deletes = checked.map(([other]): Part => ({ key: other, operation: { kind: 'delete' } }));
+    return hasMoved ? [...deletes, { key, operation: { kind: 'put', value: bytesOf(`${after}`) } }] : deletes;
+  }
+
+  /** True if the key differs from an entry that was applied before, and not because the site has changed it. */
+  #isOutdated({ key, value, isHeld }: Change): boolean {
+    const { exchange } = this.#store.core;
+    const last = exchange.claimedOn(key).at(-1) ?? exchange.baseOf(key);
+    if (last !== null && !last.client.startsWith(HUB_CLIENTS)) return false;
+    // An equal value is not enough: without the entry's write, that of an earlier entry could still arrive and win.
+    if (!isHeld && (last === null || exchange.holds(last))) return true;
+    return !sameBytes(this.#store.value(key) ?? undefined, value ?? undefined);
   }
 }
 
-function* batchesOf(entries: readonly FeedEntry[]): Generator<readonly FeedEntry[]> {
-  let batch: FeedEntry[] = [];
+function followedOf(store: LocalStore): Followed {
+  return JSON.parse(store.text(FOLLOWED_KEY) ?? '{"feeds":null}');
+}
+
+function followedPart(followed: Followed): Part {
+  return { key: FOLLOWED_KEY, operation: { kind: 'put', value: bytesOf(JSON.stringify(followed)) } };
+}
+
+function isSameList(feeds: readonly string[], heads: Heads): boolean {
+  return JSON.stringify(feeds) === JSON.stringify([...heads.keys()]);
+}
+
+function* batchesOf(entries: readonly Entry[]): Generator<readonly Part[]> {
+  let batch: Part[] = [];
   let bytes = 0;
   for (const entry of entries) {
-    if (batch.length === BATCH_PARTS_MAX - 1 || (batch.length > 0 && bytes + sizeOf(entry) > ENTRIES_BYTES_MAX)) {
+    if (batch.length === BATCH_PARTS_MAX || (batch.length > 0 && bytes + sizeOf(entry) > ENTRIES_BYTES_MAX)) {
       yield batch;
       [batch, bytes] = [[], 0];
     }
-    batch.push(entry);
+    const { key, value } = entry;
+    batch.push({ key, operation: value === null ? { kind: 'delete' } : { kind: 'put', value } });
     bytes += sizeOf(entry);
   }
   if (batch.length > 0) yield batch;
 }
 
-function sizeOf({ key, value }: FeedEntry): number {
+/** The size of an entry, as it counts towards LIST_BYTES_MAX. */
+export function sizeOf({ key, value }: Entry): number {
   return utf8Length(key) + (value?.length ?? 0);
 }

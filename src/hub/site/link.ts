@@ -11,6 +11,7 @@ import {
   decodeMessage,
   encodeMessage,
   errorOf,
+  type HubCalls,
   type Message,
   malformed,
   type Replies,
@@ -33,8 +34,7 @@ interface Pending {
 }
 
 /** A site's connection to one worker at a time. After any failure, the next call goes to the next worker. */
-export class HubLink {
-  /** Called when a feed has grown, or an idle connection was lost. */
+export class HubLink implements HubCalls {
   onWake: () => void = () => undefined;
   readonly #site: string;
   readonly #token: string | undefined;

@@ -1,208 +1,351 @@
-import { setImmediate as nextTurn } from 'node:timers/promises';
-import { MARK_KEYS } from '../../base/device-id.js';
 import { BaristaError } from '../../base/errors.js';
-import { promised } from '../../base/outcome.js';
-import type { VersionVector } from '../../kv/core/version-vector.js';
-import { nameStamp } from '../../kv/core/write.js';
-import type { Feed, FeedChange } from '../../kv/feed/feed.js';
-import type { Feeds } from '../../kv/feed/feeds.js';
-import { monotonicMs } from '../../net/system.js';
-import { newPageId, type Position, type Report, type Row } from '../engine.js';
-import { PAGE_BYTES_MAX, PAGE_BYTES_MIN, SLOW_PAGE_MS } from '../limits.js';
-import { encodeCursor, type SiteCursor } from './cursor.js';
-import type { HubLink } from './link.js';
+import type { Origin } from '../../base/ids.js';
+import { trailBytesOf } from '../../kv/core/compaction/trail.js';
+import { VersionVector } from '../../kv/core/version-vector.js';
+import type { Core } from '../../kv/driver/watch-handler.js';
+import type { Feed, Walked } from '../../kv/feed/feed.js';
+import type { Position, Report, Row } from '../engine.js';
+import { MESSAGE_ROWS_MAX, PAGE_ROWS_MAX, TRAIL_BYTES_MAX } from '../limits.js';
+import type { HubCalls } from '../protocol.js';
+import { encodeCursor, type Merged, type SiteCursor } from './cursor.js';
+import type { Downloads } from './downloads.js';
+import { historyRowOf, type SiteHistory } from './history.js';
+import { HubView, SENT_RESERVED } from './hub-view.js';
+import { KeyStates } from './key-states.js';
+import { KeyWalk } from './key-walk.js';
+import type { LocalStore } from './local-store.js';
+import { isDeletable, PageRows } from './page-rows.js';
+import type { PageSize } from './page-size.js';
+import type { State } from './state-codec.js';
 
 /** The number of unanswered pages that are recognized if one of them commits late. */
 const ATTEMPTS_MAX = 16;
+/** The number of replicas whose last page a cursor names. Any other must find its changes by a walk again. */
+const SENDERS_MAX = 16;
+const FEW_KEYS = 256;
+/** The estimated size of a row without its key, value and trail, after compression. */
+const ROW_BYTES = 48;
 
 export interface SenderParts {
-  readonly feeds: Feeds;
-  readonly link: HubLink;
-  readonly report: (backlog: number) => Report;
+  readonly store: LocalStore;
+  readonly link: HubCalls;
+  readonly downloads: Downloads;
+  readonly size: PageSize;
+  readonly newId: () => string;
+  /** Returns the report for a page, after which the hub has this cursor. */
+  readonly report: (backlog: number, cursor: SiteCursor) => Report;
   /** Called when the replica may have new changes. */
   readonly onChange: () => void;
 }
 
-/**
- * - `idle`: the hub has everything that was read.
- * - `sent`: a page was committed, and more may follow.
- * - `more`: there was nothing to send yet, and another step is due.
- * - `stale`: the hub is not where this sender left it.
- * - `ended`: this sender cannot continue. A new one can, from the hub's position.
- */
-export type Progress = 'idle' | 'sent' | 'more' | 'stale' | 'ended';
+export type Progress =
+  /**
+   * - `idle`: the hub has everything.
+   * - `more`: there was nothing to send yet, and another step is due.
+   * - `stale`: the hub is no longer at the position of the view.
+   * - `ended`: this sender cannot continue. A new one can, from the hub's position.
+   */
+  | { readonly kind: 'idle' | 'more' | 'stale' | 'ended' }
+  /** A page was committed. `isSmall` says that it held a whole backlog. */
+  | { readonly kind: 'sent'; readonly view: HubView; readonly isLast: boolean; readonly isSmall: boolean };
 
-/** A page that was sent. */
-interface Attempt {
-  readonly position: Position;
-  readonly cursor: SiteCursor;
-  readonly rows: number;
+/** A key to send, with the number of its last change and its state at that time. */
+interface Taken {
+  readonly key: string;
+  readonly change: number;
+  readonly state: State | null;
 }
 
-/** Sends a replica's changes from one position on. It outlives connections, so a lost link repeats at most a page. */
+/** Sends a replica's changes. It outlives connections and the pages of other replicas, so it repeats at most a page. */
 export class Sender {
-  /** The monotonic time of the last page that held a whole backlog; null if the last backlog needed several. */
-  smallPageAt: number | null = null;
+  /** Why a key cannot be sent; null if all can. */
+  problem: BaristaError | null = null;
   readonly #parts: SenderParts;
+  readonly #core: Core;
+  /** The names of stamps change with each fork and correction. */
+  readonly #renamings: number;
+  readonly #first: HubView;
+  /** The inexact rows that this sender replaces; null if there are none, or it cannot. */
+  readonly #replaces: Merged | null;
+  readonly #states: KeyStates;
   readonly #feed: Feed;
-  #position: Position;
-  /** The cursor that the hub has, and the one that it has once the queue is sent. */
-  #cursor: SiteCursor;
-  #next: SiteCursor;
-  #queue: readonly Row[] = [];
-  /** True if the queue ends a whole state. */
-  #isWhole = false;
-  /** Until the first whole state: the writes whose deletes the hub has, so that their tombstones are not needed. */
-  #known: VersionVector | null;
+  readonly #walk: KeyWalk;
+  /** The deletes whose tombstones the hub does not need. */
+  readonly #known: VersionVector;
+  /** The key up to which the hub's rows were searched for forgotten deletes; null once no search is needed. */
+  #searchedTo: string | null = '';
+  #sweptTo: string | null = '';
+  /** The keys to send, each with the number of its last change. They stay until the hub has them. */
+  readonly #pending = new Map<string, number>();
+  #changes = 0;
+  /** For each key that needs a missing procedure, its first write that the hub lacks from each origin. */
+  readonly #unsendable = new Map<string, VersionVector>();
   /** The estimated number of changes that the walk has yet to find. */
   #unwalked: number;
-  readonly #attempts = new Map<string, Attempt>();
-  #bytesMax = PAGE_BYTES_MAX;
-  #sweptTo = '';
-  #hasEnded = false;
+  /** This sender's last page that the hub has; null before the first. */
+  #page: string | null = null;
+  readonly #attempts = new Map<string, readonly Taken[]>();
+  #wasWhole = false;
+  /** True while the pending keys are those of the walk's first phase. */
+  #isOrdered = false;
 
-  /** The replica must cover `cursor.reached`. It begins a new copy if it cannot resume from the cursor. */
-  constructor(parts: SenderParts, position: Position, cursor: SiteCursor | null) {
-    const { core } = parts.feeds;
+  constructor(parts: SenderParts, view: HubView) {
+    const { core, driver } = parts.store;
     const { claimed } = core.reader;
-    const known = cursor?.seen ?? cursor?.walked?.since ?? null;
-    const resumed = known?.dominates(claimed.forgotten) === true ? cursor : null;
-    const { seen = null, walked = null, mustSweep = false } = resumed ?? {};
+    const { seen, walked } = view.cursor;
     this.#parts = parts;
-    this.#known = resumed === null ? null : known;
-    this.#position = resumed === null ? { ...position, copy: position.copy + 1 } : position;
-    this.#cursor = { sender: core.id, terms: core.terms, seen, walked, reached: claimed.seen.clone(), mustSweep };
-    this.#next = this.#cursor;
+    this.#core = core;
+    this.#renamings = renamingsOf(core);
+    this.#first = view;
+    this.#replaces = view.lacking().size === 0 ? view.merged : null;
+    this.#states = new KeyStates(core);
+    this.#walk = new KeyWalk(core, view, this.#replaces?.since ?? null);
+    this.#known = view.position.cursor === null ? claimed.forgotten.clone() : (seen ?? walked?.since ?? view.seen);
     this.#unwalked = Math.max(1, seen === null ? core.counts.keys : claimed.writesBeyond(seen));
-    this.#feed = parts.feeds.follow({
+    const { onChange } = parts;
+    this.#feed = driver.feeds.follow({
       prefixes: [''],
-      // A site that was restored without the marks would apply its devices' recent writes again.
-      revealed: MARK_KEYS,
-      cursor: seen === null ? null : { seen, recent: null },
-      walked: walked ?? undefined,
-      onChange: parts.onChange,
+      revealed: SENT_RESERVED,
+      cursor: null,
+      keysOnly: true,
+      onChange,
     });
-  }
-
-  /** True if it sends all keys, although the hub had some. */
-  get isCopyingAgain(): boolean {
-    return this.#cursor.seen === null && this.#position.copy > 1;
   }
 
   /** The approximate number of changes still to send. */
   get backlog(): number {
-    return this.#queue.length + this.#feed.waiting + this.#unwalked;
+    return this.#pending.size + this.#feed.waiting + this.#unwalked + this.#unsendable.size;
   }
 
-  /** True if the hub's position is this sender's own. It settles the pages whose outcome was unknown. */
-  recognizes({ page }: Position): boolean {
-    const attempt = this.#attempts.get(page);
-    if (attempt !== undefined) this.#confirm(attempt);
-    return page === this.#position.page;
+  /** True if the hub has all that this sender relies on. It settles the pages whose outcome was unknown. */
+  continues(view: HubView): boolean {
+    const page = view.cursor.pages?.find(([origin]) => origin === this.#core.origin)?.[1];
+    if (page !== undefined && this.#attempts.has(page)) this.#confirm(page);
+    const first = this.#first;
+    if (!this.#isCurrent || JSON.stringify(view.prefixes) !== JSON.stringify(first.prefixes)) return false;
+    // A replica that has received all writes replaces the inexact rows, and needs a walk to find them.
+    if (view.merged !== null && view.merged.page !== this.#replaces?.page && view.lacking().size === 0) return false;
+    if (this.#page !== null) return page === this.#page;
+    if (view.position.page === first.position.page) return true;
+    const isSameCopy = view.position.copy === first.position.copy && view.position.cursor !== null;
+    return isSameCopy && first.cursor.walked === null && view.seen.dominates(first.seen);
   }
 
-  /** Sends at most one page. After a rejection, the caller passes the hub's position to `recognizes`. */
-  async step(): Promise<Progress> {
-    if (this.#hasEnded) return 'ended';
-    const [isFresh, wasWhole] = [this.#cursor === this.#next, this.#isWhole];
-    if (isFresh) {
-      await this.#sweep();
-      const progress = await this.#read();
-      if (progress !== null) return progress;
+  /** Sends at most one page. After a rejection, the caller passes the hub's position to `continues`. */
+  async step(view: HubView): Promise<Progress> {
+    const { store, link } = this.#parts;
+    const { claimed } = this.#core.reader;
+    if (!this.#isCurrent) return { kind: 'ended' };
+    if (!claimed.isReadable) return { kind: 'idle' };
+    if (view.cursor.mustSweep && this.#sweptTo !== null) {
+      this.#sweptTo = (await link.call({ call: 'sweep', after: this.#sweptTo })).head.next;
+      return { kind: 'more' };
     }
-    if (!(await this.#send(isFresh, wasWhole))) return 'stale';
-    return this.#isWhole && this.#cursor === this.#next && !this.#cursor.mustSweep ? 'idle' : 'sent';
+    // A small backlog goes into one page. A large one is sent in the order of its keys, so that it can be resumed.
+    if (this.#walk.phase === 'keys' && this.#pending.size === 0) this.#walkOn();
+    if (this.#walk.phase === 'tombstones' && this.#pending.size <= (this.#page === null ? FEW_KEYS : 0)) this.#walkOn();
+    if (this.#walk.phase === 'done' && this.#searchedTo !== null) {
+      if (this.#known.dominates(claimed.forgotten)) this.#searchedTo = null;
+      else if (this.#pending.size === 0) return this.#search(view, this.#searchedTo);
+    }
+    const isLive = this.#walk.phase === 'done' && this.#searchedTo === null;
+    if (isLive && !this.#readFeed(view)) return { kind: 'ended' };
+    const taken = this.#take(view);
+    const isWhole = isLive && taken.length === this.#pending.size && this.#feed.waiting === 0;
+    if (isWhole) this.#unwalked = 0;
+    const complete = this.#complete();
+    if (taken.length === 0 && !isWhole) return { kind: 'more' };
+    // Writes to keys that are not sent produce no row. The cursor must cover them, or other replicas would take over.
+    if (taken.length === 0 && !this.#hasToMove(view, complete)) return { kind: 'idle' };
+    const page = new PageRows(this.#core, view, this.#states, store.now());
+    const sent = await this.#fill(page, taken);
+    // The hub must never have a write that a crash of this replica could undo.
+    await store.settle();
+    if (!this.#isCurrent) return { kind: 'ended' };
+    return this.#send(view, page, sent, isWhole && sent.length === taken.length ? complete : null);
   }
 
   close(): void {
     this.#feed.close();
   }
 
-  async #sweep(): Promise<void> {
-    if (!this.#cursor.mustSweep) return;
-    const { next } = (await this.#parts.link.call({ call: 'sweep', after: this.#sweptTo })).head;
-    if (next === null) this.#next = { ...this.#next, mustSweep: false };
-    else this.#sweptTo = next;
+  get #isCurrent(): boolean {
+    return this.#core === this.#parts.store.core && this.#renamings === renamingsOf(this.#core);
   }
 
-  /** Fills the queue. Returns null if there is a page to send. */
-  async #read(): Promise<Progress | null> {
-    const { feeds } = this.#parts;
-    const { claimed } = feeds.core.reader;
+  #queue(key: string): void {
+    this.#pending.set(key, ++this.#changes);
+  }
+
+  #walkOn(): void {
+    const { feeds } = this.#parts.store.driver;
+    const before = this.#pending.size;
+    this.#isOrdered = this.#walk.phase === 'keys';
+    this.#walk.step(
+      (key) => this.#queue(key),
+      (key) => feeds.awaitClaims(this.#feed, [key]),
+    );
+    this.#unwalked = Math.max(1, this.#unwalked - (this.#pending.size - before));
+  }
+
+  /** The replica has dropped tombstones that the hub lacks. So it reads the rows, and queues the keys that are gone. */
+  async #search(view: HubView, after: string): Promise<Progress> {
+    const { downloads, store } = this.#parts;
+    const { head, rows } = await downloads.scan(after, 0);
+    if (!this.#isCurrent) return { kind: 'ended' };
+    if (head.position.page !== view.position.page) return { kind: 'stale' };
+    const { exchange } = this.#core;
+    const isGone = (key: string): boolean => exchange.baseOf(key) === null && exchange.claimedOn(key).length === 0;
+    for (const row of rows)
+      if (view.isSent(row.key) && isDeletable(row, store.now()) && isGone(row.key)) this.#queue(row.key);
+    this.#searchedTo = head.next;
+    return { kind: 'more' };
+  }
+
+  /** Queues the keys that have changed. False if the feed has failed. */
+  #readFeed(view: HubView): boolean {
     try {
-      if (!claimed.isReadable) return 'idle';
-      const page = feeds.next(this.#feed, PAGE_BYTES_MAX);
-      if (this.#known?.dominates(claimed.forgotten) === false) return 'ended';
-      // Writes to reserved keys produce no page. The cursor must cover them, or other replicas would take over.
-      const hasMoved = this.#next !== this.#cursor || this.#cursor.seen?.dominates(claimed.seen) !== true;
-      if (page === null && !hasMoved) return this.#cursor.mustSweep ? 'more' : 'idle';
-      this.#isWhole = page === null || page.cursor !== null;
-      if (page?.changes.length === 0 && !this.#isWhole) return await nextTurn('more');
-      const before = this.#next;
-      const reached = claimed.seen.clone();
-      this.#next = this.#isWhole
-        ? { ...before, reached, seen: reached, walked: null, mustSweep: before.mustSweep || this.isCopyingAgain }
-        : { ...before, reached, walked: page?.walked ?? before.walked };
-      this.#queue = [...new Map(page?.changes.map((change) => [change.key, rowOf(change)])).values()];
-      this.#unwalked = this.#isWhole ? 0 : Math.max(1, this.#unwalked - this.#queue.length);
-      if (this.#isWhole) this.#known = null;
-      // The hub must never have a write that a crash of this replica could undo.
-      await promised<void>(feeds.settle);
-      return null;
+      while (this.#pending.size < MESSAGE_ROWS_MAX) {
+        const page = this.#parts.store.driver.feeds.next(this.#feed, Number.POSITIVE_INFINITY);
+        for (const { key } of page?.changes ?? []) if (view.isSent(key)) this.#queue(key);
+        if (page === null || page.cursor !== null) break;
+      }
+      return true;
     } catch (thrown) {
-      this.#hasEnded = true;
       // The feed holds a limited number of changed keys. The next sender finds them by a walk.
-      if (thrown instanceof BaristaError && ['ERR_OVERLOADED', 'ERR_CONN'].includes(thrown.code)) return 'ended';
+      if (thrown instanceof BaristaError && ['ERR_OVERLOADED', 'ERR_CONN'].includes(thrown.code)) return false;
       throw thrown;
     }
   }
 
-  /** Sends the queue, or as much of it as the link and the engine have recently managed. */
-  async #send(isFresh: boolean, wasWhole: boolean): Promise<boolean> {
-    const { link, report } = this.#parts;
-    const rows = this.#queue.slice(
-      0,
-      this.#bytesMax === PAGE_BYTES_MAX ? undefined : fitting(this.#queue, this.#bytesMax),
-    );
-    const isLast = rows.length === this.#queue.length;
-    const cursor = isLast ? this.#next : { ...this.#cursor, reached: this.#next.reached };
-    const { page: follows, copy } = this.#position;
-    const position = { page: newPageId(), cursor: encodeCursor(cursor), copy, isWhole: cursor.seen !== null };
-    const attempt = { position, cursor, rows: rows.length };
-    if (this.#attempts.size === ATTEMPTS_MAX) this.#attempts.clear();
-    this.#attempts.set(position.page, attempt);
-    // A busy site always has changes from the last milliseconds. They are no backlog.
-    const backlog = isFresh && isLast && this.#isWhole ? 0 : this.backlog - rows.length;
-    const [bytesMax, begun] = [this.#bytesMax, monotonicMs()];
-    // A page that outlasts the link or the engine's time limit would otherwise fail forever.
-    this.#bytesMax = Math.max(bytesMax / 2, PAGE_BYTES_MIN);
-    const { head } = await link.call({ call: 'commit', follows, position, report: report(backlog) }, rows);
-    if (monotonicMs() - begun < SLOW_PAGE_MS) this.#bytesMax = Math.min(bytesMax * 2, PAGE_BYTES_MAX);
-    if (rows.length > 0) this.smallPageAt = isFresh && isLast && this.#isWhole && wasWhole ? monotonicMs() : null;
-    if (head.isCommitted) this.#confirm(attempt);
-    return head.isCommitted;
+  /** Reads the states of as many pending keys as the link and the engine have recently managed. */
+  #take(view: HubView): readonly Taken[] {
+    const taken: Taken[] = [];
+    let room = this.#parts.size.bytesMax;
+    for (const [key, change] of this.#pending) {
+      if (room <= 0 || taken.length === MESSAGE_ROWS_MAX - 1) break;
+      const state = this.#states.of(key);
+      if (state instanceof BaristaError) {
+        this.#setAside(key, state, view);
+        continue;
+      }
+      if (this.#unsendable.delete(key) && this.#unsendable.size === 0) this.problem = null;
+      taken.push({ key, change, state });
+      const bytes = state === null ? 0 : this.#core.rules.machine.sizeOf(state.operation);
+      room -= ROW_BYTES + key.length + bytes + Math.min(trailBytesOf(state), TRAIL_BYTES_MAX + bytes);
+    }
+    return taken;
   }
 
-  #confirm({ position, cursor, rows }: Attempt): void {
-    this.#position = position;
-    this.#cursor = cursor;
-    this.#queue = this.#queue.slice(rows);
+  #setAside(key: string, error: BaristaError, { seen }: HubView): void {
+    const firsts = new VersionVector();
+    for (const write of this.#core.exchange.claimedOn(key)) {
+      if (!seen.includes(write) && !firsts.has(write.origin)) firsts.raise(write.origin, write.acceptTime);
+    }
+    this.#pending.delete(key);
+    if (firsts.size === 0) return;
+    this.#unsendable.set(key, firsts);
+    this.problem ??= error;
+  }
+
+  /** Covers the writes that the hub has once no key is pending. It ends before unsendable ones, so a walk finds them. */
+  #complete(): VersionVector {
+    const complete = this.#core.seen();
+    for (const firsts of this.#unsendable.values()) {
+      for (const [origin, time] of firsts.entries()) complete.lower(origin, time - 1);
+    }
+    return complete;
+  }
+
+  #hasToMove({ cursor, merged, isHistoryNew }: HubView, complete: VersionVector): boolean {
+    const isReplaced = merged !== null && merged.page === this.#replaces?.page;
+    return cursor.seen?.dominates(complete) !== true || cursor.mustSweep || isReplaced || isHistoryNew;
+  }
+
+  /** Adds the rows of the leading keys to the page, after fetching those that it needs. Returns these keys. */
+  async #fill(page: PageRows, taken: readonly Taken[]): Promise<readonly Taken[]> {
+    const needed = taken.filter(({ state }) => page.needsStored(state));
+    const keys = needed.slice(0, PAGE_ROWS_MAX).map(({ key }) => key);
+    const { count, rows } =
+      keys.length === 0 ? { count: 0, rows: new Map<string, Row>() } : await this.#parts.downloads.fetch(keys);
+    const unanswered = needed[count];
+    const sent = unanswered === undefined ? taken : taken.slice(0, taken.indexOf(unanswered));
+    for (const { key, state } of sent) page.add(key, state, rows.get(key));
+    return sent;
+  }
+
+  /** `complete` is null unless the page ends a backlog. */
+  async #send(
+    view: HubView,
+    page: PageRows,
+    sent: readonly Taken[],
+    complete: VersionVector | null,
+  ): Promise<Progress> {
+    const { store, link, size, newId, report } = this.#parts;
+    const id = newId();
+    const copy = view.position.copy + Number(view.position.cursor === null);
+    const moved = this.#cursorAfter(view, id, page, complete);
+    const extended = view.extendHistory(moved.reached);
+    const isHistoryNew = view.isHistoryNew || extended !== view.history;
+    const history: SiteHistory = isHistoryNew ? { ...extended, page: id } : extended;
+    const cursor = {
+      ...moved,
+      walked: complete === null ? this.#walkedAfter(view, sent) : null,
+      mustSweep: complete !== null && view.cursor.seen === null && copy > 1,
+      history: history.page ?? id,
+    };
+    const position: Position = { page: id, cursor: encodeCursor(cursor), copy, isWhole: cursor.seen !== null };
+    const rows = isHistoryNew ? [...page.rows, historyRowOf(history)] : page.rows;
+    if (this.#attempts.size === ATTEMPTS_MAX) this.#attempts.clear();
+    this.#attempts.set(id, sent);
+    // A busy site always has changes from the last milliseconds. They are no backlog.
+    const backlog = complete === null ? Math.max(1, this.backlog - sent.length) : this.#unsendable.size;
+    const request = { call: 'commit', follows: view.position.page, position, report: report(backlog, cursor) } as const;
+    const { head } = await size.transfer(() => link.call(request, rows));
+    if (!head.isCommitted) return { kind: 'stale' };
+    this.#confirm(id);
+    const isSmall = complete !== null && this.#wasWhole && sent.length > 0;
+    this.#wasWhole = complete !== null;
+    const next = new HubView(store, position, history, view.prefixes);
+    return { kind: 'sent', view: next, isLast: complete !== null && !cursor.mustSweep, isSmall };
+  }
+
+  #cursorAfter(view: HubView, id: string, page: PageRows, complete: VersionVector | null): SiteCursor {
+    const { id: sender, origin: self, terms } = this.#core;
+    const { cursor: before, prefixes } = view;
+    const reached = before.reached.join(page.seen).join(page.reached);
+    const news = new Map<Origin, string>();
+    for (const [origin, time] of reached.entries()) {
+      const isNew = page.seen.get(origin) > view.seen.get(origin) || time > before.reached.get(origin);
+      if (time > 0) news.set(origin, isNew ? id : view.newsOf(origin));
+    }
+    let { merged } = view;
+    if (page.isInexact) merged = { since: merged?.since ?? view.seen, page: id };
+    else if (complete !== null && merged?.page === this.#replaces?.page) merged = null;
+    const others = (before.pages ?? []).filter(([origin]) => origin !== self).slice(1 - SENDERS_MAX);
+    return {
+      ...before,
+      ...{ sender, terms, prefixes, reached, merged, news: [...news], isMerging: page.isMerging },
+      seen: complete === null ? before.seen : complete.join(before.seen),
+      pages: [...others, [self, id]],
+    };
+  }
+
+  #walkedAfter({ cursor }: HubView, sent: readonly Taken[]): Walked | null {
+    const last = sent.length === this.#pending.size ? this.#walk.upTo : sent.at(-1)?.key;
+    if (!this.#isOrdered || last == null || this.#unsendable.size > 0) return cursor.walked;
+    return this.#walk.walkedTo(last);
+  }
+
+  #confirm(page: string): void {
+    for (const { key, change } of this.#attempts.get(page) ?? []) {
+      if (this.#pending.get(key) === change) this.#pending.delete(key);
+    }
+    this.#page = page;
     this.#attempts.clear();
   }
 }
 
-function rowOf({ key, found }: FeedChange): Row {
-  if (found === null) return { key, value: null, stamp: '', expires: null };
-  return { key, value: found.value, stamp: nameStamp(found.stamp), expires: found.expiresAt };
-}
-
-/** The number of leading rows that reach `bytesMax`. */
-function fitting(rows: readonly Row[], bytesMax: number): number {
-  let [count, bytes] = [0, 0];
-  for (const { key, value, stamp } of rows) {
-    if (bytes >= bytesMax) break;
-    bytes += key.length + stamp.length + (value?.length ?? 0);
-    count += 1;
-  }
-  return count;
+function renamingsOf(core: Core): number {
+  return core.forks.length + core.corrections.length;
 }

@@ -1,27 +1,47 @@
+import { lossyTextOf } from '../../base/byte-codec.js';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
+import type { Origin } from '../../base/ids.js';
+import { TIME_MAX } from '../../base/limits.js';
 import type { Log } from '../../base/log.js';
+import type { Cancel } from '../../base/time.js';
+import { acceptTimeSpan } from '../../kv/core/clock.js';
 import type { Driver } from '../../kv/driver/driver.js';
-import { monotonicMs } from '../../net/system.js';
-import type { CredentialFiles } from '../../net/tls/credential-files.js';
 import type { Position, Report } from '../engine.js';
-import { DEFAULT_PACE, type Pace, PROBLEM_LENGTH_MAX } from '../limits.js';
-import { decodeCursor, RESTORED_KEY, type Restored, type SiteCursor } from './cursor.js';
-import { appliedOf, applyEntries, LocalStore } from './feeds.js';
-import { HubLink } from './link.js';
-import type { HubOptions } from './options.js';
+import { EXPIRED_KEPT_MS, type Pace, PROBLEM_LENGTH_MAX } from '../limits.js';
+import type { HubCalls, Peer } from '../protocol.js';
+import { decodeCursor, type SiteCursor } from './cursor.js';
+import { Downloads } from './downloads.js';
+import { appliedOf, FeedUpdate, type Heads, markerOf, needsUpdate } from './feeds.js';
+import { HISTORY_KEY, historyOf, type SiteHistory } from './history.js';
+import { HubView } from './hub-view.js';
+import { LocalStore } from './local-store.js';
+import { PageSize } from './page-size.js';
+import { Recovery } from './recovery.js';
 import { Sender } from './sender.js';
+import { Standing } from './standing.js';
 
 const FIRST_RETRY_MS = 100;
-/** A replica that keeps losing to another waits up to this many times longer before it takes over. */
-const PATIENCE_FACTOR_MAX = 32;
 
-/** What can fail: reaching the hub, sending a page, and applying a feed. */
-type Part = 'link' | 'send' | 'feed';
+/** What can fail: reaching the hub, sending a page, applying a feed, and recovering writes from the hub. */
+type Part = 'link' | 'send' | 'feed' | 'recover';
+
+/** The time and the randomness of a process, real or simulated. */
+export interface System {
+  /** The wall clock and a monotonic one, in milliseconds. */
+  readonly now: () => number;
+  readonly steady: () => number;
+  readonly after: (ms: number, run: () => void) => Cancel;
+  /** Returns a number from 0 up to 1. */
+  readonly random: () => number;
+  /** Returns a text that no other call returns, also in another process. */
+  readonly newId: () => string;
+}
 
 export interface UplinkParts {
   readonly driver: Driver;
-  /** The replica's certificates, if any. */
-  readonly certificates: CredentialFiles | null;
+  readonly link: HubCalls;
+  readonly pace: Pace;
+  readonly system: System;
   readonly log: Log;
 }
 
@@ -31,54 +51,63 @@ export interface UplinkState {
   readonly contactAt: number | null;
   /** The approximate number of changes that the hub lacks; null until it has answered. */
   readonly backlog: number | null;
-  /** True if this replica is the one that sends. */
+  /** True if this replica sends. */
   readonly isSending: boolean;
   /** Why changes or feeds do not pass; null if they do. */
   readonly error: BaristaError | null;
 }
 
 /**
- * Connects a replica to its hub: it sends the site's changes, and applies the site's feeds.
+ * Connects a replica to its hub: it sends the site's changes, applies the site's feeds, and recovers the writes that
+ * only the hub has.
  *
  * Several replicas of a site may have one. Correctness needs no agreement between them, since the hub accepts only a page
- * that follows its position. To save traffic, a replica stands by while another makes progress.
+ * that follows its position. To save traffic, a replica stands by while another sends its writes.
  */
 export class Uplink {
   readonly #parts: UplinkParts;
-  readonly #pace: Pace;
-  readonly #link: HubLink;
   readonly #store: LocalStore;
-  /** Null while the replica stands by. */
+  readonly #downloads: Downloads;
+  readonly #uploadSize: PageSize;
+  readonly #standing: Standing;
+  /** Null until the hub has answered. */
+  #view: HubView | null = null;
+  /** The history as the hub stores it, and the page at which it was read. */
+  #history: { readonly history: SiteHistory; readonly page: string } | null = null;
+  #heads: Heads = new Map();
+  /** The other replicas, while this one lacks writes; else null. */
+  #peers: readonly Peer[] | null = null;
+  /** Each is null unless it is in progress. */
   #sender: Sender | null = null;
-  /** The hub's page at the last contact, and its cursor when this replica last stood by. */
-  #page: string | null = null;
-  #cursor: SiteCursor | null = null;
-  #heads = new Map<string, number>();
-  #applied = new Map<string, number>();
-  /** Set while there is work and the hub's position does not move. */
-  #stalled: { readonly page: string; readonly since: number } | null = null;
-  #patienceMs: number;
-  /** True if this replica applies the feeds. */
-  #isInCharge = false;
-  /** True if the replica lacks writes that the hub has. That is normal for a moment, while another replica sends. */
-  #isBehind = false;
+  #update: FeedUpdate | null = null;
+  #recovery: Recovery | null = null;
+  /** True if another replica has applied the pending entries. This one must recover its writes, and not repeat them. */
+  #isFeedAtHub = false;
+  /** The monotonic time of the last page that held a whole backlog; null if the last backlog needed several. */
+  #smallPageAt: number | null = null;
   /** The monotonic time at which to ask the hub for its state again. */
   #refreshAt = 0;
+  /** What the hub was last told, apart from times and vectors. */
+  #reported = '';
   #contactAt: number | null = null;
   readonly #errors = new Map<Part, BaristaError>();
+  #warned: string | null = null;
+  #failures = 0;
   #isWoken = false;
   #wake: () => void = () => undefined;
   #cancelPause: () => void = () => undefined;
   #isClosed = false;
 
-  /** Connects in the background. Throws ERR_OPTION if the options are invalid. */
-  constructor(options: HubOptions, parts: UplinkParts) {
+  /** Connects in the background. */
+  constructor(parts: UplinkParts) {
+    const { driver, link, system, pace } = parts;
     this.#parts = parts;
-    this.#pace = options.pace ?? DEFAULT_PACE;
-    this.#patienceMs = this.#pace.takeoverMs;
-    this.#store = new LocalStore(parts.driver);
-    this.#link = new HubLink(parts.driver.feeds.core.terms.cluster, options, parts.certificates);
-    this.#link.onWake = () => {
+    this.#store = new LocalStore(driver, system.newId(), system.now);
+    this.#downloads = new Downloads(link, system.steady);
+    this.#uploadSize = new PageSize(system.steady);
+    this.#standing = new Standing(this.#store, system.steady, pace.takeoverMs);
+    driver.expiredUpTo = () => this.#expiredUpTo;
+    link.onWake = () => {
       this.#refreshAt = 0;
       this.#onChange();
     };
@@ -88,9 +117,9 @@ export class Uplink {
   get state(): UplinkState {
     return {
       contactAt: this.#contactAt,
-      backlog: this.#contactAt === null ? null : this.#backlog,
+      backlog: this.#view === null ? null : this.#backlog,
       isSending: this.#sender !== null,
-      error: this.#errors.get('link') ?? this.#problem,
+      error: this.#errors.get('link') ?? this.#errors.get('send') ?? this.#problem,
     };
   }
 
@@ -102,47 +131,62 @@ export class Uplink {
 
   close(): void {
     this.#isClosed = true;
-    this.#link.close();
-    this.#sender?.close();
+    this.#parts.link.close();
+    this.#standBy();
     this.#cancelPause();
   }
 
   async #run(): Promise<void> {
-    for (let failures = 0; !this.#isClosed; ) {
+    const { pace, system } = this.#parts;
+    while (!this.#isClosed) {
       try {
-        const hasMore = await this.#turn();
-        if (!this.#errors.has('send')) failures = 0;
-        if (!hasMore) await this.#idle();
+        // The pause of no length lets the replica serve its clients between two steps that need no call.
+        await ((await this.#turn()) ? this.#pause(0) : this.#idle());
+        if (this.#errors.size === 0) this.#failures = 0;
       } catch {
         // `#attempt` has recorded the error. After any doubt, only the hub knows the position.
         this.#refreshAt = 0;
-        await this.#pause(
-          Math.min(FIRST_RETRY_MS * 2 ** failures++, this.#pace.retryMsMax) * (0.5 + Math.random() / 2),
-        );
+        const ms = Math.min(FIRST_RETRY_MS * 2 ** this.#failures++, pace.retryMsMax);
+        await this.#pause(ms * (0.5 + system.random() / 2));
       }
     }
   }
 
-  /** Moves at most one page in each direction, so that neither starves the other. True if more are waiting. */
+  /** Moves at most one page of each kind, so that none starves the others. True if more are waiting. */
   async #turn(): Promise<boolean> {
     this.#isWoken = false;
-    if (monotonicMs() >= this.#refreshAt) {
-      await this.#attempt('link', this.#refresh());
-      this.#recover('link');
+    if (this.#parts.system.steady() >= this.#refreshAt) await this.#attempt('link', () => this.#refresh());
+    const outcomes: (boolean | BaristaError)[] = [];
+    for (const [part, step] of [
+      ['recover', (view: HubView) => this.#recover(view)],
+      ['feed', (view: HubView) => this.#applyFeeds(view)],
+      ['send', (view: HubView) => this.#send(view)],
+    ] as const) {
+      const view = this.#view as HubView;
+      const aligned = async (): Promise<boolean> => (view.align() ? step(view) : this.#refreshSoon());
+      if (!this.#isClosed) outcomes.push(await this.#attempt(part, aligned).catch(toBaristaError));
     }
-    const feed = this.#isInCharge ? this.#pendingFeed : undefined;
-    if (feed !== undefined) await this.#attempt('feed', this.#applyPage(feed)).catch(() => undefined);
-    const progress = this.#sender === null ? 'idle' : await this.#attempt('send', this.#sender.step());
-    if (progress === 'idle' || progress === 'sent') this.#recover('send');
-    if (progress === 'ended') this.#standBy();
-    if (progress === 'ended' || progress === 'stale') this.#refreshAt = 0;
-    return feed !== undefined || progress !== 'idle';
+    const failure = outcomes.find((outcome) => outcome instanceof BaristaError);
+    if (outcomes.includes(true)) {
+      // Progress ends the backoff. Otherwise a link that often drops would carry less and less.
+      if (failure === undefined) this.#failures = Math.min(this.#failures, 1);
+      else this.#refreshAt = 0;
+      return true;
+    }
+    if (failure !== undefined) throw failure;
+    this.#noteStanding();
+    // The status should not wait for the next regular report.
+    if (this.#reported !== summaryOf(this.#report())) this.#refreshSoon(this.#parts.pace.lingerMs);
+    return false;
   }
 
   /** Records a failure, and logs it unless it is the same as before. */
-  async #attempt<T>(part: Part, work: Promise<T>): Promise<T> {
+  async #attempt<T>(part: Part, work: () => Promise<T>): Promise<T> {
     try {
-      return await work;
+      const result = await work();
+      if (this.#errors.delete(part) && this.#errors.size === 0)
+        this.#parts.log.info({}, 'the link to the hub works again');
+      return result;
     } catch (thrown) {
       const error = toBaristaError(thrown);
       if ([...this.#errors.values()].every(({ code }) => code !== error.code)) this.#warn(error);
@@ -151,73 +195,102 @@ export class Uplink {
     }
   }
 
-  #recover(part: Part): void {
-    if (this.#errors.delete(part) && this.#errors.size === 0)
-      this.#parts.log.info({}, 'the link to the hub works again');
-  }
-
   #warn({ code, message, advice }: BaristaError): void {
     if (!this.#isClosed) this.#parts.log.warn({ code }, `${message}. ${advice}`);
   }
 
-  /** Learns the hub's position and the feeds, and reports to it. */
+  #refreshSoon(ms = FIRST_RETRY_MS): false {
+    this.#refreshAt = Math.min(this.#refreshAt, this.#parts.system.steady() + ms);
+    return false;
+  }
+
+  /** Reports to the hub, and learns its position and the feeds. */
   async #refresh(): Promise<void> {
-    this.#refreshAt = monotonicMs() + this.#pace.reportMs;
-    const report = this.#sender === null ? null : this.#report(this.#backlog);
-    const { position, heads } = (await this.#link.call({ call: 'state', report })).head;
-    this.#contactAt = Date.now();
-    const applied = await Promise.all(heads.map(async ([feed]) => [feed, await appliedOf(this.#store, feed)] as const));
-    [this.#heads, this.#applied] = [new Map(heads), new Map(applied)];
-    if (this.#pendingFeed === undefined) this.#recover('feed');
-    const isQuiet = position.page === this.#page;
-    this.#page = position.page;
-    if (this.#sender?.recognizes(position) === true) return;
-    if (this.#sender !== null)
-      this.#patienceMs = Math.min(2 * this.#patienceMs, PATIENCE_FACTOR_MAX * this.#pace.takeoverMs);
-    this.#standBy();
-    await this.#decide(position);
-    // A replica that stands by keeps the contact fresh while no pages arrive. One that merely lags has nothing to say.
-    const isReporting = this.#sender === null && (this.#isBehind ? this.#isInCharge : isQuiet);
-    if (isReporting) await this.#link.call({ call: 'state', report: this.#report(this.#backlog) });
+    const { link, pace, system } = this.#parts;
+    this.#refreshAt = system.steady() + pace.reportMs;
+    const { core } = this.#store;
+    const own = this.#view === null ? null : this.#report();
+    const caughtUpWith = this.#standing.isCaughtUp ? this.#view?.position.page : undefined;
+    const report = own && { ...own, caughtUpWith, seen: core.seen().sorted(), members: core.members };
+    const wantsPeers = this.#standing.isLacking;
+    const askedAt = system.steady();
+    const { position, heads, prefixes, peers = null } = (await link.call({ call: 'state', report, wantsPeers })).head;
+    this.#contactAt = system.now();
+    this.#reported = own === null ? '' : summaryOf(own);
+    const history = await this.#historyAt(position);
+    if (history === null) return this.#refresh();
+    const [before, view] = [this.#view, new HubView(this.#store, position, history, prefixes)];
+    [this.#view, this.#heads, this.#peers] = [view, new Map(heads), peers];
+    this.#standing.heard(askedAt, before?.position.page !== position.page);
+    if (!view.align()) return this.#standBy();
+    this.#noteStanding();
+    // A replica that had all writes has sent the last page, so it will send those of this one too.
+    const isRelieved = before?.position.page !== position.page && !this.#isLastSender && view.cursor.isMerging !== true;
+    if (this.#sender?.continues(view) === false || isRelieved) this.#standBy();
+    if (this.#standing.isLacking && !wantsPeers && core.membership.alone) this.#refreshSoon();
+    const { problem } = this.#standing.judge(view, this.#peers);
+    if (problem !== null && problem.message !== this.#warned) this.#warn(problem);
+    this.#warned = problem?.message ?? null;
   }
 
-  /** Takes over if this replica sent the last page, or the one that did has stalled. */
-  async #decide(position: Position): Promise<void> {
-    const cursor = await this.#cursorAt(position);
-    const { feeds } = this.#parts.driver;
-    const { id, reader } = feeds.core;
-    const wasBlocked = this.#isBehind && this.#isInCharge;
-    this.#cursor = cursor;
-    this.#isBehind = cursor !== null && reader.claimed.coverageOf(cursor.reached) !== 'covered';
-    this.#isInCharge = this.#hasWaited(position) || (cursor?.sender ?? id) === id;
-    if (!this.#isInCharge || this.#isClosed) return;
-    if (this.#isBehind) return wasBlocked ? undefined : this.#warn(this.#blocked);
-    const report = (backlog: number): Report => this.#report(backlog, this.#errors.get('feed') ?? null);
-    this.#sender = new Sender({ feeds, link: this.#link, report, onChange: () => this.#onChange() }, position, cursor);
-    if (this.#sender.isCopyingAgain) this.#parts.log.info({}, 'sending a new copy of all keys to the hub');
+  /** The history that belongs to a position; null if the hub has moved on since. */
+  async #historyAt({ page, cursor }: Position): Promise<SiteHistory | null> {
+    const wanted = cursor === null ? undefined : decodeCursor(cursor).history;
+    const known = this.#history;
+    if (known !== null && (wanted === undefined ? known.page === page : known.history.page === wanted))
+      return known.history;
+    const history = historyOf((await this.#downloads.fetch([HISTORY_KEY])).rows.get(HISTORY_KEY));
+    const isRepeated = known?.page === page && known.history.page === history.page;
+    this.#history = { history, page };
+    if (wanted === undefined || history.page === wanted) return history;
+    // Somebody has deleted the row. The next page stores another.
+    return isRepeated ? { ...history, page: null } : null;
   }
 
-  /** The hub's cursor, in terms of a restored site's own writes if that is the site's first contact. */
-  async #cursorAt({ page, cursor: text }: Position): Promise<SiteCursor | null> {
-    if (text === null) return null;
-    const [cursor, record] = [decodeCursor(text), await this.#store.text(RESTORED_KEY)];
-    const restored = record === null ? null : decodeCursor<Restored>(record);
-    if (restored?.page !== page) return cursor;
-    return { ...cursor, sender: null, seen: restored.seen, reached: restored.seen, walked: null, mustSweep: false };
+  /** Takes note of the present work, and wakes up when it is overdue. */
+  #noteStanding(): void {
+    const dueAt = this.#standing.note(this.#view as HubView, this.#heads);
+    if (dueAt !== null) this.#refreshAt = Math.min(this.#refreshAt, dueAt);
   }
 
-  /** True once work has been pending for the whole patience, without a page from another replica. */
-  #hasWaited({ page }: Position): boolean {
-    const now = monotonicMs();
-    if (this.#backlog === 0 && this.#pendingFeed === undefined) {
-      this.#patienceMs = this.#pace.takeoverMs;
-      this.#stalled = null;
+  get #isLastSender(): boolean {
+    const { id } = this.#store.core;
+    return (this.#view?.cursor.sender ?? id) === id;
+  }
+
+  async #send(view: HubView): Promise<boolean> {
+    const { link, system, log } = this.#parts;
+    if (this.#recovery !== null || view.isStranger) {
+      this.#standBy();
       return false;
     }
-    if (this.#stalled?.page !== page) this.#stalled = { page, since: now };
-    const end = this.#stalled.since + this.#patienceMs;
-    if (now < end) this.#refreshAt = Math.min(this.#refreshAt, end);
-    return now >= end;
+    if (this.#sender === null) {
+      if (!this.#isLastSender && !this.#standing.mustTakeOver(view)) return false;
+      const parts = {
+        store: this.#store,
+        link,
+        downloads: this.#downloads,
+        size: this.#uploadSize,
+        newId: system.newId,
+      };
+      const report = (backlog: number, cursor: SiteCursor): Report => this.#pageReport(backlog, cursor);
+      this.#sender = new Sender({ ...parts, report, onChange: () => this.#onChange() }, view);
+      if (view.position.cursor === null && view.position.copy > 0)
+        log.info({}, 'sending a new copy of all keys to the hub');
+    }
+    const begun = system.steady();
+    const progress = await this.#sender.step(view);
+    if (progress.kind === 'ended') this.#standBy();
+    // The hub may refuse the page because the site's position is locked, so the next attempt waits.
+    if (progress.kind === 'stale') await this.#pause(FIRST_RETRY_MS * system.random());
+    if (progress.kind === 'ended' || progress.kind === 'stale') this.#refreshAt = 0;
+    if (progress.kind !== 'sent') return progress.kind !== 'idle';
+    this.#view = progress.view;
+    this.#history = { history: progress.view.history, page: progress.view.position.page };
+    this.#standing.sent(begun);
+    this.#smallPageAt = progress.isSmall ? system.steady() : null;
+    // A feed may have waited for this replica to become the sender.
+    return !progress.isLast || (this.#update === null && this.#mayUpdate(progress.view) && !this.#errors.has('feed'));
   }
 
   #standBy(): void {
@@ -225,49 +298,105 @@ export class Uplink {
     this.#sender = null;
   }
 
-  async #applyPage(feed: string): Promise<void> {
-    const after = await appliedOf(this.#store, feed);
-    const head = this.#heads.get(feed) ?? 0;
-    // A feed that fails, or has nothing, waits for the next refresh. One that continues goes to the end of the line.
-    this.#heads.delete(feed);
-    const { head: reply, rows } = await this.#link.call({ call: 'feed', feed, after });
-    const entries = rows.map(({ key, value }, i) => ({ key, value, seq: reply.seqs[i] as number }));
-    await applyEntries(this.#store, feed, after, entries);
-    this.#applied.set(feed, entries.at(-1)?.seq ?? after);
-    if (entries.length > 0) this.#heads.set(feed, head);
-    this.#recover('feed');
+  #mayUpdate(view: HubView): boolean {
+    const { isReadable } = this.#store.core.reader.claimed;
+    const isInCharge = this.#sender !== null || this.#isLastSender || this.#standing.areFeedsOverdue;
+    const isFree = isReadable && this.#recovery === null && !this.#isFeedAtHub && !view.isStranger;
+    return isInCharge && isFree && needsUpdate(this.#store, this.#heads);
   }
 
-  get #pendingFeed(): string | undefined {
-    return [...this.#heads].find(([feed, head]) => (this.#applied.get(feed) ?? 0) < head)?.[0];
+  async #applyFeeds(view: HubView): Promise<boolean> {
+    const isLacking = view.lacking().size > 0;
+    this.#isFeedAtHub &&= isLacking;
+    if (this.#update?.isValid(this.#heads) === false) this.#update = null;
+    if (!this.#mayUpdate(view)) return false;
+    if (this.#update === null) {
+      this.#isFeedAtHub = isLacking && (await this.#hasHubAppliedMore());
+      if (!this.#isFeedAtHub) this.#update = new FeedUpdate(this.#store, this.#heads);
+      return true;
+    }
+    if (!(await this.#update.step(this.#downloads))) return true;
+    this.#update = null;
+    // The heads may be from before the engine was restored.
+    if (!needsUpdate(this.#store, this.#heads)) return true;
+    this.#heads = new Map([...this.#heads].map(([feed, head]) => [feed, Math.min(head, appliedOf(this.#store, feed))]));
+    return this.#refreshSoon(this.#parts.pace.lingerMs);
+  }
+
+  async #hasHubAppliedMore(): Promise<boolean> {
+    for (const [feed, head] of this.#heads) {
+      const [key, applied] = [markerOf(feed), appliedOf(this.#store, feed)];
+      const row = applied < head ? (await this.#downloads.fetch([key])).rows.get(key) : undefined;
+      if (row?.value != null && Number(lossyTextOf(row.value)) > applied) return true;
+    }
+    return false;
+  }
+
+  async #recover(view: HubView): Promise<boolean> {
+    if (view.lacking().size === 0) this.#recovery = null;
+    else if (this.#recovery === null && this.#store.core.reader.claimed.isReadable) {
+      const { verdict } = this.#standing.judge(view, this.#peers);
+      if (verdict === 'recover' || (verdict === 'link' && this.#isFeedAtHub))
+        this.#recovery = new Recovery(this.#store, view);
+    }
+    const recovery = this.#recovery;
+    if (recovery === null) return false;
+    this.#standBy();
+    const { head, rows } = await this.#downloads.scan(recovery.after, recovery.since);
+    this.#recovery = null;
+    if (!recovery.accepts(head.position)) return this.#refreshSoon();
+    recovery.take(rows);
+    if (head.next === null) {
+      recovery.finish();
+      [this.#isFeedAtHub, this.#peers] = [false, null];
+      this.#parts.log.info({}, 'recovered the writes that only the hub had');
+    } else [this.#recovery, recovery.after] = [recovery, head.next];
+    await this.#store.settle();
+    return true;
+  }
+
+  /** A value expires after it was written. So the hub has every value that expired before its first missing write. */
+  get #expiredUpTo(): number {
+    const { core } = this.#store;
+    if (core.terms.clock !== 'hybrid') return TIME_MAX;
+    const oldest = core.reading(this.#store.now()) - acceptTimeSpan('hybrid', EXPIRED_KEPT_MS);
+    const seen = this.#view?.seen;
+    if (seen === undefined) return oldest;
+    const unsent = [...(seen.missing(core.seen())?.entries() ?? [])].map(([origin]: [Origin, number]) =>
+      seen.get(origin),
+    );
+    return Math.max(
+      oldest,
+      unsent.reduce((least, time) => Math.min(least, time), TIME_MAX),
+    );
   }
 
   get #backlog(): number {
     if (this.#sender !== null) return this.#sender.backlog;
-    const { core } = this.#parts.driver.feeds;
-    const { claimed } = core.reader;
-    const { seen = null, walked = null, mustSweep = false } = this.#cursor ?? {};
-    if (seen === null) return Math.max(1, core.counts.keys);
-    const isSettled = walked === null && !mustSweep && !this.#isBehind && seen.dominates(claimed.seen);
-    return isSettled ? 0 : Math.max(1, claimed.writesBeyond(seen));
+    const [{ core }, view] = [this.#store, this.#view as HubView];
+    if (view.cursor.seen === null) return Math.max(1, core.counts.keys);
+    return view.seen.dominates(core.seen()) ? 0 : Math.max(1, core.reader.claimed.writesBeyond(view.seen));
   }
 
+  /** The problems that a page does not solve. */
   get #problem(): BaristaError | null {
-    if (this.#isBehind && this.#isInCharge) return this.#blocked;
-    return this.#errors.get('send') ?? this.#errors.get('feed') ?? null;
+    const failed = this.#errors.get('feed') ?? this.#errors.get('recover') ?? this.#sender?.problem;
+    return failed ?? (this.#view === null ? null : this.#standing.judge(this.#view, this.#peers).problem);
   }
 
-  get #blocked(): BaristaError {
-    const { id, terms } = this.#parts.driver.feeds.core;
-    const advice =
-      `If no replica of the site has them, run \`barista hub restore ${terms.cluster}\` to recover the hub's data, ` +
-      `or \`barista hub reset ${terms.cluster}\` to replace it with the site's.`;
-    return new BaristaError('ERR_HUB', `replica ${id} lacks writes that the hub has, and sends nothing`, { advice });
-  }
-
-  #report(backlog: number, error = this.#problem): Report {
+  #report(backlog = this.#backlog, error = this.#errors.get('send') ?? this.#problem): Report {
+    const { id: replica, origin } = this.#store.core;
     const problem = error === null ? null : `${error.message}. ${error.advice}`.slice(0, PROBLEM_LENGTH_MAX);
-    return { replica: this.#parts.driver.feeds.core.id, backlog, applied: [...this.#applied], problem };
+    const applied = [...this.#heads.keys()].map((feed) => [feed, appliedOf(this.#store, feed)] as const);
+    const isSending = this.#sender !== null;
+    return { replica, origin, isSending, backlog, applied, problem, lagMs: this.#standing.lagMs };
+  }
+
+  #pageReport(backlog: number, cursor: SiteCursor): Report {
+    const report = this.#report(backlog, this.#problem);
+    const isSettled = cursor.isMerging !== true && cursor.merged === null && !cursor.mustSweep;
+    const isCaughtUp = backlog === 0 && isSettled && !needsUpdate(this.#store, this.#heads);
+    return isCaughtUp ? { ...report, lagMs: 0 } : report;
   }
 
   #onChange(): void {
@@ -277,19 +406,24 @@ export class Uplink {
 
   /** Waits for the next refresh, or for a change. The pause after a change fills the page, and spreads the sites out. */
   async #idle(): Promise<void> {
+    const { pace, system } = this.#parts;
     this.#wake = () => this.#cancelPause();
-    if (!this.#isWoken) await this.#pause(this.#refreshAt - monotonicMs());
+    if (!this.#isWoken) await this.#pause(this.#refreshAt - system.steady());
     this.#wake = () => undefined;
-    const { lingerMs, intervalMs } = this.#pace;
-    const restMs = (this.#sender?.smallPageAt ?? Number.NEGATIVE_INFINITY) + intervalMs - monotonicMs();
-    if (this.#isWoken) await this.#pause(Math.max(restMs, lingerMs * (0.5 + Math.random())));
+    const restMs = (this.#smallPageAt ?? Number.NEGATIVE_INFINITY) + pace.intervalMs - system.steady();
+    if (this.#isWoken) await this.#pause(Math.max(restMs, pace.lingerMs * (0.5 + system.random())));
   }
 
   #pause(ms: number): Promise<void> {
     return new Promise((resolve) => {
       if (this.#isClosed) return resolve();
-      const timer = setTimeout(resolve, Math.ceil(ms));
-      this.#cancelPause = () => resolve(clearTimeout(timer));
+      const cancel = this.#parts.system.after(Math.max(0, ms), resolve);
+      this.#cancelPause = () => resolve(cancel());
     });
   }
+}
+
+/** The parts of a report whose change the hub should learn at once. */
+function summaryOf({ origin, problem, applied, isSending }: Report): string {
+  return JSON.stringify([origin, problem, applied, isSending]);
 }

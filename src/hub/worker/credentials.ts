@@ -9,9 +9,9 @@ import { subjectOf } from '../../net/tls/subject.js';
 import type { Site } from '../engine.js';
 import { SITE_HEADER } from '../protocol.js';
 
-/** The name that a connection claims, and its evidence. */
+/** The cluster that a connection claims to be of, and its evidence. */
 export interface Claim {
-  readonly site: string;
+  readonly cluster: string;
   readonly tokenHash: string | null;
   /** The client's certificate and its issuers. The TLS handshake has proved that the client has its key. */
   readonly chain: readonly X509Certificate[];
@@ -31,19 +31,27 @@ export function claimOf({ headers, socket }: IncomingMessage): Claim {
   const token = /^Bearer (.+)$/.exec(headers.authorization ?? '')?.[1];
   const presented = socket instanceof TLSSocket ? socket.getPeerX509Certificate() : undefined;
   return {
-    site: siteIn(String(headers[SITE_HEADER] ?? '')),
+    cluster: siteIn(String(headers[SITE_HEADER] ?? '')),
     tokenHash: token === undefined ? null : hashOfToken(token),
     chain: presented === undefined ? [] : chainOfPeer(presented),
   };
 }
 
-/** Returns the site if the claim holds. Throws ERR_DENIED, without revealing whether the site exists. */
-export function provenSite(claim: Claim, site: Site | null, now: number): Site {
-  if (site !== null && (hasToken(claim, site) || hasCertificate(claim, site, now))) return site;
+/** Returns the site for which the claim holds. Throws ERR_DENIED, without revealing whether there is a site. */
+export function provenSite(claim: Claim, sites: readonly Site[], now: number): Site {
+  const isNamed = ({ name, cluster }: Site): boolean => claim.cluster === name || claim.cluster === cluster;
+  const site = sites.find((it) => isNamed(it) && (hasToken(claim, it) || hasCertificate(claim, it, now)));
+  if (site?.renamedFrom === null) return site;
+  if (site !== undefined) {
+    const advice = `The replica retries automatically. If this persists, run \`barista hub rename ${site.renamedFrom} ${site.name}\` again.`;
+    throw new BaristaError('ERR_HUB', `site ${site.renamedFrom} is being renamed`, { advice });
+  }
   const advice =
     "A site's name is its cluster's (--cluster). Register it with `barista hub add`, and pass the token with " +
     '--hub-token-file, or a valid certificate from the registered CA with --tls-cert.';
-  throw new BaristaError('ERR_DENIED', `the hub does not accept these credentials for site ${claim.site}`, { advice });
+  throw new BaristaError('ERR_DENIED', `the hub does not accept these credentials for site ${claim.cluster}`, {
+    advice,
+  });
 }
 
 function hasToken({ tokenHash }: Claim, site: Site): boolean {
@@ -51,11 +59,11 @@ function hasToken({ tokenHash }: Claim, site: Site): boolean {
 }
 
 /** Each site has a CA of its own, so one site's CA cannot vouch for another site. */
-function hasCertificate({ chain }: Claim, { name, authority }: Site, now: number): boolean {
+function hasCertificate({ chain, cluster: claimed }: Claim, { name, authority }: Site, now: number): boolean {
   const [own] = chain;
   if (own === undefined || authority === null) return false;
   const { cluster, principal } = subjectOf(own);
-  if (cluster !== name || principal?.kind !== 'replica') return false;
+  if (cluster !== claimed || principal?.kind !== 'replica') return false;
   const issuers = issuersOf(chain, readPem(Buffer.from(authority), name).certificates, now);
   return issuers !== null && [own, ...issuers].every((one) => isValidAt(one, now));
 }

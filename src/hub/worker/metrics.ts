@@ -1,7 +1,8 @@
 import { createServer, type Server } from 'node:http';
 import prom from 'prom-client';
-import type { Engine, Site } from '../engine.js';
+import type { Engine } from '../engine.js';
 import { SILENCE_MS_MAX } from '../limits.js';
+import { readStatus, type SiteStatus } from '../status.js';
 import type { Worker } from './worker.js';
 
 const CONNECTIONS_MAX = 64;
@@ -10,26 +11,22 @@ type Sample = readonly [value: number, labels?: Readonly<Record<string, string>>
 type Metric = readonly [
   name: string,
   help: string,
-  read: (worker: Worker, sites: readonly Site[]) => readonly Sample[],
+  read: (worker: Worker, sites: readonly SiteStatus[]) => readonly Sample[],
 ];
 
 const bySite =
-  (read: (site: Site) => number | null): Metric[2] =>
+  (read: (site: SiteStatus) => number | null): Metric[2] =>
   (_worker, sites) =>
     sites.flatMap((site) => {
       const value = read(site);
-      return value === null ? [] : [[value, { site: site.name }]];
+      return value === null ? [] : [[value, { site: site.site }]];
     });
 
-const seconds = (ms: number | null): number => (ms ?? 0) / 1_000;
+const seconds = (time: Date | null): number => (time?.getTime() ?? 0) / 1_000;
 
 /** The metrics of a worker. Those of sites come from the engine, so all workers report the same. */
 export const WORKER_METRICS: readonly Metric[] = [
-  [
-    'barista_hub_engine_up',
-    '1 if the last poll of the database succeeded',
-    (worker) => [[Number(worker.engineError === null)]],
-  ],
+  ['barista_hub_engine_up', '1 if the database accepts writes', (worker) => [[Number(worker.engineError === null)]]],
   ['barista_hub_connections', 'Connected replicas', (worker) => [[worker.connections]]],
   ['barista_hub_held_bytes', 'Size of the requests that wait for the database', ({ tally }) => [[tally.heldBytes]]],
   ['barista_hub_rows_total', 'Rows in committed pages', ({ tally }) => [[tally.rows]]],
@@ -40,18 +37,19 @@ export const WORKER_METRICS: readonly Metric[] = [
     ({ tally }) =>
       [...tally.calls].flatMap(([call, codes]) => [...codes].map(([code, count]): Sample => [count, { call, code }])),
   ],
-  ['barista_hub_site_contact_seconds', "Unix time of a site's last contact", bySite((site) => seconds(site.contactAt))],
+  ['barista_hub_site_contact_seconds', "Unix time of a site's last contact", bySite((site) => seconds(site.contact))],
   [
     'barista_hub_site_caught_up_seconds',
-    'Unix time at which a site last had no backlog',
-    bySite((site) => seconds(site.caughtUpAt)),
+    'Unix time at which a site was last caught up',
+    bySite((site) => seconds(site.caughtUp)),
   ],
   [
     'barista_hub_site_backlog',
     'Changes that a site had yet to send at its last contact',
-    bySite((site) => site.report?.backlog ?? null),
+    bySite((site) => site.backlog),
   ],
-  ['barista_hub_site_problem', '1 if a site reports a problem', bySite((site) => Number(site.report?.problem != null))],
+  ['barista_hub_site_problem', '1 if a site has a problem', bySite((site) => Number(site.problem !== null))],
+  ['barista_hub_site_rejected_rows', 'Rows of a site that are set aside', bySite((site) => site.rejected)],
 ];
 
 /** Returns a server for Prometheus, which does not listen yet. */
@@ -59,7 +57,7 @@ export function metricsServer(worker: Worker, engine: Engine): Server {
   const server = createServer({ requestTimeout: SILENCE_MS_MAX }, async ({ url = '' }, response) => {
     if (url.split('?')[0] !== '/metrics') return void response.writeHead(404).end('not found; available: /metrics\n');
     // The worker's own metrics matter most while the engine is down.
-    const sites = worker.engineError === null ? await engine.sites().catch(() => []) : [];
+    const sites = worker.engineError === null ? await readStatus(engine).catch(() => []) : [];
     const registry = new prom.Registry();
     for (const [name, help, read] of WORKER_METRICS) {
       const values = read(worker, sites).map(([value, labels = {}]) => ({ value, labels }));

@@ -1,21 +1,21 @@
 import type { WebSocket } from 'ws';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
-import type { Log } from '../../base/log.js';
+import type { Log, LogFields } from '../../base/log.js';
 import { monotonicMs } from '../../net/system.js';
-import type { Engine, Row, Site } from '../engine.js';
+import { type Engine, kindOf, type Row, type Site } from '../engine.js';
 import { MESSAGE_BYTES_MAX, RECHECK_MS, WORKER_HELD_BYTES_MAX } from '../limits.js';
 import {
   decodeMessage,
   encodeMessage,
   failureOf,
   type Message,
-  malformed,
-  type Replies,
   type Request,
   type Response,
   requestOf,
 } from '../protocol.js';
+import { type Answer, answer } from './answers.js';
 import { type Claim, provenSite } from './credentials.js';
+import type { Registrations } from './registrations.js';
 
 /** The counters of a worker. */
 export interface Tally {
@@ -32,6 +32,9 @@ export interface Shared {
   readonly engine: Engine;
   readonly log: Log;
   readonly tally: Tally;
+  readonly registrations: Registrations;
+  /** Logs a warning, unless one of this kind was logged lately. */
+  readonly warn: (kind: string, fields: LogFields, message: string) => void;
   /** The heads of the feeds at the last poll. */
   heads: ReadonlyMap<string, number>;
 }
@@ -46,7 +49,7 @@ export class SiteConnection {
   readonly #socket: WebSocket;
   readonly #claim: Claim;
   readonly #shared: Shared;
-  #feeds: readonly string[];
+  #site: Site;
   #checkedAt = monotonicMs();
   #isBusy = false;
   #isWoken = false;
@@ -55,13 +58,13 @@ export class SiteConnection {
     this.#socket = socket;
     this.#claim = claim;
     this.#shared = shared;
-    this.#feeds = site.feeds;
+    this.#site = site;
     socket.on('message', (bytes: Buffer) => void this.#receive(bytes));
   }
 
   /** Notifies the site if it follows one of these feeds, once until it asks for its state. */
   wake(grown: ReadonlySet<string>): void {
-    if (this.#isWoken || !this.#feeds.some((feed) => grown.has(feed))) return;
+    if (this.#isWoken || !this.#site.feeds.some((feed) => grown.has(feed))) return;
     this.#isWoken = true;
     this.#socket.send(encodeMessage({ wake: true }));
   }
@@ -70,7 +73,7 @@ export class SiteConnection {
     // A site makes one call at a time, and reads each response.
     if (this.#isBusy || this.#socket.bufferedAmount > MESSAGE_BYTES_MAX) return this.#socket.terminate();
     this.#isBusy = true;
-    const { tally, log } = this.#shared;
+    const { tally, log, warn } = this.#shared;
     let [call, held] = ['unknown', 0];
     let response: Message<Response>;
     try {
@@ -87,7 +90,10 @@ export class SiteConnection {
       const error = toBaristaError(thrown);
       response = { head: { error: failureOf(error) }, rows: [] };
       countCall(tally, call, error.code);
-      log.debug?.({ site: this.#claim.site, code: error.code }, error.message);
+      const fields = { site: this.#site.name, code: error.code };
+      log.debug?.(fields, error.message);
+      if (error.code !== 'ERR_DENIED')
+        warn(`${call} ${error.code}`, fields, `a call of a site failed: ${error.message}`);
       if (error.code === 'ERR_DENIED' || error.code === 'ERR_PROTOCOL') setImmediate(() => this.#socket.close());
     }
     tally.heldBytes -= held;
@@ -95,45 +101,39 @@ export class SiteConnection {
     this.#socket.send(encodeMessage(response.head, response.rows));
   }
 
-  async #answer(request: Request, rows: readonly Row[]): Promise<Message<Replies[keyof Replies]>> {
-    const { engine, tally } = this.#shared;
-    const { site } = this.#claim;
-    if (request.call === 'state') {
-      this.#isWoken = false;
-      const { position } = this.#check(
-        await (request.report === null ? engine.site(site) : engine.report(site, request.report)),
+  async #answer(request: Request, rows: readonly Row[]): Promise<Answer> {
+    const { engine, tally, heads, warn } = this.#shared;
+    const { name } = this.#site;
+    if (request.call === 'state') this.#isWoken = false;
+    if (monotonicMs() - this.#checkedAt > RECHECK_MS) this.#check(await engine.site(name));
+    const answered = await answer(request, rows, {
+      engine,
+      site: this.#site,
+      heads,
+      check: (site) => this.#check(site),
+    });
+    const { head, reasons = [] } = answered;
+    if ('isCommitted' in head && head.isCommitted)
+      tally.rows += rows.filter((row) => kindOf(row) !== 'internal').length - reasons.length;
+    if (request.call === 'feed') tally.feedEntries += answered.rows.length;
+    if (reasons.length > 0)
+      warn(
+        `rejected ${name}`,
+        { site: name, rows: reasons.length },
+        `the hub's database rejected a row, which was set aside: ${reasons[0]}`,
       );
-      const heads = this.#feeds.map((feed) => [feed, this.#shared.heads.get(feed) ?? 0] as const);
-      return { head: { position, heads }, rows: [] };
-    }
-    if (monotonicMs() - this.#checkedAt > RECHECK_MS) this.#check(await engine.site(site));
-    switch (request.call) {
-      case 'commit': {
-        const isCommitted = await engine.commit(site, { ...request, rows });
-        if (isCommitted) tally.rows += rows.length;
-        return { head: { isCommitted }, rows: [] };
-      }
-      case 'sweep':
-        return { head: { next: await engine.sweep(site, request.after) }, rows: [] };
-      case 'feed': {
-        if (!this.#feeds.includes(request.feed))
-          throw malformed(`site ${site} does not follow the feed ${request.feed}`);
-        const entries = await engine.feed(request.feed, request.after);
-        tally.feedEntries += entries.length;
-        return {
-          head: { seqs: entries.map(({ seq }) => seq) },
-          rows: entries.map(({ key, value }) => ({ key, value, stamp: '', expires: null })),
-        };
-      }
-    }
+    return answered;
   }
 
   /** Checks the credentials again, so that a revocation ends open connections too. */
   #check(stored: Site | null): Site {
-    const site = provenSite(this.#claim, stored, Date.now());
-    this.#feeds = site.feeds;
+    this.#site = provenSite(
+      this.#claim,
+      stored === null ? [] : [this.#shared.registrations.current(stored)],
+      Date.now(),
+    );
     this.#checkedAt = monotonicMs();
-    return site;
+    return this.#site;
   }
 }
 

@@ -4,20 +4,27 @@ import type { Socket } from 'node:net';
 import { type WebSocket, WebSocketServer } from 'ws';
 import type { Address } from '../../base/address.js';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
-import type { Log } from '../../base/log.js';
+import type { Log, LogFields } from '../../base/log.js';
 import { listenAt } from '../../net/listen.js';
+import { monotonicMs } from '../../net/system.js';
 import type { Engine } from '../engine.js';
 import { keepAlive } from '../heartbeat.js';
 import {
   FEED_POLL_MS,
   MESSAGE_BYTES_MAX,
+  POLLS_PER_PROBE,
   SILENCE_MS_MAX,
   SITE_CONNECTIONS_MAX,
   WORKER_CONNECTIONS_MAX,
 } from '../limits.js';
-import { failureOf, SUBPROTOCOL } from '../protocol.js';
+import { requireSchema } from '../open-engine.js';
+import { FIRST_SUBPROTOCOL, failureOf, SUBPROTOCOL } from '../protocol.js';
 import { claimOf, provenSite } from './credentials.js';
+import { Registrations } from './registrations.js';
 import { countCall, type Shared, SiteConnection, type Tally } from './site-connection.js';
+
+/** A worker logs one warning of each kind within this time. */
+const WARNING_MS = 60_000;
 
 /** A certificate chain and its key, in PEM. */
 export interface ServerCertificate {
@@ -52,12 +59,16 @@ export class Worker {
     maxPayload: MESSAGE_BYTES_MAX,
     autoPong: false,
   });
+  /** The kinds of warnings that were logged since a monotonic time. */
+  #warned = { since: 0, kinds: new Set<string>() };
+  #polls = 0;
   #poll: NodeJS.Timeout | undefined;
   #isClosed = false;
 
   private constructor({ engine, certificate, log, host, port }: WorkerOptions) {
     this.address = { host, port };
-    this.#shared = { engine, log, tally: this.tally, heads: new Map() };
+    const [registrations, warn] = [new Registrations(engine, log), this.#warn.bind(this)];
+    this.#shared = { engine, log, registrations, warn, tally: this.tally, heads: new Map() };
     const timeouts = { headersTimeout: SILENCE_MS_MAX, requestTimeout: SILENCE_MS_MAX };
     // A client's certificate is verified later, against the CA of the site that it names.
     const tls = {
@@ -106,7 +117,23 @@ export class Worker {
     for (const socket of this.#sockets) socket.destroy();
   }
 
-  /** One query serves all sites. It is also the health check of the engine. */
+  #warn(kind: string, fields: LogFields, message: string): void {
+    if (monotonicMs() > this.#warned.since + WARNING_MS) this.#warned = { since: monotonicMs(), kinds: new Set() };
+    if (!this.#warned.kinds.has(kind) && !this.#isClosed) this.#shared.log.warn(fields, message);
+    this.#warned.kinds.add(kind);
+  }
+
+  /** Rejects unless the engine can store pages. */
+  async #probe(): Promise<void> {
+    const { engine, registrations } = this.#shared;
+    // The engine may have been down at the start, or restored from a backup with an earlier schema.
+    if (this.engineError !== null) await requireSchema(engine);
+    await registrations.poll();
+    await engine.probe();
+    await engine.retryLocked().catch((thrown) => this.#warn('retry', {}, toBaristaError(thrown).message));
+  }
+
+  /** One query serves all sites. */
   async #pollFeeds(intervalMs: number): Promise<void> {
     const shared = this.#shared;
     try {
@@ -114,6 +141,7 @@ export class Worker {
       shared.heads = heads;
       const grown = new Set([...heads.keys()].filter((feed) => heads.get(feed) !== before.get(feed)));
       if (grown.size > 0) for (const connection of this.#connections) connection.wake(grown);
+      if (this.#polls++ % POLLS_PER_PROBE === 0 || this.engineError !== null) await this.#probe();
       if (this.engineError !== null) shared.log.info({}, "the hub's database is available again");
       this.engineError = null;
     } catch (thrown) {
@@ -126,7 +154,8 @@ export class Worker {
 
   /** Answers the health checks of a load balancer. */
   #answer({ url }: IncomingMessage, response: ServerResponse): void {
-    const readiness = this.engineError === null ? [200, 'ready'] : [503, 'not ready: the database is unavailable'];
+    const readiness =
+      this.engineError === null ? [200, 'ready'] : [503, 'not ready: the database does not accept writes'];
     const other =
       url === '/health' ? [200, 'alive'] : [426, 'this is a Barista hub; connect with barista server --hub'];
     const [status, text] = url === '/ready' ? readiness : other;
@@ -145,21 +174,27 @@ export class Worker {
   }
 
   async #upgrade(request: IncomingMessage, socket: Socket, head: Buffer): Promise<void> {
-    const { engine, log } = this.#shared;
+    const { engine, log, registrations } = this.#shared;
     socket.on('error', () => undefined);
     try {
-      if (request.headers['sec-websocket-protocol']?.split(/\s*,\s*/)[0] !== SUBPROTOCOL) {
+      const [offered] = request.headers['sec-websocket-protocol']?.split(/\s*,\s*/) ?? [];
+      if (offered !== SUBPROTOCOL && offered !== FIRST_SUBPROTOCOL) {
         const advice = 'Upgrade the workers before the sites.';
-        throw new BaristaError('ERR_VERSION_MISMATCH', `this worker supports only ${SUBPROTOCOL}`, { advice });
+        throw new BaristaError(
+          'ERR_VERSION_MISMATCH',
+          `this worker supports only ${FIRST_SUBPROTOCOL} and ${SUBPROTOCOL}`,
+          { advice },
+        );
       }
       const claim = claimOf(request);
-      const site = provenSite(claim, await engine.site(claim.site), Date.now());
+      const sites = (await engine.sitesOf(claim.cluster)).map((stored) => registrations.current(stored));
+      const site = provenSite(claim, sites, Date.now());
       countCall(this.tally, 'connect', 'ok');
       this.#upgrades.handleUpgrade(request, socket, head, (webSocket) => {
         const connection = new SiteConnection(webSocket, claim, site, this.#shared);
         this.#connections.add(connection);
         webSocket.on('error', () => undefined).once('close', () => this.#connections.delete(connection));
-        this.#limit(claim.site, webSocket);
+        this.#limit(site.name, webSocket);
         keepAlive(webSocket, socket);
       });
     } catch (thrown) {

@@ -2,7 +2,7 @@ import { BaristaError } from '../../base/errors.js';
 import { DIGEST_MODULUS } from '../../base/hash.js';
 import { compareKeys } from '../../base/ids.js';
 import { isRefused } from '../../base/outcome.js';
-import { isReservedKey, reservedPrefixOf } from '../../base/reserved-keys.js';
+import { isReservedKey } from '../../base/reserved-keys.js';
 import type { ClaimedState, ClaimedValue } from '../core/claimed-state.js';
 import type { KeyEntry } from '../core/ports.js';
 import type { VersionVector } from '../core/version-vector.js';
@@ -52,8 +52,8 @@ export interface FeedRequest {
   readonly wakePrefix?: string;
   /** True to report only the keys that change from now on, each as absent. The follower reads the values itself. */
   readonly keysOnly?: boolean;
-  /** A reserved prefix whose keys are reported like ordinary ones. */
-  readonly revealed?: string;
+  /** The reserved prefixes whose keys are reported like ordinary ones. */
+  readonly revealed?: readonly string[];
   /** Called when `next` may have a page again. */
   readonly onChange: () => void;
 }
@@ -274,7 +274,7 @@ export class Feed {
   }
 
   #isHidden(key: string): boolean {
-    return isReservedKey(key) && reservedPrefixOf(key) !== this.request.revealed;
+    return isReservedKey(key) && this.request.revealed?.some((prefix) => key.startsWith(prefix)) !== true;
   }
 
   #isWaking(key: string): boolean {

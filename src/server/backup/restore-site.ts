@@ -1,18 +1,15 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { bytesOf } from '../../base/byte-codec.js';
 import { BaristaError } from '../../base/errors.js';
 import { fileError } from '../../base/file-error.js';
-import { replicaIdOf } from '../../base/ids.js';
-import { RETRY_WINDOW_MS_DEFAULT, TTL_MS_MAX } from '../../base/limits.js';
+import { RETRY_WINDOW_MS_DEFAULT } from '../../base/limits.js';
 import { SILENT_LOG } from '../../base/log.js';
 import { syncDirectory } from '../../disk/node/directory.js';
-import type { Engine, Row, Site } from '../../hub/engine.js';
-import { decodeCursor, encodeCursor, RESTORED_KEY } from '../../hub/site/cursor.js';
-import { LocalStore } from '../../hub/site/feeds.js';
+import { type Engine, newPageId, type Site } from '../../hub/engine.js';
+import { decodeCursor } from '../../hub/site/cursor.js';
+import { LocalStore } from '../../hub/site/local-store.js';
+import { restoreRows } from '../../hub/site/restore.js';
 import type { ClusterTerms } from '../../kv/core/messages/messages.js';
-import type { VersionVector } from '../../kv/core/version-vector.js';
-import type { Core } from '../../kv/driver/watch-handler.js';
 import { Procedures } from '../../kv/machine/procedures.js';
 import { RESTORING_FILE } from '../data.js';
 import { startReplica } from '../replica.js';
@@ -24,11 +21,13 @@ export interface RestoredSite {
   readonly keys: number;
   /** The settings with which the replica must start. */
   readonly terms: Terms;
+  /** False if the hub has only a part of a copy or of a backlog. */
+  readonly isComplete: boolean;
 }
 
 /**
- * Creates a data directory with a site's rows, as new writes of replica `id`. The site's position stays, so a site that
- * is still running is not disturbed. The restored replica takes over when it connects, unless the site has sent since.
+ * Creates a data directory for replica `id` with a site's rows. Their writes keep their stamps, and the site's position
+ * stays, so the replica may later be linked with one that has the site's former data.
  */
 export async function restoreSite(engine: Engine, site: Site, id: string, dataDir: string): Promise<RestoredSite> {
   const { name, position } = site;
@@ -39,7 +38,7 @@ export async function restoreSite(engine: Engine, site: Site, id: string, dataDi
     retryWindowMs = RETRY_WINDOW_MS_DEFAULT,
     history = 'pruned',
   } = cursor?.terms ?? {};
-  const terms = { cluster: name, tieBreak, clock, retryWindowMs, history };
+  const terms = { cluster: site.cluster, tieBreak, clock, retryWindowMs, history };
   beginRestore(dataDir);
   try {
     // Otherwise keys that the site had deleted would return.
@@ -51,7 +50,7 @@ export async function restoreSite(engine: Engine, site: Site, id: string, dataDi
     }
     rmSync(join(dataDir, RESTORING_FILE));
     syncDirectory(dataDir);
-    return { keys, terms };
+    return { keys, terms, isComplete: cursor?.seen?.dominates(cursor.reached) === true };
   } catch (thrown) {
     removeUnfinishedRestore(dataDir);
     throw thrown instanceof BaristaError ? thrown : fileError('ERR_STORAGE', thrown, 'restore to', dataDir);
@@ -60,7 +59,7 @@ export async function restoreSite(engine: Engine, site: Site, id: string, dataDi
 
 async function writeRows(
   engine: Engine,
-  { name, position }: Site,
+  site: Site,
   data: Terms & { readonly id: string; readonly dataDir: string },
 ): Promise<number> {
   const replica = await startReplica({
@@ -79,36 +78,8 @@ async function writeRows(
     onShutdown: () => undefined,
   });
   try {
-    const store = new LocalStore(replica.driver);
-    const put = ({ key, value, expires }: Row, now: number): Promise<unknown> => {
-      const lasting = expires === null ? {} : { ttlMs: Math.min(expires - now, TTL_MS_MAX) };
-      return store.write([{ key, operation: { kind: 'put', value: new Uint8Array(value as Uint8Array), ...lasting } }]);
-    };
-    let keys = 0;
-    for (
-      let rows = await engine.rows(name, '');
-      rows.length > 0;
-      rows = await engine.rows(name, (rows.at(-1) as Row).key)
-    ) {
-      const now = Date.now();
-      const live = rows.filter(({ expires }) => expires === null || expires > now);
-      await Promise.all(live.map((row) => put(row, now)));
-      keys += live.length;
-    }
-    if (position.cursor !== null) retireAll(replica.driver.feeds.core, decodeCursor(position.cursor).reached);
-    const record = encodeCursor({ page: position.page, seen: replica.driver.feeds.core.seen() });
-    await store.write([{ key: RESTORED_KEY, operation: { kind: 'put', value: bytesOf(record) } }]);
-    return keys;
+    return await restoreRows(engine, site, new LocalStore(replica.driver, newPageId(), Date.now));
   } finally {
     await new Promise<void>((resolve) => replica.close(resolve));
-  }
-}
-
-/** Retires the lost replicas. Otherwise the site's devices would wait for their writes, and receive nothing meanwhile. */
-function retireAll(core: Core, lost: VersionVector): void {
-  for (const [origin] of lost.sorted()) {
-    core.meet(origin);
-    // A new incarnation already ends the earlier ones of its own ID that it knows of.
-    if (replicaIdOf(origin) !== core.id) core.retire(replicaIdOf(origin));
   }
 }

@@ -1,0 +1,53 @@
+import { InvalidArgumentError, Option } from 'commander';
+import type { EntryFormat } from '../formats/entry.js';
+import type { EntryForm } from '../formats/entry-reader.js';
+import { oneOf } from './option-values.js';
+
+/** The options that describe a file of entries to read. */
+export function formOptions(): readonly Option[] {
+  return [
+    formatOption('detected from the content'),
+    new Option(
+      '--encoding <name>',
+      'the character encoding, such as windows-1252 (default: from the byte-order mark, or UTF-8)',
+    ).argParser(encoding),
+    separatorOption('detected from the header'),
+    new Option('--key <name>', 'the column or JSON field with the keys (default: "key")'),
+    new Option('--value <name>', 'the column or JSON field with the values (default: "value")'),
+    new Option('--no-header', 'the first line of the CSV is data: --key and --value take numbers (default: 1 and 2)'),
+  ];
+}
+
+/** Reads the values of `formOptions`. */
+export function formOf(options: Readonly<Record<string, unknown>>): EntryForm {
+  return {
+    format: (options['format'] as EntryFormat | undefined) ?? null,
+    encoding: (options['encoding'] as string | undefined) ?? null,
+    separator: (options['separator'] as string | undefined) ?? null,
+    keyColumn: (options['key'] as string | undefined) ?? null,
+    valueColumn: (options['value'] as string | undefined) ?? null,
+    header: options['header'] === true,
+  };
+}
+
+export function formatOption(otherwise: string): Option {
+  return new Option('--format <format>', `jsonl or csv (default: ${otherwise})`).argParser(oneOf(['jsonl', 'csv']));
+}
+
+export function separatorOption(otherwise: string): Option {
+  return new Option('--separator <character>', `the CSV column separator, or "tab" (default: ${otherwise})`).argParser(
+    (text) => {
+      if (text === 'tab' || text === '\\t') return '\t';
+      if (text.length === 1 && !/["\r\n]/.test(text)) return text;
+      throw new InvalidArgumentError('Expected one character, such as ";", or the word tab.');
+    },
+  );
+}
+
+function encoding(name: string): string {
+  try {
+    return new TextDecoder(name).encoding;
+  } catch {
+    throw new InvalidArgumentError('Expected an encoding such as windows-1252, utf-16le or shift_jis.');
+  }
+}

@@ -1,0 +1,69 @@
+import { createReadStream } from 'node:fs';
+import { lossyTextOf } from '../../base/byte-codec.js';
+import { BaristaError } from '../../base/errors.js';
+import { fileError } from '../../base/file-error.js';
+import { formatCount, printable, quoted } from '../../base/printable.js';
+import { type EntryForm, readEntries } from '../../formats/entry-reader.js';
+import type { Engine } from '../../hub/engine.js';
+import { LIST_BYTES_MAX, LIST_ENTRIES_MAX, LOAD_BYTES_MAX, LOAD_ENTRIES_MAX } from '../../hub/limits.js';
+import { checkEntry, type Difference, loadList } from '../../hub/lists.js';
+import { withExtraAdvice } from '../failure.js';
+import type { HubRequest } from './hub-command.js';
+
+/** Reads and validates a whole file, and then sends its differences to a feed, or prints them. */
+export async function load(engine: Engine, path: string, { feed, form, replace, dryRun }: HubRequest): Promise<void> {
+  const list = await readList(path, form).catch((thrown) => {
+    const error = thrown instanceof BaristaError ? thrown : fileError('ERR_OPTION', thrown, 'read', path);
+    throw withExtraAdvice(error, 'Nothing was sent.');
+  });
+  if (replace === true && list.size === 0) {
+    const advice = 'Nothing was sent. To delete a key, use `barista hub delete`.';
+    throw new BaristaError('ERR_OPTION', `${path} has no entries, so --replace would delete all keys of the feed`, {
+      advice,
+    });
+  }
+  const options = { isReplacing: replace === true, isDryRun: dryRun === true };
+  const { differences, steps } = await loadList(engine, feed, list, options).catch((thrown) => {
+    throw thrown.code === 'ERR_ENGINE' ? withExtraAdvice(thrown, 'It is safe to load the file again.') : thrown;
+  });
+  const deleted = differences.filter(({ value }) => value === null).length;
+  const unchanged = list.size - (differences.length - deleted);
+  const summary = [
+    `${dryRun === true ? 'would send' : 'sent'} ${formatCount(differences.length)} entries to the feed ${feed}`,
+    ...(deleted === 0 ? [] : [`${formatCount(deleted)} of them deletes`]),
+    ...(unchanged === 0 ? [] : [`${formatCount(unchanged)} unchanged`]),
+  ];
+  const lines = [...(dryRun === true ? differences.map(describe) : []), summary.join(', ')];
+  process.stdout.write(lines.map((line) => `${printable(line)}\n`).join(''));
+  if (steps === 1) return;
+  const limit = `${formatCount(LIST_ENTRIES_MAX)} entries or ${LIST_BYTES_MAX / 2 ** 20} MiB`;
+  process.stderr.write(`barista: the changes exceed ${limit}, so sites switch to them in several steps\n`);
+}
+
+/** Of two entries with one key, the later counts. */
+async function readList(path: string, form: EntryForm): Promise<ReadonlyMap<string, Uint8Array>> {
+  const list = new Map<string, Uint8Array>();
+  let bytes = 0;
+  for await (const entries of readEntries(path === '-' ? process.stdin : createReadStream(path), form)) {
+    for (const { line, key, value, untilMs } of entries) {
+      if (untilMs !== null)
+        throw new BaristaError('ERR_SYNTAX', `line ${line}: entries of a feed cannot expire`, {
+          advice: 'Remove "until".',
+        });
+      const wrong = checkEntry({ key, value });
+      if (wrong !== null) throw wrong.told(`line ${line}: ${wrong.message}`);
+      list.set(key, value);
+      bytes += key.length + value.length;
+      if (bytes <= LOAD_BYTES_MAX && list.size <= LOAD_ENTRIES_MAX) continue;
+      const limit = `${formatCount(LOAD_ENTRIES_MAX)} entries or ${LOAD_BYTES_MAX / 2 ** 20} MiB`;
+      throw new BaristaError('ERR_OPTION', `line ${line}: the list exceeds ${limit}`, { advice: 'Split the file.' });
+    }
+  }
+  return list;
+}
+
+function describe({ key, before, value }: Difference): string {
+  const [from, to] = [before, value].map((bytes) => bytes && quoted(lossyTextOf(bytes)));
+  if (from === null) return `+ ${quoted(key)} ${to}`;
+  return to === null ? `- ${quoted(key)} ${from}` : `~ ${quoted(key)} ${from} -> ${to}`;
+}

@@ -1,0 +1,144 @@
+import type * as Driver from 'mongodb';
+import { kindOf, MISSED_REASON, type Row } from '../engine.js';
+import { PAGE_ROWS_MAX, STATEMENT_MS_MAX } from '../limits.js';
+import { bsonOf } from './bson.js';
+import { isStorableJson } from './json.js';
+import {
+  type Collection,
+  documentOf,
+  type InSession,
+  isStored,
+  pageOf,
+  rowOf,
+  type StoredRow,
+} from './mongo-documents.js';
+
+export const WITHOUT_JSON = { projection: { json: 0 }, maxTimeMS: STATEMENT_MS_MAX } as const;
+
+/** The fields that a row may lack. */
+const OPTIONAL = ['json', 'expires', 'state'];
+
+/** The server has refused these rows, and aborted the transaction. */
+export class RowsRefused extends Error {
+  readonly reasons: ReadonlyMap<string, string>;
+
+  constructor(reasons: ReadonlyMap<string, string>) {
+    super([...reasons.values()][0]);
+    this.reasons = reasons;
+  }
+}
+
+/** The rows of all sites: values in `rows`, and deleted, rejected and internal rows in `states`. */
+export class MongoRows {
+  readonly values: Collection;
+  readonly others: Collection;
+  readonly #driver: typeof Driver;
+
+  constructor(driver: typeof Driver, db: Driver.Db) {
+    this.#driver = driver;
+    this.values = db.collection('rows');
+    this.others = db.collection('states');
+  }
+
+  /** Stores rows, except that those with a reason in `refused` are set aside. Throws RowsRefused. */
+  async store(
+    { site, copy, hasReasons }: { readonly site: string; readonly copy: number; readonly hasReasons: boolean },
+    rows: readonly Row[],
+    refused: ReadonlyMap<string, string>,
+    inSession: InSession,
+  ): Promise<void> {
+    const accepted = rows.filter(({ key }) => !refused.has(key));
+    const puts = accepted.filter((row) => kindOf(row) === 'value');
+    const gone = accepted.filter((row) => kindOf(row) === 'deleted' || kindOf(row) === 'missed');
+    const among = (some: readonly Row[]): Driver.Document => ({ site, key: { $in: some.map(({ key }) => key) } });
+    if (gone.length > 0) await this.values.deleteMany(among(gone), inSession);
+    if (puts.length > 0) await this.#put(site, puts, copy, inSession);
+    if (puts.length > 0 && hasReasons)
+      await this.others.deleteMany({ ...among(puts), reason: { $exists: true } }, inSession);
+    const others = rows.filter((row) => refused.has(row.key) || kindOf(row) !== 'value');
+    if (others.length === 0) return;
+    const stored = await this.#find(this.others, site, others, inSession);
+    const changed = others.filter((row) => refused.has(row.key) || !isStored(row, copy, stored.get(row.key)));
+    const documents = changed.map((row) => {
+      const [kind, reason] = [kindOf(row), refused.get(row.key)];
+      const why = reason === undefined ? kind === 'missed' && { reason: MISSED_REASON } : { reason, isRejected: true };
+      return { ...documentOf(site, row, copy), kind, ...why };
+    });
+    const replaced = changed.filter(({ key }) => stored.has(key));
+    if (replaced.length > 0) await this.others.deleteMany(among(replaced), inSession);
+    if (documents.length > 0) await this.others.insertMany(documents, inSession);
+  }
+
+  /** See `Engine.states`. */
+  async after(site: string, after: string): Promise<readonly Row[]> {
+    const { rows, last } = await this.#latest({ site, key: { $gt: after } });
+    const sorted = [...rows.values()].sort((a, b) => compare(a.key, b.key));
+    return sorted.filter(({ key }) => last === null || compare(key, last) <= 0).slice(0, PAGE_ROWS_MAX);
+  }
+
+  /** See `Engine.statesOf`. */
+  async of(site: string, keys: readonly string[]): Promise<readonly (Row | null)[]> {
+    for (let asked = keys; ; asked = asked.slice(0, Math.ceil(asked.length / 4))) {
+      const { rows, last } = await this.#latest({ site, key: { $in: asked } });
+      if (last === null || asked.length === 1) return asked.map((key) => rows.get(key) ?? null);
+    }
+  }
+
+  /** Reads a page of each collection. Keys after `last` may be missing; it is null if none are. */
+  async #latest(filter: Driver.Document): Promise<{ rows: ReadonlyMap<string, Row>; last: string | null }> {
+    const pages = [];
+    // A delete moves a key from the first collection to the second.
+    for (const collection of [this.values, this.others])
+      pages.push(await pageOf(collection.find<StoredRow>(filter, WITHOUT_JSON).sort({ key: 1 })));
+    const rows = new Map<string, Row>();
+    // A rejected row is newer than the value, and the value is newer than a tombstone.
+    for (const stored of pages.flatMap(({ page }) => page))
+      if (!rows.has(stored.key) || stored.isRejected === true) rows.set(stored.key, rowOf(stored));
+    const ends = pages.flatMap(({ page, isFull }) => (isFull ? (page.at(-1) as StoredRow).key : []));
+    return { rows, last: ends.sort(compare)[0] ?? null };
+  }
+
+  async #find(
+    collection: Collection,
+    site: string,
+    rows: readonly Row[],
+    inSession: InSession,
+  ): Promise<ReadonlyMap<string, StoredRow>> {
+    const filter = { site, key: { $in: rows.map(({ key }) => key) } };
+    const found = collection.find<StoredRow>(filter, { ...inSession, ...WITHOUT_JSON, batchSize: rows.length + 1 });
+    return new Map((await found.toArray()).map((stored) => [stored.key, stored]));
+  }
+
+  /** New rows are inserted together. An upsert for each is planned separately, and costs far more. */
+  async #put(site: string, rows: readonly Row[], copy: number, inSession: InSession): Promise<void> {
+    const stored = await this.#find(this.values, site, rows, inSession);
+    const changed = rows.filter((row) => !isStored(row, copy, stored.get(row.key)));
+    const ordered = [...changed.filter(({ key }) => stored.has(key)), ...changed.filter(({ key }) => !stored.has(key))];
+    const operations = ordered.map((row): Driver.AnyBulkWriteOperation<Driver.Document> => {
+      const document = documentOf(site, row, copy);
+      const { value } = document;
+      if (typeof value === 'string' && isStorableJson(value)) document['json'] = bsonOf(value, this.#driver.Decimal128);
+      if (!stored.has(row.key)) return { insertOne: { document } };
+      const { _id, site: _site, key, ...$set } = document;
+      const $unset = Object.fromEntries(OPTIONAL.filter((name) => !(name in $set)).map((name) => [name, true]));
+      return { updateOne: { filter: { site, key }, update: { $set, $unset } } };
+    });
+    if (operations.length === 0) return;
+    try {
+      await this.values.bulkWrite(operations as never, inSession);
+    } catch (thrown) {
+      const isRefusal = thrown instanceof this.#driver.MongoBulkWriteError && thrown.errorLabels.length === 0;
+      const errors = isRefusal ? [thrown.writeErrors].flat() : [];
+      if (errors.length === 0) throw thrown;
+      const reasons = errors.map(
+        ({ index, errmsg = '' }) => [(ordered[index] as Row).key, errmsg.slice(0, 500)] as const,
+      );
+      throw new RowsRefused(new Map(reasons));
+    }
+  }
+}
+
+/** The server's order of strings. */
+function compare(a: string, b: string): number {
+  return Buffer.compare(Buffer.from(a), Buffer.from(b));
+}

@@ -1,0 +1,53 @@
+import type * as Driver from 'mongodb';
+import { BaristaError } from '../../base/errors.js';
+import { SITE_KEY } from './mongo-documents.js';
+
+const NAMESPACE_EXISTS = 48;
+const SHARD_KEY = { site: 'hashed', key: 1 } as const;
+
+/** Creates the collections, indexes and views that are missing. `isUpgrade` says that `rows` may have documents. */
+export async function createSchema(client: Driver.MongoClient, isUpgrade: boolean): Promise<void> {
+  const [db, admin] = [client.db(), client.db('admin')];
+  const { msg, setName } = await admin.command({ hello: 1 });
+  const isSharded = msg === 'isdbgrid';
+  if (!isSharded && setName === undefined) {
+    const advice = 'Use a replica set or a sharded cluster.';
+    throw new BaristaError('ERR_ENGINE', 'a standalone MongoDB server has no transactions', { advice });
+  }
+  const [rows, states] = [db.collection('rows'), db.collection('states')];
+  for (const collection of isUpgrade ? [states] : [rows, states]) {
+    if (isSharded) await admin.command({ shardCollection: collection.namespace, key: SHARD_KEY });
+    else await collection.createIndex(SHARD_KEY);
+  }
+  await rows.createIndex({ key: 1 }, { name: 'sites', partialFilterExpression: { key: SITE_KEY } });
+  await states.createIndex(
+    { site: 1, key: 1 },
+    { name: 'reasons', partialFilterExpression: { reason: { $exists: true } } },
+  );
+  await db
+    .collection('feed_entries')
+    .createIndexes([{ key: { feed: 1, key: 1 }, unique: true }, { key: { feed: 1, seq: 1 } }]);
+  await db.collection('feed_gaps').createIndex({ feed: 1, upTo: 1 });
+  await db.collection('replicas').createIndex({ site: 1, reporter: 1 }, { unique: true });
+  const views = [
+    ['values', rows, [{ $match: { key: { $gt: SITE_KEY } } }, { $unset: ['_id', 'copy', 'state'] }]],
+    [
+      'rejected',
+      states,
+      [
+        { $match: { reason: { $exists: true } } },
+        { $project: { _id: 0, site: 1, key: 1, reason: 1, value: 1, stamp: 1 } },
+      ],
+    ],
+  ] as const;
+  for (const [name, { collectionName: viewOn }, stages] of views) {
+    const pipeline = [...stages];
+    await db.createCollection(name, { viewOn, pipeline }).catch((thrown) => {
+      if (thrown.code !== NAMESPACE_EXISTS) throw thrown;
+      return db.command({ collMod: name, viewOn, pipeline });
+    });
+  }
+  // The documents of release 63b92299 have a random `_id`. Without a shard key, only a pre-image names a deleted one.
+  if (isUpgrade && !isSharded)
+    await db.command({ collMod: rows.collectionName, changeStreamPreAndPostImages: { enabled: true } });
+}

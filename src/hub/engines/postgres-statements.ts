@@ -1,0 +1,146 @@
+import { PAGE_BYTES_MAX, PAGE_ROWS_MAX, SWEEP_ROWS_MAX } from '../limits.js';
+import { CHANGE } from './postgres-functions.js';
+
+/** A gap in the numbers of a feed is remembered for a year. */
+const GAP_KEPT_US = 365 * 86_400_000_000;
+
+const milliseconds = (column: string): string => `round(extract(epoch from ${column}) * 1000)::float8`;
+
+const CREDENTIALS = `site as name, token_hash as "tokenHash", authority,
+  coalesce(${milliseconds('registered_at')}, 0) as "registeredAt"`;
+export const SITE = `${CREDENTIALS}, coalesce(cluster, site) as cluster, renamed_from as "renamedFrom", feeds,
+  prefixes::json, report::json,
+  json_build_object('page', page, 'cursor', cursor, 'copy', copy, 'isWhole', is_whole) as position,
+  ${milliseconds('contact_at')} as "contactAt", ${milliseconds('caught_up_at')} as "caughtUpAt"`;
+const CONTACT = `site, report::json, ${milliseconds('first_at')} as "firstAt", ${milliseconds('contact_at')} as "contactAt",
+  ${milliseconds('caught_up_at')} as "caughtUpAt"`;
+const ROW = `key, key_bytes, value, value_bytes, stamp, ${milliseconds('expires')} as expires`;
+const VALUE_SIZE = 'octet_length(key) + coalesce(octet_length(value), octet_length(value_bytes), 0)';
+const STATE_SIZE = `coalesce(${VALUE_SIZE}, 0) + coalesce(octet_length(state), 0)`;
+
+/** Limits a query's rows to PAGE_BYTES_MAX, plus one row. */
+const paged = (query: string, order: string, size: string): string => `select * from (
+  select *, sum(${size}) over (order by ${order} rows between unbounded preceding and 1 preceding) as before
+  from (${query} order by ${order} limit ${PAGE_ROWS_MAX}) as next
+) as sized where coalesce(before, 0) < ${PAGE_BYTES_MAX} order by ${order}`;
+
+/** The next keys of the site $1 after $2, in both tables. */
+const nextKeys = (count: number): string => `
+  (select key from hub.values where site = $1 and key > $2 order by key limit ${count}) union
+  (select key from hub.states where site = $1 and key > $2 order by key limit ${count}) order by key limit ${count}`;
+
+/** A rejected row is newer than the value, and the value is newer than a tombstone. */
+const LATEST = `lateral (
+  select ${ROW}, state, 1 as rank from hub.values where site = $1 and key = wanted.key union all
+  select ${ROW}, state, case when is_rejected then 0 else 2 end from hub.states where site = $1 and key = wanted.key
+  order by rank limit 1
+) as latest`;
+
+/** What remains of a row in `states` once the site no longer has it: the record of a delete. */
+const EMPTIED = `(kind, value, value_bytes, state, copy, reason, is_rejected, is_locked) =
+  ('deleted', null, null, null, -1, null, false, false)`;
+
+const SOME_VALUES = `site = $1 and key = any(array(select key from hub.values where site = $1 limit ${SWEEP_ROWS_MAX}))`;
+const RECORD_MOVED = `insert into hub.states (site, key, key_bytes, kind, changed)
+  select $1, key, key_bytes, 'deleted', ${CHANGE} from moved
+  on conflict (site, key) do update set changed = excluded.changed returning true`;
+
+/** Each is one statement. All data are parameters. */
+export const STATEMENTS = {
+  version:
+    "select max(version) as version, to_regclass('hub.schema_revision') is not null as has_revision from hub.schema_version",
+  revision: 'select max(revision) as revision from hub.schema_revision',
+  // The first part needs the privilege and the lock that a page needs.
+  probe: `with none as (update hub.values set copy = copy where false) update hub.schema_revision set probed_at = now()`,
+  register: `with feeds as (insert into hub.feeds select unnest($2::text[]) order by 1 on conflict do nothing)
+    insert into hub.sites (site, feeds, token_hash, authority, prefixes, page, registered_at) values ($1, $2, $3, $4, $5, $6, now())
+    on conflict (site) do update set feeds = $2, token_hash = $3, authority = $4, prefixes = $5,
+      registered_at = greatest(now(), sites.registered_at + interval '1 ms')`,
+  site: `select ${SITE} from hub.sites where site = $1`,
+  sites: `select ${SITE} from hub.sites order by site`,
+  sitesOf: `select ${SITE} from hub.sites where site = $1 or cluster = $1 or renamed_from = $1 order by site`,
+  credentials: `select ${CREDENTIALS} from hub.sites where registered_at >= to_timestamp($1::float8 / 1000)`,
+  rename: `with renamed as (
+      update hub.sites set site = $2, renamed_from = $1, cluster = coalesce(cluster, $1), registered_at = now()
+      where site = $1 and not exists (select from hub.sites where site = $2) returning site
+    ), contacts as (
+      update hub.replicas set site = $2 where site = $1 and exists (select from renamed)
+        and not exists (select from hub.replicas where site = $2)
+    ) select from renamed`,
+  moveStates: `with some_rows as (
+      select * from hub.states where site = $1 and (copy >= 0 or is_rejected) limit ${SWEEP_ROWS_MAX}
+    ), copied as (
+      insert into hub.states
+        (site, key, kind, value, stamp, expires, key_bytes, value_bytes, state, copy, is_rejected, is_locked, reason)
+      select $2, key, kind, value, stamp, expires, key_bytes, value_bytes, state, copy, is_rejected, is_locked, reason
+      from some_rows where $2::text is not null
+      on conflict (site, key) do update
+      set (kind, value, stamp, expires, value_bytes, state, copy, is_rejected, is_locked, reason) =
+        (excluded.kind, excluded.value, excluded.stamp, excluded.expires, excluded.value_bytes, excluded.state,
+          excluded.copy, excluded.is_rejected, excluded.is_locked, excluded.reason)
+    ), dropped as (
+      delete from hub.states where site = $1 and key in (select key from some_rows where changed is null)
+    ), emptied as (
+      update hub.states set ${EMPTIED} where site = $1 and key in (select key from some_rows where changed is not null)
+    ) select from some_rows`,
+  moveValues: `with moved as (
+      update hub.values set site = $2, changed = ${CHANGE} where ${SOME_VALUES} returning key, key_bytes
+    ) ${RECORD_MOVED}`,
+  removeValues: `with moved as (delete from hub.values where ${SOME_VALUES} returning key, key_bytes) ${RECORD_MOVED}`,
+  endRename: `with contacts as (delete from hub.replicas where site = $1)
+    update hub.sites set renamed_from = null where site = $2`,
+  removeSite: 'with contacts as (delete from hub.replicas where site = $1) delete from hub.sites where site = $1',
+  contactsOf: `select ${CONTACT} from hub.replicas where site = $1 order by reporter`,
+  contacts: `select ${CONTACT} from hub.replicas order by site, reporter`,
+  forget: `with gone as (delete from hub.replicas where site = $1 and $2 in (reporter, replica) returning true),
+    last as (
+      update hub.sites set report = null
+      where site = $1 and exists (select from gone) and strpos(report, '"replica":' || to_json($2::text)::text) > 0
+    ) select from gone`,
+  rejections: `select distinct on (site) site, count(*) over (partition by site)::integer as count, key, key_bytes, reason
+    from hub.states where reason is not null order by site, is_rejected desc, key`,
+  lockedSites:
+    'select site from (select distinct site from hub.states where is_locked) as locked order by random() limit 4',
+  sweep: `with next as (select max(key) as last from (${nextKeys(SWEEP_ROWS_MAX)}) as keys),
+    current as (select copy from hub.sites where site = $1 and is_whole),
+    deleted as (
+      delete from hub.values where site = $1 and key > $2 and key <= (select last from next)
+        and copy < (select copy from current) and (expires is null or expires > now())
+    ), emptied as (
+      update hub.states set ${EMPTIED} where site = $1 and key > $2 and key <= (select last from next)
+        and copy between 0 and (select copy - 1 from current)
+    ) select last from next`,
+  get: `select ${ROW} from hub.values where site = $1 and key = $2`,
+  rows: paged(`select ${ROW} from hub.values where site = $1 and key > $2`, 'key', VALUE_SIZE),
+  states: paged(`select latest.* from (${nextKeys(PAGE_ROWS_MAX)}) as wanted, ${LATEST}`, 'key', STATE_SIZE),
+  statesOf: paged(
+    `select number, latest.* from unnest($2::text[]) with ordinality as wanted (key, number) left join ${LATEST} on true`,
+    'number',
+    STATE_SIZE,
+  ),
+  // The lock on the feed's row lasts until the commit, so numbers become visible in order.
+  send: `with old as (
+      select head, greatest(head, ${milliseconds('now()')}::bigint * 1000) as before from hub.feeds
+      where feed = $1 and head = coalesce($5, head) for update
+    ), feed as (
+      update hub.feeds set head = before + cardinality($2::text[]) from old where feed = $1 and cardinality($2::text[]) > 0
+      returning old.head, before
+    ), gap as (
+      insert into hub.feed_gaps select $1, head, before from feed where before > head on conflict do nothing
+    ), forgotten as (
+      delete from hub.feed_gaps where feed = $1 and up_to < (select before - ${GAP_KEPT_US} from feed)
+    ), put as (
+      insert into hub.feed_entries (feed, key, key_bytes, value_bytes, seq)
+      select $1, key, key_bytes, value_bytes, before + number
+      from feed, unnest($2::text[], $3::bytea[], $4::bytea[]) with ordinality as new (key, key_bytes, value_bytes, number)
+      on conflict (feed, key) do update set value_bytes = excluded.value_bytes, seq = excluded.seq
+    ) select from old`,
+  feed: paged(
+    'select key, key_bytes, value_bytes, seq from hub.feed_entries where feed = $1 and seq > $2',
+    'seq',
+    'octet_length(key) + coalesce(octet_length(value_bytes), 0)',
+  ),
+  hasLost: `select from hub.feeds where feed = $1 and (head < $2 or
+    (select after from hub.feed_gaps where feed = $1 and up_to >= $2 order by up_to limit 1) < $2)`,
+  heads: 'select feed, head::float8 from hub.feeds',
+} as const;

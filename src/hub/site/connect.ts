@@ -1,0 +1,33 @@
+import type { Log } from '../../base/log.js';
+import type { Driver } from '../../kv/driver/driver.js';
+import { monotonicMs } from '../../net/system.js';
+import type { CredentialFiles } from '../../net/tls/credential-files.js';
+import { newPageId } from '../engine.js';
+import { DEFAULT_PACE } from '../limits.js';
+import { HubLink } from './link.js';
+import type { HubOptions } from './options.js';
+import { type System, Uplink } from './uplink.js';
+
+const SYSTEM: System = {
+  now: () => Date.now(),
+  steady: monotonicMs,
+  after(ms, run) {
+    const timer = setTimeout(run, Math.ceil(ms));
+    return () => clearTimeout(timer);
+  },
+  random: Math.random,
+  newId: newPageId,
+};
+
+export interface ReplicaParts {
+  readonly driver: Driver;
+  /** The replica's certificates, if any. */
+  readonly certificates: CredentialFiles | null;
+  readonly log: Log;
+}
+
+/** Connects a replica to its hub, in the background. Throws ERR_OPTION if the options are invalid. */
+export function connectToHub(options: HubOptions, { driver, certificates, log }: ReplicaParts): Uplink {
+  const link = new HubLink(driver.feeds.core.terms.cluster, options, certificates);
+  return new Uplink({ driver, link, log, pace: options.pace ?? DEFAULT_PACE, system: SYSTEM });
+}

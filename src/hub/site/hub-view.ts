@@ -1,0 +1,195 @@
+import { MARK_KEYS } from '../../base/device-id.js';
+import type { Origin } from '../../base/ids.js';
+import { HUB_KEYS, isReservedKey } from '../../base/reserved-keys.js';
+import { stampsOf } from '../../kv/core/compaction/summary.js';
+import { type Rename, renamedVector, renamesOf } from '../../kv/core/membership/branch-names.js';
+import { branchOf } from '../../kv/core/membership/lineage.js';
+import { divergence, extended, indexAt, isSameStart, type Timeline } from '../../kv/core/membership/starts.js';
+import type { Fork } from '../../kv/core/messages/messages.js';
+import { VersionVector } from '../../kv/core/version-vector.js';
+import type { AcceptStamp } from '../../kv/core/write.js';
+import type { Position } from '../engine.js';
+import { decodeCursor, type Merged, type SiteCursor } from './cursor.js';
+import type { SiteHistory } from './history.js';
+import type { LocalStore } from './local-store.js';
+import type { State } from './state-codec.js';
+
+/** The keys of a site's feed markers, and of its list of feeds. */
+export const FEED_KEYS = `${HUB_KEYS}feed`;
+
+/** A site that was restored without these keys would apply its devices' recent writes, and its feeds, again. */
+export const SENT_RESERVED: readonly string[] = [MARK_KEYS, FEED_KEYS];
+
+/** What the site has received of an origin's writes from the hub. It replicates with those writes. */
+export interface Recovered {
+  /** The entry of `news` in the cursor at that time. */
+  readonly news: string;
+  /** The site has the rows with writes up to this accept time, unless more forks were found since. */
+  readonly upTo: number;
+  readonly forks: number;
+}
+
+export function recoveredKeyOf(origin: Origin): string {
+  return `${HUB_KEYS}recovered/${origin}`;
+}
+
+/** What the hub has of a site after one page, in relation to one replica. */
+export class HubView {
+  readonly position: Position;
+  /** The prefixes that the site is registered to send; null for all keys. */
+  readonly prefixes: readonly string[] | null;
+  cursor: SiteCursor;
+  history: SiteHistory;
+  /** True if the next page must store the history. */
+  isHistoryNew: boolean;
+  readonly #store: LocalStore;
+
+  constructor(store: LocalStore, position: Position, history: SiteHistory, prefixes: readonly string[] | null) {
+    const none = new VersionVector();
+    const empty = { sender: null, terms: store.core.terms, seen: null, walked: null, reached: none, mustSweep: false };
+    const cursor: SiteCursor = position.cursor === null ? { ...empty, merged: null } : decodeCursor(position.cursor);
+    this.#store = store;
+    this.position = position;
+    this.prefixes = prefixes;
+    this.isHistoryNew = cursor.history === undefined;
+    // Release 63b92299 has sent the last page, so any row may be without a state.
+    const isEarlier = cursor.merged === undefined;
+    this.history = isEarlier ? { ...history, stateless: history.stateless.join(cursor.reached) } : history;
+    this.cursor = isEarlier ? { ...cursor, merged: { since: none, page: '' } } : cursor;
+    const { prefixes: before = null, seen } = cursor;
+    const isWider = before !== null && prefixes?.every((it) => before.some((old) => it.startsWith(old))) !== true;
+    if (isWider) this.cursor = { ...this.cursor, seen: seen && none, walked: null, pages: [] };
+  }
+
+  /** Covers the writes that the hub has completely. */
+  get seen(): VersionVector {
+    return this.cursor.seen ?? new VersionVector();
+  }
+
+  get merged(): Merged | null {
+    return this.cursor.merged ?? null;
+  }
+
+  isSent(key: string): boolean {
+    if (isReservedKey(key)) return SENT_RESERVED.some((prefix) => key.startsWith(prefix));
+    return this.prefixes?.some((prefix) => key.startsWith(prefix)) !== false;
+  }
+
+  /** Changes whenever the hub may have received writes of the origin. */
+  newsOf(origin: Origin): string {
+    return this.cursor.news?.find(([other]) => other === origin)?.[1] ?? `${this.cursor.reached.get(origin)}`;
+  }
+
+  recoveredOf(origin: Origin): Recovered | null {
+    return JSON.parse(this.#store.text(recoveredKeyOf(origin)) ?? 'null');
+  }
+
+  /** The origins of which the hub may have writes that the replica lacks. Call `align` first. */
+  lacking(): ReadonlySet<Origin> {
+    const { exchange } = this.#store.core;
+    const lacking = new Set<Origin>();
+    for (const [origin, acceptTime] of this.cursor.reached.entries()) {
+      if (exchange.holds({ origin, acceptTime }) || this.recoveredOf(origin)?.news === this.newsOf(origin)) continue;
+      lacking.add(origin);
+    }
+    return lacking;
+  }
+
+  /** True if a row's state has a write that the replica lacked when it had the vector `seen`. */
+  isAhead(state: State, lacking: ReadonlySet<Origin>, seen: VersionVector): boolean {
+    const { exchange, reader } = this.#store.core;
+    const isHeld = (stamp: AcceptStamp): boolean =>
+      exchange.holds(stamp) && seen.includes(stamp) === reader.claimed.seen.includes(stamp);
+    // A total from release 63b92299 does not say which writes it includes, and its cursor may not cover a row.
+    const isUnnamed = (state.summary?.legacy ?? 0) > 0 || !this.cursor.reached.has(state.origin);
+    if (isUnnamed && lacking.size > 0) return true;
+    const stamps = [...stampsOf(state), ...(state.summary?.repeats ?? [])];
+    return stamps.some((stamp) => lacking.has(stamp.origin) && !isHeld(stamp));
+  }
+
+  /** True if the hub has writes, and the replica knows none of their origins. It may be of another cluster. */
+  get isStranger(): boolean {
+    const { seen } = this.#store.core.reader.claimed;
+    const writers = [...this.cursor.reached.entries()].filter(([, time]) => time > 0);
+    return writers.length > 0 && writers.every(([origin]) => !seen.has(origin) && this.recoveredOf(origin) === null);
+  }
+
+  timelineOf(origin: Origin): Timeline {
+    const reach = this.cursor.reached.get(origin);
+    return { starts: (this.history.starts.get(origin) ?? []).filter(({ first }) => first <= reach), reach };
+  }
+
+  /**
+   * Finds the origins whose disk went back, and gives each branch the same name here and in the replica. Until then,
+   * neither side's vector means anything to the other. False while the replica takes a new incarnation.
+   */
+  align(): boolean {
+    const { driver } = this.#store;
+    for (let fork = this.#nextFork(); fork !== undefined; fork = this.#nextFork()) {
+      const found = fork;
+      if (!driver.exchange(({ exchange }) => exchange.resolve(found))) break;
+    }
+    const { core } = this.#store;
+    const isReverted = !core.exchange.holds({ origin: core.origin, acceptTime: this.cursor.reached.get(core.origin) });
+    if (!core.hasLeft && (isReverted || core.copied !== null)) {
+      driver.exchange(() => core.fence(`its disk went back: the hub has writes of ${core.origin} that it has lost`));
+    }
+    return !core.hasLeft && core.copied === null;
+  }
+
+  /** Adds the replica's starts and forks to the history, for a page with writes up to `reached`. */
+  extendHistory(reached: VersionVector): SiteHistory {
+    const { lineage } = this.#store.core.exchange;
+    const starts = new Map(this.history.starts);
+    let isChanged = lineage.forks.length !== this.history.forks.length;
+    for (const [origin, reach] of reached.entries()) {
+      const [hubs, own] = [this.timelineOf(origin), lineage.timelineOf(origin)];
+      const sent = { starts: own.starts.filter(({ first }) => first <= reach), reach: Math.min(own.reach, reach) };
+      const all = hubs.starts.length === 0 && sent.reach >= hubs.reach ? sent.starts : extended(hubs, sent);
+      const [last, stored] = [all.at(-1), starts.get(origin) ?? []];
+      if (all.length === stored.length && (last === undefined || isSameStart(stored.at(-1), last))) continue;
+      starts.set(origin, all);
+      isChanged = true;
+    }
+    return isChanged ? { ...this.history, starts, forks: lineage.forks } : this.history;
+  }
+
+  /** Renames the hub's branches by the replica's forks, and returns a fork that the replica does not know. */
+  #nextFork(): Fork | undefined {
+    const { core } = this.#store;
+    const { lineage } = core.exchange;
+    const unknown = this.history.forks.find((fork) => !lineage.forks.some((known) => isSameStart(known, fork)));
+    if (unknown !== undefined) return unknown;
+    if (lineage.forks.length > 0) {
+      const { reached } = this.cursor;
+      const starts = [...reached.entries()].map(([origin]) => ({ origin, ...this.timelineOf(origin), isWhole: true }));
+      for (const rename of renamesOf({ starts, seen: reached }, lineage.forks)) this.#rename(rename);
+    }
+    for (const [origin] of this.cursor.reached.entries()) {
+      // A correction ends its origin where no write need be.
+      if (core.corrections.some((it) => it.origin === origin && it.by === undefined)) continue;
+      const start = divergence(lineage.timelineOf(origin), this.timelineOf(origin));
+      if (start !== null && !lineage.forks.some((known) => isSameStart(known, start))) return { origin, ...start };
+    }
+    return undefined;
+  }
+
+  #rename(rename: Rename): void {
+    const { origin, fork } = rename;
+    const { cursor, history, merged } = this;
+    const { starts: all } = this.timelineOf(origin);
+    const at = indexAt(all, fork.first);
+    const starts = new Map(history.starts).set(origin, all.slice(0, at)).set(branchOf(fork), all.slice(at));
+    this.history = { ...history, starts, renames: [...history.renames, rename] };
+    this.isHistoryNew = true;
+    const news = `${this.newsOf(origin)}/${fork.id}`;
+    this.cursor = {
+      ...cursor,
+      seen: cursor.seen && renamedVector(cursor.seen, rename),
+      reached: renamedVector(cursor.reached, rename),
+      walked: null,
+      news: [...new Map(cursor.news).set(origin, news).set(branchOf(fork), news)],
+      merged: merged && { ...merged, since: renamedVector(merged.since, rename) },
+    };
+  }
+}

@@ -1,0 +1,85 @@
+import type { Origin } from '../../base/ids.js';
+import { latestTimeOf } from '../../kv/core/anti-entropy/key-exchange.js';
+import { isIncluded, stampsOf } from '../../kv/core/compaction/summary.js';
+import { VersionVector } from '../../kv/core/version-vector.js';
+import type { Core } from '../../kv/driver/watch-handler.js';
+import type { Row } from '../engine.js';
+import type { HubView } from './hub-view.js';
+import type { KeyStates } from './key-states.js';
+import { isPlain, rowOf, type State, stateOf } from './state-codec.js';
+
+/** True for the tombstone that compaction has made of an expired value. */
+function hasExpired(state: State): boolean {
+  return state.replaced === true;
+}
+
+/** Turns the states of a replica's keys into the rows of one page. No row loses a write that the hub has. */
+export class PageRows {
+  readonly rows: Row[] = [];
+  /** Covers the replica's writes in the rows. It may have some from the hub, without a claim. */
+  readonly reached = new VersionVector();
+  /** True if a row is a merge of operations that read their key. Only their full replay is sure to be exact. */
+  isInexact = false;
+  /** The replica's vector when the states were read. */
+  readonly seen: VersionVector;
+  readonly #core: Core;
+  readonly #view: HubView;
+  readonly #states: KeyStates;
+  readonly #lacking: ReadonlySet<Origin>;
+  readonly #now: number;
+
+  /** The states must be read in the same tick. */
+  constructor(core: Core, view: HubView, states: KeyStates, now: number) {
+    this.seen = core.seen();
+    this.#core = core;
+    this.#view = view;
+    this.#states = states;
+    this.#lacking = view.lacking();
+    this.#now = now;
+  }
+
+  get isMerging(): boolean {
+    return this.#lacking.size > 0;
+  }
+
+  /** True if `add` needs the hub's row. */
+  needsStored(own: State | null): boolean {
+    return this.isMerging || own === null || (hasExpired(own) && this.#core.terms.clock === 'hybrid');
+  }
+
+  add(key: string, own: State | null, stored: Row | undefined): void {
+    const [core, view] = [this.#core, this.#view];
+    const theirs = stored === undefined ? null : stateOf(stored, core, view.history, own !== null && !isPlain(own));
+    const isAhead = theirs !== null && view.isAhead(theirs, this.#lacking, this.seen);
+    if (own === null) {
+      // The key was deleted, and its tombstone is gone.
+      if (stored !== undefined && !isAhead && isDeletable(stored, this.#now))
+        this.rows.push({ key, value: null, stamp: '', expires: null });
+    } else if (hasExpired(own) && core.terms.clock === 'hybrid') this.#addExpired(own, theirs);
+    else {
+      this.isInexact ||= isAhead && !(isPlain(own) && isPlain(theirs));
+      this.#push(own, isAhead ? this.#states.join(own, theirs) : own);
+    }
+  }
+
+  /** An expired row stays. If the hub never got the value, it gets the news that one was missed. */
+  #addExpired(own: State, theirs: State | null): void {
+    const { seen, cursor } = this.#view;
+    const isAtHub = stampsOf(own).every((stamp) => seen.includes(stamp) || isIncluded(theirs, stamp, this.#core.rules));
+    // A first copy does not report the values that expired before it.
+    const isFirst = (cursor.seen?.size ?? 0) === 0;
+    if (isAtHub || (theirs === null ? isFirst : latestTimeOf(theirs) > latestTimeOf(own))) return;
+    this.#push(own, own, true);
+  }
+
+  #push(own: State, state: State, isMissed = false): void {
+    for (const { origin, acceptTime } of stampsOf(own)) this.reached.raise(origin, acceptTime);
+    const row = rowOf(this.#states.shortened(state), this.#core, this.#view.history, this.#now);
+    this.rows.push(isMissed ? { ...row, isMissed } : row);
+  }
+}
+
+/** True if the row goes once its key is gone from the site. Expired rows stay. */
+export function isDeletable({ value, expires }: Row, now: number): boolean {
+  return value !== null && (expires === null || expires > now);
+}

@@ -1,0 +1,94 @@
+import { bytesOf } from '../../base/byte-codec.js';
+import { BaristaError } from '../../base/errors.js';
+import type { Origin } from '../../base/ids.js';
+import { isReservedKey } from '../../base/reserved-keys.js';
+import { latestTimeOf } from '../../kv/core/anti-entropy/key-exchange.js';
+import type { Core } from '../../kv/driver/watch-handler.js';
+import type { Position, Row } from '../engine.js';
+import { EXPIRED_KEPT_MS } from '../limits.js';
+import { decodeCursor } from './cursor.js';
+import { markersAmong, requireRecheck } from './feeds.js';
+import { FEED_KEYS, type HubView, type Recovered, recoveredKeyOf } from './hub-view.js';
+import type { LocalStore } from './local-store.js';
+import { isPlain, type State, stateOf } from './state-codec.js';
+
+/**
+ * Brings the writes that only the hub has back into a replica. They keep their stamps, so they count once even if the
+ * replica that accepted them returns.
+ */
+export class Recovery {
+  /** The key after which the next rows must begin. */
+  after = '';
+  /** Only rows with a write after this accept time are needed. */
+  readonly since: number;
+  readonly #store: LocalStore;
+  readonly #core: Core;
+  readonly #view: HubView;
+  readonly #lacking: ReadonlySet<Origin>;
+  readonly #forks: number;
+
+  /** The view must be aligned. */
+  constructor(store: LocalStore, view: HubView) {
+    const { core } = store;
+    this.#store = store;
+    this.#core = core;
+    this.#view = view;
+    this.#lacking = view.lacking();
+    this.#forks = core.forks.length;
+    this.since = [...this.#lacking].reduce((since, origin) => {
+      const recovered = view.recoveredOf(origin);
+      const held = Math.max(core.seen().get(origin), recovered?.forks === this.#forks ? recovered.upTo : 0);
+      return Math.min(since, held < view.cursor.reached.get(origin) ? held : core.seen().get(origin));
+    }, Number.MAX_SAFE_INTEGER);
+  }
+
+  /** True if rows that were read before this position have the names of the view and of the replica. */
+  accepts({ cursor, copy }: Position): boolean {
+    const isCurrent = this.#core === this.#store.core && this.#core.forks.length === this.#forks;
+    const isSameHistory = cursor !== null && decodeCursor(cursor).history === this.#view.cursor.history;
+    const isOpen = this.#core.reader.claimed.isReadable && !this.#core.hasLeft;
+    return isCurrent && isOpen && isSameHistory && copy === this.#view.position.copy;
+  }
+
+  /** Merges rows into the replica. Throws ERR_CLOCK_DRIFT if one is too far ahead of the wall clock. */
+  take(rows: readonly Row[]): void {
+    const [view, store] = [this.#view, this.#store];
+    const states = rows.flatMap((row) => this.#neededOf(row) ?? []);
+    if (states.length === 0) return;
+    const ahead = states.find((state) => this.#core.exchange.isAhead(latestTimeOf(state), store.now()));
+    if (ahead !== undefined) {
+      const message = `the hub has a write of ${ahead.origin} that is ahead of the clock of replica ${this.#core.id}`;
+      throw new BaristaError('ERR_CLOCK_DRIFT', message);
+    }
+    // The hub may have a feed's marker without all the entries before it.
+    const isPartial = view.prefixes !== null || !view.seen.dominates(view.cursor.reached);
+    const markers = states.map(({ key }) => key).filter((key) => key.startsWith(FEED_KEYS));
+    const before = markersAmong(store, markers);
+    store.driver.exchange(({ exchange }) => exchange.merge(states, view.cursor.reached));
+    if (isPartial && markers.length > 0) requireRecheck(store, before);
+  }
+
+  /** Records that all rows were taken, and passes them on to the replica's peers. */
+  finish(): void {
+    const [view, store] = [this.#view, this.#store];
+    const timelines = new Map([...this.#lacking].map((origin) => [origin, view.timelineOf(origin)]));
+    store.driver.exchange(({ exchange }) => exchange.publish(timelines, store.now()));
+    for (const origin of this.#lacking) {
+      const recovered: Recovered = { news: view.newsOf(origin), upTo: view.seen.get(origin), forks: this.#forks };
+      const value = bytesOf(JSON.stringify(recovered));
+      store.write([{ key: recoveredKeyOf(origin), operation: { kind: 'put', value } }]);
+    }
+  }
+
+  #neededOf(row: Row): State | null {
+    const [{ exchange, rules }, view] = [this.#core, this.#view];
+    if (isReservedKey(row.key) && !view.isSent(row.key)) return null;
+    const [base, claimed] = [exchange.baseOf(row.key), exchange.claimedOn(row.key)];
+    // The hub keeps expired rows forever. One matters here only if it may hide an earlier value.
+    const isLongExpired = row.expires !== null && row.expires < this.#store.now() - EXPIRED_KEPT_MS;
+    if (isLongExpired && base === null && claimed.length === 0) return null;
+    const isComputed = (base !== null && !isPlain(base)) || claimed.some((it) => !rules.machine.isBlind(it.operation));
+    const state = stateOf(row, this.#core, view.history, isComputed);
+    return state !== null && view.isAhead(state, this.#lacking, this.#core.reader.claimed.seen) ? state : null;
+  }
+}

@@ -1,0 +1,155 @@
+import { BaristaError } from '../../base/errors.js';
+import { type Origin, replicaIdOf } from '../../base/ids.js';
+import type { VersionVector } from '../../kv/core/version-vector.js';
+import type { Peer } from '../protocol.js';
+import { appliedOf, type Heads, needsUpdate } from './feeds.js';
+import type { HubView } from './hub-view.js';
+import { Lag } from './lag.js';
+import type { LocalStore } from './local-store.js';
+
+export interface Judgement {
+  /**
+   * - `wait`: the replica lacks nothing, or the writes may still be on their way.
+   * - `link`: another replica has the writes, and should pass them on.
+   * - `recover`: only the hub is known to have them.
+   * - `stop`: the replica must not take them from the hub.
+   */
+  readonly verdict: 'wait' | 'link' | 'recover' | 'stop';
+  readonly problem: BaristaError | null;
+}
+
+const WAIT: Judgement = { verdict: 'wait', problem: null };
+
+/** Tracks how long a replica and its hub have been missing each other's data, and says when the replica must act. */
+export class Standing {
+  /** True if the replica lacked writes of the hub when it was last noted. */
+  isLacking = false;
+  readonly #store: LocalStore;
+  readonly #steady: () => number;
+  readonly #patienceMs: number;
+  /** The replica's writes on their way to the hub, the hub's on their way here, and the entries of the feeds. */
+  readonly #sending = new Lag<VersionVector>();
+  readonly #receiving = new Lag<VersionVector>();
+  readonly #feeding = new Lag<Heads>();
+  /** The monotonic times at which the position and the feeds were current, and at which another replica last sent. */
+  #positionAt = 0;
+  #headsAt = 0;
+  #movedAt = Number.NEGATIVE_INFINITY;
+  /** Whether nothing was missing at the last note, and the replica's vector at that time. */
+  #isCaughtUp = false;
+  #notedSeen: VersionVector | null = null;
+
+  constructor(store: LocalStore, steady: () => number, patienceMs: number) {
+    this.#store = store;
+    this.#steady = steady;
+    this.#patienceMs = patienceMs;
+  }
+
+  /** How long ago nothing was known to be missing; null if that has not been so yet. */
+  get lagMs(): number | null {
+    const times = this.#lags.map(({ doneAt }) => doneAt);
+    if (times.includes(null)) return null;
+    return Math.max(1, Math.ceil(this.#steady() - Math.min(...(times as number[]))));
+  }
+
+  /** True if nothing was missing at the last note, and the replica has no newer writes. */
+  get isCaughtUp(): boolean {
+    return this.#isCaughtUp && this.#notedSeen?.dominates(this.#store.core.seen()) === true;
+  }
+
+  get areFeedsOverdue(): boolean {
+    return this.#isOverdue(this.#feeding);
+  }
+
+  /** Records the answer to a call that was made at this monotonic time. */
+  heard(askedAt: number, hasMoved: boolean): void {
+    [this.#positionAt, this.#headsAt] = [askedAt, askedAt];
+    if (hasMoved) this.#movedAt = askedAt;
+  }
+
+  /** Records that a page of this replica, which was begun at this time, has committed. */
+  sent(begunAt: number): void {
+    this.#positionAt = begunAt;
+  }
+
+  /** Takes note of the present work. Returns the next monotonic time at which some becomes overdue, if there is one. */
+  note(view: HubView, heads: Heads): number | null {
+    const [store, now] = [this.#store, this.#steady()];
+    const { core } = store;
+    const lacking = view.lacking();
+    const { cursor, merged } = view;
+    const isTidy = cursor.seen !== null && !cursor.mustSweep && (merged === null || lacking.size > 0);
+    this.#notedSeen = core.seen();
+    this.#sending.note(now, this.#notedSeen, (seen) => isTidy && view.seen.dominates(seen));
+    this.#receiving.note(this.#positionAt, cursor.reached, (reached) =>
+      [...lacking].every((origin) => core.exchange.holds({ origin, acceptTime: reached.get(origin) })),
+    );
+    const isUpToDate = !needsUpdate(store, heads);
+    const isPassed = (earlier: Heads): boolean =>
+      [...earlier].some(([feed, head]) => head < (heads.get(feed) ?? 0)) &&
+      [...earlier].every(([feed, head]) => appliedOf(store, feed) >= head);
+    this.#feeding.note(this.#headsAt, heads, (earlier) => isUpToDate || isPassed(earlier));
+    this.isLacking = lacking.size > 0;
+    this.#isCaughtUp = this.#lags.every(({ openSince }) => openSince === null);
+    const dues = this.#lags.flatMap(({ openSince }) => (openSince === null ? [] : openSince + this.#patienceMs));
+    return dues.filter((due) => due > now).sort((a, b) => a - b)[0] ?? null;
+  }
+
+  /** True if the replica's writes are overdue, and no other replica is busy with a backlog that has them. */
+  mustTakeOver(view: HubView): boolean {
+    const oldest = this.#sending.oldest;
+    const isMoving = this.#steady() - this.#movedAt < this.#patienceMs && view.cursor.walked !== null;
+    return (
+      this.#isOverdue(this.#sending) && !(isMoving && oldest !== undefined && view.cursor.reached.dominates(oldest))
+    );
+  }
+
+  /** Decides what to do about the writes that the replica lacks. `peers` is null if they are not known yet. */
+  judge(view: HubView, peers: readonly Peer[] | null): Judgement {
+    const lacking = view.lacking();
+    if (lacking.size === 0 || peers === null) return WAIT;
+    const { core } = this.#store;
+    const { id, terms } = core;
+    // The only replica of a site has gone back. Nobody else can deliver its writes.
+    const isAlone =
+      core.membership.alone && !view.isStranger && peers.every((it) => it.replica === id && !it.isConcurrent);
+    if (isAlone && core.exchange.mayMerge) return { verdict: 'recover', problem: null };
+    if (!this.#isOverdue(this.#receiving)) return WAIT;
+    const seen = core.seen();
+    const holders = peers.filter((peer) =>
+      peer.seen.some(([origin, time]) => lacking.has(origin as Origin) && time > seen.get(origin as Origin)),
+    );
+    const present = holders.find(({ silentMs }) => silentMs < this.#patienceMs);
+    const rival = view.isStranger ? holders.find(({ isConcurrent }) => isConcurrent) : undefined;
+    if (rival !== undefined) {
+      const message = `two clusters use the name ${terms.cluster}: replica ${id} has no history in common with replica ${rival.replica}, and sends nothing`;
+      const advice =
+        'If they are one site, link them. If they are two, give one a cluster name and a site of its own. If replica ' +
+        `${rival.replica} is gone, run \`barista hub forget\` for it.`;
+      return { verdict: 'stop', problem: new BaristaError('ERR_HUB', message, { advice }) };
+    }
+    if (present !== undefined) {
+      // An earlier incarnation has only just stopped.
+      if (!present.isConcurrent || view.isStranger) return WAIT;
+      const message = `replica ${id} lacks writes that replica ${present.replica} and the hub have`;
+      const advice = 'The hub receives the writes of both. Check the link between them with `barista status`.';
+      return {
+        verdict: core.exchange.mayMerge ? 'link' : 'stop',
+        problem: new BaristaError('ERR_HUB', message, { advice }),
+      };
+    }
+    if (core.exchange.mayMerge) return { verdict: 'recover', problem: null };
+    const from = [...new Set([...lacking].map(replicaIdOf))].join(', ');
+    const message = `replica ${id} lacks writes of ${from} that the hub has, and its permissions are restricted`;
+    const advice = 'Give --hub to an unrestricted replica, which recovers them.';
+    return { verdict: 'stop', problem: new BaristaError('ERR_HUB', message, { advice }) };
+  }
+
+  get #lags(): readonly Pick<Lag<never>, 'doneAt' | 'openSince'>[] {
+    return [this.#sending, this.#receiving, this.#feeding];
+  }
+
+  #isOverdue({ openSince }: Pick<Lag<never>, 'openSince'>): boolean {
+    return openSince !== null && this.#steady() >= openSince + this.#patienceMs;
+  }
+}

@@ -1,0 +1,98 @@
+import { ByteReader, ByteWriter, lossyTextOf } from '../../base/byte-codec.js';
+import { hashText } from '../../base/hash.js';
+import type { ClientId, Origin } from '../../base/ids.js';
+import { latestTimeOf } from '../../kv/core/anti-entropy/key-exchange.js';
+import { HYBRID_TICKS_PER_MS } from '../../kv/core/clock.js';
+import { anchored, stampsOf, summaryOf, totalOf } from '../../kv/core/compaction/summary.js';
+import { decodeWrites, encodeWrites, NO_REFERENCE } from '../../kv/core/compaction/write-codec.js';
+import { startOf } from '../../kv/core/log/key-history.js';
+import { renaming, rewriteBase } from '../../kv/core/membership/rewrite.js';
+import { nameStamp, type Write } from '../../kv/core/write.js';
+import type { Core } from '../../kv/driver/watch-handler.js';
+import type { KvOperation } from '../../kv/machine/kv.js';
+import type { Row } from '../engine.js';
+import type { SiteHistory } from './history.js';
+
+/*
+ * A row's state is the base of its key. It has the highest accept time in the base, a checksum of its stamps, the number
+ * of renames in the site's history when it was written, and the base without the bytes that it shares with the value.
+ */
+
+export type State = Write<KvOperation>;
+
+/** The values that increments and set additions produce. */
+const LOOKS_COMPUTED = /^(?:-?\d+$|\[")/;
+
+/** True if the state is one put or delete, so that no merge can get it wrong. */
+export function isPlain({ summary }: State): boolean {
+  return summary === undefined;
+}
+
+export function rowOf(state: State, core: Core, { renames }: SiteHistory, now: number): Row {
+  const { key } = state;
+  const { value = null, expires } = startOf(state, core.rules);
+  const writer = new ByteWriter();
+  writer.time(latestTimeOf(state));
+  writer.word(checksumOf(state));
+  writer.number(renames.length);
+  writer.raw(encodeWrites([state], core.rules.machine.bytes, { key, body: value ?? NO_REFERENCE.body }));
+  const at = expires === null ? null : core.exchange.wallAt(expires, now);
+  return { key, value, stamp: nameStamp(state), expires: at, state: writer.take().slice() };
+}
+
+/**
+ * The state of a row under the present names; null if it has none that is valid. `isComputed` says that the key is
+ * known to have operations which read it.
+ */
+export function stateOf(row: Row, core: Core, history: SiteHistory, isComputed: boolean): State | null {
+  const { rules } = core;
+  try {
+    const [state, era] = row.state === undefined ? [guessed(row, core, history, isComputed), 0] : decoded(row, core);
+    if (state?.key !== row.key || !core.exchange.isSound(state)) return null;
+    return history.renames
+      .slice(era)
+      .reduce((base, { origin, fork }) => rewriteBase(base, renaming(origin, fork), rules), state);
+  } catch (thrown) {
+    if (thrown instanceof RangeError) return null;
+    throw thrown;
+  }
+}
+
+/** The highest accept time in a row, without decoding its state. */
+export function latestTimeIn({ state, stamp }: Row): number {
+  try {
+    return state === undefined ? Number.parseInt(stamp, 10) || 0 : new ByteReader(state).time();
+  } catch {
+    return 0;
+  }
+}
+
+/** Does not change when the site compacts the same writes, so the engine does not write the row again. */
+function checksumOf(state: State): number {
+  const { repeats = [], isInexact = false } = state.summary ?? {};
+  const names = new Set([...stampsOf(state), ...repeats].map(nameStamp));
+  return hashText(`${[...names].sort()} ${isInexact}`) % 2 ** 32;
+}
+
+function decoded({ key, value, state }: Row, { rules }: Core): readonly [State | undefined, era: number] {
+  // The copies keep the replica from retaining the whole message.
+  const bytes = new Uint8Array(state as Uint8Array);
+  const reader = new ByteReader(bytes);
+  reader.time();
+  reader.word();
+  const era = reader.number();
+  const rest = bytes.subarray(bytes.length - reader.remaining);
+  return [decodeWrites(rest, rules.machine.bytes, { key, body: value ?? NO_REFERENCE.body })[0], era];
+}
+
+/** A row from release 63b92299 is taken for a put, or for a total of the kind that its replicas compacted. */
+function guessed(row: Row, { rules }: Core, { stateless }: SiteHistory, isComputed: boolean): State | undefined {
+  const [, time, origin] = /^([1-9]\d{0,15})@(.+#[1-9]\d{0,15})$/s.exec(row.stamp) ?? [];
+  if (row.value === null || time === undefined) return undefined;
+  const expires = row.expires === null ? null : row.expires * HYBRID_TICKS_PER_MS;
+  const operation = rules.machine.total(new Uint8Array(row.value), expires);
+  const name = { client: 'restored' as ClientId, clientTime: Number(time) };
+  const total = { origin: origin as Origin, acceptTime: Number(time), ...name, key: row.key, operation };
+  if (!isComputed && !LOOKS_COMPUTED.test(lossyTextOf(row.value.subarray(0, 32)))) return anchored(total, rules);
+  return totalOf(total, operation, summaryOf(total, rules, stateless), undefined);
+}

@@ -1,0 +1,115 @@
+import { type Engine, type Entry, type Report, type Row, reporterOf, type Site, sizeOfRow } from '../engine.js';
+import { PAGE_BYTES_MAX, PAGE_ROWS_MAX } from '../limits.js';
+import { type Message, malformed, type Peer, type Replies, type Request } from '../protocol.js';
+import { latestTimeIn } from '../site/state-codec.js';
+
+/** The number of the engine's pages that one scan reads while it finds no row to send. */
+const SCANNED_PAGES_MAX = 16;
+
+export type AnsweringEngine = Pick<
+  Engine,
+  'site' | 'report' | 'contacts' | 'commit' | 'sweep' | 'states' | 'statesOf' | 'feed' | 'hasLost'
+>;
+
+export type Answer = Message<Replies[keyof Replies]> & {
+  /** The reasons of the rows that a commit has set aside. */
+  readonly reasons?: readonly string[];
+};
+
+/** The caller's site, and what a worker knows beside the engine. */
+export interface Caller {
+  readonly engine: AnsweringEngine;
+  /** The site as of the last check. */
+  readonly site: Site;
+  /** Checks the caller's credentials against a site that was read just now. Throws ERR_DENIED. */
+  readonly check: (site: Site | null) => Site;
+  /** The heads of the feeds at the last poll. */
+  readonly heads: ReadonlyMap<string, number>;
+}
+
+/** Answers a valid call of a replica. */
+export async function answer(request: Request, rows: readonly Row[], caller: Caller): Promise<Answer> {
+  const { engine, check, heads } = caller;
+  const { name, feeds } = caller.site;
+  switch (request.call) {
+    case 'state': {
+      const { report: given, wantsPeers } = request;
+      const applied = new Map(given?.applied);
+      const hasFeeds = feeds.every((feed) => (applied.get(feed) ?? 0) >= (heads.get(feed) ?? 0));
+      const report = given === null || hasFeeds ? given : { ...given, caughtUpWith: undefined };
+      const site = check(await (report === null ? engine.site(name) : engine.report(name, report)));
+      const own = site.feeds.map((feed) => [feed, heads.get(feed) ?? 0] as const);
+      const peers = wantsPeers === true && report !== null && { peers: await peersOf(engine, name, report) };
+      return { head: { position: site.position, heads: own, prefixes: site.prefixes, ...peers }, rows: [] };
+    }
+    case 'commit': {
+      const reasons = await engine.commit(name, { ...request, rows });
+      return { head: { isCommitted: reasons !== null }, rows: [], reasons: reasons ?? [] };
+    }
+    case 'sweep':
+      return { head: { next: await engine.sweep(name, request.after) }, rows: [] };
+    case 'fetch': {
+      const keys = rows.slice(0, PAGE_ROWS_MAX).map(({ key }) => key);
+      const found = fitting(await engine.statesOf(name, keys), request.bytesMax);
+      return { head: { count: found.length }, rows: found.filter((row) => row !== null) };
+    }
+    case 'scan': {
+      const { next, found } = await scan(engine, name, request);
+      return { head: { next, position: check(await engine.site(name)).position }, rows: found };
+    }
+    case 'feed':
+      if (!feeds.includes(request.feed)) throw malformed(`site ${name} does not follow the feed ${request.feed}`);
+      return feed(engine, request);
+  }
+}
+
+async function peersOf(engine: AnsweringEngine, site: string, report: Report): Promise<readonly Peer[]> {
+  const contacts = await engine.contacts(site);
+  const own = contacts.find((contact) => reporterOf(contact.report) === reporterOf(report));
+  return contacts.flatMap(({ report: { replica, seen }, contactAt }, at) => {
+    if (own === undefined || contacts[at] === own || seen === undefined) return [];
+    return { replica, seen, silentMs: own.contactAt - contactAt, isConcurrent: contactAt > own.firstAt };
+  });
+}
+
+async function scan(
+  engine: AnsweringEngine,
+  site: string,
+  { after, since, bytesMax }: Request & { readonly call: 'scan' },
+): Promise<{ readonly next: string | null; readonly found: readonly Row[] }> {
+  for (let [next, left] = [after, SCANNED_PAGES_MAX]; ; left--) {
+    const page = await engine.states(site, next);
+    const last = page.at(-1);
+    if (last === undefined) return { next: null, found: [] };
+    const wanted = page.filter((row) => latestTimeIn(row) > since);
+    const found = fitting(wanted, bytesMax);
+    next = (found.length < wanted.length ? (found.at(-1) as Row) : last).key;
+    if (found.length > 0 || left === 1) return { next, found };
+  }
+}
+
+async function feed(
+  engine: AnsweringEngine,
+  { feed: name, after, bytesMax }: Request & { readonly call: 'feed' },
+): Promise<Answer> {
+  const page = await engine.feed(name, after);
+  const entries = fitting(page, bytesMax);
+  // An engine may count up to three bytes for a character of a key.
+  const size = page.reduce((sum, entry) => sum + sizeOfRow(entry), 0);
+  const isLast = entries.length === page.length && page.length < PAGE_ROWS_MAX && 3 * size < PAGE_BYTES_MAX;
+  const isLost = after > 0 && (await engine.hasLost(name, after));
+  return {
+    head: { seqs: entries.map(({ seq }) => seq), isLast, isLost },
+    rows: entries.map(({ key, value }) => ({ key, value, stamp: '', expires: null })),
+  };
+}
+
+/** The leading rows that reach `bytesMax`, and at least one. */
+function fitting<T extends Entry | null>(rows: readonly T[], bytesMax: number): readonly T[] {
+  let bytes = 0;
+  const end = rows.findIndex((row) => {
+    bytes += row === null ? 0 : sizeOfRow(row);
+    return bytes >= bytesMax;
+  });
+  return end === -1 ? rows : rows.slice(0, end + 1);
+}

@@ -1,0 +1,53 @@
+import type { Log } from '../../base/log.js';
+import type { Credentials, Engine, Site } from '../engine.js';
+import { STATEMENT_MS_MAX } from '../limits.js';
+
+/**
+ * Remembers the latest credentials of each site. An engine that is restored from a backup, or fails over to a standby
+ * that lags, would otherwise accept revoked ones again.
+ */
+export class Registrations {
+  readonly #engine: Engine;
+  readonly #log: Log;
+  readonly #latest = new Map<string, Credentials>();
+  #since = 0;
+
+  constructor(engine: Engine, log: Log) {
+    this.#engine = engine;
+    this.#log = log;
+  }
+
+  /** Learns the registrations since the last call. One may commit well after its time. */
+  async poll(): Promise<void> {
+    for (const credentials of await this.#engine.credentials(Math.max(0, this.#since - STATEMENT_MS_MAX))) {
+      this.#note(credentials);
+      this.#since = Math.max(this.#since, credentials.registeredAt);
+    }
+  }
+
+  /** Returns the site with its latest credentials. If the engine has lost them, they are stored again. */
+  current(site: Site): Site {
+    this.#note(site);
+    const { tokenHash, authority } = this.#latest.get(site.name) ?? site;
+    if (tokenHash === site.tokenHash && authority === site.authority) return site;
+    const repaired = { ...site, tokenHash, authority };
+    void this.#repair(repaired).catch(() => undefined);
+    return repaired;
+  }
+
+  async #repair(site: Site): Promise<void> {
+    // The caller may have read the site just before a registration that this worker knows already.
+    const stored = await this.#engine.site(site.name);
+    if (stored === null || stored.registeredAt >= (this.#latest.get(site.name)?.registeredAt ?? 0)) return;
+    await this.#engine.register(site.name, { ...stored, tokenHash: site.tokenHash, authority: site.authority });
+    this.#log.warn(
+      { site: site.name },
+      "the hub's database had lost a change of the site's credentials, which was repeated",
+    );
+  }
+
+  #note({ name, tokenHash, authority, registeredAt }: Credentials): void {
+    if (registeredAt >= (this.#latest.get(name)?.registeredAt ?? 0))
+      this.#latest.set(name, { name, tokenHash, authority, registeredAt });
+  }
+}

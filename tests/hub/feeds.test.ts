@@ -1,0 +1,121 @@
+import { randomBytes } from 'node:crypto';
+import { join } from 'node:path';
+import { describe, expect, test } from 'vitest';
+import { loadList } from '../../src/hub/lists.js';
+import { MISSING } from '../group/postgres/installed.js';
+import { Chain, untilHas } from './chain.js';
+import { serverForAll } from './postgres-server.js';
+import { until } from './until.js';
+
+const listOf = (count, priceOf) =>
+  Object.fromEntries(Array.from({ length: count }, (_, i) => [`price/${i}`, priceOf(i)]));
+
+describe.skipIf(MISSING !== null)('the feeds of a site', () => {
+  const server = serverForAll();
+  const newChain = async () => Chain.start(await server().newDatabase());
+  const load = (chain, values) => {
+    const list = new Map(Object.entries(values).map(([key, value]) => [key, Buffer.from(value)]));
+    return loadList(chain.engine, 'all', list, { isReplacing: true, isDryRun: false });
+  };
+
+  test('a replica and its peer switch to a list of several pages atomically', async () => {
+    const chain = await newChain();
+    const till = await chain.replica('shop', 'till');
+    const peer = await chain.replica('shop', 'peer', { peers: [till], hub: null });
+    const shown = new Set();
+    for (const [price, count] of [
+      ['1', 5_000],
+      ['2', 4_500],
+      ['3', 5_000],
+    ]) {
+      await load(
+        chain,
+        listOf(count, () => price),
+      );
+      const watch = async ({ session }) => {
+        const keys = [0, 1_500, 3_000, 4_499, 4_999].map((i) => `price/${i}`);
+        const found = await session.collection('').getMany(keys);
+        const values = keys.map((key) => found.get(key) ?? '-').join('');
+        shown.add(values);
+        return values.startsWith(price);
+      };
+      await Promise.all(
+        [till, peer].map((replica) => until('the list has arrived', () => watch(replica), { everyMs: 0 })),
+      );
+    }
+    shown.delete('-----');
+    expect([...shown]).toEqual(['11111', '2222-', '33333']);
+  });
+
+  test('unchanged entries are neither downloaded nor sent back', async () => {
+    const chain = await newChain();
+    const till = await chain.replica('shop', 'till');
+    const list = listOf(2_000, (i) => `${i}`);
+    await load(chain, list);
+    await chain.untilHubHas('shop', list);
+    await chain.untilCaughtUp('shop');
+    const { rows, feedEntries } = chain.worker.tally;
+    await load(chain, Object.assign(list, { 'price/7': 'new' }));
+    await untilHas(till, list);
+    await chain.untilCaughtUp('shop');
+    expect([chain.worker.tally.rows - rows, chain.worker.tally.feedEntries - feedEntries]).toEqual([1, 1]);
+  });
+
+  test('a list arrives over a link that drops before a full page has passed', async () => {
+    const chain = await newChain();
+    const link = await chain.link();
+    link.downMax = 40_000;
+    const till = await chain.replica('shop', 'till', { hub: link.hub });
+    const list = listOf(1_500, () => randomBytes(100).toString('hex'));
+    await load(chain, list);
+    await untilHas(till, list);
+    expect(link.connections).toBeGreaterThan(4);
+  });
+
+  test('after each change of its feeds, a site has their values, and keeps its own', async () => {
+    const chain = await newChain();
+    await chain.add('other', { feeds: ['north', 'south'] });
+    await chain.add('shop', { feeds: ['all', 'north'] });
+    await chain.send('all', { tea: 'usual', stock: '100' });
+    await chain.send('north', { soup: 'north' });
+    await chain.send('south', { soup: 'south', tea: 'south' });
+    const till = await chain.replica('shop', 'till');
+    await untilHas(till, { tea: 'usual', stock: '100', soup: 'north' });
+    await till.session.increment('stock', -30);
+    await chain.add('shop', { feeds: ['all', 'south'] });
+    await untilHas(till, { tea: 'south', stock: '70', soup: 'south' });
+    await chain.add('shop', { feeds: ['all', 'north'] });
+    await untilHas(till, { tea: 'usual', stock: '70', soup: 'north' });
+    await chain.untilCaughtUp('shop');
+  });
+
+  test('entries that a restored engine has lost are reported, and the next one makes all sites equal', async () => {
+    const chain = await newChain();
+    await chain.add('b');
+    const a = await chain.replica('a', 'till');
+    await chain.send('all', { tea: '2.00' });
+    await chain.untilHubHas('a', { tea: '2.00' });
+    const restore = await chain.backUp();
+    await chain.send('all', { tea: '2.50' });
+    await chain.untilHubHas('a', { tea: '2.50' });
+    await restore();
+    const b = await chain.replica('b', 'till');
+    await untilHas(b, { tea: '2.00' });
+    await chain.untilStatus('a', { problem: expect.stringContaining('entries of the feed all that the hub has lost') });
+    await chain.send('all', { milk: '1' });
+    for (const till of [a, b]) await untilHas(till, { tea: '2.00', milk: '1' });
+    await chain.untilCaughtUp('a');
+  });
+
+  test('a site that sends only some prefixes gets its prices again after it was emptied', async () => {
+    const chain = await newChain();
+    await chain.add('shop', { prefixes: ['stock/'] });
+    await chain.send('all', { price: '2', 'stock/tea': '100' });
+    const lost = await chain.replica('shop', 'till', { dataDir: join(chain.folder, 'lost') });
+    await untilHas(lost, { price: '2', 'stock/tea': '100' });
+    await lost.session.increment('stock/tea', -30);
+    await chain.untilHubHas('shop', { 'stock/tea': '70' });
+    await lost.stop();
+    await untilHas(await chain.replica('shop', 'till'), { price: '2', 'stock/tea': '70' });
+  });
+});

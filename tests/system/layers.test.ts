@@ -48,6 +48,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     'lab/check',
     'attachments',
     'device/attachments/core',
+    'hub',
     'device/core',
     'device/protocol',
     'device/service',
@@ -121,6 +122,10 @@ const DETERMINISTIC =
 /** Adapters to the file system, and the simulated databases, which run the real SQLite. */
 const ADAPTERS = /\/node\/|^src\/lab\/sim\/sqlite\/simulated-/;
 
+const PROMISES = /\bawait\b|\basync\b/;
+/** The hub's simulator runs the real uplink, which uses promises. It settles all of them between two events. */
+const DRAINED = /^src\/lab\/hub\//;
+
 const BANNED: readonly (readonly [RegExp, string])[] = [
   [/\bDate\b/, 'take the time as an input, or the Clock port'],
   [/\bMath\.random\b/, 'take a Random of base/random.ts'],
@@ -129,7 +134,7 @@ const BANNED: readonly (readonly [RegExp, string])[] = [
   [/\bprocess\.(env|argv|hrtime|nextTick|exit|on|std\w+)\b/, 'what the process knows is an input'],
   [/from 'node:/, 'pure modules do not use the API of Node.js'],
   [/(?<!Array)\bBuffer\b/, 'take base/byte-codec.ts, or Uint8Array: browsers have no Buffer'],
-  [/\bawait\b|\basync\b/, 'answer through a callback: a promise takes a turn that no seed replays'],
+  [PROMISES, 'answer through a callback: a promise takes a turn that no seed replays'],
 ];
 
 const sources = ['src', 'master'].flatMap((top) =>
@@ -203,9 +208,9 @@ describe('the source tree', () => {
     const wrong = sources
       .filter(({ path }) => DETERMINISTIC.test(path) && !ADAPTERS.test(path))
       .flatMap(({ path, text }) =>
-        BANNED.filter(([banned]) => banned.test(withoutComments(text))).map(
-          ([banned, instead]) => `${path}: ${banned}: ${instead}`,
-        ),
+        BANNED.filter(
+          ([banned]) => !(banned === PROMISES && DRAINED.test(path)) && banned.test(withoutComments(text)),
+        ).map(([banned, instead]) => `${path}: ${banned}: ${instead}`),
       );
     expect(wrong).toEqual([]);
   });

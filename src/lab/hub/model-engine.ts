@@ -1,0 +1,129 @@
+import { compareKeys } from '../../base/ids.js';
+import {
+  type Contact,
+  type Entry,
+  type FeedEntry,
+  kindOf,
+  lagOf,
+  MISSED_REASON,
+  type Page,
+  type Rejections,
+  type Report,
+  type Row,
+  reporterOf,
+  type Site,
+} from '../../hub/engine.js';
+import type { AnsweringEngine } from '../../hub/worker/answers.js';
+
+/** Pages of a few rows, so that every reader must continue. */
+const PAGE_ROWS = 7;
+
+export const SITE = 'simulated';
+export const FEED = 'all';
+
+/** Everything that a backup of the engine has. */
+export interface EngineData {
+  site: Site;
+  readonly rows: Map<string, Row>;
+  readonly contacts: Map<string, Contact>;
+  readonly entries: Map<string, FeedEntry>;
+  /** Every number that the feed has issued. */
+  readonly issued: number[];
+}
+
+/** The engine of a hub with one site and one feed, in memory. */
+export class ModelEngine implements AnsweringEngine {
+  data: EngineData;
+  /** Called with each row that is stored, and the one that it replaces. */
+  onRow: (row: Row, old: Row | undefined) => void = () => undefined;
+  readonly #now: () => number;
+
+  constructor(now: () => number, prefixes: readonly string[] | null) {
+    const position = { page: 'first', cursor: null, copy: 0, isWhole: false };
+    const registration = { feeds: [FEED], tokenHash: 'hash', authority: null, prefixes, registeredAt: 0 };
+    const unheard = { report: null, contactAt: null, caughtUpAt: null };
+    const site = { name: SITE, cluster: SITE, renamedFrom: null, position, ...registration, ...unheard };
+    this.data = { site, rows: new Map(), contacts: new Map(), entries: new Map(), issued: [] };
+    this.#now = now;
+  }
+
+  get head(): number {
+    return this.data.issued.at(-1) ?? 0;
+  }
+
+  /** Returns a copy of the data, or of a backup. */
+  copy({ site, rows, contacts, entries, issued } = this.data): EngineData {
+    return { site, rows: new Map(rows), contacts: new Map(contacts), entries: new Map(entries), issued: [...issued] };
+  }
+
+  send(entries: readonly Entry[]): void {
+    for (const entry of entries) {
+      const seq = Math.max(this.head, this.#now() * 1_000) + 1;
+      this.data.issued.push(seq);
+      this.data.entries.set(entry.key, { ...entry, seq });
+    }
+  }
+
+  async site(): Promise<Site> {
+    return this.data.site;
+  }
+
+  async sites(): Promise<readonly Site[]> {
+    return [this.data.site];
+  }
+
+  async report(site: string, report: Report): Promise<Site> {
+    const [{ data }, contactAt, lagMs] = [this, this.#now(), lagOf(report, this.data.site.position.page)];
+    const old = data.contacts.get(reporterOf(report));
+    const caughtUpAt = Math.max(old?.caughtUpAt ?? 0, lagMs === null ? 0 : contactAt - lagMs) || null;
+    data.contacts.set(reporterOf(report), { site, report, firstAt: old?.firstAt ?? contactAt, contactAt, caughtUpAt });
+    if (report.isSending !== false) data.site = { ...data.site, report, contactAt };
+    return data.site;
+  }
+
+  async contacts(): Promise<readonly Contact[]> {
+    return [...this.data.contacts.values()];
+  }
+
+  async commit(_site: string, { follows, position, rows, report }: Page): Promise<readonly string[] | null> {
+    const { data } = this;
+    if (data.site.position.page !== follows) return null;
+    data.site = { ...data.site, position, report, contactAt: this.#now() };
+    for (const row of rows) {
+      this.onRow(row, data.rows.get(row.key));
+      data.rows.set(row.key, row);
+    }
+    return [];
+  }
+
+  async rejections(): Promise<readonly Rejections[]> {
+    const missed = [...this.data.rows.values()].filter((row) => kindOf(row) === 'missed');
+    return missed.slice(0, 1).map(({ key }) => ({ site: SITE, count: missed.length, key, reason: MISSED_REASON }));
+  }
+
+  /** Only a reset needs a sweep, and no run has one. */
+  sweep(): Promise<string | null> {
+    return Promise.reject(new Error('the site removes rows although it was not reset'));
+  }
+
+  async states(_site: string, after: string): Promise<readonly Row[]> {
+    const next = [...this.data.rows.values()].filter(({ key }) => compareKeys(key, after) > 0);
+    return next.sort((a, b) => compareKeys(a.key, b.key)).slice(0, PAGE_ROWS);
+  }
+
+  async statesOf(_site: string, keys: readonly string[]): Promise<readonly (Row | null)[]> {
+    return keys.slice(0, PAGE_ROWS).map((key) => this.data.rows.get(key) ?? null);
+  }
+
+  async feed(_feed: string, after: number): Promise<readonly FeedEntry[]> {
+    return [...this.data.entries.values()].filter(({ seq }) => seq > after).sort((a, b) => a.seq - b.seq);
+  }
+
+  async hasLost(_feed: string, seq: number): Promise<boolean> {
+    return !this.data.issued.includes(seq);
+  }
+
+  async heads(): Promise<ReadonlyMap<string, number>> {
+    return new Map([[FEED, this.head]]);
+  }
+}

@@ -1,0 +1,37 @@
+import { crc32 } from 'node:zlib';
+import { expect, test } from 'vitest';
+import { runHubSeed } from '../../../src/lab/hub/run.js';
+import { FAULTS } from '../../../src/lab/hub/shop.js';
+import { searchLength } from '../../support/length.js';
+
+const FIRST_SEED = Number(process.env['BARISTA_FIRST_SEED'] ?? 1);
+const SEEDS = searchLength('BARISTA_HUB_SEEDS', 60, 2_000);
+/** Seeds that have found a bug, or that find a planted one. */
+const KEPT = [18, 41, 249, 365, 367, 1278, 1446, 2009, 2947];
+
+const run = (seed) =>
+  runHubSeed(seed, {
+    checksum: (bytes) => crc32(bytes),
+    drain: () => new Promise((resolve) => process.nextTick(resolve)),
+  });
+
+test.each(KEPT)('the hub passes seed %i', async (seed) => {
+  expect((await run(seed)).failures).toEqual([]);
+});
+
+test('a seed always gives the same run', async () => {
+  expect(await run(FIRST_SEED)).toEqual(await run(FIRST_SEED));
+});
+
+test('the hub has every write once, and its status is true, under all faults', {
+  timeout: 10_000 * SEEDS,
+}, async () => {
+  const kinds = new Set();
+  for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
+    const { failures, faults } = await run(seed);
+    expect(failures, `seed ${seed}`).toEqual([]);
+    for (const kind of faults.keys()) kinds.add(kind);
+    await new Promise((resolve) => setImmediate(resolve));
+  }
+  expect([...kinds]).toEqual(expect.arrayContaining([...FAULTS]));
+});

@@ -2211,6 +2211,10 @@ struct BackupRequest {
   3: required i64 offset
   /** True for the base backup of PostgreSQL instead: a tar archive, whose `length` is 0 until the last chunk. */
   4: optional bool isPostgres
+  /** True to include each tablespace under `pg_tblspc/OID/`. Otherwise a PostgreSQL that has tablespaces is omitted. */
+  5: optional bool hasTablespaces
+  /** True to include pages whose checksums are wrong. Otherwise they fail the copy with ERR_CORRUPT. */
+  6: optional bool skipsChecksums
 }
 
 struct BackupChunk {

@@ -1,25 +1,24 @@
-import { accessSync, constants, realpathSync, renameSync, statSync, writeFileSync } from 'node:fs';
+import { accessSync, appendFileSync, constants, renameSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { BaristaError } from '../../src/base/errors.js';
 import { fileError, newFileError } from '../../src/base/file-error.js';
 import { printable } from '../../src/base/printable.js';
+import { finalPathOf, isStandardOutput, isStream } from '../../src/client/files/paths.js';
+import { writeAll } from '../../src/client/files/write-all.js';
 import { removeLeftover } from '../../src/disk/node/remove-leftover.js';
 
 /** Throws ERR_OPTION if the picture cannot be written to the path, or would replace the script. */
 export function checkPictureFile(path: string, script: string | null): void {
+  if (isStream(path)) return;
   try {
     const existing = statSync(path, { throwIfNoEntry: false });
     if (existing?.isDirectory() === true) throw fileError('ERR_OPTION', null, 'write', path, 'EISDIR');
     const source = script === null ? undefined : statSync(script, { throwIfNoEntry: false });
-    if (
-      existing !== undefined &&
-      (!existing.isFile() || (existing.ino === source?.ino && existing.dev === source.dev))
-    ) {
-      const what = existing.isFile() ? 'the script' : 'not a regular file';
-      throw new BaristaError('ERR_OPTION', `${printable(path)} is ${what}`, { advice: 'Choose another path.' });
+    if (existing !== undefined && existing.ino === source?.ino && existing.dev === source.dev) {
+      throw new BaristaError('ERR_OPTION', `${printable(path)} is the script`, { advice: 'Choose another path.' });
     }
     if (existing !== undefined) accessSync(path, constants.W_OK);
-    accessSync(dirname(targetOf(path)), constants.W_OK);
+    accessSync(dirname(finalPathOf(path)), constants.W_OK);
   } catch (thrown) {
     throw newFileError('ERR_OPTION', thrown, path);
   }
@@ -27,7 +26,8 @@ export function checkPictureFile(path: string, script: string | null): void {
 
 /** Replaces the file atomically, so that a failure keeps the previous picture. */
 export function writePictureFile(path: string, text: string): void {
-  const target = targetOf(path);
+  if (isStream(path)) return writeToStream(path, text);
+  const target = finalPathOf(path);
   // The name of the target may already have the maximum length.
   const temporary = join(dirname(target), `.barista-picture.${process.pid}.tmp`);
   try {
@@ -40,11 +40,11 @@ export function writePictureFile(path: string, text: string): void {
   }
 }
 
-/** Follows symbolic links, so that they are kept. */
-function targetOf(path: string): string {
+function writeToStream(path: string, text: string): void {
   try {
-    return realpathSync(path);
-  } catch {
-    return path;
+    if (isStandardOutput(path)) writeAll(1, text);
+    else appendFileSync(path, text);
+  } catch (thrown) {
+    throw fileError('ERR_STORAGE', thrown, 'write to', path);
   }
 }

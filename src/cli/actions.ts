@@ -53,7 +53,7 @@ export const actions: Actions = {
     exitWhenOutputFails();
     return runShell(words, {
       input: asUtf8(process.stdin),
-      read: (path) => asUtf8(createReadStream(path)),
+      read: (path) => asUtf8(path === '-' ? process.stdin : createReadStream(path)),
       out: (bytes) => new Promise((resolve) => process.stdout.write(forStandardOutput(bytes), () => resolve())),
       error: (text) => void process.stderr.write(text),
     });

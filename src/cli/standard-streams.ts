@@ -5,6 +5,7 @@ import { fileError } from '../base/file-error.js';
 import { DEFAULT_LIMITS } from '../base/limits.js';
 import { formatCount } from '../base/printable.js';
 import { describeFailure } from './failure.js';
+import { resultsBeside } from './file-argument.js';
 import { formatForTerminal } from './kv/client-format.js';
 import type { ValueOrigin } from './kv/client-request.js';
 import { printableLines } from './printable-lines.js';
@@ -58,6 +59,12 @@ export function isPipeClosed(thrown: unknown): boolean {
 /** Prints lines with their control characters escaped. That also suits JSON, in which DEL and C1 may be raw. */
 export async function showLines(lines: readonly string[]): Promise<void> {
   if (lines.length > 0) await show(printableLines(`${lines.join('\n')}\n`));
+}
+
+/** Prints the results of a command that wrote `path`. If that is standard output, they go to standard error. */
+export async function showLinesBeside(path: string, lines: readonly string[]): Promise<void> {
+  if (resultsBeside(path) === process.stdout) return showLines(lines);
+  process.stderr.write(printableLines(`${lines.join('\n')}\n`));
 }
 
 /** Prints text, and resolves when it is flushed, so that output for a slow reader does not accumulate. */

@@ -1,5 +1,6 @@
 import { createReadStream } from 'node:fs';
 import { BaristaError } from '../base/errors.js';
+import { isStandardInput } from '../client/files/paths.js';
 import { fileTooLarge } from '../net/tls/limited-file.js';
 
 const LINE_FEED = 0x0a;
@@ -67,7 +68,7 @@ export async function* asUtf8(chunks: AsyncIterable<Uint8Array>): AsyncGenerator
 export async function readUtf8(path: string, bytesMax: number): Promise<Buffer> {
   const chunks: Uint8Array[] = [];
   let bytes = 0;
-  for await (const chunk of asUtf8(createReadStream(path))) {
+  for await (const chunk of asUtf8(isStandardInput(path) ? process.stdin : createReadStream(path))) {
     bytes += chunk.length;
     if (bytes > bytesMax) throw fileTooLarge(path, bytesMax);
     chunks.push(chunk);

@@ -13,10 +13,12 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeEach, expect, onTestFinished, test } from 'vitest';
-import { promised } from '../../src/base/outcome.js';
+import { BaristaError } from '../../src/base/errors.js';
+import { fail, promised } from '../../src/base/outcome.js';
 import { exportBundleTo } from '../../src/client/bundle/file.js';
 import { VersionVector } from '../../src/kv/core/version-vector.js';
 import { ReplicaConnection } from '../../src/rpc/client.js';
+import { backUp } from '../../src/server/backup/back-up.js';
 import { rotate } from '../../src/server/backup/folder.js';
 import { openReplica } from '../../src/server/library.js';
 import { onlyLong } from '../support/length.js';
@@ -138,11 +140,80 @@ test('a partial backup says what it omits, and does not displace a complete one'
   const a = await open('a');
   const { status, out, error } = await runHere(['backup', backups, '--keep', '1', '--at', a.at]);
   expect([status, out, error]).toEqual([
-    0,
+    3,
     expect.stringMatching(/^omitted group g/m),
     expect.stringContaining('warning'),
   ]);
   expect(readdirSync(backups).sort()).toEqual([complete, /^file .*\/(.*\.partial\.backup)$/m.exec(out)[1]]);
+});
+
+test('finished backups do not count towards the limit on concurrent copies', async () => {
+  const a = await founded(await open('a'));
+  await a.group.sql('shop').exec('create table t(x)', SLOW);
+  const connection = new ReplicaConnection({ address: a.address });
+  onTestFinished(() => connection.close());
+  for (let i = 0; i < 5; i++) {
+    const chunk = await promised((done) =>
+      connection.call('backup', { database: 'shop', copy: 0, offset: 0 }, 60_000, done),
+    );
+    expect(chunk.bytes).toHaveLength(8_192);
+  }
+});
+
+test('a backup of the store alone replaces only another such backup', async () => {
+  const a = await founded(await open('a'));
+  const [store, all] = [join(folder, 'store'), join(folder, 'all')];
+  for (let i = 0; i < 2; i++) await must('backup', store, '--store-only', '--at', a.at);
+  await must('backup', all, '--at', a.at);
+  expect((await runHere(['backup', all, '--store-only', '--at', a.at])).status).toBe(3);
+  expect(readdirSync(folder).sort()).toEqual(['a', 'all', 'all.partial', 'store']);
+  expect(await must('backup', all, '--verify')).toMatch(/^group g$/m);
+});
+
+test.each([
+  ['at its start', 0],
+  ['midway', 1],
+])('a database whose copy fails %s leaves the other parts in the backup', async (_, failsFrom) => {
+  const a = await founded(await open('a'));
+  await a.group.sql('bad').exec('create table t as select randomblob(5000000)', SLOW);
+  await a.group.sql('good').exec('create table t as select 1 x', SLOW);
+  const connection = new ReplicaConnection({ address: a.address });
+  onTestFinished(() => connection.close());
+  const call = connection.call.bind(connection);
+  connection.call = (name, request, timeoutMs, done) =>
+    name === 'backup' && request.database === 'bad' && request.offset >= failsFrom
+      ? done(fail(new BaristaError('ERR_STORAGE', 'the disk is full')))
+      : call(name, request, timeoutMs, done);
+  const path = join(folder, 'backup');
+  await backUp(connection, { path, keep: null, writing: {}, isStoreOnly: false, onProgress: () => undefined, ...SLOW });
+  expect(await runHere(['backup', path, '--verify'])).toMatchObject({
+    status: 3,
+    out: expect.stringMatching(/^database good \d+\nomitted database bad, because the disk is full$/m),
+  });
+  const { group } = await restored(path, 'new');
+  expect((await group.databases()).map(({ name }) => name)).toEqual(['good']);
+  expect(await group.sql('good').all('select x from t', [], SLOW)).toEqual([{ x: 1 }]);
+});
+
+test('an attachment that becomes unreadable midway leaves the others in the backup', async () => {
+  const a = await founded(await open('a'));
+  for (const key of ['bad', 'good']) {
+    writeFileSync(join(folder, key), key.repeat(700_000));
+    await must('attachment', 'put', key, join(folder, key), '--at', a.at);
+  }
+  const connection = new ReplicaConnection({ address: a.address });
+  onTestFinished(() => connection.close());
+  const read = connection.readAttachment.bind(connection);
+  connection.readAttachment = (request, timeoutMs, done) =>
+    request.name.key === 'bad' && request.offset > 0
+      ? done(fail(new BaristaError('ERR_CORRUPT', 'a block is corrupt')))
+      : read(request, timeoutMs, done);
+  const path = join(folder, 'backup');
+  await backUp(connection, { path, keep: null, writing: {}, isStoreOnly: false, onProgress: () => undefined, ...SLOW });
+  expect(await runHere(['backup', path, '--verify'])).toMatchObject({
+    status: 3,
+    out: expect.stringMatching(/^attachments 1 2800000\nattachments-missing 1\ngroup g$/m),
+  });
 });
 
 test('the newest backup is kept when the clock was set back', () => {
@@ -177,8 +248,10 @@ test('--verify finds a damaged database, and a changed byte anywhere in the file
   const database = openSync(join(folder, 'new/group/sql/shop/data.db'), 'r+');
   writeSync(database, Buffer.alloc(16, 0xff), 0, 16, 4096);
   closeSync(database);
-  await must('backup', file, '--at', (await founded(await open('a', 'new'))).at);
-  expect(await runHere(['backup', file, '--verify'])).toMatchObject({
+  const damaged = await runHere(['backup', file, '--at', (await founded(await open('a', 'new'))).at]);
+  expect(damaged).toMatchObject({ status: 3, out: expect.stringMatching(/^damaged database shop/m) });
+  expect(readFileSync(file).equals(bytes)).toBe(true);
+  expect(await runHere(['backup', `${file}.partial`, '--verify'])).toMatchObject({
     status: 1,
     error: expect.stringContaining('ERR_CORRUPT'),
   });

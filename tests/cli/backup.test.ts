@@ -69,7 +69,7 @@ test('the backup of a replica that is catching up warns, and displaces no comple
   const behind = vi.spyOn(Replica.prototype, 'awaitedSource', 'get').mockReturnValue('lost#1');
   onTestFinished(() => behind.mockRestore());
   const { out, error } = await runHere(words);
-  expect(error).toContain('warning: the replica is catching up');
+  expect(error).toMatch(/warning: .* the replica was catching up/);
   expect(printed(out).file).toMatch(/\.partial\.backup$/);
   expect(readdirSync(folder)).toHaveLength(2);
 });

@@ -211,7 +211,7 @@ onlyShort.each([
   [['load', '.'], 2, 'it is a directory'],
   [['load', ''], 2, 'the file name is empty'],
   [['dump', '/dev/null/x'], 1, 'a component of the path is not a directory'],
-  [['dump', '/dev/null'], 2, '/dev/null is not a file'],
+  [['dump', '.'], 2, '. is not a file'],
   [['dump', 'no/such/folder'], 1, 'directory no/such does not exist'],
   [['load', '--encoding', 'latin-x'], 2, 'windows-1252'],
   [['load', '--separator', 'ab'], 2, 'Expected one character'],

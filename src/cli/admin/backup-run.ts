@@ -2,14 +2,14 @@ import { SILENT_LOG } from '../../base/log.js';
 import { formatCount, printable } from '../../base/printable.js';
 import { removeUnfinished } from '../../client/bundle/file.js';
 import type { TlsOptions } from '../../net/tls/options.js';
-import type { ReplicaConnection } from '../../rpc/client.js';
 import { backUp } from '../../server/backup/back-up.js';
 import { type BackupContents, type GroupContents, verifyBackup } from '../../server/backup/contents.js';
 import { removeUnfinishedRestore, restoreData } from '../../server/backup/restore.js';
+import { binaryOutputPath, checkOneInput, inputPath } from '../file-argument.js';
 import type { ClientRequest } from '../kv/client-request.js';
 import { withReplica } from '../kv/connections.js';
 import { printMessage } from '../print-message.js';
-import { showLines } from '../standard-streams.js';
+import { showLines, showLinesBeside } from '../standard-streams.js';
 import { whenStopped } from '../stopping.js';
 import { TerminalLine } from '../terminal-line.js';
 import type { BundleReadFlags, BundleWriteFlags } from './bundle-run.js';
@@ -17,50 +17,62 @@ import { readOptionsOf, signedLines, writeOptionsOf } from './bundle-run.js';
 
 type OnProgress = (done: number, total: number, what: string) => void;
 
-const POSTGRES_OMITTED = 'omitted PostgreSQL';
+/** The exit status of a backup that is usable, but does not have everything. */
+const PARTIAL_STATUS = 3;
 
-/** Backs up a replica. Returns the lines to print. */
-export async function backupLines(
-  replica: ReplicaConnection,
-  timeoutMs: number,
-  { path, keep, isStoreOnly, writing }: BackupTask,
-): Promise<readonly string[]> {
-  const options = { path, keep, isStoreOnly, timeoutMs, writing: writeOptionsOf(writing) };
-  const { file, bytes, contents, omission, isCatchingUp, removed } = await withProgress(
-    removeUnfinished,
-    (onProgress) => backUp(replica, { ...options, onProgress }),
-  );
-  if (omission !== null && !isStoreOnly) printMessage(printable(`warning: the backup omits ${omission}`));
-  if (isCatchingUp)
-    printMessage('warning: the replica is catching up, so the backup may lack most keys. See `barista status`.');
-  warnIfUnconfirmed(contents);
-  return [
-    `file ${file}`,
-    `from ${contents.from}`,
-    `entries ${contents.entries}`,
-    `bytes ${bytes}`,
-    ...contentLines(contents).filter((line) => line !== POSTGRES_OMITTED),
-    ...(omission === null ? [] : [printable(`omitted ${omission}`)]),
-    ...removed.map((old) => `removed ${old}`),
-  ];
+const WARNINGS = {
+  omitted: 'the backup omits',
+  damaged: 'the backup has a damaged part:',
+  stale: 'the backup may be missing acknowledged writes of',
+} as const;
+
+export async function handleBackup(request: ClientRequest, task: BackupTask): Promise<number> {
+  const { keep, isStoreOnly } = task;
+  const path = binaryOutputPath(task.path, 'a backup');
+  const options = { path, keep, isStoreOnly, timeoutMs: request.timeoutMs, writing: writeOptionsOf(task.writing) };
+  let status = 0;
+  await withReplica(request, async (replica) => {
+    const { file, bytes, contents, skippedGroup, kept, removed } = await withProgress(removeUnfinished, (onProgress) =>
+      backUp(replica, { ...options, onProgress }),
+    );
+    warnOfDefects(contents);
+    if (kept !== null)
+      printMessage(printable(`warning: this backup is partial, so it is ${file}, and ${kept} is unchanged`));
+    if (kept !== null || contents.defects.length > 0) status = PARTIAL_STATUS;
+    await showLinesBeside(path, [
+      `file ${file === path ? task.path : file}`,
+      `from ${contents.from}`,
+      `entries ${contents.entries}`,
+      `bytes ${bytes}`,
+      ...contentLines(contents),
+      ...(skippedGroup === null ? [] : [printable(`omitted group ${skippedGroup}, because of --store-only`)]),
+      ...removed.map((old) => `removed ${old}`),
+    ]);
+  });
+  return status;
 }
 
-/** Verifies a backup. Returns the lines to print. */
-export async function verifyLines(
-  { path, reading }: VerifyBackupTask,
-  tls: TlsOptions | null,
-): Promise<readonly string[]> {
-  const contents = await verifyBackup(path, readOptionsOf(reading, tls));
-  warnIfUnconfirmed(contents);
-  const { from, cluster, entries } = contents;
-  return [`verified ${path}`, `from ${from}`, `cluster ${cluster}`, `entries ${entries}`, ...contentLines(contents)];
+export async function handleVerifyBackup({ tls }: ClientRequest, { path, reading }: VerifyBackupTask): Promise<number> {
+  checkOneInput(path, reading.decrypt);
+  const contents = await verifyBackup(inputPath(path), readOptionsOf(reading, tls));
+  warnOfDefects(contents);
+  const { from, cluster, entries, defects } = contents;
+  await showLines([
+    `verified ${path}`,
+    `from ${from}`,
+    `cluster ${cluster}`,
+    `entries ${entries}`,
+    ...contentLines(contents),
+  ]);
+  return defects.length > 0 ? PARTIAL_STATUS : 0;
 }
 
 /** Restores a backup to a data directory. Returns the lines to print. */
 export async function restoreLines(
-  { path, dataDir, id, isStoreOnly, reading }: RestoreDataTask,
+  { path, dataDir, reading, ...choices }: RestoreDataTask,
   tls: TlsOptions | null,
 ): Promise<readonly string[]> {
+  checkOneInput(path, reading.decrypt);
   let isStarted = false;
   const undo = (): void => {
     if (isStarted) removeUnfinishedRestore(dataDir);
@@ -68,10 +80,17 @@ export async function restoreLines(
   const onBegin = (): void => {
     isStarted = true;
   };
-  const options = { path, dataDir, id, isStoreOnly, reading: readOptionsOf(reading, tls), log: SILENT_LOG, onBegin };
+  const options = {
+    ...choices,
+    path: inputPath(path),
+    dataDir,
+    reading: readOptionsOf(reading, tls),
+    log: SILENT_LOG,
+    onBegin,
+  };
   const { origin, contents } = await withProgress(undo, (onProgress) => restoreData({ ...options, onProgress }));
   const { cluster, entries, group } = contents;
-  warnIfUnconfirmed(contents);
+  warnOfDefects(contents);
   const lines = [`replica ${origin}`, `cluster ${cluster}`, `entries ${entries}`, ...contentLines(contents)];
   if (group === null) return lines;
   const postgres = baseBackupOf(group);
@@ -80,7 +99,7 @@ export async function restoreLines(
   return [...lines, `next start the replicas with ${flags}, then run: barista group init --at HOST:PORT,HOST:PORT`];
 }
 
-function contentLines({ principals, attachments, group, signer }: BackupContents): readonly string[] {
+function contentLines({ principals, attachments, group, signer, defects }: BackupContents): readonly string[] {
   const groupLines =
     group === null
       ? []
@@ -95,33 +114,27 @@ function contentLines({ principals, attachments, group, signer }: BackupContents
     ...(attachments === null ? [] : [`attachments ${attachments.count} ${attachments.bytes}`]),
     ...(attachments?.missing ? [`attachments-missing ${attachments.missing}`] : []),
   ];
-  return [`permissions ${principals}`, ...attachmentLines, ...groupLines, ...signedLines(signer)];
+  return [
+    `permissions ${principals}`,
+    ...attachmentLines,
+    ...groupLines,
+    ...signedLines(signer),
+    ...defects.map(({ kind, what }) => printable(`${kind} ${what}`)),
+  ];
 }
 
 function postgresLines({ postgres }: GroupContents): readonly string[] {
-  if (postgres === null) return [];
-  return [postgres === 'omitted' ? POSTGRES_OMITTED : `postgres ${postgres.version} ${postgres.bytes}`];
+  if (postgres === null || postgres === 'omitted') return [];
+  const { version, bytes, tablespaces } = postgres;
+  return [`postgres ${version} ${bytes}`, ...tablespaces.map((location) => `tablespace ${printable(location)}`)];
 }
 
 function baseBackupOf({ postgres }: GroupContents): Exclude<GroupContents['postgres'], 'omitted'> {
   return postgres === 'omitted' ? null : postgres;
 }
 
-function warnIfUnconfirmed({ attachments, group }: BackupContents): void {
-  if (attachments?.missing) {
-    printMessage(
-      `warning: the backup lacks the content of ${attachments.missing} attachment(s), which had not reached the replica`,
-    );
-  }
-  if (group === null) return;
-  if (!group.isConfirmed) {
-    const warning = `group ${group.name} had no quorum when it was backed up, so the backup may be missing acknowledged writes`;
-    printMessage(printable(`warning: ${warning}`));
-  }
-  if (baseBackupOf(group)?.isConfirmed === false)
-    printMessage(
-      'warning: PostgreSQL had no primary when it was backed up, so the backup may be missing acknowledged commits',
-    );
+function warnOfDefects({ defects }: BackupContents): void {
+  for (const { kind, what } of defects) printMessage(printable(`warning: ${WARNINGS[kind]} ${what}`));
 }
 
 /** Shows the progress of `work` in a terminal. If a signal stops the process, `undo` runs first. */
@@ -134,18 +147,6 @@ async function withProgress<T>(undo: () => void, work: (onProgress: OnProgress) 
     line.clear();
     restoreSignals();
   }
-}
-
-export async function handleBackup(request: ClientRequest, task: BackupTask): Promise<number> {
-  const { timeoutMs } = request;
-  return withReplica(request, async (replica) => {
-    await showLines(await backupLines(replica, timeoutMs, task));
-  });
-}
-
-export async function handleVerifyBackup(request: ClientRequest, task: VerifyBackupTask): Promise<number> {
-  await showLines(await verifyLines(task, request.tls));
-  return 0;
 }
 
 export async function handleRestoreData(request: ClientRequest, task: RestoreDataTask): Promise<number> {
@@ -176,6 +177,8 @@ export type RestoreDataTask = {
   readonly dataDir: string;
   /** The replica's id; null for the id in the backup. */
   readonly id: string | null;
+  /** The new locations of tablespaces, each as `OLD=NEW`. */
+  readonly tablespaces: readonly string[];
   readonly isStoreOnly: boolean;
   readonly reading: BundleReadFlags;
 };

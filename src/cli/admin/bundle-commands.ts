@@ -27,7 +27,10 @@ export function addBundleCommands(program: Command, run: Run): void {
   const make = addCommand(program, 'export', 'one', TIMEOUT)
     .summary("export a replica's writes to a bundle file")
     .description('Exports the writes of a replica to a bundle, a file that other replicas of the cluster can import.')
-    .argument('<FILE>', 'the bundle to write; an existing file is replaced when the new one is complete')
+    .argument(
+      '<FILE>',
+      'the bundle to write, or - for standard output; an existing file is replaced when the new one is complete',
+    )
     .option(
       '--since <FILE|VECTOR>',
       'omit the writes covered by an earlier bundle, or by a version vector ("ID#INCARNATION:TIME ...") from status',
@@ -72,7 +75,7 @@ Examples:
   const take = addCommand(program, 'import', 'one', TIMEOUT)
     .summary('import a bundle file into a replica')
     .description('Imports the writes of a bundle, as if they were replicated from the exporting replica.')
-    .argument('<FILE>', 'the bundle')
+    .argument('<FILE>', 'the bundle; - is standard input')
     .option('--decrypt <FILE>', 'the file with the passphrase of an encrypted bundle; - is standard input')
     .addOption(signedByOption())
     .option('--signed-ca <FILE>', SIGNED_CA_HELP)
@@ -111,7 +114,10 @@ function addBackup(program: Command, run: Run): void {
       "Writes the store, the permissions, and the group's tree, keys, SQL databases and PostgreSQL to one " +
         'file, while the replica stays online.',
     )
-    .argument('<FILE|DIR>', 'the file; or a directory, in which the backup is named after the replica and the time')
+    .argument(
+      '<FILE|DIR>',
+      'the file, a pipe or - for a standard stream; or a directory, in which the backup is named after the replica and the time',
+    )
     .addOption(
       new Option('--keep <n>', 'for a directory: keep only the n newest backups of this replica').argParser(
         count(1_000_000),
@@ -135,9 +141,10 @@ function addBackup(program: Command, run: Run): void {
       'after',
       `
 The file is renamed into place only after it is on disk and verified, so a
-failed backup never replaces an older one. If the connection is lost, the
-command retries for a minute. "barista restore" creates a data directory from
-the file. Prints:
+failed backup never replaces an older one. Neither does a partial backup: it
+is then named FILE.partial. A stream is buffered in TMPDIR. If the connection
+is lost, the command retries for a minute. "barista restore" creates a data
+directory from the file. Prints (to standard error if FILE is -):
   file PATH
   from ID#INCARNATION     the replica
   entries NUMBER          writes, and keys whose history was compacted
@@ -149,12 +156,17 @@ the file. Prints:
   tree-nodes NUMBER
   group-keys NUMBER
   database NAME BYTES     one line per SQL database
-  omitted WHAT            one line per kind of data not in the backup
+  postgres VERSION BYTES  if the group runs PostgreSQL
+  tablespace PATH         one line per tablespace
+  omitted WHAT            one line per part that is not in the backup
+  damaged WHAT            one line per part that is corrupt at the replica
+  stale WHAT              one line per part that may lack acknowledged writes
   removed PATH            one line per older backup that was removed
-${PRINTING_HELP}
+${PRINTING_HELP.replace('  141', '  3    the backup is partial: a part is omitted, damaged or stale\n  141')}
 Examples:
   barista backup monday.backup --at 127.0.0.1:7070
   barista backup /media/backups --keep 14 --at 127.0.0.1:7070
+  barista backup - --at 127.0.0.1:7070 | ssh vault 'cat > monday.backup'
   barista backup monday.backup --verify`,
     );
   backup.action(async () => {

@@ -19,9 +19,10 @@ import { authorityFileOf } from '../../net/tls/credentials.js';
 import type { TlsOptions } from '../../net/tls/options.js';
 import { loadSigner, type SignerName } from '../../net/tls/signer.js';
 import type { ReplicaConnection } from '../../rpc/client.js';
+import { binaryOutputPath, checkOneInput, inputPath } from '../file-argument.js';
 import type { ClientRequest } from '../kv/client-request.js';
 import { withReplica } from '../kv/connections.js';
-import { showLines } from '../standard-streams.js';
+import { showLines, showLinesBeside } from '../standard-streams.js';
 import { secretIn } from './secret-file.js';
 
 /** Exports a bundle from a replica. Returns the lines to print. */
@@ -30,11 +31,13 @@ export async function exportLines(
   timeoutMs: number,
   { path, since, writing }: ExportTask,
 ): Promise<readonly string[]> {
+  const target = binaryOutputPath(path, 'a bundle');
+  checkOneInput(since, writing.encrypt);
   const how = writeOptionsOf(writing);
   const vector = await vectorIn(since, how.passphrase);
   const source = new RemoteBundleReplica(replica, timeoutMs);
   const { from, entries, bytes } = await promised<ExportResult>((done) =>
-    exportBundleTo(path, source, vector, done, how),
+    exportBundleTo(target, source, vector, done, how),
   );
   return [`from ${from}`, `entries ${entries}`, `bytes ${bytes}`];
 }
@@ -46,9 +49,12 @@ export async function importLines(
   { path, reading }: ImportTask,
   tls: TlsOptions | null,
 ): Promise<readonly string[]> {
+  checkOneInput(path, reading.decrypt);
   const how = readOptionsOf(reading, tls);
   const target = new RemoteBundleReplica(replica, timeoutMs);
-  const { head, end, signer } = await promised<CheckedBundle>((done) => importBundleFrom(path, target, done, how));
+  const { head, end, signer } = await promised<CheckedBundle>((done) =>
+    importBundleFrom(inputPath(path), target, done, how),
+  );
   return [`from ${head.from}`, `entries ${end.entries}`, ...signedLines(signer)];
 }
 
@@ -96,7 +102,7 @@ function passphraseIn(path: string | undefined): string | null {
 async function vectorIn(since: string | null, passphrase: string | null): Promise<VersionVector> {
   if (since === null) return new VersionVector();
   if (isVectorText(since)) return parseVector(since);
-  return (await promised<Bundle>((done) => inspectBundleIn(since, done, { passphrase }))).end.seen;
+  return (await promised<Bundle>((done) => inspectBundleIn(inputPath(since), done, { passphrase }))).end.seen;
 }
 
 /** The options of a command that writes a bundle: the files with the passphrase and the signer's certificate. */
@@ -117,7 +123,7 @@ export interface BundleReadFlags {
 export async function handleExport(request: ClientRequest, task: ExportTask): Promise<number> {
   const { timeoutMs } = request;
   return withReplica(request, async (replica) => {
-    await showLines(await exportLines(replica, timeoutMs, task));
+    await showLinesBeside(task.path, await exportLines(replica, timeoutMs, task));
   });
 }
 

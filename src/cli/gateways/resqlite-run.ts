@@ -5,6 +5,7 @@ import { type LineInput, StreamInput, TerminalInput } from '../../formats/line-i
 import { readUtf8 } from '../../formats/text-encoding.js';
 import { runShell } from '../../gateways/resqlite/shell.js';
 import { exitWhenOutputFails } from '../failure.js';
+import { inputPath } from '../file-argument.js';
 import { printableLines } from '../printable-lines.js';
 import { forStandardOutput } from '../terminal-output.js';
 
@@ -52,7 +53,7 @@ export async function runResqlite(words: readonly string[]): Promise<number> {
 /** Reads a text file. Errors are worded as in Go: `open FILE: no such file or directory`. */
 async function read(path: string): Promise<string> {
   try {
-    const text = await readUtf8(path, FILE_BYTES_MAX);
+    const text = await readUtf8(inputPath(path), FILE_BYTES_MAX);
     if (!isUtf8(text)) throw new Error('it is not valid UTF-8');
     return text.toString();
   } catch (thrown) {

@@ -6,6 +6,8 @@ import { blocksOf, Hasher } from '../../attachments/hashing.js';
 import { BaristaError } from '../../base/errors.js';
 import { fileError, newFileError } from '../../base/file-error.js';
 import { formatCount, printable, quoted } from '../../base/printable.js';
+import { finalPathOf, isStream } from '../../client/files/paths.js';
+import { OutputStream, readStream } from '../../client/files/streams.js';
 import type { Attachment, AttachmentReference, AttachmentSource, Attachments } from '../../client/library.js';
 import { printFailure, show, showLines } from '../standard-streams.js';
 import { TerminalLine } from '../terminal-line.js';
@@ -65,6 +67,7 @@ async function put(
 /** A regular file can be read twice, and so its upload can be resumed. */
 async function sourceOf(path: string | null): Promise<AttachmentSource> {
   if (path === null) return process.stdin;
+  if (isStream(path)) return readStream(path, 'ERR_OPTION');
   const stats = statSync(path);
   // Files such as those in /proc report no size.
   if (!stats.isFile() || stats.size === 0) return createReadStream(path);
@@ -87,7 +90,7 @@ async function get(attachments: Attachments, { key, path }: AttachmentTask, onPr
   }
   if (path === null) for await (const piece of attachment.stream({ onProgress })) await show(piece);
   else
-    await download(attachment, path, onProgress).catch((thrown) =>
+    await download(attachment, finalPathOf(path), onProgress).catch((thrown) =>
       Promise.reject(newFileError('ERR_OUTPUT', thrown, path)),
     );
   return 0;
@@ -96,8 +99,13 @@ async function get(attachments: Attachments, { key, path }: AttachmentTask, onPr
 /** Replaces the file once it is complete. The name of the partial file has the hash, so only the same content resumes. */
 async function download(attachment: Attachment, path: string, onProgress: OnProgress): Promise<void> {
   // A device or a pipe must not be replaced.
-  if (statSync(path, { throwIfNoEntry: false })?.isFile() === false) {
-    return pipeline(attachment.stream({ onProgress }), createWriteStream(path));
+  if (isStream(path)) {
+    await using output = await OutputStream.open(path);
+    for await (const piece of attachment.stream({ onProgress })) await output.write(piece);
+    return;
+  }
+  if (statSync(path, { throwIfNoEntry: false })?.isDirectory() === true) {
+    throw fileError('ERR_OUTPUT', null, 'write', path, 'EISDIR');
   }
   const part = `${path}.${attachment.hash.slice(0, 12)}.part`;
   const start = statSync(part, { throwIfNoEntry: false })?.size ?? 0;

@@ -3,7 +3,7 @@ import { BaristaError } from '../../base/errors.js';
 import type { AcceptStamp } from '../../kv/core/write.js';
 import { SIGNED_CA_HELP, signedByOption } from '../admin/bundle-commands.js';
 import type { BundleReadFlags } from '../admin/bundle-run.js';
-import { id, stamp } from '../option-values.js';
+import { id, RepeatedOption, stamp } from '../option-values.js';
 import { type TlsFlags, tlsOf } from '../tls-options.js';
 import {
   addCommand,
@@ -161,7 +161,7 @@ Example:
       'Re-applies an overwritten write; "history" and "conflicts" print its ID. With --data-dir, restores a ' +
         'backup to the data directory of a new replica.',
     )
-    .argument('<KEY|FILE>', 'the key, or a file created by "barista backup"')
+    .argument('<KEY|FILE>', 'the key, or a file created by "barista backup"; - is standard input')
     .argument('[TIME@ID#INCARNATION]', 'the ID of the write', stamp)
     .option('--data-dir <dir>', 'restore a backup to this directory, which must be empty or new')
     .addOption(new Option('--id <id>', 'with --data-dir: the replica ID (default: the ID in the backup)').argParser(id))
@@ -170,6 +170,12 @@ Example:
       'with --data-dir: the file with the passphrase of an encrypted backup; - is standard input',
     )
     .option('--store-only', 'with --data-dir: restore the store and its permissions, without the group')
+    .addOption(
+      new RepeatedOption(
+        '--tablespace <OLD=NEW>',
+        "with --data-dir: restore PostgreSQL's tablespace at OLD to the directory NEW; may be repeated",
+      ).argParser((text: string, before: readonly string[] = []) => [...before, text]),
+    )
     .addOption(signedByOption())
     .option('--signed-ca <FILE>', SIGNED_CA_HELP)
     .addHelpText(
@@ -196,10 +202,17 @@ Examples:
     );
   restore.action(async () => {
     const [word, stamp] = restore.processedArgs as [string, AcceptStamp | undefined];
-    const { dataDir, id, storeOnly, timeout: timeoutMs, ...reading } = restore.opts<RestoreOptions>();
+    const { dataDir, id, storeOnly, tablespace, timeout: timeoutMs, ...reading } = restore.opts<RestoreOptions>();
     const { decrypt, signedBy, signedCa } = reading;
     if (dataDir !== undefined && stamp === undefined) {
-      const task = { path: word, dataDir, id: id ?? null, isStoreOnly: storeOnly === true, reading };
+      const task = {
+        path: word,
+        dataDir,
+        id: id ?? null,
+        isStoreOnly: storeOnly === true,
+        tablespaces: tablespace ?? [],
+        reading,
+      };
       return run({
         at: [],
         timeoutMs,
@@ -214,7 +227,7 @@ Examples:
     const advice =
       'Usage: barista restore KEY TIME@ID#INCARNATION, or for a backup: barista restore FILE --data-dir DIR';
     if (stamp === undefined) throw new BaristaError('ERR_OPTION', 'restore requires TIME@ID#INCARNATION', { advice });
-    if ([dataDir, id, storeOnly, decrypt, signedBy, signedCa].some((one) => one !== undefined)) {
+    if ([dataDir, id, storeOnly, tablespace, decrypt, signedBy, signedCa].some((one) => one !== undefined)) {
       throw new BaristaError('ERR_OPTION', 'restore takes a write ID or --data-dir, but not both', { advice });
     }
     await runAt(restore, 'nearest', run, () =>
@@ -227,5 +240,6 @@ interface RestoreOptions extends TlsFlags, BundleReadFlags {
   readonly dataDir?: string;
   readonly id?: string;
   readonly storeOnly?: boolean;
+  readonly tablespace?: readonly string[];
   readonly timeout: number;
 }

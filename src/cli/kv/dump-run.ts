@@ -1,7 +1,9 @@
-import { realpathSync, statSync } from 'node:fs';
+import { statSync } from 'node:fs';
 import { BaristaError } from '../../base/errors.js';
 import { newFileError } from '../../base/file-error.js';
 import { formatCount, quoted } from '../../base/printable.js';
+import { finalPathOf, isStandardOutput, isStream } from '../../client/files/paths.js';
+import { OutputStream } from '../../client/files/streams.js';
 import { binary, type Client, type Scan, type ScanOptions, type Session } from '../../client/library.js';
 import { chunksOf } from '../../formats/dump-chunks.js';
 import { DumpFile } from '../../formats/dump-file.js';
@@ -152,12 +154,10 @@ function rangeOf({ prefix, after }: DumpTask): ScanOptions {
   return { prefix, ...(after === null ? {} : { from: after }) };
 }
 
-/** Returns the path of the final file, following a symbolic link. Throws for a folder or a device. */
+/** Returns the path of the final file, following a symbolic link. Throws for a folder. */
 function targetOf(path: string): string {
   try {
-    const stats = statSync(path, { throwIfNoEntry: false });
-    if (stats === undefined) return path;
-    if (stats.isFile()) return realpathSync(path);
+    if (statSync(path, { throwIfNoEntry: false })?.isDirectory() !== true) return finalPathOf(path);
   } catch (thrown) {
     throw newFileError('ERR_OUTPUT', thrown, path);
   }
@@ -166,8 +166,13 @@ function targetOf(path: string): string {
 }
 
 export async function handleDump(request: ClientRequest, task: DumpTask): Promise<number> {
-  if (task.path !== null) await showLines(await dumpTo(task.path, request, task));
-  else for await (const text of dumpText(request, task)) await show(forStandardOutput(text));
+  const { path } = task;
+  if (path === null || isStandardOutput(path)) {
+    for await (const text of dumpText(request, task)) await show(forStandardOutput(text));
+  } else if (isStream(path)) {
+    await using output = await OutputStream.open(path);
+    for await (const text of dumpText(request, task)) await output.write(text);
+  } else await showLines(await dumpTo(path, request, task));
   return 0;
 }
 

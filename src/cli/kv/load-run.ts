@@ -4,6 +4,8 @@ import { BaristaError } from '../../base/errors.js';
 import { fileError } from '../../base/file-error.js';
 import { TTL_MS_MAX } from '../../base/limits.js';
 import { formatCount } from '../../base/printable.js';
+import { isStream } from '../../client/files/paths.js';
+import { readStream } from '../../client/files/streams.js';
 import { binary, type Client, type Session } from '../../client/library.js';
 import { badLine, type Entry } from '../../formats/entry.js';
 import type { EntryForm } from '../../formats/entry-reader.js';
@@ -69,7 +71,7 @@ function checkFile(path: string): boolean {
   try {
     const stats = statSync(path);
     accessSync(path, constants.R_OK);
-    if (!stats.isDirectory()) return stats.isFile();
+    if (!stats.isDirectory()) return !isStream(path);
   } catch (thrown) {
     throw fileError('ERR_OPTION', thrown, 'read', path);
   }
@@ -196,7 +198,12 @@ function named(error: BaristaError, { path }: LoadTask): BaristaError {
 
 async function* bytesOf(path: string | null, onBytes: (bytes: number) => void): AsyncGenerator<Uint8Array> {
   try {
-    const stream = path === null ? process.stdin : createReadStream(path, { highWaterMark: 256 * 1024 });
+    const stream =
+      path === null
+        ? process.stdin
+        : isStream(path)
+          ? readStream(path, 'ERR_OPTION')
+          : createReadStream(path, { highWaterMark: 256 * 1024 });
     for await (const chunk of stream as AsyncIterable<Uint8Array>) {
       onBytes(chunk.length);
       yield chunk;

@@ -1,7 +1,10 @@
-import { closeSync, openSync, writeFileSync } from 'node:fs';
+import { closeSync, openSync } from 'node:fs';
 import { fileError } from '../../base/file-error.js';
+import { isStandardOutput } from '../../client/files/paths.js';
+import { writeAll } from '../../client/files/write-all.js';
 import type { Header, HistoryEvent } from '../../lab/check/history.js';
 import { formatLine } from '../../lab/check/json-lines.js';
+import { outputPath } from '../file-argument.js';
 
 const WRITTEN_CHARS_MIN = 1024 * 1024;
 
@@ -11,7 +14,7 @@ export class HistoryFile {
   #buffer = '';
 
   constructor(path: string) {
-    this.#file = written(() => openSync(path, 'w', 0o600));
+    this.#file = isStandardOutput(outputPath(path)) ? 1 : written(() => openSync(path, 'w', 0o600));
   }
 
   add(line: Header | HistoryEvent): void {
@@ -21,11 +24,11 @@ export class HistoryFile {
 
   close(): void {
     this.#write();
-    closeSync(this.#file);
+    if (this.#file !== 1) closeSync(this.#file);
   }
 
   #write(): void {
-    written(() => writeFileSync(this.#file, this.#buffer));
+    written(() => writeAll(this.#file, this.#buffer));
     this.#buffer = '';
   }
 }

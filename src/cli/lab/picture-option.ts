@@ -1,15 +1,18 @@
 import type { LineRange } from '../../../master/picture/recording.js';
 import { BaristaError } from '../../base/errors.js';
 import { quoted } from '../../base/printable.js';
+import { isStream } from '../../client/files/paths.js';
+import { outputPath } from '../file-argument.js';
 import type { MasterRequest } from './master-request.js';
 
 /** Converts `--picture` and `--picture-lines`. Throws ERR_OPTION if they are invalid. */
-export function pictureOption(path: string | undefined, lines: string | undefined): Pick<MasterRequest, 'picture'> {
-  if (path === undefined) {
+export function pictureOption(word: string | undefined, lines: string | undefined): Pick<MasterRequest, 'picture'> {
+  if (word === undefined) {
     if (lines === undefined) return {};
     throw new BaristaError('ERR_OPTION', '--picture-lines requires --picture', { advice: 'Add --picture run.html.' });
   }
-  const extension = /\.(svg|html?)$/i.exec(path)?.[1]?.toLowerCase();
+  const path = outputPath(word);
+  const extension = /\.(svg|html?)$/i.exec(path)?.[1]?.toLowerCase() ?? (isStream(path) ? 'svg' : undefined);
   if (extension === undefined) {
     const advice = 'Use a name that ends in .svg, or in .html to step through the run.';
     throw new BaristaError('ERR_OPTION', `unknown picture format: ${quoted(path)}`, { advice });

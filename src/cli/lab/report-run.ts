@@ -1,11 +1,14 @@
 import { writeFileSync } from 'node:fs';
 import { newFileError } from '../../base/file-error.js';
+import { isStandardOutput } from '../../client/files/paths.js';
+import { writeAll } from '../../client/files/write-all.js';
 import { conclusionOf } from '../../lab/report/conclusion.js';
 import { ANTI_ENTROPY_MS, runExperiments, VISITORS, WAN } from '../../lab/report/experiments.js';
 import { sectionsOf } from '../../lab/report/figures.js';
 import { pageOf } from '../../lab/report/page.js';
 import { TOPOLOGIES, TOPOLOGY_NAMES } from '../../lab/report/topology.js';
 import { percent } from '../../lab/report/units.js';
+import { outputPath } from '../file-argument.js';
 import { formatDuration } from './sim-format.js';
 import type { SimScreen } from './sim-screen.js';
 
@@ -39,7 +42,9 @@ export function runReport({ file, seed, largest }: ReportRequest, screen: SimScr
   });
   const conclusion = conclusionOf(data);
   try {
-    writeFileSync(file, pageOf(conclusion, sectionsOf(data), methodOf(seed, largest)));
+    const page = pageOf(conclusion, sectionsOf(data), methodOf(seed, largest));
+    if (isStandardOutput(outputPath(file))) writeAll(1, page);
+    else writeFileSync(file, page);
   } catch (thrown) {
     throw newFileError('ERR_OUTPUT', thrown, file);
   }

@@ -8,6 +8,7 @@ import { printable } from '../../base/printable.js';
 import { ScriptBytes } from '../../formats/script-bytes.js';
 import type { Plan } from '../../lab/sim/plan.js';
 import { describeFailure, PIPE_CLOSED_STATUS } from '../failure.js';
+import { resultsBeside } from '../file-argument.js';
 import { advisedAt } from '../kv/command-advice.js';
 import { ResultStream } from '../result-stream.js';
 import { GracefulShutdown } from '../server/graceful-shutdown.js';
@@ -21,7 +22,7 @@ export async function runMaster(request: MasterRequest): Promise<void> {
 
   const picture = await openPicture(request);
 
-  const output = new ResultStream(process.stdout);
+  const output = new ResultStream(resultsBeside(request.picture?.path, request.historyFile));
   const printError = (text: string): void => {
     if (shutdown.begun) return;
     // A terminal interleaves both streams, so flush to keep their order.

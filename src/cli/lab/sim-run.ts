@@ -1,3 +1,4 @@
+import { resultsBeside } from '../file-argument.js';
 import type { SimRequest } from './sim-request.js';
 import { onInterrupt, SimScreen } from './sim-screen.js';
 import { checkFile, checkFolder } from './sim-scripts.js';
@@ -22,11 +23,11 @@ export async function runSim(request: SimRequest): Promise<number> {
   if (request.kind === 'report') {
     checkFile(request.file);
     const { runReport } = await import('./report-run.js');
-    return runReport(request, new SimScreen(process.stdout, process.stderr));
+    return runReport(request, new SimScreen(resultsBeside(request.file), process.stderr));
   }
   checkFolder(request.onFailure.out);
   if (request.kind === 'run' && request.historyFile !== null) checkFile(request.historyFile);
-  const screen = new SimScreen(process.stdout, process.stderr);
+  const screen = new SimScreen(resultsBeside(request.kind === 'run' ? request.historyFile : null), process.stderr);
   const threads = Array.from({ length: request.kind === 'run' ? 1 : request.jobs }, () => new SimThread());
   const stop = (): void => {
     for (const thread of threads) thread.stop();

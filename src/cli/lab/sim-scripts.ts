@@ -3,8 +3,10 @@ import { dirname, join, resolve } from 'node:path';
 import { describeViolation } from '../../../master/simulation.js';
 import { fileError, newFileError } from '../../base/file-error.js';
 import { formatCount, printable } from '../../base/printable.js';
+import { isStream } from '../../client/files/paths.js';
 import { THINK_MS } from '../../lab/sim/faults.js';
 import { writePlan } from '../../lab/sim/script.js';
+import { outputPath } from '../file-argument.js';
 import type { SimWorld } from './sim-request.js';
 import type { SimFailure } from './sim-task.js';
 
@@ -24,6 +26,8 @@ export function checkFolder(folder: string): void {
 
 /** Throws before any run if the file cannot be written. */
 export function checkFile(path: string): void {
+  // The reader of a pipe would take the close for the end.
+  if (isStream(outputPath(path))) return;
   try {
     closeSync(openSync(path, 'w'));
   } catch (thrown) {

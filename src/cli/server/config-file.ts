@@ -2,6 +2,7 @@ import { isMap, isScalar, isSeq, LineCounter, type ParsedNode, parseDocument } f
 import { BaristaError } from '../../base/errors.js';
 import { fileError } from '../../base/file-error.js';
 import { readLimited } from '../../net/tls/limited-file.js';
+import { inputPath } from '../file-argument.js';
 
 /** A setting of a configuration file. */
 export interface FileSetting {
@@ -20,7 +21,7 @@ const EXAMPLE = 'Expected a setting such as port: 7070.';
 export function readConfigFile(path: string): readonly FileSetting[] {
   let text: string;
   try {
-    text = readLimited(path, CONFIG_BYTES_MAX).toString();
+    text = readLimited(inputPath(path), CONFIG_BYTES_MAX).toString();
   } catch (thrown) {
     throw fileError('ERR_OPTION', thrown, 'read the configuration file', path);
   }

@@ -1,6 +1,8 @@
 import { closeSync, openSync, writeFileSync } from 'node:fs';
 import { BaristaError } from '../../base/errors.js';
 import { newFileError } from '../../base/file-error.js';
+import { isStandardOutput } from '../../client/files/paths.js';
+import { outputPath } from '../file-argument.js';
 import type { Screen } from './draw.js';
 
 interface OpenFile {
@@ -40,8 +42,9 @@ export class Output {
     }
   }
 
-  /** Redirects output to a file, which is truncated. */
+  /** Redirects output to a file, which is truncated. `-` is standard output. */
   toFile(path: string, isOnce: boolean): void {
+    if (isStandardOutput(outputPath(path))) return this.toScreen();
     if (/^[|-]/.test(path)) {
       const advice = 'To pipe into a program: barista sql DATABASE -c TEXT | PROGRAM';
       throw new BaristaError('ERR_OPTION', `${path} is not a file name`, { advice });

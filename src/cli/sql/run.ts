@@ -2,6 +2,8 @@ import { createReadStream, fstatSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { BaristaError } from '../../base/errors.js';
 import { fileError } from '../../base/file-error.js';
+import { isStandardInput } from '../../client/files/paths.js';
+import { inputPath } from '../file-argument.js';
 import type { ClientRequest } from '../kv/client-request.js';
 import { callMs, libraryClient } from '../kv/library-client.js';
 import { History, historyFile } from '../lab/history.js';
@@ -25,6 +27,11 @@ export async function runSql(
   const { stdin, stdout } = process;
   const progress = new TerminalLine(process.stderr);
   const isPrompt = statements === null && path === null && stdin.isTTY;
+  const checkInput = (file: string): void => {
+    if (statements !== null || ![file, path ?? '-'].map(inputPath).every(isStandardInput)) return;
+    const advice = 'Specify a file, or pass the statements with -c.';
+    throw new BaristaError('ERR_OPTION', 'standard input is already used for the statements', { advice });
+  };
   await using client = await libraryClient(request);
   const shell = new SqlShell({
     group: client.group,
@@ -41,11 +48,9 @@ export async function runSql(
       progress.clear();
       process.stderr.write(printableLines(text));
     },
+    checkInput,
     open: (file) => {
-      if (file === '-' && statements === null && (path === null || path === '-')) {
-        const advice = 'Specify a file, or pass the statements with -c.';
-        throw new BaristaError('ERR_OPTION', 'standard input is already used for the statements', { advice });
-      }
+      checkInput(file);
       return { ...sourceAt(file), progress };
     },
   });
@@ -74,7 +79,7 @@ async function* textChunks(text: string): AsyncGenerator<Uint8Array> {
 
 /** Opens a file; `-` is standard input. */
 function sourceAt(path: string): Omit<Source, 'progress'> {
-  if (path === '-') {
+  if (isStandardInput(inputPath(path))) {
     const stats = fstatSync(process.stdin.fd);
     return { name: 'standard input', chunks: process.stdin, bytes: stats.isFile() ? stats.size : null };
   }

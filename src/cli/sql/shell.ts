@@ -4,6 +4,7 @@ import { printable } from '../../base/printable.js';
 import type { Group, SqlDatabase } from '../../client/library.js';
 import { TIMEOUT_MS_MAX } from '../../client/session/limits.js';
 import { SqlConnection } from '../../client/sql/sql-connection.js';
+import { binaryOutputPath, inputPath } from '../file-argument.js';
 import { type CommandName, commandNamed, HELP } from './commands.js';
 import { draw, loadCharacterWidths, Renderer, type Screen, safe } from './draw.js';
 import { dumpLines } from './dump.js';
@@ -28,6 +29,8 @@ export interface ShellOptions {
   /** Prints a message separately from the results. */
   readonly note: (text: string) => void;
   readonly open: (path: string) => Source;
+  /** Throws if a command may not read this path. */
+  readonly checkInput?: (path: string) => void;
 }
 
 /** The options of `.import`, which may come before or after its arguments. */
@@ -181,10 +184,14 @@ export class SqlShell {
           for await (const text of dumpLines(query, word === '' ? null : likePattern(word))) await this.#print(text);
         });
       case '.backup':
-        return database.backup(pathIn(name, word), { timeoutMs: TIMEOUT_MS_MAX, signal });
+        return database.backup(binaryOutputPath(pathIn(name, word), 'a database'), {
+          timeoutMs: TIMEOUT_MS_MAX,
+          signal,
+        });
       case '.restore':
         this.#rejectInTransaction(name);
-        return database.restore(pathIn(name, word), { timeoutMs: TIMEOUT_MS_MAX, signal });
+        this.#options.checkInput?.(pathIn(name, word));
+        return database.restore(inputPath(pathIn(name, word)), { timeoutMs: TIMEOUT_MS_MAX, signal });
       case '.databases': {
         const databases = await group.databases({ timeoutMs, signal });
         const columns = ['name', 'bytes'].map((column) => ({ name: column, type: null }));

@@ -1,12 +1,15 @@
 import fs from 'node:fs';
+import { type FileHandle, open, rename, rm } from 'node:fs/promises';
 import { type BaristaError, toBaristaError } from '../../base/errors.js';
 import { fileError, newFileError } from '../../base/file-error.js';
 import { type Done, fail, type Outcome, promised, succeed } from '../../base/outcome.js';
 import type { VersionVector } from '../../kv/core/version-vector.js';
 import type { Signer, SignerName } from '../../net/tls/signer.js';
+import { describePath, finalPathOf, isStream } from '../files/paths.js';
+import { OutputStream, openSpool, readStream, spoolError } from '../files/streams.js';
 import { type Bundle, openBundle } from './bundle.js';
 import { type BundleSink, type BundleSource, type ExportResult, exportBundle } from './export.js';
-import type { BundleBytes } from './format.js';
+import { type BundleBytes, readStart } from './format.js';
 import { type BundleTarget, importBundle } from './import.js';
 import { requireSealed, SealedSink, unsealed } from './sealed.js';
 import { CertificateSigner, checkSignature, PinnedBytes, type RequiredSignature } from './signature.js';
@@ -20,9 +23,9 @@ export interface BundleWriteOptions {
   readonly signer?: Signer | null;
   /**
    * If set, the finished bundle is read back, validated and passed to this function before the file is renamed into
-   * place.
+   * place, or written to a stream. It may resolve to another name for the file, in the same directory.
    */
-  readonly check?: (bundle: CheckedBundle) => Promise<void>;
+  readonly check?: (bundle: CheckedBundle) => Promise<string | undefined>;
 }
 
 export interface BundleReadOptions {
@@ -38,6 +41,9 @@ export interface CheckedBundle extends Bundle {
   readonly signer: SignerName | null;
 }
 
+/** The bytes of a stream after which its format is checked. */
+const START_BYTES = 1_024;
+
 /** The temporary files of this process's exports in progress. */
 const unfinishedFiles = new Set<string>();
 let exportCount = 0;
@@ -48,59 +54,83 @@ export function removeUnfinished(): void {
 }
 
 /**
- * Runs `exportBundle` into a temporary file, syncs it, and renames it to `path`, replacing any existing file. Fails
- * with ERR_OUTPUT if the file cannot be written.
+ * Runs `exportBundle` into a temporary file, syncs it, and renames it to `path`, replacing any existing file but no
+ * link. An export may restart, so a pipe or a device receives the bundle only when it is complete. Fails with ERR_OUTPUT
+ * if it cannot be written.
  */
 export function exportBundleTo(
   path: string,
   source: BundleSource,
   since: VersionVector,
   done: Done<ExportResult>,
-  { passphrase = null, signer = null, check }: BundleWriteOptions = {},
+  options: BundleWriteOptions = {},
 ): void {
-  const failed = (thrown: Error): BaristaError => newFileError('ERR_OUTPUT', thrown, path);
-  if (fs.statSync(path, { throwIfNoEntry: false })?.isDirectory() === true) {
-    return done(fail(fileError('ERR_OUTPUT', null, 'write', path, 'EISDIR')));
-  }
+  const write: WriteBundle = (file, failed) => writeBundle(file, failed, source, since, options);
+  settle(isStream(path) ? exportToStream(path, write) : exportToFile(finalPathOf(path), write), done);
+}
+
+type Failed = (thrown: unknown) => BaristaError;
+type WriteBundle = (file: FileHandle, failed: Failed) => ReturnType<typeof writeBundle>;
+
+async function exportToFile(path: string, write: WriteBundle): Promise<ExportResult> {
+  const failed: Failed = (thrown) => newFileError('ERR_OUTPUT', thrown, path);
   // The name is unique, since the program may export to the same path concurrently.
   const unfinished = `${path}.${process.pid}.${++exportCount}.unfinished`;
   unfinishedFiles.add(unfinished);
-  const finish = (made: Outcome<ExportResult>): void => {
+  try {
+    if (fs.statSync(path, { throwIfNoEntry: false })?.isDirectory() === true) {
+      throw fileError('ERR_OUTPUT', null, 'write', path, 'EISDIR');
+    }
+    const file = await open(unfinished, 'w+', 0o600);
+    const { result, name = path } = await write(file, failed)
+      .then((written) => file.sync().then(() => written))
+      .finally(() => file.close());
+    await rename(unfinished, name);
+    return result;
+  } catch (thrown) {
+    await rm(unfinished, { force: true }).catch(() => undefined);
+    throw failed(thrown);
+  } finally {
     unfinishedFiles.delete(unfinished);
-    done(made);
-  };
-  fs.open(unfinished, 'w', 0o600, (error, file) => {
-    if (error !== null) return finish(fail(failed(error)));
-    const end = (made: Outcome<ExportResult>): void => {
-      fs.close(file, () => {
-        if (!made.ok) return fs.unlink(unfinished, () => finish(made));
-        fs.rename(unfinished, path, (error) => {
-          if (error === null) return finish(made);
-          fs.unlink(unfinished, () => finish(fail(failed(error))));
-        });
-      });
-    };
-    const sink = new FileSink(file, failed);
-    const sync = (made: Outcome<ExportResult>): void => {
-      if (!made.ok) return end(made);
-      fs.fsync(file, (error) => {
-        if (error !== null) return end(fail(failed(error)));
-        if (check === undefined) return end(made);
-        readBundleIn(unfinished, { passphrase }, check).then(
-          () => end(made),
-          (thrown: unknown) => end(fail(toBaristaError(thrown))),
-        );
-      });
-    };
-    const signing = signer === null ? null : new CertificateSigner(signer);
-    if (passphrase === null) return exportBundle(source, sink, since, sync, signing);
-    const sealed = new SealedSink(sink, passphrase);
-    const seal = (made: Outcome<ExportResult>): void => {
-      if (!made.ok) return end(made);
-      sealed.end((ended) => sync(ended.ok ? succeed({ ...made.value, bytes: sealed.bytes }) : ended));
-    };
-    exportBundle(source, sealed, since, seal, signing);
-  });
+  }
+}
+
+async function exportToStream(path: string, write: WriteBundle): Promise<ExportResult> {
+  // It is opened first, so that its reader sees the end if the export fails.
+  await using stream = await OutputStream.open(path);
+  const spool = await openSpool();
+  try {
+    const { result } = await write(spool, spoolError);
+    await stream.copy(spool);
+    return result;
+  } finally {
+    await spool.close();
+  }
+}
+
+async function writeBundle(
+  { fd }: FileHandle,
+  failed: Failed,
+  source: BundleSource,
+  since: VersionVector,
+  { passphrase = null, signer = null, check }: BundleWriteOptions,
+): Promise<{ readonly result: ExportResult; readonly name?: string | undefined }> {
+  const sink = new FileSink(fd, failed);
+  const sealed = passphrase === null ? null : new SealedSink(sink, passphrase);
+  const signing = signer === null ? null : new CertificateSigner(signer);
+  const made = await promised<ExportResult>((done) => exportBundle(source, sealed ?? sink, since, done, signing));
+  if (sealed !== null) await promised<void>((done) => sealed.end(done));
+  const result = { ...made, bytes: sealed?.bytes ?? made.bytes };
+  if (check === undefined) return { result };
+  const bytes = new FileBytes(fd, fs.fstatSync(fd).size, failed);
+  return { result, name: await check(await promised((done) => openChecked(bytes, { passphrase }, done))) };
+}
+
+function settle<T>(work: Promise<T>, done: Done<T>): void {
+  work.then(
+    (value) => done(succeed(value)),
+    (thrown: unknown) => done(fail(toBaristaError(thrown))),
+  );
 }
 
 /** Validates the bundle file at `path`, then imports it with `importBundle`. */
@@ -121,14 +151,7 @@ export function readBundleIn<T>(
   reading: BundleReadOptions,
   read: (bundle: CheckedBundle) => Promise<T>,
 ): Promise<T> {
-  return promised((done) =>
-    withTrustedBundle<T>(path, reading, done, (bundle, end) =>
-      read(bundle).then(
-        (value) => end(succeed(value)),
-        (thrown: unknown) => end(fail(toBaristaError(thrown))),
-      ),
-    ),
-  );
+  return promised((done) => withTrustedBundle<T>(path, reading, done, (bundle, end) => settle(read(bundle), end)));
 }
 
 /** Rejects an unencrypted bundle if a passphrase was given. */
@@ -141,7 +164,7 @@ function withTrustedBundle<T>(
   withBundle(path, reading, done, (bundle, end, file) => {
     if ((reading.passphrase ?? null) === null) return work(bundle, end);
     requireSealed(file, (outcome) =>
-      outcome.ok ? work(bundle, end) : end(fail(outcome.error.told(`${path}: ${outcome.error.message}`))),
+      outcome.ok ? work(bundle, end) : end(fail(outcome.error.told(`${describePath(path)}: ${outcome.error.message}`))),
     );
   });
 }
@@ -160,20 +183,46 @@ function withBundle<T>(
   done: Done<T>,
   work: (bundle: CheckedBundle, end: Done<T>, file: BundleBytes) => void,
 ): void {
-  const failed = (thrown: Error): BaristaError => fileError('ERR_BUNDLE', thrown, 'read', path);
-  fs.open(path, 'r', (error, descriptor) => {
-    if (error !== null) return done(fail(failed(error)));
-    const end: Done<T> = (outcome) => fs.close(descriptor, () => done(outcome));
-    fs.fstat(descriptor, (error, stat) => {
+  const name = describePath(path);
+  const failed: Failed = (thrown) => fileError('ERR_BUNDLE', thrown, 'read', name);
+  settle(openForReading(path, reading, failed), (opened) => {
+    if (!opened.ok) return done(opened);
+    const handle = opened.value;
+    const end: Done<T> = (outcome) => settle(handle.close(), () => done(outcome));
+    fs.fstat(handle.fd, (error, stat) => {
       if (error !== null) return end(fail(failed(error)));
       if (stat.isDirectory()) return end(fail(fileError('ERR_BUNDLE', null, 'read', path, 'EISDIR')));
-      if (!stat.isFile()) return end(fail(failed(new Error('it is not a regular file'))));
-      const file = new FileBytes(descriptor, stat.size, failed);
+      const file = new FileBytes(handle.fd, stat.size, failed);
       openChecked(file, reading, (bundle) =>
-        bundle.ok ? work(bundle.value, end, file) : end(fail(bundle.error.told(`${path}: ${bundle.error.message}`))),
+        bundle.ok ? work(bundle.value, end, file) : end(fail(bundle.error.told(`${name}: ${bundle.error.message}`))),
       );
     });
   });
+}
+
+/** A bundle is validated before it is used, so a stream is copied to a temporary file. */
+async function openForReading(path: string, { passphrase }: BundleReadOptions, failed: Failed): Promise<FileHandle> {
+  if (!isStream(path)) return open(path, 'r').catch((thrown: unknown) => Promise.reject(failed(thrown)));
+  const spool = await openSpool();
+  try {
+    let size = 0;
+    for await (const chunk of readStream(path, 'ERR_BUNDLE')) {
+      await spool.appendFile(chunk);
+      const isFirst = size < START_BYTES && size + chunk.length >= START_BYTES;
+      size += chunk.length;
+      // Other data may be endless. Validation reports what is wrong with it.
+      if (isFirst && !(await mayBeBundle(new FileBytes(spool.fd, size, failed), passphrase ?? null))) break;
+    }
+    return spool;
+  } catch (thrown) {
+    await spool.close();
+    throw spoolError(thrown);
+  }
+}
+
+function mayBeBundle(start: BundleBytes, passphrase: string | null): Promise<boolean> {
+  const check = passphrase === null ? readStart : requireSealed;
+  return new Promise((resolve) => check(start, ({ ok }: Outcome<unknown>) => resolve(ok)));
 }
 
 function openChecked(

@@ -1,4 +1,4 @@
-import { mkdtemp, open, rename, rm, stat } from 'node:fs/promises';
+import { type FileHandle, mkdtemp, open, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { BaristaError, type ErrorCode, messageOf } from '../../base/errors.js';
@@ -6,6 +6,8 @@ import { fileError, newFileError, systemCodeOf } from '../../base/file-error.js'
 import { type Done, succeed } from '../../base/outcome.js';
 import { isFromNonMember } from '../../base/retry/failures.js';
 import type { SqlCopyChunk } from '../../group/host/calls.js';
+import { describePath, finalPathOf, isStream } from '../files/paths.js';
+import { OutputStream, openSpool, readStream, spoolError } from '../files/streams.js';
 import type { Deadline } from '../session/arguments.js';
 import type { Pin, Route } from '../session/route.js';
 
@@ -19,18 +21,47 @@ const TRY_ANOTHER: readonly ErrorCode[] = ['ERR_GROUP', 'ERR_NO_MAJORITY'];
 const TRIES_MAX = 10;
 const PAUSE_MS = 1_000;
 
+/** The first bytes of every database file. */
+const HEADER = 'SQLite format 3\0';
 /** SQLITE_FULL. */
 const FULL = 13;
 
 /** The number of copies that this process has started. */
 let copyCount = 0;
 
-/** Copies one member's database to a file. Restarts if that member is lost, or has not opened the database yet. */
+/** Copies one member's database to a file. A pipe or a device receives the copy only when it is complete. */
 export async function copyDatabase(route: Route, database: string, path: string, deadline: Deadline): Promise<void> {
+  if (isStream(path)) {
+    await using stream = await OutputStream.open(path);
+    const spool = await openSpool();
+    try {
+      await copyTo(route, database, spool, deadline).catch((thrown) => Promise.reject(spoolError(thrown)));
+      return await stream.copy(spool);
+    } finally {
+      await spool.close();
+    }
+  }
+  const target = finalPathOf(path);
+  // The name is unique, since the program may copy to the same path concurrently.
+  const part = `${target}.${++copyCount}.part`;
+  try {
+    const file = await open(part, 'w', 0o600);
+    await copyTo(route, database, file, deadline)
+      .then(() => file.sync())
+      .finally(() => file.close());
+    await rename(part, target);
+  } catch (thrown) {
+    await rm(part, { force: true }).catch(() => undefined);
+    throw newFileError('ERR_OUTPUT', thrown, path);
+  }
+}
+
+/** Restarts if the member is lost, or has not opened the database yet. */
+async function copyTo(route: Route, database: string, file: FileHandle, deadline: Deadline): Promise<void> {
   for (let tries = 1; ; tries++) {
-    const refusal = await copyOnce(route, database, path, deadline).catch((thrown) => {
+    const refusal = await copyOnce(route, database, file, deadline).catch((thrown) => {
       const isAbsent = thrown instanceof BaristaError && thrown.code === 'ERR_INVALID_KEY';
-      throw isAbsent ? noDatabase(database) : newFileError('ERR_OUTPUT', thrown, path);
+      throw isAbsent ? noDatabase(database) : thrown;
     });
     if (refusal === null) return;
     if (isFromNonMember(refusal) || tries === TRIES_MAX) throw refusal;
@@ -42,46 +73,38 @@ export async function copyDatabase(route: Route, database: string, path: string,
 async function copyOnce(
   route: Route,
   database: string,
-  path: string,
+  file: FileHandle,
   deadline: Deadline,
 ): Promise<BaristaError | null> {
   type Answer = { readonly piece: SqlCopyChunk } | { readonly refusal: BaristaError };
   const pin: Pin = { to: null };
-  // The name is unique, since the program may copy to the same path concurrently.
-  const part = `${path}.${++copyCount}.part`;
-  const file = await open(part, 'w', 0o600);
-  try {
-    let copy = 0;
-    for (let offset = 0, length = 1; offset < length; ) {
-      const request = { database, copy, offset };
-      // Another member may provide a new copy, but cannot continue this one.
-      const isRefusal = ({ code }: BaristaError): boolean => copy !== 0 || TRY_ANOTHER.includes(code);
-      const answer = await route.ask<Answer>(
-        (connection, timeoutMs, done) => {
-          const answered: Done<SqlCopyChunk> = (outcome) => {
-            if (outcome.ok) done(succeed({ piece: outcome.value }));
-            else done(isRefusal(outcome.error) ? succeed({ refusal: outcome.error }) : outcome);
-          };
-          connection.call('copySql', request, timeoutMs, answered as Done<never>);
-        },
-        { what: 'backup', deadline, waitsMs: CHUNK_MS, pin, isEnough: (given) => 'piece' in given },
-      );
-      if ('refusal' in answer) return answer.refusal;
-      const { piece } = answer;
-      if (piece.length === 0) throw noDatabase(database);
-      // Unlike `write`, this fails on a full disk instead of writing partially.
-      await file.appendFile(piece.bytes);
-      ({ copy, length } = piece);
-      offset += piece.bytes.length;
+  await file.truncate(0);
+  let copy = 0;
+  for (let offset = 0, length = 1; offset < length; ) {
+    const request = { database, copy, offset };
+    // Another member may provide a new copy, but cannot continue this one.
+    const isRefusal = ({ code }: BaristaError): boolean => copy !== 0 || TRY_ANOTHER.includes(code);
+    const answer = await route.ask<Answer>(
+      (connection, timeoutMs, done) => {
+        const answered: Done<SqlCopyChunk> = (outcome) => {
+          if (outcome.ok) done(succeed({ piece: outcome.value }));
+          else done(isRefusal(outcome.error) ? succeed({ refusal: outcome.error }) : outcome);
+        };
+        connection.call('copySql', request, timeoutMs, answered as Done<never>);
+      },
+      { what: 'backup', deadline, waitsMs: CHUNK_MS, pin, isEnough: (given) => 'piece' in given },
+    );
+    if ('refusal' in answer) return answer.refusal;
+    const { piece } = answer;
+    if (piece.length === 0) throw noDatabase(database);
+    // On a full disk, a write may be partial before the next one fails.
+    for (let at = 0; at < piece.bytes.length; ) {
+      at += (await file.write(piece.bytes, at, piece.bytes.length - at, offset + at)).bytesWritten;
     }
-    await file.sync();
-    await file.close();
-    await rename(part, path);
-    return null;
-  } finally {
-    await file.close().catch(() => undefined);
-    await rm(part, { force: true });
+    ({ copy, length } = piece);
+    offset += piece.bytes.length;
   }
+  return null;
 }
 
 /** A database is created by its first write, so an empty copy indicates a mistyped name. */
@@ -91,16 +114,22 @@ function noDatabase(name: string): BaristaError {
 }
 
 /** Passes an SQLite file to `take` in chunks, after converting it to the page size that groups use. */
-export async function readDatabaseChunks(path: string, take: (piece: Uint8Array) => Promise<unknown>): Promise<void> {
+export async function readDatabaseChunks(source: string, take: (piece: Uint8Array) => Promise<unknown>): Promise<void> {
   const folder = await mkdtemp(join(tmpdir(), 'barista-import-'));
   try {
     const whole = join(folder, 'whole.db');
+    const path = describePath(source);
+    // SQLite reads only regular files.
+    const local = isStream(source) ? join(folder, 'received.db') : source;
+    if (local !== source) {
+      await writeFile(local, databaseBytes(source)).catch((thrown) => Promise.reject(spoolError(thrown)));
+    }
     const { DatabaseSync } = await import('@photostructure/sqlite');
     try {
       // SQLite would read an empty file as a database without tables, but a failed backup may have left it.
-      const { size } = await stat(path);
+      const { size } = await stat(local);
       if (size === 0) throw new Error('it is empty');
-      const db = new DatabaseSync(path, { readOnly: true });
+      const db = new DatabaseSync(local, { readOnly: true });
       try {
         const { encoding } = db.prepare('pragma encoding').get() as { readonly encoding: string };
         if (encoding !== 'UTF-8') throw otherEncoding(path, encoding);
@@ -140,6 +169,16 @@ export async function readDatabaseChunks(path: string, take: (piece: Uint8Array)
     }
   } finally {
     await rm(folder, { recursive: true, force: true });
+  }
+}
+
+/** Stops early unless the stream starts like a database, since other data may be endless. SQLite then rejects it. */
+async function* databaseBytes(path: string): AsyncGenerator<Uint8Array, void> {
+  let start = '';
+  for await (const chunk of readStream(path, 'ERR_OPTION')) {
+    yield chunk;
+    start += Buffer.from(chunk.subarray(0, HEADER.length - start.length)).toString('latin1');
+    if (!HEADER.startsWith(start)) return;
   }
 }
 

@@ -161,6 +161,10 @@ export interface BackupRequest extends Omit<SqlCopyRequest, 'database'> {
   readonly database: string | null;
   /** True for the base backup of PostgreSQL instead. Its `length` is 0 until the last chunk. */
   readonly isPostgres?: boolean;
+  /** True if the client can restore tablespaces. Otherwise a PostgreSQL that has some is omitted. */
+  readonly hasTablespaces?: boolean;
+  /** True to include pages of PostgreSQL whose checksums are wrong. Otherwise they fail with ERR_CORRUPT. */
+  readonly skipsChecksums?: boolean;
 }
 
 export interface BackupChunk extends SqlCopyChunk {

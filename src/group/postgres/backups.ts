@@ -10,7 +10,7 @@ import type { BackupChunk, BackupRequest } from '../host/calls.js';
 import type { Group } from './failover/ports.js';
 import type { PostgresMember } from './member.js';
 import { connectToPrimary, connectToSocket } from './proxy/wal-relay.js';
-import { receiveBackup, TablespaceError } from './server/base-backup.js';
+import { type BaseBackupOptions, receiveBackup, TablespaceError } from './server/base-backup.js';
 import { CANNOT_CONNECT_NOW, OWN_ROLE, RESPONSE_MS, sessionOptions } from './server/control-connection.js';
 
 /** A chunk has at least this many bytes, except for the last. It exceeds them by less than the stream's buffer. */
@@ -27,6 +27,8 @@ const IDLE_MS = 60_000;
 
 /** The SQLSTATE classes of a server that is shutting down, or a connection that broke. */
 const INTERRUPTED = /^(?:08|57)/;
+/** The SQLSTATE of a page whose checksum is wrong. */
+const DATA_CORRUPTED = 'XX001';
 
 interface BackupParts {
   readonly member: PostgresMember;
@@ -35,6 +37,8 @@ interface BackupParts {
   /** The major version of PostgreSQL. */
   readonly version: number;
 }
+
+type BackupSettings = BaseBackupOptions & Pick<BackupParts, 'version'>;
 
 /** Streams base backups to `barista backup`, in chunks. Nothing is stored at the member. */
 export class PostgresBackups {
@@ -47,8 +51,9 @@ export class PostgresBackups {
     this.#parts = parts;
   }
 
-  read({ copy, offset }: BackupRequest, done: Done<BackupChunk>): void {
-    const chunk = copy === 0 ? this.#start() : (this.#running.get(copy)?.chunkAt(offset) ?? Promise.reject(lost()));
+  read({ copy, offset, ...options }: BackupRequest, done: Done<BackupChunk>): void {
+    const chunk =
+      copy === 0 ? this.#start(options) : (this.#running.get(copy)?.chunkAt(offset) ?? Promise.reject(lost()));
     chunk.then(
       (value) => done(succeed(value)),
       (thrown: unknown) => done(fail(toBaristaError(thrown))),
@@ -60,7 +65,7 @@ export class PostgresBackups {
     for (const backup of this.#running.values()) backup.close();
   }
 
-  async #start(): Promise<BackupChunk> {
+  async #start(options: BaseBackupOptions): Promise<BackupChunk> {
     if (this.#starting + [...this.#running.values()].filter(({ isComplete }) => !isComplete).length >= BACKUPS_MAX) {
       const message = `${BACKUPS_MAX} backups of PostgreSQL are in progress at this member`;
       throw new BaristaError('ERR_OVERLOADED', message, { advice: 'Try again in a minute.' });
@@ -72,12 +77,14 @@ export class PostgresBackups {
     if (socket === null) return omitted('it has no primary, and does not run at this member');
     // A client must not continue its copy with another one after a restart of this process.
     const copy = randomInt(1, 2 ** 47);
-    const backup = new BaseBackup(copy, socket, version, primary !== null, () => this.#running.delete(copy));
+    const backup = new BaseBackup(copy, socket, { ...options, version }, primary !== null, () =>
+      this.#running.delete(copy),
+    );
     this.#running.set(copy, backup);
     if (this.#isClosed) backup.close();
     return backup.chunkAt(0).catch((thrown: unknown) => {
       const { cause } = toBaristaError(thrown);
-      if (cause instanceof TablespaceError) return omitted('it has tablespaces: back it up with pg_basebackup');
+      if (cause instanceof TablespaceError) return omitted('it has tablespaces: upgrade this command');
       if (primary === null && cause instanceof pg.DatabaseError && cause.code === CANNOT_CONNECT_NOW)
         return omitted('it has no primary, and accepts no connections at this member');
       throw thrown;
@@ -119,12 +126,12 @@ class BaseBackup {
   #next: number | null = 0;
   #timer: NodeJS.Timeout | undefined;
 
-  constructor(copy: number, socket: Socket, version: number, isConfirmed: boolean, onClose: () => void) {
+  constructor(copy: number, socket: Socket, settings: BackupSettings, isConfirmed: boolean, onClose: () => void) {
     this.#copy = copy;
     this.#socket = socket;
     this.#isConfirmed = isConfirmed;
     this.#onClose = onClose;
-    this.#receive(version)
+    this.#receive(settings)
       .then(
         () => this.#archive.end(),
         (thrown: unknown) => this.#archive.destroy(thrown as Error),
@@ -144,7 +151,7 @@ class BaseBackup {
     this.#onClose();
   }
 
-  async #receive(version: number): Promise<void> {
+  async #receive({ version, ...options }: BackupSettings): Promise<void> {
     const socket = this.#socket;
     // The client expects to open the connection itself.
     const connect = (): void => process.nextTick(() => socket.resume().emit('connect'));
@@ -162,7 +169,7 @@ class BaseBackup {
     // The WAL is sent last, and the slot retains it until then. If no slot is free, `wal_keep_size` has to suffice.
     const slot = `barista_backup_${randomBytes(8).toString('hex')}`;
     await client.query(`CREATE_REPLICATION_SLOT ${slot} TEMPORARY PHYSICAL RESERVE_WAL`).catch(() => undefined);
-    await receiveBackup(client, this.#archive, version);
+    await receiveBackup(client, this.#archive, version, options);
     await client.end();
   }
 
@@ -183,7 +190,8 @@ class BaseBackup {
       this.close();
       if (!(cause instanceof pg.DatabaseError) || INTERRUPTED.test(cause.code ?? '')) throw lost(cause);
       const advice = "PostgreSQL's log at the primary has the details.";
-      throw new BaristaError('ERR_GROUP', `PostgreSQL's base backup failed: ${cause.message}`, { advice, cause });
+      const code = cause.code === DATA_CORRUPTED ? 'ERR_CORRUPT' : 'ERR_GROUP';
+      throw BaristaError.of(code, `PostgreSQL's base backup failed: ${cause.message}`, { advice, cause });
     }
     const bytes = Buffer.concat(buffers);
     const end = offset + bytes.length;

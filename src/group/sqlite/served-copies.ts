@@ -15,6 +15,8 @@ interface Copy {
   readonly file: number;
   readonly index: number;
   cancel: Cancel;
+  /** True once its last chunk was sent. It is kept for a client that repeats the request, unless its room is needed. */
+  isSent?: boolean;
 }
 
 /** Copies the database to a file. Returns the index of the last entry that the copy contains. */
@@ -39,7 +41,9 @@ export class ServedCopies {
 
   answer({ copy, offset }: SqlCopyRequest, done: Done<SqlCopyChunk>): void {
     if (copy !== 0) return done(this.#chunkOf(copy, offset));
-    if (this.#copies.size + this.#preparing >= COPIES_MAX) {
+    const isFull = (): boolean => this.#copies.size + this.#preparing >= COPIES_MAX;
+    for (const [number, { isSent }] of this.#copies) if (isSent === true && isFull()) this.#remove(number);
+    if (isFull()) {
       const message = `${COPIES_MAX} copies of the database are already in progress at this member`;
       return done(fail(new BaristaError('ERR_OVERLOADED', message, { advice: 'Try again in a minute.' })));
     }
@@ -78,16 +82,20 @@ export class ServedCopies {
     const { size: length } = fstatSync(copy.file);
     const bytes = new Uint8Array(Math.min(CHUNK_BYTES, Math.max(length - offset, 0)));
     readSync(copy.file, bytes, 0, bytes.length, offset);
+    copy.isSent = offset + bytes.length >= length;
     copy.cancel = this.#remover(number);
     return succeed({ copy: number, index: copy.index, length, bytes });
   }
 
   #remover(number: number): Cancel {
-    return this.#timers.after(KEPT_MS, () => {
-      const copy = this.#copies.get(number);
-      if (copy === undefined) return;
-      this.#copies.delete(number);
-      closeSync(copy.file);
-    });
+    return this.#timers.after(KEPT_MS, () => this.#remove(number));
+  }
+
+  #remove(number: number): void {
+    const copy = this.#copies.get(number);
+    if (copy === undefined) return;
+    copy.cancel();
+    this.#copies.delete(number);
+    closeSync(copy.file);
   }
 }

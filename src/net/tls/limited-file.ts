@@ -8,7 +8,8 @@ const CHUNK_BYTES = 64 * 1024;
  * be read. The limit applies while reading, because pipes and devices report no size.
  */
 export function readLimited(path: string, bytesMax: number): Buffer {
-  const file = openSync(path, 'r');
+  // Standard input cannot be opened by name if it is a socket, or on Windows.
+  const file = path === '/dev/stdin' ? 0 : openSync(path, 'r');
   try {
     const buffer = Buffer.allocUnsafe(CHUNK_BYTES);
     const chunks: Buffer[] = [];
@@ -20,7 +21,7 @@ export function readLimited(path: string, bytesMax: number): Buffer {
     }
     throw fileTooLarge(path, bytesMax);
   } finally {
-    closeSync(file);
+    if (file !== 0) closeSync(file);
   }
 }
 

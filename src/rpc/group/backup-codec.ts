@@ -7,6 +7,8 @@ export const backupRequest: Codec<BackupRequest> = recordOf<BackupRequest>('Back
   copy: required(2, time),
   offset: required(3, time),
   isPostgres: optional(4, bool),
+  hasTablespaces: optional(5, bool),
+  skipsChecksums: optional(6, bool),
 });
 
 export const backupChunk: Codec<BackupChunk> = recordOf<BackupChunk>('BackupChunk', {

@@ -16,6 +16,8 @@ import { ATTACHMENTS_SECTION, unusable } from './sections.js';
 
 /** A key of 4 KiB may take six times as much in JSON. */
 const LINE_BYTES_MAX = 32 * 1024;
+/** How often the section is restarted without a content that became unreadable while it was being copied. */
+const RESTARTS_MAX = 10;
 
 interface Entry extends AttachmentName {
   /** `follows` this line, came `earlier` under another key, or is `missing` because the replica did not have it. */
@@ -36,6 +38,9 @@ export class AttachmentExport {
   /** The last claim of each key, unless it was overwritten. */
   readonly #current = new Map<string, string>();
 
+  /** The hashes of the contents that became unreadable. */
+  readonly #lost = new Set<string>();
+
   /** Takes the writes of a key in their order. */
   note(write: Write<KvOperation>): void {
     const name = nameIn(write);
@@ -51,13 +56,18 @@ export class AttachmentExport {
     onProgress: (done: number, total: number) => void,
   ): AsyncGenerator<SectionChunk, void> {
     let offset = 0;
-    for await (const bytes of this.#bytes(read, onProgress)) {
-      yield { name: ATTACHMENTS_SECTION, length: 0, offset, bytes };
-      offset += bytes.length;
+    for (let lost = -1; lost < this.#lost.size; ) {
+      [lost, offset] = [this.#lost.size, 0];
+      for await (const bytes of this.#bytes(read, onProgress)) {
+        yield { name: ATTACHMENTS_SECTION, length: 0, offset, bytes };
+        offset += bytes.length;
+      }
     }
-    if (offset > 0) yield { name: ATTACHMENTS_SECTION, length: offset, offset, bytes: new Uint8Array() };
+    if (offset > 0 || this.#lost.size > 0)
+      yield { name: ATTACHMENTS_SECTION, length: offset, offset, bytes: new Uint8Array() };
   }
 
+  /** Ends early if it adds a content to `#lost`. */
   async *#bytes(...[read, onProgress]: Parameters<AttachmentExport['chunks']>): AsyncGenerator<Uint8Array> {
     const pace = new Pace();
     const written = new Set<string>();
@@ -69,7 +79,7 @@ export class AttachmentExport {
           const bytes = await read({ name, offset, bytesMax, replicates: true });
           return [bytes, bytes?.length ?? 0];
         });
-      let bytes = await piece(0);
+      let bytes = this.#lost.has(name.hash) ? null : await piece(0);
       const content = bytes === null ? 'missing' : written.has(name.hash) ? 'earlier' : 'follows';
       if (content !== 'missing' || this.#current.get(name.key) === claim) {
         yield Buffer.from(`${JSON.stringify({ ...name, content } satisfies Entry)}\n`);
@@ -77,6 +87,7 @@ export class AttachmentExport {
       for (let offset = 0; content === 'follows' && offset < name.size; ) {
         bytes ??= await piece(offset);
         if (bytes === null || bytes.length === 0) {
+          if (this.#lost.add(name.hash).size <= RESTARTS_MAX) return;
           const message = `the content of ${quoted(name.key)} was removed or found corrupt during the backup`;
           throw new BaristaError('ERR_NO_CONTENT', message, { advice: 'No backup was written. Start it again.' });
         }

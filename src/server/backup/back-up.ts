@@ -1,23 +1,26 @@
-import { renameSync, statSync } from 'node:fs';
+import { statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { BaristaError } from '../../base/errors.js';
+import { BaristaError, toBaristaError } from '../../base/errors.js';
 import { fileError } from '../../base/file-error.js';
 import { replicaIdOf } from '../../base/ids.js';
 import { assert, promised } from '../../base/outcome.js';
 import type { ExportResult } from '../../client/bundle/export.js';
-import { type BundleWriteOptions, type CheckedBundle, exportBundleTo } from '../../client/bundle/file.js';
+import { type BundleWriteOptions, type CheckedBundle, exportBundleTo, readBundleIn } from '../../client/bundle/file.js';
+import { finalPathOf, isStream } from '../../client/files/paths.js';
 import { syncDirectory } from '../../disk/node/directory.js';
 import { CATCHING_UP, type Status } from '../../kv/core/messages/admin.js';
 import { VersionVector } from '../../kv/core/version-vector.js';
 import type { ReplicaConnection } from '../../rpc/client.js';
 import { readAttachments } from './attachments.js';
-import { type BackupContents, contentsOf } from './contents.js';
+import { type BackupContents, checkDatabase, contentsOf } from './contents.js';
 import { nameOf, prefixOf, removeAbandoned, rotate } from './folder.js';
 import { ReplicaSource, type SourceOptions } from './replica-source.js';
-import { readGroup } from './sections.js';
+import { type Defect, MANIFEST_SECTION, readDefects, readGroup } from './sections.js';
+
+const BEHIND: Defect = { kind: 'stale', what: 'the store, because the replica was catching up and may lack most keys' };
 
 export interface BackupOptions extends SourceOptions {
-  /** The file to write, or an existing directory. */
+  /** The file, pipe or device to write, or an existing directory. */
   readonly path: string;
   /** The number of this replica's backups to keep in the directory; null keeps all. */
   readonly keep: number | null;
@@ -29,10 +32,10 @@ export interface Backup {
   readonly bytes: number;
   /** As read back from the file. */
   readonly contents: BackupContents;
-  /** Describes what the backup omits (the group or its PostgreSQL) and why; null if it is complete. */
-  readonly omission: string | null;
-  /** True if the replica had only a part of a snapshot, which the backup does not include. */
-  readonly isCatchingUp: boolean;
+  /** The name of the group that `isStoreOnly` has left out; null if there is none. */
+  readonly skippedGroup: string | null;
+  /** The existing file that was not replaced because it may hold more than this backup; null if there is none. */
+  readonly kept: string | null;
   /** The older backups that were removed. */
   readonly removed: readonly string[];
 }
@@ -46,30 +49,62 @@ export async function backUp(replica: ReplicaConnection, options: BackupOptions)
     throw new BaristaError('ERR_OPTION', `--keep requires a directory, and ${path} is not one`, { advice });
   }
   const { origin, terms, notices = [] } = await promised<Status>((done) => replica.status(timeoutMs, done));
-  const isCatchingUp = notices.some((notice) => notice.startsWith(CATCHING_UP));
   const prefix = prefixOf(terms.cluster, replicaIdOf(origin));
   const time = new Date();
-  // In a directory, the file is named as partial until it is known to be complete.
-  const written = isFolder ? join(path, nameOf(prefix, time, true)) : path;
-  removeAbandoned(dirname(written));
-  const source = new ReplicaSource(replica, options);
-  const checked: BackupContents[] = [];
-  const check = async (bundle: CheckedBundle): Promise<void> =>
-    void checked.push(contentsOf(bundle, await readGroup(bundle), await readAttachments(bundle)));
-  const { bytes } = await promised<ExportResult>((done) =>
-    exportBundleTo(written, source, new VersionVector(), done, { ...writing, check }),
+  const target = isFolder ? join(path, nameOf(prefix, time, false)) : finalPathOf(path);
+  const isFile = !isStream(target);
+  if (isFile) removeAbandoned(dirname(target));
+  const source = new ReplicaSource(
+    replica,
+    options,
+    notices.some((notice) => notice.startsWith(CATCHING_UP)) ? [BEHIND] : [],
   );
-  const [contents] = checked;
-  assert(contents !== undefined, 'the backup was not verified before it was renamed');
-  const { omission } = source;
-  const isPartial =
-    isCatchingUp || omission !== null || contents.group?.isConfirmed === false || source.postgres === 'unconfirmed';
-  const file = isFolder ? join(path, nameOf(prefix, time, isPartial)) : path;
+  const checked: Pick<Backup, 'contents' | 'file' | 'kept'>[] = [];
+  const check = async (bundle: CheckedBundle): Promise<string> => {
+    const contents = await inspect(bundle);
+    const hasDefects = contents.defects.length > 0;
+    const isPartial = hasDefects || source.skippedGroup !== null;
+    const keeps = isPartial && isFile && !isFolder && (await mayHoldMore(target, hasDefects, writing));
+    const name = isFolder ? join(path, nameOf(prefix, time, isPartial)) : keeps ? `${target}.partial` : target;
+    checked.push({ contents, file: isFolder || keeps ? name : path, kept: keeps ? path : null });
+    return name;
+  };
+  const { bytes } = await promised<ExportResult>((done) =>
+    exportBundleTo(target, source, new VersionVector(), done, { ...writing, check }),
+  );
+  const [result] = checked;
+  assert(result !== undefined, 'the backup was not verified before it was renamed');
   try {
-    if (file !== written) renameSync(written, file);
-    syncDirectory(dirname(file));
-    return { file, bytes, contents, omission, isCatchingUp, removed: keep === null ? [] : rotate(file, prefix, keep) };
+    if (isFile) syncDirectory(dirname(target));
+    const removed = keep === null ? [] : rotate(result.file, prefix, keep);
+    return { ...result, bytes, skippedGroup: source.skippedGroup, removed };
   } catch (thrown) {
-    throw fileError('ERR_OUTPUT', thrown, 'update', dirname(file));
+    throw fileError('ERR_OUTPUT', thrown, 'update', dirname(target));
   }
+}
+
+/** Reads a new backup back, and checks each database, so that a corrupt one does not displace a sound copy. */
+async function inspect(bundle: CheckedBundle): Promise<BackupContents> {
+  const group = await readGroup(bundle);
+  const defects = [...(await readDefects(bundle))];
+  for (const [name, section] of group?.databases ?? []) {
+    const damage = await checkDatabase(bundle, section).catch(
+      (thrown: unknown) =>
+        `it could not be checked (${toBaristaError(thrown).message}); set TMPDIR to another directory`,
+    );
+    if (damage !== null) defects.push({ kind: 'damaged', what: `database ${name}: ${damage.replaceAll('\n', ' ')}` });
+  }
+  return contentsOf(bundle, group, await readAttachments(bundle), defects);
+}
+
+/** True if a partial backup must not replace the file. One that lacks only the group may replace another such backup. */
+async function mayHoldMore(
+  path: string,
+  hasDefects: boolean,
+  { passphrase = null }: BundleWriteOptions,
+): Promise<boolean> {
+  if ((statSync(path, { throwIfNoEntry: false })?.size ?? 0) === 0) return false;
+  if (hasDefects) return true;
+  // A file that cannot be read may have another passphrase.
+  return readBundleIn(path, { passphrase }, async ({ sections }) => sections.has(MANIFEST_SECTION)).catch(() => true);
 }

@@ -9,10 +9,11 @@ import type { Origin } from '../../base/ids.js';
 import { type Bundle, readSection } from '../../client/bundle/bundle.js';
 import { type BundleReadOptions, type CheckedBundle, readBundleIn } from '../../client/bundle/file.js';
 import type { Section } from '../../client/bundle/section-index.js';
+import { describePath } from '../../client/files/paths.js';
 import type { SignerName } from '../../net/tls/signer.js';
 import { type AttachmentContents, readAttachments } from './attachments.js';
 import { hasPrimaryRecord } from './primary-record.js';
-import { type BackedUpGroup, readGroup } from './sections.js';
+import { type BackedUpGroup, type Defect, readDefects, readGroup } from './sections.js';
 
 /** A summary of a backup's contents. */
 export interface BackupContents {
@@ -28,6 +29,8 @@ export interface BackupContents {
   readonly group: GroupContents | null;
   /** Null if no signature was required. */
   readonly signer: SignerName | null;
+  /** Empty if the backup is complete. */
+  readonly defects: readonly Defect[];
 }
 
 export interface GroupContents {
@@ -48,14 +51,27 @@ interface PostgresContents {
   readonly bytes: number;
   /** False if there was no primary, so that acknowledged commits may be missing. */
   readonly isConfirmed: boolean;
+  /** The locations of its tablespaces. */
+  readonly tablespaces: readonly string[];
 }
 
+/** `recorded` are the defects that the contents themselves do not show. */
 export function contentsOf(
   { head, end, principals, signer }: CheckedBundle,
   group: BackedUpGroup | null,
   attachments: AttachmentContents | null,
+  recorded: readonly Defect[],
 ): BackupContents {
-  const store = { from: head.from, cluster: head.terms.cluster, entries: end.entries, principals, attachments, signer };
+  const defects = [...recorded, ...defectsOf(group, attachments, recorded)];
+  const store = {
+    from: head.from,
+    cluster: head.terms.cluster,
+    entries: end.entries,
+    principals,
+    attachments,
+    signer,
+    defects,
+  };
   if (group === null) return { ...store, group };
   const { name, isConfirmed, state } = group;
   const nodes = state.nodes('tree').size - 1;
@@ -66,7 +82,26 @@ export function contentsOf(
 
 function postgresOf({ postgres, baseBackup }: BackedUpGroup): GroupContents['postgres'] {
   if (baseBackup === null) return postgres === undefined ? null : 'omitted';
-  return { version: baseBackup.version, bytes: baseBackup.section.length, isConfirmed: postgres === 'confirmed' };
+  const { version, section } = baseBackup;
+  const tablespaces = baseBackup.tablespaces.map(({ location }) => location);
+  return { version, bytes: section.length, isConfirmed: postgres === 'confirmed', tablespaces };
+}
+
+function* defectsOf(
+  group: BackedUpGroup | null,
+  attachments: AttachmentContents | null,
+  recorded: readonly Defect[],
+): Generator<Defect, void> {
+  if (attachments?.missing) {
+    yield {
+      kind: 'omitted',
+      what: `the content of ${attachments.missing} attachment(s), which the replica did not have`,
+    };
+  }
+  if (group?.isConfirmed === false) yield { kind: 'stale', what: `group ${group.name}, because it had no quorum` };
+  if (group?.postgres === 'unconfirmed') yield { kind: 'stale', what: 'PostgreSQL, because it had no primary' };
+  // Earlier versions recorded no cause.
+  if (group?.postgres === 'omitted' && recorded.length === 0) yield { kind: 'omitted', what: 'PostgreSQL' };
 }
 
 /** Rejects an incremental bundle. */
@@ -79,8 +114,9 @@ export function requireComplete({ head }: Bundle, path: string): void {
 }
 
 /** Checks that a backup can be restored, including SQLite's integrity check of each database. */
-export function verifyBackup(path: string, reading: BundleReadOptions): Promise<BackupContents> {
-  return readBundleIn(path, reading, async (bundle) => {
+export function verifyBackup(file: string, reading: BundleReadOptions): Promise<BackupContents> {
+  const path = describePath(file);
+  return readBundleIn(file, reading, async (bundle) => {
     requireComplete(bundle, path);
     const group = await readGroup(bundle);
     for (const [name, section] of group?.databases ?? []) {
@@ -89,7 +125,7 @@ export function verifyBackup(path: string, reading: BundleReadOptions): Promise<
       const advice = 'Back up another member. This backup can still be restored, with the corrupt database.';
       throw new BaristaError('ERR_CORRUPT', `database ${name} in ${path} is corrupt: ${damage}`, { advice });
     }
-    return contentsOf(bundle, group, await readAttachments(bundle));
+    return contentsOf(bundle, group, await readAttachments(bundle), await readDefects(bundle));
   });
 }
 
@@ -103,7 +139,7 @@ export async function extractSection(bundle: Bundle, section: Section, path: str
 }
 
 /** Returns the first problem that SQLite's integrity check finds; null if there is none. */
-async function checkDatabase(bundle: Bundle, section: Section): Promise<string | null> {
+export async function checkDatabase(bundle: Bundle, section: Section): Promise<string | null> {
   const { DatabaseSync } = await import('@photostructure/sqlite');
   const folder = await mkdtemp(join(tmpdir(), 'barista-verify-')).catch((thrown: unknown) => {
     throw fileError('ERR_STORAGE', thrown, 'create a directory in', tmpdir());

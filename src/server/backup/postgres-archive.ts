@@ -2,25 +2,43 @@ import { appendFileSync, closeSync, fsyncSync, mkdirSync, openSync, readdirSync,
 import { dirname, join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { syncDirectory } from '../../disk/node/directory.js';
+import { claimTablespaces, parseTablespaceMap, releaseTablespaces, type Tablespace } from './tablespaces.js';
 import { readTar, TarError } from './tar.js';
 
 /* The base backup of PostgreSQL in a backup: a tar archive of the data directory, with the WAL that makes it consistent. */
 
 const REQUIRED = ['PG_VERSION', 'backup_label', 'global/pg_control'];
 const SEGMENT = /^pg_wal\/[0-9A-F]{24}$/;
-/** The maximum number of bytes read from a required file. */
-const TEXT_BYTES_MAX = 8_192;
+const MAP = 'tablespace_map';
+/** An entry in a tablespace, with its OID and the folder of this version of PostgreSQL. */
+const IN_TABLESPACE = /^pg_tblspc\/(\d+)\/([^/]+)/;
+/** The maximum number of bytes read from a required file, or from the map. */
+const TEXT_BYTES_MAX = 1024 * 1024;
 /** These describe the server that was backed up, and would keep the restored one from being adopted. */
-const SKIPPED = ['standby.signal', 'recovery.signal', 'postmaster.pid'];
+const SKIPPED = ['standby.signal', 'recovery.signal', 'postmaster.pid', MAP];
 
-/** Checks that an archive has what a recovery needs, and resolves to the major version of PostgreSQL. Rejects with a `TarError`. */
-export async function checkArchive(chunks: AsyncIterable<Uint8Array>): Promise<number> {
+export interface ArchiveContents {
+  /** The major version of PostgreSQL. */
+  readonly version: number;
+  /** The tablespaces outside the data directory. */
+  readonly tablespaces: readonly Tablespace[];
+}
+
+/** Checks that an archive has what a recovery needs. Rejects with a `TarError`. */
+export async function checkArchive(chunks: AsyncIterable<Uint8Array>): Promise<ArchiveContents> {
   const texts = new Map<string, string>();
   const segments = new Set<number>();
+  const folders = new Map<string, string>();
+  const strays = new Set<string>();
   let segmentBytes = 0;
   for await (const { path, isFolder, size, offset, bytes } of readTar(chunks)) {
+    const [, oid, folder] = IN_TABLESPACE.exec(path) ?? [];
+    if (oid !== undefined && folder !== undefined) {
+      if (!/^PG_\d+_\d+$/.test(folder) || (folders.get(oid) ?? folder) !== folder) strays.add(oid);
+      folders.set(oid, folder);
+    }
     if (isFolder) continue;
-    if (REQUIRED.includes(path) && offset < TEXT_BYTES_MAX)
+    if ((REQUIRED.includes(path) || path === MAP) && offset < TEXT_BYTES_MAX)
       texts.set(path, (texts.get(path) ?? '') + Buffer.from(bytes.subarray(0, TEXT_BYTES_MAX)).toString('latin1'));
     if (!SEGMENT.test(path) || offset > 0) continue;
     segmentBytes ||= size;
@@ -35,7 +53,15 @@ export async function checkArchive(chunks: AsyncIterable<Uint8Array>): Promise<n
   const first = segmentNumber(start, segmentBytes);
   const hasGap = [...segments].some((number) => number > first && !segments.has(number - 1));
   if (!segments.has(first) || hasGap) throw new TarError(`is missing part of the WAL from ${start} on`);
-  return version;
+  const map = parseTablespaceMap(Buffer.from(texts.get(MAP) ?? '', 'latin1').toString());
+  const tablespaces = [...map].map(([oid, location]) => {
+    // A restore writes these files outside the data directory, and only into a folder that it has claimed.
+    if (strays.has(oid)) throw new TarError(`has unexpected files in tablespace ${oid}`);
+    const folder = folders.get(oid);
+    if (folder === undefined) throw new TarError(`lacks tablespace ${oid}`);
+    return { oid, location, folder };
+  });
+  return { version, tablespaces };
 }
 
 /** The position of a WAL segment in the log, whatever its timeline. */
@@ -51,8 +77,10 @@ export async function restoreArchive(
   chunks: AsyncIterable<Uint8Array>,
   dataDir: string,
   onProgress: (bytes: number) => void,
+  tablespaces: readonly Tablespace[] = [],
 ): Promise<void> {
   const folder = join(dataDir, 'postgres');
+  claimTablespaces(dataDir, tablespaces);
   let written = 0;
   for await (const { path, isFolder, offset, bytes } of readTar(chunks)) {
     if (SKIPPED.includes(path)) continue;
@@ -65,7 +93,9 @@ export async function restoreArchive(
     written += bytes.length;
     onProgress(written);
   }
+  for (const one of tablespaces) await syncTree(join(one.location, one.folder));
   await syncTree(folder);
+  releaseTablespaces(tablespaces);
   syncDirectory(dataDir);
 }
 
@@ -73,7 +103,7 @@ async function syncTree(folder: string): Promise<void> {
   for (const entry of readdirSync(folder, { withFileTypes: true })) {
     const path = join(folder, entry.name);
     if (entry.isDirectory()) await syncTree(path);
-    else {
+    else if (entry.isFile()) {
       const file = openSync(path, 'r+');
       try {
         fsyncSync(file);

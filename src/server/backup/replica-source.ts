@@ -1,10 +1,11 @@
-import { BaristaError, toBaristaError } from '../../base/errors.js';
+import { BaristaError, type ErrorCode, toBaristaError } from '../../base/errors.js';
 import { type Done, fail, promised, succeed } from '../../base/outcome.js';
 import { isTransient } from '../../base/retry/failures.js';
 import type { RepeatLimits } from '../../base/retry/repeat.js';
 import type { BundleSource } from '../../client/bundle/export.js';
 import { retrying } from '../../client/session/retrying.js';
 import type { BackupChunk, BackupRequest, GroupStatus } from '../../group/host/calls.js';
+import type { GroupState } from '../../group/machine/group-state.js';
 import type { ReadAttachmentReply, ReadAttachmentRequest } from '../../kv/core/messages/attachment.js';
 import type { ExportReply, ExportRequest, SectionChunk } from '../../kv/core/messages/bundle.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
@@ -13,6 +14,8 @@ import { AttachmentExport } from './attachments.js';
 import { hasPrimaryRecord, removePrimaryRecord } from './primary-record.js';
 import {
   DATABASE_SECTIONS,
+  DEFECTS_SECTION,
+  type Defect,
   decodeState,
   type GroupManifest,
   MANIFEST_SECTION,
@@ -32,6 +35,8 @@ const PREPARE_MS = 600_000;
 /** How often the copy of a section is restarted because the member lost it, for example by restarting. */
 const RESTARTS_MAX = 3;
 const CHUNK_BYTES = 4 * 1024 * 1024;
+/** The content of an attachment counts as missing after these. A replica of an earlier release has only the references. */
+const NO_CONTENT: readonly ErrorCode[] = ['ERR_UNKNOWN_METHOD', 'ERR_CORRUPT', 'ERR_STORAGE', 'ERR_NO_CONTENT'];
 
 export interface SourceOptions {
   readonly timeoutMs: number;
@@ -44,17 +49,20 @@ export interface SourceOptions {
 /** Reads the store and the group of a running replica for a backup, resuming after short interruptions. */
 export class ReplicaSource implements BundleSource {
   readonly sections: AsyncIterator<SectionChunk, void> | undefined;
-  /** Describes what the backup omits (the group or its PostgreSQL) and why; null if nothing. Set by `sections`. */
-  omission: string | null = null;
+  /** The name of the group that `isStoreOnly` has left out; null if there is none. Set by `sections`. */
+  skippedGroup: string | null = null;
   /** Undefined if the group runs no PostgreSQL. Set by `sections`. */
   postgres: PostgresOutcome | undefined;
   readonly #replica: ReplicaConnection;
   readonly #options: SourceOptions;
   readonly #attachments = new AttachmentExport();
+  readonly #defects: Defect[];
   #entries = 0;
   #left = 0;
 
-  constructor(replica: ReplicaConnection, options: SourceOptions) {
+  /** `defects` are those that are known before the backup starts. */
+  constructor(replica: ReplicaConnection, options: SourceOptions, defects: readonly Defect[] = []) {
+    this.#defects = [...defects];
     this.#replica = replica;
     this.#options = options;
     this.sections = this.#sections();
@@ -87,32 +95,40 @@ export class ReplicaSource implements BundleSource {
     const read = (request: ReadAttachmentRequest): Promise<Uint8Array | null> =>
       retried<ReadAttachmentReply>((done) => this.#replica.readAttachment(request, timeoutMs, done)).then(
         ({ bytes }) => bytes,
-        // A replica of an earlier release has only the references.
-        (thrown: unknown) => (toBaristaError(thrown).code === 'ERR_UNKNOWN_METHOD' ? null : Promise.reject(thrown)),
+        (thrown: unknown) => (NO_CONTENT.includes(toBaristaError(thrown).code) ? null : Promise.reject(thrown)),
       );
     yield* this.#attachments.chunks(read, (done, total) => onProgress(done, total, 'bytes of attachments'));
     yield* this.#groupSections();
+    if (this.#defects.length > 0) yield* sectionOf(DEFECTS_SECTION, Buffer.from(JSON.stringify(this.#defects)));
   }
 
   async *#groupSections(): AsyncGenerator<SectionChunk, void> {
     const status = await this.#groupStatus();
     if (status === null) return;
-    this.omission = this.#options.isStoreOnly ? `group ${status.group}, because of --store-only` : omissionOf(status);
-    if (this.omission !== null || status.id === null) return;
-    try {
-      yield* this.#sectionsOf(status, status.id);
-    } catch (thrown) {
-      const error = toBaristaError(thrown);
-      if (error.code === 'ERR_UNKNOWN_METHOD') {
-        this.omission = `group ${status.group}, because the replica runs a version that cannot back it up`;
-        return;
-      }
-      const advice = `No backup was written. ${error.advice} Use --store-only to back up only the key-value store.`;
-      throw BaristaError.of(error.code, `group ${status.group} cannot be backed up: ${error.message}`, {
-        cause: error,
-        advice,
+    if (this.#options.isStoreOnly) {
+      this.skippedGroup = status.group;
+      return;
+    }
+    const omission = omissionOf(status);
+    if (omission !== null) this.#defects.push({ kind: 'omitted', what: omission });
+    else if (status.id !== null) yield* this.#sectionsOf(status, status.id);
+  }
+
+  /** Records that a part cannot be copied, so that the others still are. Rethrows if the replica itself is lost. */
+  async #omit(part: string, thrown: unknown): Promise<void> {
+    const { code, message } = toBaristaError(thrown);
+    const isAlive = await promised((done) => this.#replica.status(this.#options.timeoutMs, done)).then(
+      () => true,
+      () => false,
+    );
+    if (!isAlive) {
+      throw BaristaError.of(code, `${part} cannot be backed up: ${message}`, {
+        cause: thrown,
+        advice: 'No backup was written. Start it again when the replica responds.',
       });
     }
+    const cause = code === 'ERR_UNKNOWN_METHOD' ? 'the replica runs a version that cannot back it up' : message;
+    this.#defects.push({ kind: 'omitted', what: `${part}, because ${cause}` });
   }
 
   /** Null if the replica was not started for a group. */
@@ -129,6 +145,24 @@ export class ReplicaSource implements BundleSource {
 
   async *#sectionsOf(status: GroupStatus, id: string): AsyncGenerator<SectionChunk, void> {
     const { group: name, order = 'raft' } = status;
+    const snapshot = await this.#snapshot().catch((thrown: unknown) => this.#omit(`group ${name}`, thrown));
+    if (snapshot === undefined) return;
+    const { state, received, index, isConfirmed } = snapshot;
+    const hasRecord = hasPrimaryRecord(state);
+    removePrimaryRecord(state, index);
+    yield* sectionOf(STATE_SECTION, hasRecord ? state.snapshot() : received);
+    for (const database of [...state.sql.databases().keys()].sort()) {
+      yield* this.#orOmitted(`database ${database}`, this.#databaseSection(database));
+    }
+    if (hasRecord || status.postgres !== undefined) {
+      this.postgres = 'omitted';
+      yield* this.#orOmitted('PostgreSQL', this.#postgresSection());
+    }
+    const manifest: GroupManifest = { name, id, order, index, isConfirmed, postgres: this.postgres };
+    yield* sectionOf(MANIFEST_SECTION, Buffer.from(JSON.stringify(manifest)));
+  }
+
+  async #snapshot(): Promise<Pick<GroupManifest, 'index' | 'isConfirmed'> & { state: GroupState; received: Buffer }> {
     const chunks: Uint8Array[] = [];
     let [index, isConfirmed] = [0, false];
     for await (const chunk of this.#copyOf({ database: null }, 'the tree and keys')) {
@@ -137,40 +171,54 @@ export class ReplicaSource implements BundleSource {
       [index, isConfirmed] = [chunk.index, chunk.isConfirmed === true];
     }
     const received = Buffer.concat(chunks.splice(0));
-    const state = decodeState(received);
-    const hasRecord = hasPrimaryRecord(state);
-    removePrimaryRecord(state, index);
-    yield* sectionOf(STATE_SECTION, hasRecord ? state.snapshot() : received);
-    for (const database of [...state.sql.databases().keys()].sort()) {
-      for await (const { offset, length, bytes } of this.#copyOf({ database }, `database ${database}`)) {
-        // An empty copy means that the database was dropped meanwhile.
-        if (length > 0) yield { name: `${DATABASE_SECTIONS}${database}`, length, offset, bytes };
+    return { state: decodeState(received), received, index, isConfirmed };
+  }
+
+  /** Yields the chunks of a section. If they stop early, an empty section withdraws those that were written. */
+  async *#orOmitted(part: string, chunks: AsyncIterable<SectionChunk>): AsyncGenerator<SectionChunk, void> {
+    let open: string | null = null;
+    try {
+      for await (const chunk of chunks) {
+        yield chunk;
+        open = chunk.offset + chunk.bytes.length === chunk.length ? null : chunk.name;
       }
+    } catch (thrown) {
+      await this.#omit(part, thrown);
     }
-    if (hasRecord || status.postgres !== undefined) yield* this.#postgresSection();
-    const manifest: GroupManifest = { name, id, order, index, isConfirmed, postgres: this.postgres };
-    yield* sectionOf(MANIFEST_SECTION, Buffer.from(JSON.stringify(manifest)));
+    if (open !== null) yield { name: open, length: 0, offset: 0, bytes: new Uint8Array() };
+  }
+
+  async *#databaseSection(database: string): AsyncGenerator<SectionChunk, void> {
+    for await (const { offset, length, bytes } of this.#copyOf({ database }, `database ${database}`)) {
+      // An empty copy means that the database was dropped meanwhile.
+      if (length > 0) yield { name: `${DATABASE_SECTIONS}${database}`, length, offset, bytes };
+    }
   }
 
   async *#postgresSection(): AsyncGenerator<SectionChunk, void> {
-    for await (const chunk of this.#copyOf({ database: null, isPostgres: true }, 'PostgreSQL')) {
-      const { offset, length, bytes, isConfirmed, omission } = chunk;
-      if (omission === undefined) {
-        this.postgres = isConfirmed === true ? 'confirmed' : 'unconfirmed';
-        yield { name: POSTGRES_SECTION, length, offset, bytes };
-      } else if (this.postgres === undefined) {
-        this.postgres = 'omitted';
-        this.omission = `PostgreSQL, because ${omission}`;
-      } else {
-        const message = `PostgreSQL's base backup was interrupted, and ${omission}`;
-        throw new BaristaError('ERR_SNAPSHOT', message, { advice: 'Start the backup again.' });
-      }
+    try {
+      yield* this.#baseBackup(false);
+    } catch (thrown) {
+      const { code, message } = toBaristaError(thrown);
+      if (code !== 'ERR_CORRUPT') throw thrown;
+      // The other tables still need a backup.
+      yield* this.#baseBackup(true);
+      this.#defects.push({ kind: 'damaged', what: `PostgreSQL, whose log names the corrupt pages (${message})` });
+    }
+  }
+
+  async *#baseBackup(skipsChecksums: boolean): AsyncGenerator<SectionChunk, void> {
+    const source = { database: null, isPostgres: true, hasTablespaces: true, skipsChecksums };
+    for await (const { offset, length, bytes, isConfirmed, omission } of this.#copyOf(source, 'PostgreSQL')) {
+      if (omission !== undefined) throw new BaristaError('ERR_GROUP', omission, { advice: 'Back up another member.' });
+      yield { name: POSTGRES_SECTION, length, offset, bytes };
+      if (length > 0) this.postgres = isConfirmed === true ? 'confirmed' : 'unconfirmed';
     }
   }
 
   /** Yields the chunks of a copy. Starts again at offset 0 if the member loses it. `what` names it in the progress. */
   async *#copyOf(
-    source: Pick<BackupRequest, 'database' | 'isPostgres'>,
+    source: Omit<BackupRequest, 'copy' | 'offset'>,
     what: string,
   ): AsyncGenerator<BackupChunk & { readonly offset: number }, void> {
     const { timeoutMs, onProgress } = this.#options;

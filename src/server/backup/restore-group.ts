@@ -41,7 +41,7 @@ function dropTransientState(state: GroupState, index: number, databases: Readonl
   for (const client of [...state.sessions().keys()]) {
     state.apply(index, encodeCommand({ client, clientTime: 0, answered: 0, action: { kind: 'end' } }));
   }
-  // These were dropped while the backup was being made.
+  // These were dropped while the backup was being made, or could not be copied.
   for (const database of [...state.sql.databases().keys()].filter((name) => !databases.has(name))) {
     state.sql.apply(index, {
       database,

@@ -9,6 +9,7 @@ import { type Done, promised, succeed } from '../../base/outcome.js';
 import { readSection } from '../../client/bundle/bundle.js';
 import { type BundleReadOptions, type CheckedBundle, readBundleIn } from '../../client/bundle/file.js';
 import { type BundleTarget, importBundle } from '../../client/bundle/import.js';
+import { describePath } from '../../client/files/paths.js';
 import { makeDirectory, syncDirectory } from '../../disk/node/directory.js';
 import { lockDirectory } from '../../disk/node/directory-lock.js';
 import type { PullBatch } from '../../kv/core/messages/messages.js';
@@ -22,7 +23,8 @@ import { type AttachmentContents, readAttachments } from './attachments.js';
 import { type BackupContents, contentsOf, requireComplete } from './contents.js';
 import { restoreArchive } from './postgres-archive.js';
 import { restoreGroup } from './restore-group.js';
-import { readGroup } from './sections.js';
+import { readDefects, readGroup } from './sections.js';
+import { checkVacant, relocate, removeClaimedTablespaces } from './tablespaces.js';
 
 /**
  * The pseudo-origin that sends the backup's writes during a restore. The real source may be an earlier incarnation of
@@ -47,6 +49,8 @@ export interface RestoreOptions {
   readonly reading: BundleReadOptions;
   /** True to omit the backup's group. */
   readonly isStoreOnly: boolean;
+  /** The new locations of PostgreSQL's tablespaces, each as `OLD=NEW`. */
+  readonly tablespaces?: readonly string[] | undefined;
   readonly log: Log;
   /** Called when the directory has been claimed, and `removeUnfinishedRestore` may clear it. */
   readonly onBegin: () => void;
@@ -78,8 +82,11 @@ export async function restoreData(options: RestoreOptions): Promise<Restored> {
 async function restoreBundle(bundle: CheckedBundle, options: RestoreOptions): Promise<Restored> {
   const { path, dataDir, log, onProgress } = options;
   const { head, end } = bundle;
-  requireComplete(bundle, path);
-  const group = options.isStoreOnly ? null : await readGroup(bundle);
+  requireComplete(bundle, describePath(path));
+  const found = options.isStoreOnly ? null : await readGroup(bundle);
+  const tablespaces = relocate(found?.baseBackup?.tablespaces ?? [], options.tablespaces ?? []);
+  const group = found && { ...found, baseBackup: found.baseBackup && { ...found.baseBackup, tablespaces } };
+  const defects = await readDefects(bundle);
   let attachments: AttachmentContents | null;
   const id = options.id ?? baseIdOf(replicaIdOf(head.from));
   const known = [...end.seen.entries()].map(([origin]) => origin).filter((origin) => replicaIdOf(origin) === id);
@@ -87,6 +94,7 @@ async function restoreBundle(bundle: CheckedBundle, options: RestoreOptions): Pr
   beginRestore(dataDir);
   options.onBegin();
   try {
+    checkVacant(tablespaces);
     const replica = await startReplica({
       ...head.terms,
       id,
@@ -121,7 +129,7 @@ async function restoreBundle(bundle: CheckedBundle, options: RestoreOptions): Pr
       const section = group?.baseBackup?.section;
       if (section !== undefined) {
         const onWritten = (bytes: number): void => onProgress(bytes, section.length, 'bytes of PostgreSQL');
-        await restoreArchive(readSection(bundle, section), dataDir, onWritten);
+        await restoreArchive(readSection(bundle, section), dataDir, onWritten, tablespaces);
       }
     } finally {
       await new Promise<void>((resolve) => replica.close(resolve));
@@ -132,13 +140,14 @@ async function restoreBundle(bundle: CheckedBundle, options: RestoreOptions): Pr
     removeUnfinishedRestore(dataDir);
     throw thrown instanceof BaristaError ? thrown : fileError('ERR_STORAGE', thrown, 'restore to', dataDir);
   }
-  return { origin: originOf(id as ReplicaId, incarnation), contents: contentsOf(bundle, group, attachments) };
+  return { origin: originOf(id as ReplicaId, incarnation), contents: contentsOf(bundle, group, attachments, defects) };
 }
 
 /** Removes what an interrupted restore has written. If something cannot be removed, the directory stays marked as unfinished. */
 export function removeUnfinishedRestore(dataDir: string): void {
   if (!existsSync(join(dataDir, RESTORING_FILE))) return;
   try {
+    removeClaimedTablespaces(dataDir);
     const names = readdirSync(dataDir).filter((name) => RESTORED.test(name));
     for (const name of [...names, RESTORING_FILE]) rmSync(join(dataDir, name), { recursive: true, force: true });
   } catch {

@@ -6,7 +6,7 @@ import { SNAPSHOT_BYTES_MAX } from '../../group/host/group-log.js';
 import { databaseNameError } from '../../group/machine/database-name.js';
 import { GroupState } from '../../group/machine/group-state.js';
 import { ELECTION_POLICIES, type OrderName } from '../../group/raft/election-policy.js';
-import { checkArchive } from './postgres-archive.js';
+import { type ArchiveContents, checkArchive } from './postgres-archive.js';
 import { hasPrimaryRecord } from './primary-record.js';
 import { TarError } from './tar.js';
 
@@ -19,7 +19,29 @@ export const POSTGRES_SECTION = 'group/postgres';
 
 export const ATTACHMENTS_SECTION = 'attachments';
 
+export const DEFECTS_SECTION = 'defects';
+
 const MANIFEST_BYTES_MAX = 64 * 1024;
+const DEFECTS_BYTES_MAX = 16 * 1024 * 1024;
+
+/** A reason why a backup is partial. */
+export interface Defect {
+  /** `omitted`: the part is not in the backup. `damaged`: it is, but was corrupt. `stale`: it may lack acknowledged writes. */
+  readonly kind: 'omitted' | 'damaged' | 'stale';
+  /** The part and the cause, such as "PostgreSQL, because ...". */
+  readonly what: string;
+}
+
+/** Returns the defects that were recorded while the backup was made. */
+export async function readDefects(bundle: Bundle): Promise<readonly Defect[]> {
+  if (!bundle.sections.has(DEFECTS_SECTION)) return [];
+  return decode(bundle, DEFECTS_SECTION, DEFECTS_BYTES_MAX, (bytes) =>
+    (JSON.parse(bytes.toString()) as readonly Defect[]).map(({ kind, what }) => {
+      if (['omitted', 'damaged', 'stale'].includes(kind) && typeof what === 'string') return { kind, what };
+      throw new TypeError('a field is invalid');
+    }),
+  );
+}
 
 export interface GroupManifest {
   readonly name: string;
@@ -41,19 +63,22 @@ export interface BackedUpGroup extends GroupManifest {
   readonly state: GroupState;
   /** By database name. Each section is an SQLite file. */
   readonly databases: ReadonlyMap<string, Section>;
-  /** PostgreSQL's data, and its major version; null if the backup has none. */
-  readonly baseBackup: { readonly section: Section; readonly version: number } | null;
+  /** PostgreSQL's data; null if the backup has none. */
+  readonly baseBackup: (ArchiveContents & { readonly section: Section }) | null;
 }
 
 /** Decodes the group in a checked bundle; null if it has none. Rejects with ERR_BUNDLE if a section is unusable. */
 export async function readGroup(bundle: Bundle): Promise<BackedUpGroup | null> {
-  if ([...bundle.sections.keys()].every((name) => name === ATTACHMENTS_SECTION)) return null;
+  if ([...bundle.sections.keys()].every((name) => name === ATTACHMENTS_SECTION || name === DEFECTS_SECTION))
+    return null;
   const databases = new Map<string, Section>();
   for (const [name, section] of bundle.sections) {
-    if ([MANIFEST_SECTION, STATE_SECTION, POSTGRES_SECTION, ATTACHMENTS_SECTION].includes(name)) continue;
+    if ([MANIFEST_SECTION, STATE_SECTION, POSTGRES_SECTION, ATTACHMENTS_SECTION, DEFECTS_SECTION].includes(name))
+      continue;
     const database = name.slice(DATABASE_SECTIONS.length);
     if (!name.startsWith(DATABASE_SECTIONS) || databaseNameError(database) !== null) throw unusable(name, 'is unknown');
-    databases.set(database, section);
+    // An empty section withdraws a copy that failed midway.
+    if (section.length > 0) databases.set(database, section);
   }
   const manifest = await decode(bundle, MANIFEST_SECTION, MANIFEST_BYTES_MAX, parseManifest);
   const state = await decode(bundle, STATE_SECTION, SNAPSHOT_BYTES_MAX, decodeState);
@@ -67,7 +92,7 @@ async function readBaseBackup(bundle: Bundle): Promise<BackedUpGroup['baseBackup
   const section = bundle.sections.get(POSTGRES_SECTION);
   if (section === undefined) throw unusable(POSTGRES_SECTION, 'is missing');
   try {
-    return { section, version: await checkArchive(readSection(bundle, section)) };
+    return { section, ...(await checkArchive(readSection(bundle, section))) };
   } catch (thrown) {
     throw thrown instanceof TarError ? unusable(POSTGRES_SECTION, thrown.message) : thrown;
   }

@@ -56,7 +56,9 @@ function parseHeader(header: Buffer): TarChunk {
   if (octal(148, 8) !== sum || !Number.isSafeInteger(size)) throw new TarError('has a corrupt header');
   const name = [text(345, 155), text(0, 100)].filter((part) => part !== '').join('/');
   const names = name.split('/').filter((one) => one !== '' && one !== '.');
-  const isOutside = name.startsWith('/') || name.includes('\\') || names.includes('..') || names.length === 0;
+  // Elsewhere a backslash is an ordinary character.
+  const hasSeparator = process.platform === 'win32' && name.includes('\\');
+  const isOutside = name.startsWith('/') || hasSeparator || names.includes('..') || names.length === 0;
   if (isOutside) throw new TarError(`contains the path ${printable(name)}, which escapes its directory`);
   const type = text(156, 1);
   const isFolder = type === '5';

@@ -1,8 +1,18 @@
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { SectionIndex } from '../../../src/client/bundle/section-index.js';
+import { TarPrefixer } from '../../../src/group/postgres/server/tar-prefixer.js';
 import { checkArchive, restoreArchive } from '../../../src/server/backup/postgres-archive.js';
 import { removeUnfinishedRestore } from '../../../src/server/backup/restore.js';
 import { TarError } from '../../../src/server/backup/tar.js';
@@ -13,6 +23,7 @@ const FILES = {
   backup_label: 'START WAL LOCATION: 0/2000028 (file 000000010000000000000002)\n',
   PG_VERSION: '15\n',
   'standby.signal': '',
+  'notes\\2024.txt': 'a backslash',
   './base/1/2': 'x'.repeat(1_500),
   'global/pg_control': 'control',
   'pg_wal/000000010000000000000002': SEGMENT,
@@ -47,7 +58,7 @@ function newFolder() {
 describe("PostgreSQL's archive in a backup", () => {
   test.each([1, 512, 700, 100_000])('is unpacked for its owner only, from chunks of %i bytes', async (size) => {
     const bytes = archive({}, entry('pg_tblspc/', '', '5'), Buffer.alloc(1_024));
-    expect(await checkArchive(chunksOf(bytes, size))).toBe(15);
+    expect(await checkArchive(chunksOf(bytes, size))).toEqual({ version: 15, tablespaces: [] });
     const folder = newFolder();
     await restoreArchive(chunksOf(bytes, size), folder, () => undefined);
     const data = join(folder, 'postgres/data');
@@ -91,6 +102,45 @@ describe("PostgreSQL's archive in a backup", () => {
     await restoreArchive(chunksOf(archive()), folder, () => undefined);
     removeUnfinishedRestore(folder);
     expect(readdirSync(folder)).toEqual([]);
+  });
+});
+
+describe('a tablespace in the archive', () => {
+  const FOLDER = 'PG_15_202209061';
+  function withTablespace(location, size = 700, name = `${FOLDER}/5/6`) {
+    const own = Buffer.concat([entry(`${FOLDER}/`, '', '5'), entry(name, 't'.repeat(900)), Buffer.alloc(1_024)]);
+    const prefixer = new TarPrefixer('pg_tblspc/7');
+    const moved = [];
+    for (let at = 0; at < own.length; at += size) moved.push(prefixer.convert(own.subarray(at, at + size)));
+    return Buffer.concat([...moved, archive({ tablespace_map: `7 ${location.replaceAll(/[\\\n]/g, '\\$&')}\n` })]);
+  }
+
+  test.each([1, 512, 700, 100_000])('is restored to its location, from chunks of %i bytes', async (size) => {
+    const [folder, location] = [newFolder(), join(newFolder(), 'a\\b\nc')];
+    const bytes = withTablespace(location, size);
+    const { tablespaces } = await checkArchive(chunksOf(bytes));
+    expect(tablespaces).toEqual([{ oid: '7', location, folder: FOLDER }]);
+    await restoreArchive(chunksOf(bytes), folder, () => undefined, tablespaces);
+    expect(readdirSync(join(location, FOLDER))).toEqual(['5']);
+    expect(readFileSync(join(folder, 'postgres/data/pg_tblspc/7', FOLDER, '5/6'), 'utf8')).toHaveLength(900);
+    expect(existsSync(join(folder, 'postgres/data/tablespace_map'))).toBe(false);
+  });
+
+  test('is refused if it is missing, or has files beside its folder', async () => {
+    await expect(checkArchive(chunksOf(archive({ tablespace_map: '7 /cold\n' })))).rejects.toThrow('lacks tablespace');
+    await expect(checkArchive(chunksOf(withTablespace('/cold', 700, 'other')))).rejects.toThrow('unexpected files');
+  });
+
+  test('is removed after an interrupted restore, and nothing beside it', async () => {
+    const [folder, location] = [newFolder(), newFolder()];
+    mkdirSync(join(location, 'PG_14_202107181'));
+    writeFileSync(join(folder, RESTORING_FILE), '');
+    const bytes = withTablespace(location);
+    const { tablespaces } = await checkArchive(chunksOf(bytes));
+    const cut = chunksOf(bytes.subarray(0, -100));
+    await expect(restoreArchive(cut, folder, () => undefined, tablespaces)).rejects.toThrow(TarError);
+    removeUnfinishedRestore(folder);
+    expect([readdirSync(folder), readdirSync(location)]).toEqual([[], ['PG_14_202107181']]);
   });
 });
 

@@ -113,16 +113,22 @@ test('a member without space for a copy requests none until there is space', () 
 });
 
 test('copies for others take no more room than a few databases, and leave no files', async () => {
+  // More than one chunk, so that each copy stays in progress.
+  const LENGTH = 5_000_000;
   const folder = folderOfTest();
   writeFileSync(join(folder, 'data.db-copy-3'), 'left by a member that was killed');
   const copies = new ServedCopies(join(folder, 'data.db'), { after: () => () => undefined }, (path, done) => {
-    writeFileSync(path, 'all rows');
+    writeFileSync(path, 'all rows'.padEnd(LENGTH));
     done(succeed(5));
   });
   const ask = (copy, offset) => promised((done) => copies.answer({ database: 'shop', copy, offset }, done));
-  for (let i = 1; i <= COPIES_MAX; i++) expect(await ask(0, 0)).toMatchObject({ copy: i, index: 5, length: 8 });
+  for (let i = 1; i <= COPIES_MAX; i++) expect(await ask(0, 0)).toMatchObject({ copy: i, index: 5, length: LENGTH });
   await expect(ask(0, 0)).rejects.toMatchObject({ code: 'ERR_OVERLOADED' });
-  expect(Buffer.from((await ask(2, 4)).bytes).toString()).toBe('rows');
+  expect(
+    Buffer.from((await ask(2, 4)).bytes)
+      .toString()
+      .trim(),
+  ).toBe('rows');
   expect(readdirSync(folder)).toEqual([]);
   copies.close();
 });

@@ -2133,8 +2133,10 @@ declare class BackupRequest {
     public copy: Int64;
     public offset: Int64;
     public isPostgres?: boolean;
+    public hasTablespaces?: boolean;
+    public skipsChecksums?: boolean;
 
-      constructor(args?: { database?: string; copy: Int64; offset: Int64; isPostgres?: boolean; });
+      constructor(args?: { database?: string; copy: Int64; offset: Int64; isPostgres?: boolean; hasTablespaces?: boolean; skipsChecksums?: boolean; });
   }
 
 declare class BackupChunk {

@@ -18924,6 +18924,8 @@ const BackupRequest = module.exports.BackupRequest = class {
     this.copy = null;
     this.offset = null;
     this.isPostgres = null;
+    this.hasTablespaces = null;
+    this.skipsChecksums = null;
     if (args) {
       if (args.database !== undefined && args.database !== null) {
         this.database = args.database;
@@ -18940,6 +18942,12 @@ const BackupRequest = module.exports.BackupRequest = class {
       }
       if (args.isPostgres !== undefined && args.isPostgres !== null) {
         this.isPostgres = args.isPostgres;
+      }
+      if (args.hasTablespaces !== undefined && args.hasTablespaces !== null) {
+        this.hasTablespaces = args.hasTablespaces;
+      }
+      if (args.skipsChecksums !== undefined && args.skipsChecksums !== null) {
+        this.skipsChecksums = args.skipsChecksums;
       }
     }
   }
@@ -18982,6 +18990,20 @@ const BackupRequest = module.exports.BackupRequest = class {
           input.skip(ftype);
         }
         break;
+        case 5:
+        if (ftype == Thrift.Type.BOOL) {
+          this.hasTablespaces = input.readBool();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 6:
+        if (ftype == Thrift.Type.BOOL) {
+          this.skipsChecksums = input.readBool();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -19011,6 +19033,16 @@ const BackupRequest = module.exports.BackupRequest = class {
     if (this.isPostgres !== null && this.isPostgres !== undefined) {
       output.writeFieldBegin('isPostgres', Thrift.Type.BOOL, 4);
       output.writeBool(this.isPostgres);
+      output.writeFieldEnd();
+    }
+    if (this.hasTablespaces !== null && this.hasTablespaces !== undefined) {
+      output.writeFieldBegin('hasTablespaces', Thrift.Type.BOOL, 5);
+      output.writeBool(this.hasTablespaces);
+      output.writeFieldEnd();
+    }
+    if (this.skipsChecksums !== null && this.skipsChecksums !== undefined) {
+      output.writeFieldBegin('skipsChecksums', Thrift.Type.BOOL, 6);
+      output.writeBool(this.skipsChecksums);
       output.writeFieldEnd();
     }
     output.writeFieldStop();

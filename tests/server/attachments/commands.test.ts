@@ -54,7 +54,8 @@ test('a backup restores the content, and reports what the replica did not have',
   await store.references.put('absent', await store.references.get('big'));
   const backup = await barista(['backup', 'a.backup', '--at', at(target)], { cwd });
   expect(backup.stdout).toContain('attachments 2 3145729\nattachments-missing 1');
-  expect(backup.stderr).toContain('lacks the content of 1 attachment');
+  expect(backup.stderr).toContain('omits the content of 1 attachment');
+  expect(backup.exitCode).toBe(3);
   expect((await barista(['backup', '--verify', 'a.backup'], { cwd })).stdout).toContain('attachments 2 3145729');
   expect((await barista(['restore', 'a.backup', '--data-dir', 'restored'], { cwd })).stdout).toContain('attachments 2');
   const restored = photos(await replica('a', { dataDir: join(cwd, 'restored') }));

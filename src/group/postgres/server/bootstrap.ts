@@ -1,5 +1,5 @@
-import { appendFileSync, chmodSync, existsSync, readFileSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
+import { appendFileSync, chmodSync, existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { BaristaError } from '../../../base/errors.js';
 import type { Log } from '../../../base/log.js';
 import type { DataStatus } from '../failover/ports.js';
@@ -61,6 +61,10 @@ export async function adoptDatabase(
   if (pid !== null) throw refuse(`process ${pid} still runs on ${data}: stop it`);
   const isOwn = existsSync(join(data, PINNED_FILE));
   workspace.chownAll(data);
+  for (const folder of tablespaceFolders(data, version)) {
+    workspace.chown(dirname(folder));
+    workspace.chownAll(folder);
+  }
   chmodSync(data, 0o700);
   if (isOwn && existsSync(join(data, 'standby.signal')) && !existsSync(join(data, 'recovery.signal'))) return;
   if (!isOwn) protectAccess(workspace, log);
@@ -108,5 +112,16 @@ function runSingleUser(
   const words = Object.entries(settings).flatMap(([name, value]) => ['-c', `${name}=${value}`]);
   return workspace.tool('postgres', ['--single', '-D', `${workspace.childPath}/${folder}`, ...words, 'template1'], {
     feed: async (input) => void input.write(`${statements.join('\n')}\n`),
+  });
+}
+
+/** The folders of this version of PostgreSQL in the tablespaces. Those that `barista restore` wrote belong to its user. */
+function tablespaceFolders(data: string, version: number): readonly string[] {
+  const namesIn = (folder: string): readonly string[] => (existsSync(folder) ? readdirSync(folder) : []);
+  return namesIn(join(data, 'pg_tblspc')).flatMap((oid) => {
+    const location = join(data, 'pg_tblspc', oid);
+    return namesIn(location)
+      .filter((name) => name.startsWith(`PG_${version}_`))
+      .map((name) => join(location, name));
   });
 }

@@ -2076,6 +2076,15 @@ struct MemberProgress {
   3: optional i32 silentMs
 }
 
+/** A group supersedes another that has a lower generation, and is one of its ancestors or shares one with it. */
+struct GroupLineage {
+  1: required string id
+  /** 0 for a group that was never restored from a backup. Each restore raises it. */
+  2: required i64 generation
+  /** The ids that the group had before its restores and rescues. */
+  3: required list<string> ancestors
+}
+
 struct GroupState {
   /** The name that the replica was started with. */
   1: required string group
@@ -2109,6 +2118,10 @@ struct GroupState {
   16: optional i32 requiredVersion
   /** Set if the replica is not a member, but has copied or restored group data. */
   17: optional DormantState dormant
+  /** Absent: the replica is not a member, or its group was never restored or rescued. */
+  18: optional GroupLineage lineage
+  /** Set if the replica is no longer a member, because this group has superseded its own. */
+  19: optional GroupLineage fencedBy
 }
 
 /** Makes the replica a member of a new group, or of one that has added it. */
@@ -2180,6 +2193,10 @@ struct TellRequest {
   3: required i64 receiver
   4: required binary messages
   5: optional MemberProbe probe
+  /** As in GroupLineage. Absent: the sender cannot be fenced, and gets ERR_RETIRED instead. */
+  6: optional i64 generation
+  /** Absent: none. */
+  7: optional list<string> ancestors
 }
 
 struct TellReply {
@@ -2187,6 +2204,8 @@ struct TellReply {
   1: optional binary messages
   /** Replies to a probe. A member of version 1 omits it. */
   2: optional MemberProbe probe
+  /** The group that has superseded the caller's. */
+  3: optional GroupLineage fencedBy
 }
 
 /** Makes dormant data a member of a new group (docs/internals/protocol/groups.md). */
@@ -2198,7 +2217,7 @@ struct ResumeRequest {
   3: required i64 epoch
   /** The new members, for the replica with the most recent log. Empty for the others. */
   4: required list<GroupMember> members
-  /** The log of a restored backup continues after this index. */
+  /** The log of a restored backup continues after this index. It is also the least generation of a backup or of fenced data. */
   5: required i64 index
 }
 
@@ -2242,6 +2261,8 @@ service Group {
   EmptyMessage goOnAlone(1: RescueRequest request) throws (1: Failure failure)
   /** Makes a member leave its group permanently, for example after the group was rescued without it. */
   EmptyMessage leave(1: LeaveRequest request) throws (1: Failure failure)
+  /** Durably stops a member if the given group supersedes its own. Otherwise it does nothing. */
+  EmptyMessage fence(1: GroupLineage request) throws (1: Failure failure)
   EmptyMessage resume(1: ResumeRequest request) throws (1: Failure failure)
   BackupChunk backup(1: BackupRequest request) throws (1: Failure failure)
   /** Returns when the command is accepted. `state` shows its effect. */

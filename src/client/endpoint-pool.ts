@@ -12,6 +12,7 @@ import type { HoldsReply } from '../kv/core/messages/read.js';
 import { VersionVector } from '../kv/core/version-vector.js';
 import type { SecureDialer } from '../net/secure-dialer.js';
 import { ReplicaConnection } from '../rpc/client.js';
+import { RestoreWatch } from './group/fencing.js';
 import { AHEAD_MS_MAX, MEASURE_MS } from './limits.js';
 import { onAbort } from './on-abort.js';
 import { type Deadline, startStopwatch } from './session/arguments.js';
@@ -31,6 +32,7 @@ interface PoolOptions {
 /** Sends each request to the nearest available replica, and fails over to the others. */
 export class EndpointPool implements Route {
   readonly endpoints: readonly Endpoint[];
+  readonly restores: RestoreWatch | undefined;
   readonly #attemptMs: number;
   /** Callbacks that wake the calls waiting for an available replica. */
   readonly #sleepers = new Set<() => void>();
@@ -52,9 +54,13 @@ export class EndpointPool implements Route {
           attemptMs,
           (terms) => this.#onSettings(terms),
           (acceptTime) => this.hear(acceptTime),
-          () => this.#wake(),
+          ({ connection }) => {
+            if (!this.#closed) this.restores?.refresh(connection);
+            this.#wake();
+          },
         ),
     );
+    if (addresses.length > 1) this.restores = new RestoreWatch(this.endpoints.map(({ connection }) => connection));
   }
 
   get cluster(): string {
@@ -233,7 +239,7 @@ class Endpoint {
   readonly #attemptMs: number;
   readonly #onSettings: (terms: ClusterTerms) => void;
   readonly #onAcceptTime: (acceptTime: number) => void;
-  readonly #onMeasured: () => void;
+  readonly #onMeasured: (endpoint: Endpoint) => void;
   #id: ReplicaId | null = null;
   #roundTripMs = Number.POSITIVE_INFINITY;
   #timer: NodeJS.Timeout | null = null;
@@ -249,7 +255,7 @@ class Endpoint {
     attemptMs: number,
     onSettings: (terms: ClusterTerms) => void,
     hear: (acceptTime: number) => void,
-    onMeasured: () => void,
+    onMeasured: (endpoint: Endpoint) => void,
   ) {
     this.address = address;
     this.connection = new ReplicaConnection({ address, secure });
@@ -288,7 +294,7 @@ class Endpoint {
     } catch (thrown) {
       this.backoff.failed(toBaristaError(thrown), performance.now());
     }
-    this.#onMeasured();
+    this.#onMeasured(this);
     if (this.#closed) return;
     const delayMs =
       this.lastError !== null ? this.backoff.untilMs - performance.now() : MEASURE_MS * (0.5 + Math.random());
@@ -311,7 +317,7 @@ class Endpoint {
     const took = performance.now() - startedAt;
     if (took < LONG_TRIP_MS) return;
     this.#roundTripMs = took;
-    this.#onMeasured();
+    this.#onMeasured(this);
   }
 
   /** Measures the round-trip time with a request that has no dependencies. */

@@ -177,6 +177,7 @@ export type RestoreDataTask = {
   readonly dataDir: string;
   /** The replica's id; null for the id in the backup. */
   readonly id: string | null;
+  readonly isClone: boolean;
   /** The new locations of tablespaces, each as `OLD=NEW`. */
   readonly tablespaces: readonly string[];
   readonly isStoreOnly: boolean;

@@ -1,7 +1,7 @@
 import { formatAddress } from '../../base/address.js';
 import { printable } from '../../base/printable.js';
 import { endOf, type GroupReport } from '../../client/group/group-report.js';
-import { DORMANT_ADVICE, type GroupMember, type GroupStatus } from '../../group/host/calls.js';
+import { DORMANT_ADVICE, FENCED_ADVICE, type GroupMember, type GroupStatus } from '../../group/host/calls.js';
 import { isBehind } from '../../group/raft/entry.js';
 import { describePostgres, postgresJson, postgresNotices } from '../postgres/postgres-status.js';
 
@@ -13,6 +13,8 @@ const FAR_BEHIND = 1_000;
 const ALIVE_MS = 200;
 /** After this many milliseconds without a message, the leader has lost contact with a member. */
 const LOST_MS = 2_000;
+
+const NOT_FENCED = 'is not fenced yet, so it may accept writes: run this command as an admin, or stop its members';
 
 interface MemberReport extends GroupMember {
   readonly isLeader: boolean;
@@ -42,6 +44,10 @@ export function groupStatusLines(report: GroupReport): readonly string[] {
     const origin = dormant.isBackup ? 'a backup' : 'a copied data directory';
     return [`group ${group} has dormant data here, from ${origin}`, `notice  ${DORMANT_ADVICE}`];
   }
+  if (isReplaced(report)) {
+    const lead = `group ${group} was replaced by a restore, and this replica belongs to the old group`;
+    return [lead, ...noticesOfReplaced(report).map((notice) => `notice  ${printable(notice)}`)];
+  }
   if (id === null) return [`group ${group} is not initialized on this replica: see barista group --help`];
   const { members, notices } = summaryOf(report);
   return [
@@ -69,6 +75,7 @@ export function groupStatusJson(report: GroupReport): unknown {
     leader: members.find(({ number }) => number === leader)?.replica ?? null,
     applied,
     ...(report.state.dormant === undefined ? {} : { dormant: report.state.dormant.isBackup ? 'backup' : 'copy' }),
+    ...(isReplaced(report) ? { fenced: report.state.fencedBy !== undefined } : {}),
     waitsFor,
     members: members.map(({ replica, number, part, address, holds, behind, silentMs, trouble, copying }) => {
       const own = report.answers.get(number);
@@ -88,8 +95,29 @@ export function groupStatusJson(report: GroupReport): unknown {
         ...postgres,
       };
     }),
-    notices,
+    notices: isReplaced(report) ? noticesOfReplaced(report) : notices,
   };
+}
+
+function isReplaced({ state, successorAt }: GroupReport): boolean {
+  return state.fencedBy !== undefined || successorAt !== undefined;
+}
+
+/** The usual advice would repair the old group, at the expense of the restored one. */
+function noticesOfReplaced({ state, successorAt }: GroupReport): readonly string[] {
+  const where = successorAt === undefined ? [] : [`the restored group has a member at ${formatAddress(successorAt)}`];
+  if (state.fencedBy === undefined) return [...where, `the old group ${NOT_FENCED}`];
+  return [...where, `this replica is fenced, and serves no requests to the group. ${FENCED_ADVICE}`];
+}
+
+function noticesOfFormer({ state, former = [] }: GroupReport): readonly string[] {
+  return former.map(({ address, isFenced }) => {
+    const at = formatAddress(address);
+    const member = state.members.find((one) => formatAddress(one.address) === at);
+    const rejoin = member === undefined ? `add ${at}` : `replace ${member.replica} --by ${at}`;
+    const what = isFenced ? `is fenced: stop it, or make it a member with barista group ${rejoin}` : NOT_FENCED;
+    return `the replica at ${at} belongs to the group from before the restore, and ${what}`;
+  });
 }
 
 function summaryOf(report: GroupReport): GroupSummary {
@@ -125,11 +153,14 @@ function summaryOf(report: GroupReport): GroupSummary {
     notices: [
       ...(report.foreign ?? []).map(
         (address) =>
-          `the replica at ${formatAddress(address)} belongs to another group ${state.group}, as after a restore: restart the members of the unwanted group with --new-incarnation, then barista group add them`,
+          `the replica at ${formatAddress(address)} belongs to another group ${state.group}: restart the members of the unwanted group with --new-incarnation, then barista group add them`,
       ),
+      ...noticesOfFormer(report),
       ...noticeOfLeader(report, members, waitsFor),
       ...members.flatMap((member) => noticesOfConfiguration(report, member)),
-      ...members.flatMap((member) => noticeOf(member, leader !== null)),
+      ...members.flatMap((member) =>
+        answers.get(member.number)?.fencedBy === undefined ? noticeOf(member, leader !== null) : [],
+      ),
       ...postgresNotices(report),
     ],
   };

@@ -170,6 +170,7 @@ Example:
       'with --data-dir: the file with the passphrase of an encrypted backup; - is standard input',
     )
     .option('--store-only', 'with --data-dir: restore the store and its permissions, without the group')
+    .option('--clone', 'with --data-dir: restore the group as an independent copy, which never fences the original')
     .addOption(
       new RepeatedOption(
         '--tablespace <OLD=NEW>',
@@ -190,7 +191,8 @@ listed until "barista dismiss". Prints nothing.
 Restoring a backup: the whole file is verified first. Afterwards, start a
 replica with the directory and the printed ID. The original replica must no
 longer run under that ID. The group in the backup stays dormant until "barista
-group init" creates a new group from it. Prints:
+group init" creates a new group from it. That group fences the old one when
+they meet. Prints:
   replica ID#INCARNATION
   cluster NAME
   entries NUMBER          writes, and keys whose history was compacted
@@ -202,7 +204,15 @@ Examples:
     );
   restore.action(async () => {
     const [word, stamp] = restore.processedArgs as [string, AcceptStamp | undefined];
-    const { dataDir, id, storeOnly, tablespace, timeout: timeoutMs, ...reading } = restore.opts<RestoreOptions>();
+    const {
+      dataDir,
+      id,
+      storeOnly,
+      clone,
+      tablespace,
+      timeout: timeoutMs,
+      ...reading
+    } = restore.opts<RestoreOptions>();
     const { decrypt, signedBy, signedCa } = reading;
     if (dataDir !== undefined && stamp === undefined) {
       const task = {
@@ -210,6 +220,7 @@ Examples:
         dataDir,
         id: id ?? null,
         isStoreOnly: storeOnly === true,
+        isClone: clone === true,
         tablespaces: tablespace ?? [],
         reading,
       };
@@ -227,7 +238,7 @@ Examples:
     const advice =
       'Usage: barista restore KEY TIME@ID#INCARNATION, or for a backup: barista restore FILE --data-dir DIR';
     if (stamp === undefined) throw new BaristaError('ERR_OPTION', 'restore requires TIME@ID#INCARNATION', { advice });
-    if ([dataDir, id, storeOnly, tablespace, decrypt, signedBy, signedCa].some((one) => one !== undefined)) {
+    if ([dataDir, id, storeOnly, clone, tablespace, decrypt, signedBy, signedCa].some((one) => one !== undefined)) {
       throw new BaristaError('ERR_OPTION', 'restore takes a write ID or --data-dir, but not both', { advice });
     }
     await runAt(restore, 'nearest', run, () =>
@@ -240,6 +251,7 @@ interface RestoreOptions extends TlsFlags, BundleReadFlags {
   readonly dataDir?: string;
   readonly id?: string;
   readonly storeOnly?: boolean;
+  readonly clone?: boolean;
   readonly tablespace?: readonly string[];
   readonly timeout: number;
 }

@@ -6,6 +6,7 @@ import { baseIdOf, replicaIdOf } from '../../base/ids.js';
 import { type Done, promised } from '../../base/outcome.js';
 import {
   DORMANT_ADVICE,
+  fencedError,
   type GroupCallName,
   type GroupCalls,
   type GroupMember,
@@ -20,6 +21,7 @@ import { secureDialer } from '../../net/secure-dialer.js';
 import type { ClientTlsOptions } from '../../net/tls/options.js';
 import { ReplicaConnection } from '../../rpc/client.js';
 import { Deadline } from '../session/arguments.js';
+import { fenceMember, successorAmong } from './fencing.js';
 import { endOf, type GroupReport } from './group-report.js';
 import { initGroup } from './init-group.js';
 import { MemberFinder } from './member-finder.js';
@@ -120,9 +122,28 @@ export class GroupAdmin {
     await this.#leader();
   }
 
-  /** Asks all members for their state. */
+  /** Asks all members for their state. Fences those that it finds to be superseded. */
   async report(): Promise<GroupReport> {
+    const report = await this.#finder.report(await this.#latestState());
+    const { former = [], successorAt } = report;
+    if (former.every(({ isFenced }) => isFenced)) return report;
+    await this.#fenceAmong([
+      ...this.#request.at,
+      ...former.map(({ address }) => address),
+      ...(successorAt === undefined ? [] : [successorAt]),
+    ]);
     return this.#finder.report(await this.#latestState());
+  }
+
+  async #fenceAmong(addresses: readonly Address[]): Promise<void> {
+    const states = await Promise.all(addresses.map((address) => this.#quickStateAt(address).catch(() => null)));
+    await Promise.all(
+      addresses.map(async (address, i) => {
+        const state = states[i] ?? null;
+        const by = state === null ? undefined : successorAmong(states, state);
+        if (state !== null && by !== undefined) await fenceMember(this.#connectionTo(address), state, by);
+      }),
+    );
   }
 
   controlPostgres(address: Address, command: PostgresCommand, timeoutMs: number): Promise<void> {
@@ -163,7 +184,8 @@ export class GroupAdmin {
     if (dormant === undefined) await this.#ask(address, 'rescue', { id, newId: randomUUID() });
     else {
       const members = [await this.#memberAt(address, dormant.number, 'voter')];
-      await this.#ask(address, 'resume', { id, newId: randomUUID(), epoch: dormant.epoch + 1, members, index: 0 });
+      const index = Date.now() * 1_000;
+      await this.#ask(address, 'resume', { id, newId: randomUUID(), epoch: dormant.epoch + 1, members, index });
     }
     const leader = await this.#leader();
     return [
@@ -215,7 +237,12 @@ export class GroupAdmin {
 
   /** Returns the state of a joining replica. Throws if it cannot join the group. */
   async #checkJoiner(state: GroupStatus, address: Address): Promise<GroupStatus> {
-    const joiner = await this.#stateAt(address);
+    let joiner = await this.#stateAt(address);
+    const by = successorAmong([state], joiner);
+    if (by !== undefined) {
+      await fenceMember(this.#connectionTo(address), joiner, by);
+      joiner = await this.#stateAt(address);
+    }
     const name = `the replica at ${formatAddress(address)}`;
     if (joiner.group !== state.group) {
       const message = `${name} was started for group ${joiner.group}, not ${state.group}`;
@@ -360,7 +387,8 @@ export class GroupAdmin {
   async #latestState(): Promise<GroupStatus> {
     const answers = await Promise.allSettled(this.#request.at.map((address) => this.#quickStateAt(address)));
     const states = answers.flatMap((answer) => (answer.status === 'fulfilled' ? [answer.value] : []));
-    const [latest] = states.sort((a, b) => b.applied - a.applied);
+    const current = states.filter((state) => successorAmong(states, state) === undefined);
+    const [latest] = current.sort((a, b) => b.applied - a.applied);
     if (latest !== undefined) return latest;
     throw (answers[0] as PromiseRejectedResult).reason;
   }
@@ -376,7 +404,8 @@ export class GroupAdmin {
     for (;;) {
       for (const address of this.#request.at) {
         try {
-          const { members, leader, group, id, dormant, number: asked } = await this.#quickStateAt(address);
+          const { members, leader, group, id, dormant, fencedBy, number: asked } = await this.#quickStateAt(address);
+          if (fencedBy !== undefined) throw fencedError(group, `the replica at ${formatAddress(address)}`);
           if (id === null) {
             const advice =
               dormant === undefined ? 'Initialize it with all its replicas: barista group init.' : DORMANT_ADVICE;

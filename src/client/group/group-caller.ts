@@ -1,4 +1,4 @@
-import { toBaristaError } from '../../base/errors.js';
+import { BaristaError, toBaristaError } from '../../base/errors.js';
 import { type Done, fail, type Outcome, succeed } from '../../base/outcome.js';
 import { GroupRetry, type GroupRules, type MemberResponse } from '../../base/retry/group-retry.js';
 import type { GroupCalls } from '../../group/host/calls.js';
@@ -28,10 +28,15 @@ export async function askMembers<Name extends BudgetedName>(
   const retry = new GroupRetry(name, request, options);
   const send: Ask<MemberResponse<Reply>> = (connection, timeoutMs, done) => {
     const received: Done<Reply> = (outcome) => done(retry.received(outcome));
-    connection.call(name, retry.attempt(deadline.leftMs), timeoutMs, received as Done<never>);
+    const attempt = retry.attempt(deadline.leftMs);
+    const verdict = route.restores?.verdictOn(connection) ?? 'usable';
+    if (verdict === 'usable') connection.call(name, attempt, timeoutMs, received as Done<never>);
+    else received(fail(refusalOf(verdict)));
   };
   const isEnough = (response: MemberResponse<Reply>): boolean => retry.isEnough(response);
   try {
+    const compared = route.restores?.start(deadline.leftMs) ?? null;
+    if (compared !== null) await deadline.run<void>(what, (done) => void compared.then(() => done(succeed(undefined))));
     for (;;) {
       const waitsMs = retry.round(deadline.leftMs);
       let outcome: Outcome<MemberResponse<Reply>>;
@@ -53,6 +58,17 @@ export async function askMembers<Name extends BudgetedName>(
     if (trace !== undefined) trace.isUnknown = retry.isOutcomeUnknown(toBaristaError(thrown));
     throw thrown;
   }
+}
+
+/** Both count as the refusal of a replica outside the group, so the request goes to the next endpoint. */
+function refusalOf(verdict: 'unknown' | 'superseded'): BaristaError {
+  const message =
+    verdict === 'unknown'
+      ? 'the replica has not reported whether it belongs to the restored group'
+      : 'the replica belongs to an old group, which a restore has replaced';
+  return new BaristaError('ERR_GROUP', message, {
+    advice: 'barista group status shows the members of the restored group.',
+  });
 }
 
 async function pause(what: string, deadline: Deadline, ms: number): Promise<void> {

@@ -12,6 +12,10 @@ export interface GroupReport {
   readonly elsewhere?: ReadonlyMap<number, Address>;
   /** The addresses at which members of a different group with the same name responded. */
   readonly foreign?: readonly Address[];
+  /** The addresses of replicas whose group was replaced by a restore. A replica is not fenced if the caller may not fence it. */
+  readonly former?: readonly { readonly address: Address; readonly isFenced: boolean }[];
+  /** The address of a member of the restored group, if `state` is of the group that it has replaced. */
+  readonly successorAt?: Address;
 }
 
 /** Returns the end of a member's log. */

@@ -3,7 +3,13 @@ import type { Address } from '../../base/address.js';
 import { BaristaError } from '../../base/errors.js';
 import { baseIdOf, replicaIdOf } from '../../base/ids.js';
 import type { Done } from '../../base/outcome.js';
-import type { GroupCallName, GroupCalls, GroupMember, GroupStatus } from '../../group/host/calls.js';
+import {
+  fencedError,
+  type GroupCallName,
+  type GroupCalls,
+  type GroupMember,
+  type GroupStatus,
+} from '../../group/host/calls.js';
 import { joinError } from '../../group/host/joining.js';
 import type { Status } from '../../kv/core/messages/admin.js';
 import type { ReplicaConnection } from '../../rpc/client.js';
@@ -65,6 +71,8 @@ export async function initGroup(
     await resumeGroup(initialMembers, deadline);
     return group;
   }
+  const fenced = states.findIndex(({ fencedBy }) => fencedBy !== undefined);
+  if (fenced >= 0) throw fencedError(group, `replica ${members[fenced]?.replica}`);
   const order = states.find((state) => state.order !== undefined)?.order ?? orderDefault;
   for (const [i, state] of states.entries()) {
     const error = joinError({ group, order }, state, `replica ${members[i]?.replica}`);

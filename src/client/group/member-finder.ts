@@ -1,5 +1,6 @@
 import { type Address, formatAddress } from '../../base/address.js';
 import type { GroupMember, GroupStatus } from '../../group/host/calls.js';
+import { successorAmong } from './fencing.js';
 import type { GroupReport } from './group-report.js';
 
 interface Found {
@@ -53,11 +54,10 @@ export class MemberFinder {
   async #ask(state: GroupStatus): Promise<GroupReport> {
     const answers = new Map<number, GroupStatus>();
     const elsewhere = new Map<number, Address>();
-    const foreign = new Map<string, Address>();
+    const seen = new Map<string, Found>();
     const stateAt = async (address: Address): Promise<GroupStatus | null> => {
       const own = await this.#stateAt(address).catch(() => null);
-      if (own?.group === state.group && own.id !== null && own.id !== state.id && state.id !== null)
-        foreign.set(formatAddress(address), address);
+      if (own !== null) seen.set(formatAddress(address), { address, own });
       return own;
     };
     const ask = async (member: GroupMember): Promise<void> => {
@@ -71,7 +71,7 @@ export class MemberFinder {
       } else if (own !== null && (isThere || !isMemberOf(own, state))) answers.set(member.number, own);
     };
     await Promise.all([...state.members.map(ask), ...this.#given.map(stateAt)]);
-    return { state, answers, elsewhere, foreign: [...foreign.values()] };
+    return { state, answers, elsewhere, ...otherGroups(state, [...seen.values()]) };
   }
 
   #firstOf(addresses: readonly Address[], { number }: GroupMember, id: string | null): Promise<Found | null> {
@@ -81,6 +81,24 @@ export class MemberFinder {
     };
     return Promise.any(addresses.map(check)).catch(() => null);
   }
+}
+
+/** Classifies the replicas that responded, but belong to another group than `state`. */
+function otherGroups(
+  state: GroupStatus,
+  seen: readonly Found[],
+): Pick<GroupReport, 'foreign' | 'former' | 'successorAt'> {
+  const states = seen.map(({ own }) => own);
+  const former = seen.filter(({ own }) => own.fencedBy !== undefined || successorAmong(states, own) !== undefined);
+  const successor = seen.find(({ own }) => own.id !== null && successorAmong([own], state) !== undefined);
+  const isForeign = ({ own }: Found): boolean => own.group === state.group && own.id !== null && own.id !== state.id;
+  return {
+    foreign: seen
+      .filter((one) => state.id !== null && isForeign(one) && !former.includes(one))
+      .map(({ address }) => address),
+    former: former.map(({ address, own }) => ({ address, isFenced: own.fencedBy !== undefined })),
+    ...(successor === undefined ? {} : { successorAt: successor.address }),
+  };
 }
 
 function isMemberOf({ id, number }: GroupStatus, group: GroupStatus): boolean {

@@ -34,7 +34,7 @@ export async function resumeGroup(initialMembers: readonly InitialMember[], dead
   const { id, isBackup, last } = best.dormant;
   const epoch = Math.max(...holders.map(({ dormant }) => dormant.epoch)) + 1;
   // The clock makes the index grow even if the same backup is restored twice.
-  const index = isBackup ? Math.max(last + SKIPPED_MIN, Date.now() * 1_000) : 0;
+  const index = Math.max(isBackup ? last + SKIPPED_MIN : 0, Date.now() * 1_000);
   const resume = (holder: Holder, members: readonly GroupMember[]): Promise<void> =>
     group.ask(holder, 'resume', { id, newId: group.id, epoch, members, index });
   const members = [best, ...copies].map((holder): GroupMember => {

@@ -3,6 +3,7 @@ import type { Pin, RoutingRules } from '../../base/retry/routing.js';
 import type { GroupCallName } from '../../group/host/calls.js';
 import type { BundleConnection, SessionConnection } from '../../kv/core/ports.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
+import type { RestoreWatch } from '../group/fencing.js';
 import type { Queries } from '../query/queries.js';
 import type { Deadline } from './arguments.js';
 import type { FirstReplica, Identifiable } from './first-replica.js';
@@ -47,6 +48,8 @@ export interface Route {
   readonly cluster: string;
   /** The indexes and live queries of an embedded replica; absent for remote ones. */
   readonly queries?: Queries | undefined;
+  /** Absent if the route has only one replica. */
+  readonly restores?: RestoreWatch | undefined;
   /**
    * The highest accept time that replicas have reported on this route; 0 if none has. Sessions stamp their writes after
    * it, so that a write permanently overwrites every earlier write of any client.

@@ -10,6 +10,7 @@ import type { MemberState } from '../postgres/failover/ports.js';
 import type { OrderName } from '../raft/election-policy.js';
 import type { MemberNumber, MemberRole } from '../raft/entry.js';
 import type { Events, WatchedNodes } from './events.js';
+import type { Lineage } from './lineage.js';
 import type { PostgresCommand } from './postgres-command.js';
 
 /** A client's command, to be committed within `budgetMs`. */
@@ -130,6 +131,10 @@ export interface GroupStatus {
   readonly requiredVersion?: number;
   /** Set if the replica is no member, and holds group data that was copied or restored. */
   readonly dormant?: DormantState;
+  /** Absent: the replica is no member, or its group was never restored or rescued. */
+  readonly lineage?: Lineage;
+  /** Set if the replica is no member any more, because this group has superseded its own. */
+  readonly fencedBy?: Lineage;
 }
 
 /** Describes group data that was copied, or restored from a backup. It serves no requests until it resumes. */
@@ -227,13 +232,18 @@ export interface RaftRequest {
   readonly sender: MemberNumber;
   readonly receiver: MemberNumber;
   readonly messages: Uint8Array;
-  readonly probe?: Probe;
+  readonly probe?: Probe | undefined;
+  /** The sender's lineage. Absent: it runs a version that cannot be fenced. */
+  readonly generation?: number | undefined;
+  readonly ancestors?: readonly string[] | undefined;
 }
 
 export interface RaftReply {
   /** Raft messages for the caller; empty if there are none yet. */
   readonly messages: Uint8Array;
   readonly probe?: Probe;
+  /** The group that has superseded the caller's. */
+  readonly fencedBy?: Lineage;
 }
 
 /** A client's request to an SQL database. */
@@ -348,6 +358,8 @@ export interface GroupCalls {
   readonly rescue: Call<RescueRequest, void>;
   /** Makes a member leave the group with this id permanently. */
   readonly leave: Call<string, void>;
+  /** Fences the member if this group supersedes its own. Completes when that is durable. */
+  readonly fence: Call<Lineage, void>;
   readonly resume: Call<ResumeRequest, void>;
   readonly backup: Call<BackupRequest, BackupChunk>;
   readonly controlPostgres: Call<PostgresCommand, void>;
@@ -374,6 +386,16 @@ export const DORMANT_ADVICE =
   'If all members were moved or restored, resume the group from their data: barista group init --at HOST:PORT,HOST:PORT. ' +
   'If the group is still running elsewhere, rejoin it: barista group replace ID --by HOST:PORT.';
 
+export const FENCED_ADVICE =
+  'Use the restored group. To make this replica a member of it, run at one of its members: barista group add HOST:PORT, ' +
+  'or if it already lists this ID: barista group replace ID --by HOST:PORT. The old data is then set aside, not deleted.';
+
+/** The error of a replica whose group was superseded. */
+export function fencedError(group: string, replica = 'this replica'): BaristaError {
+  const message = `${replica} is fenced: it belongs to the old group ${group}, which a restore has replaced`;
+  return new BaristaError('ERR_GROUP', message, { advice: FENCED_ADVICE });
+}
+
 const refuse = (_: unknown, done: Done<never>): void =>
   done(
     fail(
@@ -399,6 +421,7 @@ export const NO_GROUP: GroupService = {
   handOver: refuse,
   rescue: refuse,
   leave: refuse,
+  fence: refuse,
   resume: refuse,
   backup: refuse,
   controlPostgres: refuse,

@@ -4,6 +4,7 @@ import type { GroupRecords } from '../raft/member.js';
 import { parseMember } from './address-book.js';
 import { membersIn } from './alone.js';
 import type { DormantState } from './calls.js';
+import { lineageOf, merged } from './lineage.js';
 import type { Identity } from './ports.js';
 
 /*
@@ -18,7 +19,7 @@ export interface Resumption {
   readonly epoch: number;
   /** The new configuration, for the member with the most recent log. Empty for the others, which receive it from that member. */
   readonly members: Members;
-  /** The log of a restored backup continues after this index, so that fencing tokens never repeat. */
+  /** The log of a restored backup continues after this index, so that fencing tokens never repeat. It follows the clock. */
   readonly index: number;
 }
 
@@ -32,12 +33,30 @@ export function dormantStateOf({ id, number, dormant }: Identity, records: Group
   return { id, number, isBackup: dormant === 'backup', members, last, lastEpoch, epoch: records.state.epoch };
 }
 
-/** `order` is the replica's `--order`, which a group that is restored from a backup takes. */
-export function resumedIdentity(before: Identity, group: string, id: string, order: OrderName | undefined): Identity {
+/** `order` is the replica's `--order`, which a group that is restored from a backup takes. `index` is as in `Resumption`. */
+export function resumedIdentity(
+  before: Identity,
+  group: string,
+  id: string,
+  order: OrderName | undefined,
+  index: number,
+): Identity {
   const identity = { group, id, number: before.number };
-  // The group that a backup was taken from may still be running, and must not be shut down by this one.
-  if (before.dormant === 'backup') return { ...identity, order: order ?? before.order ?? 'raft' };
-  return { ...identity, order: before.order ?? 'raft', rescuedFrom: [...(before.rescuedFrom ?? []), before.id] };
+  const { generation, ancestors } = lineageOf(before);
+  if (before.dormant === 'backup') {
+    // The index follows the clock, so of two restores of one backup the later one wins.
+    const lineage = { generation: Math.max(index, generation + 1), ancestors: merged(ancestors, [before.id]) };
+    return { ...identity, order: order ?? before.order ?? 'raft', ...(before.isClone === true ? {} : lineage) };
+  }
+  const rescuedFrom = [...(before.rescuedFrom ?? []), before.id];
+  // An operator who resumes fenced data prefers it to the restored group, which is then fenced in turn.
+  const raised = before.fencedBy === undefined ? generation : Math.max(index, before.fencedBy.generation + 1);
+  return {
+    ...identity,
+    order: before.order ?? 'raft',
+    rescuedFrom,
+    ...(raised === 0 ? {} : { generation: raised, ancestors }),
+  };
 }
 
 export function resumedRecords(

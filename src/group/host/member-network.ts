@@ -22,6 +22,7 @@ import type {
 } from './calls.js';
 import { HeldCalls } from './held-calls.js';
 import type { GroupHost } from './host.js';
+import type { Lineage } from './lineage.js';
 import { Outbox } from './outbox.js';
 import type { GroupConnection, GroupPeers, Identity } from './ports.js';
 import { Prober, type ProberParts } from './prober.js';
@@ -36,6 +37,10 @@ export interface MemberNetworkParts
   readonly needsLinks: boolean;
   /** Called when a peer reports that the group was rescued without this member. */
   readonly onRetired: () => void;
+  /** The group's current lineage, which a new member learns from its peers. */
+  readonly lineage: () => Lineage;
+  /** Called when a peer reports that another group has superseded this one. */
+  readonly onSuperseded: (by: Lineage) => void;
 }
 
 /** Connects a member to its peers: carries consensus messages, forwards requests to the leader, and runs the probes. */
@@ -166,9 +171,14 @@ export class MemberNetwork implements GroupPeers {
     return version === 1 && this.#order === 'raft' ? null : { version: Math.max(version, 2), order: this.#order };
   }
 
-  #deliver(receiver: MemberNumber, member: MemberEntry, messages: Uint8Array, ended: (isOk: boolean) => void): void {
+  #requestTo(receiver: MemberNumber, messages: Uint8Array): RaftRequest {
     const { id, number: sender } = this.#parts.identity;
-    this.call('tell', member, { id, sender, receiver, messages }, RAFT_CALL_MS, (outcome) => {
+    const { generation, ancestors } = this.#parts.lineage();
+    return { id, sender, receiver, messages, generation, ancestors };
+  }
+
+  #deliver(receiver: MemberNumber, member: MemberEntry, messages: Uint8Array, ended: (isOk: boolean) => void): void {
+    this.call('tell', member, this.#requestTo(receiver, messages), RAFT_CALL_MS, (outcome) => {
       this.#takeReply(receiver, member, outcome);
       if (outcome.ok) this.#prober.reached(receiver);
       ended(outcome.ok);
@@ -176,8 +186,7 @@ export class MemberNetwork implements GroupPeers {
   }
 
   #probe(receiver: MemberNumber, member: MemberEntry, at: Address, probe: Probe, done: Done<Probe | null>): void {
-    const { id, number: sender } = this.#parts.identity;
-    const request = { id, sender, receiver, messages: encodeMessages([], this.#header(1)), probe };
+    const request = { ...this.#requestTo(receiver, encodeMessages([], this.#header(1))), probe };
     const replied: Done<RaftReply> = (outcome) => {
       this.#takeReply(receiver, member, outcome);
       done(outcome.ok ? succeed(outcome.value.probe ?? null) : outcome);
@@ -206,6 +215,7 @@ export class MemberNetwork implements GroupPeers {
 
   #takeReply(from: MemberNumber, member: MemberEntry, outcome: Outcome<RaftReply>): void {
     if (this.#isClosed || this.isUnlinked(member)) return;
+    if (outcome.ok && outcome.value.fencedBy !== undefined) return this.#parts.onSuperseded(outcome.value.fencedBy);
     if (outcome.ok && outcome.value.messages.length > 0) this.#takeMessages(from, outcome.value.messages);
     if (!outcome.ok && outcome.error.code === 'ERR_RETIRED') this.#parts.onRetired();
   }

@@ -20,6 +20,7 @@ import type {
   SqlReply,
   SqlRequest,
 } from './calls.js';
+import type { Lineage } from './lineage.js';
 
 /** Stores a member's Raft log. */
 export interface GroupStorage {
@@ -39,6 +40,13 @@ export interface Identity {
   readonly number: MemberNumber;
   /** The ids that the group had before each rescue. Members with those ids are rejected. */
   readonly rescuedFrom?: readonly string[];
+  /** As in `Lineage`; absent: 0 and none. */
+  readonly generation?: number;
+  readonly ancestors?: readonly string[];
+  /** The group that has superseded this one. The member keeps its data, but never serves it again. */
+  readonly fencedBy?: Lineage;
+  /** True for a restored backup that must not supersede the group that it was taken from. */
+  readonly isClone?: boolean;
   /** True until the log contains the membership change that starts a rescued group. */
   readonly isToBeAlone?: boolean;
   /** The leader election protocol, fixed when the group was initialized; absent: `raft`. */

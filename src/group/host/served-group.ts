@@ -24,6 +24,8 @@ import {
   type ChangeManyRequest,
   DORMANT_ADVICE,
   type DormantState,
+  FENCED_ADVICE,
+  fencedError,
   type GroupMember,
   type GroupService,
   type GroupStatus,
@@ -49,6 +51,7 @@ import { changeMany } from './change-many.js';
 import { dormantStateOf, resumedIdentity, resumedRecords } from './dormant.js';
 import type { Events } from './events.js';
 import { GROUP_LIMITS, GroupHost, type GroupLimits } from './host.js';
+import { type Lineage, lineageOf, merged, supersedes } from './lineage.js';
 import { callWithLivenessCheck } from './long-call.js';
 import { MemberNetwork, RAFT_CALL_MS, unlinkedError } from './member-network.js';
 import type {
@@ -114,6 +117,8 @@ export class ServedGroup implements GroupService {
   readonly #backups: BackupSource;
   /** The copied or restored data on the disk; null if there is none. */
   #dormant: { readonly identity: Identity; readonly state: DormantState } | null = null;
+  /** The identity of a member whose group was superseded; null otherwise. `#identity` is then null. */
+  #fenced: (Identity & { readonly fencedBy: Lineage }) | null = null;
   /** The members whose last attempt to supply a database copy failed. */
   readonly #withoutCopy = new Set<MemberNumber>();
 
@@ -158,7 +163,9 @@ export class ServedGroup implements GroupService {
       const message = `the data directory holds a member of group ${identity.group}, not ${name}`;
       return done(fail(new BaristaError('ERR_GROUP', message, { advice: `Start it with --group ${identity.group}.` })));
     }
-    this.#openLog(identity, disk, done);
+    if (identity.fencedBy === undefined) return this.#openLog(identity, disk, done);
+    this.#setFenced(identity, identity.fencedBy);
+    done(succeed(undefined));
   }
 
   #openDormant(identity: Identity, disk: GroupDisk, done: Done<void>): void {
@@ -184,7 +191,7 @@ export class ServedGroup implements GroupService {
       const message = `this replica holds no dormant data of the group with the id ${id}`;
       return done(fail(new BaristaError('ERR_GROUP', message, { advice: 'Run barista group status.' })));
     }
-    const identity = resumedIdentity(dormant.identity, name, newId, this.#parts.order);
+    const identity = resumedIdentity(dormant.identity, name, newId, this.#parts.order, index);
     const mismatch = this.#orderMismatch(identity.order ?? 'raft');
     if (mismatch !== null) return done(fail(mismatch));
     // Blocks concurrent calls to initialize or resume.
@@ -218,6 +225,8 @@ export class ServedGroup implements GroupService {
     disk.open((outcome) => {
       if (!outcome.ok) return done(outcome);
       const { found, storage } = outcome.value;
+      // The member was fenced while it recovered from a disk failure.
+      if (this.#fenced !== null) return storage.close(done);
       if (identity.isToBeAlone === true) return this.#startAlone(identity, found, storage, done);
       this.#startMember(identity, found, storage);
       done(succeed(undefined));
@@ -262,6 +271,9 @@ export class ServedGroup implements GroupService {
       return refuse(`this replica was started for group ${name}, not ${group}`, advice);
     }
     if (this.#isLeaving) return refuse('this replica is still setting its former log aside', 'Try again.');
+    // Only a new group lists this replica from the start. A program that initializes at each start would create an empty one.
+    if (this.#fenced !== null && members.some((member) => member.number === number))
+      return done(fail(fencedError(name)));
     const mismatch = this.#orderMismatch(order);
     if (mismatch !== null) return done(fail(mismatch));
     const identity = { group, id, number, ...(order === 'raft' ? {} : { order }) };
@@ -274,6 +286,7 @@ export class ServedGroup implements GroupService {
     }
     // Blocks concurrent calls to initialize.
     this.#identity = identity;
+    this.#cancelRetry();
     const snapshot = { index: 0, epoch: 0, members: membersOf(members) };
     const records = { state: { epoch: 0, votedFor: null }, snapshot, data: new Uint8Array(), entries: [] };
     const begun = (outcome: Outcome<GroupStorage>): void => {
@@ -293,6 +306,7 @@ export class ServedGroup implements GroupService {
     const { disk, clock, timers, random, databases, locate, limits = GROUP_LIMITS } = this.#parts;
     this.#identity = identity;
     this.#dormant = null;
+    this.#fenced = null;
     this.#storage = storage;
     this.#network?.close();
     const network = new MemberNetwork({
@@ -302,10 +316,12 @@ export class ServedGroup implements GroupService {
       locate,
       electionMs: limits.electionMs,
       save: (contacts, done) => {
-        this.#identity = { ...identity, contacts };
+        this.#identity = { ...(this.#identity ?? identity), contacts };
         if (disk === null) done(succeed(undefined));
         else disk.keep(this.#identity, done);
       },
+      lineage: () => lineageOf(this.#identity ?? identity),
+      onSuperseded: (by) => this.fence(by, () => undefined),
       onRetired: () => {
         if (this.#identity?.id === identity.id) this.#leave(() => undefined);
       },
@@ -479,6 +495,43 @@ export class ServedGroup implements GroupService {
     const { disk, log, name } = this.#parts;
     if (this.#identity === null) return done();
     log.warn({ group: name }, `group ${name} has continued without this member: add it again with barista group add`);
+    this.#stopMember(() => {
+      disk?.setAside();
+      done();
+    });
+  }
+
+  fence(by: Lineage, done: Done<void>): void {
+    const identity = this.#host === null ? null : this.#identity;
+    if (identity === null || !supersedes(by, lineageOf(identity))) return done(succeed(undefined));
+    this.#setFenced(identity, by);
+    // The caller may add this replica to its group next, which requires that the storage is closed.
+    let first: Outcome<void> | null = null;
+    const ended: Done<void> = (outcome) => {
+      if (first === null) first = outcome;
+      else done(first.ok ? outcome : first);
+    };
+    this.#stopMember(() => ended(succeed(undefined)));
+    this.#storeFence(ended);
+  }
+
+  #setFenced(identity: Identity, fencedBy: Lineage): void {
+    const { log, name } = this.#parts;
+    this.#fenced = { ...identity, fencedBy };
+    log.warn({ group: name }, `${fencedError(name).message}. ${FENCED_ADVICE}`);
+  }
+
+  /** If the disk fails, the member stays fenced in memory, and the write is retried. */
+  #storeFence(done: Done<void>): void {
+    const { disk, timers } = this.#parts;
+    if (disk === null || this.#fenced === null || this.#identity !== null) return done(succeed(undefined));
+    disk.keep(this.#fenced, (kept) => {
+      if (!kept.ok) this.#cancelRetry = timers.after(DISK_RETRY_MS, () => this.#storeFence(() => undefined));
+      done(kept);
+    });
+  }
+
+  #stopMember(onClosed: () => void): void {
     this.#identity = null;
     this.#isLeaving = true;
     this.#cancelRetry();
@@ -489,9 +542,8 @@ export class ServedGroup implements GroupService {
     const storage = this.#storage;
     this.#storage = IN_MEMORY;
     this.#closeStorage(storage, () => {
-      disk?.setAside();
       this.#isLeaving = false;
-      done();
+      onClosed();
     });
   }
 
@@ -510,6 +562,7 @@ export class ServedGroup implements GroupService {
   /** Calls `answer`, or fails if this replica is not a member. */
   #withHost<T>(done: Done<T>, answer: (host: GroupHost) => void): void {
     if (this.#host !== null) return answer(this.#host);
+    if (this.#fenced !== null) return done(fail(fencedError(this.#parts.name)));
     const message = `group ${this.#parts.name} ${NOT_INITIALIZED}`;
     const advice =
       this.#dormant === null
@@ -580,6 +633,7 @@ export class ServedGroup implements GroupService {
     const silences = host?.idleTimes;
     const postgres = this.#parts.postgres?.() ?? null;
     const copying = this.#parts.databases?.copying ?? [];
+    const lineage = this.#identity === null ? null : lineageOf(this.#identity);
     const order = this.#identity === null ? this.#parts.order : (this.#identity.order ?? 'raft');
     done(
       succeed({
@@ -607,6 +661,8 @@ export class ServedGroup implements GroupService {
         ...(order === undefined ? {} : { order }),
         version: GROUP_VERSION,
         ...(this.#dormant === null ? {} : { dormant: this.#dormant.state }),
+        ...(lineage === null || lineage.ancestors.length === 0 ? {} : { lineage }),
+        ...(this.#fenced === null ? {} : { fencedBy: this.#fenced.fencedBy }),
         ...(host === null || host.requiredVersion === 1 ? {} : { requiredVersion: host.requiredVersion }),
       }),
     );
@@ -647,6 +703,7 @@ export class ServedGroup implements GroupService {
   tell(request: RaftRequest, done: Done<RaftReply>, principal: Principal = ANYBODY): void {
     const { id, sender, receiver } = request;
     const identity = this.#identity;
+    if (identity?.id !== id && this.#meets(request, done, principal)) return;
     const member = this.#host?.members.get(sender);
     if (member !== undefined && this.#peers.isUnlinked(member)) return done(fail(unlinkedError()));
     if (principal.kind === 'replica' && member !== undefined) {
@@ -665,7 +722,40 @@ export class ServedGroup implements GroupService {
       const message = `member ${receiver} of that group is not here`;
       return done(fail(new BaristaError('ERR_GROUP', message, { advice: 'Add it again: barista group replace.' })));
     }
+    if (member !== undefined) this.#learnLineage(identity, request);
     this.#peers.receive(request, done);
+  }
+
+  /** Handles a call from another group if one of the two has superseded the other. Returns false otherwise. */
+  #meets({ id, generation, ancestors = [] }: RaftRequest, done: Done<RaftReply>, principal: Principal): boolean {
+    const caller = { id, generation: generation ?? 0, ancestors };
+    const own = this.#identity === null ? null : lineageOf(this.#identity);
+    // A fenced member passes the news on to the other members of its group.
+    const latest = own ?? this.#fenced?.fencedBy;
+    if (latest !== undefined && supersedes(latest, caller)) {
+      // A member of an earlier version can only be retired.
+      const error = new BaristaError('ERR_RETIRED', fencedError(this.#parts.name, 'the caller').message);
+      done(generation === undefined ? fail(error) : succeed({ messages: new Uint8Array(), fencedBy: latest }));
+      return true;
+    }
+    // Any replica may make this call, but only a member's certificate may stop the group.
+    const isTrusted = principal.kind !== 'replica' || this.hasMember(baseIdOf(principal.id as ReplicaId));
+    if (own === null || !isTrusted || !supersedes(caller, own)) return false;
+    this.fence(caller, () => done(fail(fencedError(this.#parts.name))));
+    return true;
+  }
+
+  /** A member that was added after a restore learns of it from the others. If the write fails, it learns again after a restart. */
+  #learnLineage(identity: Identity, { generation = 0, ancestors = [] }: RaftRequest): void {
+    if (generation === 0 && ancestors.length === 0) return;
+    const own = lineageOf(identity);
+    if (generation <= own.generation && (ancestors.length === 0 || own.ancestors.length > 0)) return;
+    this.#identity = {
+      ...identity,
+      generation: Math.max(generation, own.generation),
+      ancestors: merged(ancestors, own.ancestors),
+    };
+    this.#parts.disk?.keep(this.#identity, () => undefined);
   }
 
   confirm(_: undefined, done: Done<number>): void {

@@ -45,6 +45,7 @@ const WITHOUT_REPLY: ReadonlySet<string> = new Set([
   'handOver',
   'rescue',
   'leave',
+  'fence',
   'controlPostgres',
 ]);
 const writer = new BinaryWriter(FRAME_BYTES_MAX);

@@ -19,6 +19,7 @@ import type {
 } from '../../group/host/calls.js';
 import { MESSAGE_COMMANDS_MAX, NAMES_MAX } from '../../group/host/calls.js';
 import type { Events, WatchedEvent } from '../../group/host/events.js';
+import type { Lineage } from '../../group/host/lineage.js';
 import type { Space } from '../../group/machine/group-codec.js';
 import type { Answer } from '../../group/machine/group-state.js';
 import type { Changed, NodeChange, NodeFault } from '../../group/machine/nodes.js';
@@ -333,6 +334,12 @@ const dormantState: Codec<DormantState> = recordOf<DormantState>('DormantState',
   epoch: required(7, time),
 });
 
+export const lineage: Codec<Lineage> = recordOf<Lineage>('GroupLineage', {
+  id: required(1, clusterName),
+  generation: required(2, time),
+  ancestors: required(3, list(clusterName)),
+});
+
 export const groupState: Codec<GroupStatus> = recordOf<GroupStatus>('GroupState', {
   group: required(1, clusterName),
   id: nullable(2, clusterName),
@@ -351,6 +358,8 @@ export const groupState: Codec<GroupStatus> = recordOf<GroupStatus>('GroupState'
   version: optional(15, count),
   requiredVersion: optional(16, count),
   dormant: optional(17, dormantState),
+  lineage: optional(18, lineage),
+  fencedBy: optional(19, lineage),
 });
 
 export const foundRequest: Codec<InitRequest> = structOf<InitRequest>('FoundRequest')
@@ -416,11 +425,24 @@ export const tellRequest: Codec<RaftRequest> = structOf<RaftRequest>('TellReques
   .required(3, 'receiver', time, (request) => request.receiver)
   .required(4, 'messages', bytes, (request) => request.messages)
   .optional(5, 'probe', probe, (request) => request.probe ?? null)
-  .build((id, sender, receiver, messages, probe) =>
-    probe === null ? { id, sender, receiver, messages } : { id, sender, receiver, messages, probe },
-  );
+  .optional(6, 'generation', time, (request) => request.generation ?? null)
+  .optional(7, 'ancestors', list(clusterName), ({ ancestors = [] }) => (ancestors.length === 0 ? null : ancestors))
+  .build((id, sender, receiver, messages, probe, generation, ancestors) => ({
+    id,
+    sender,
+    receiver,
+    messages,
+    probe: probe ?? undefined,
+    generation: generation ?? undefined,
+    ancestors: ancestors ?? undefined,
+  }));
 
 export const tellReply: Codec<RaftReply> = structOf<RaftReply>('TellReply')
   .optional(1, 'messages', bytes, ({ messages }) => (messages.length === 0 ? null : messages))
   .optional(2, 'probe', probe, (reply) => reply.probe ?? null)
-  .build((messages, probe) => ({ messages: messages ?? new Uint8Array(), ...(probe === null ? {} : { probe }) }));
+  .optional(3, 'fencedBy', lineage, (reply) => reply.fencedBy ?? null)
+  .build((messages, probe, fencedBy) => ({
+    messages: messages ?? new Uint8Array(),
+    ...(probe === null ? {} : { probe }),
+    ...(fencedBy === null ? {} : { fencedBy }),
+  }));

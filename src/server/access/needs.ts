@@ -93,6 +93,7 @@ const NEEDS_IN_GROUP: { readonly [Name in GroupCallName]: GroupNeeds<GroupCalls[
   controlPostgres: () => [all('admin')],
   rescue: () => [all('admin')],
   leave: () => [all('admin')],
+  fence: () => [all('admin')],
   resume: () => [all('admin')],
   backup: () => [all('replicate')],
   // A statement that changes rows can also return them.

@@ -158,7 +158,17 @@ export class ReplicaSource implements BundleSource {
       this.postgres = 'omitted';
       yield* this.#orOmitted('PostgreSQL', this.#postgresSection());
     }
-    const manifest: GroupManifest = { name, id, order, index, isConfirmed, postgres: this.postgres };
+    const { generation, ancestors } = status.lineage ?? {};
+    const manifest: GroupManifest = {
+      name,
+      id,
+      order,
+      index,
+      isConfirmed,
+      postgres: this.postgres,
+      generation,
+      ancestors,
+    };
     yield* sectionOf(MANIFEST_SECTION, Buffer.from(JSON.stringify(manifest)));
   }
 

@@ -15,10 +15,15 @@ import { removePrimaryRecord } from './primary-record.js';
 import type { BackedUpGroup } from './sections.js';
 
 /** Writes the group of a backup into a data directory, as dormant data. Everything is durable when this resolves. */
-export async function restoreGroup(bundle: Bundle, group: BackedUpGroup, dataDir: string): Promise<void> {
-  const { name, id, order, index, state, databases } = group;
+export async function restoreGroup(
+  bundle: Bundle,
+  group: BackedUpGroup,
+  dataDir: string,
+  isClone: boolean,
+): Promise<void> {
+  const { name, id, order, index, state, databases, generation = 0, ancestors = [] } = group;
   dropTransientState(state, index, databases);
-  const identity: Identity = { group: name, id, number: 1, order, dormant: 'backup' };
+  const identity: Identity = { group: name, id, number: 1, order, dormant: 'backup', generation, ancestors, isClone };
   const snapshot = { index, epoch: 0, members: new Map() };
   const records = { state: { epoch: 0, votedFor: null }, snapshot, data: state.snapshot(), entries: [] };
   const storage = await promised<GroupStorage>((done) =>

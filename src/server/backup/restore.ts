@@ -49,6 +49,8 @@ export interface RestoreOptions {
   readonly reading: BundleReadOptions;
   /** True to omit the backup's group. */
   readonly isStoreOnly: boolean;
+  /** True if the restored group must not fence the group that the backup was taken from. */
+  readonly isClone?: boolean | undefined;
   /** The new locations of PostgreSQL's tablespaces, each as `OLD=NEW`. */
   readonly tablespaces?: readonly string[] | undefined;
   readonly log: Log;
@@ -125,7 +127,7 @@ async function restoreBundle(bundle: CheckedBundle, options: RestoreOptions): Pr
       attachments = await readAttachments(bundle, replica.attachments.store, (done, total) =>
         onProgress(done, total, 'bytes of attachments'),
       );
-      if (group !== null) await restoreGroup(bundle, group, dataDir);
+      if (group !== null) await restoreGroup(bundle, group, dataDir, options.isClone === true);
       const section = group?.baseBackup?.section;
       if (section !== undefined) {
         const onWritten = (bytes: number): void => onProgress(bytes, section.length, 'bytes of PostgreSQL');

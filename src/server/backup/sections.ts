@@ -51,6 +51,9 @@ export interface GroupManifest {
   readonly index: number;
   /** False if no quorum was reachable, so that acknowledged writes may be missing. */
   readonly isConfirmed: boolean;
+  /** As in `Lineage`; absent: 0 and none. */
+  readonly generation?: number | undefined;
+  readonly ancestors?: readonly string[] | undefined;
   /** Present if the group runs PostgreSQL. `unconfirmed`: there was no primary, so acknowledged commits may be missing. */
   readonly postgres?: PostgresOutcome | undefined;
 }
@@ -105,11 +108,22 @@ export function decodeState(bytes: Uint8Array): GroupState {
 }
 
 function parseManifest(bytes: Buffer): GroupManifest {
-  const { name, id, order, index, isConfirmed, postgres } = JSON.parse(bytes.toString()) as GroupManifest;
+  const {
+    name,
+    id,
+    order,
+    index,
+    isConfirmed,
+    postgres,
+    generation = 0,
+    ancestors = [],
+  } = JSON.parse(bytes.toString()) as GroupManifest;
   const isValid = typeof name === 'string' && typeof id === 'string' && Number.isSafeInteger(index) && index >= 0;
   if (!isValid || !Object.hasOwn(ELECTION_POLICIES, order)) throw new TypeError('a field is missing');
   if (postgres !== undefined && !POSTGRES_OUTCOMES.includes(postgres)) throw new TypeError('a field is invalid');
-  return { name, id, order, index, isConfirmed: isConfirmed === true, postgres };
+  if (!Number.isSafeInteger(generation) || ancestors.some((one) => typeof one !== 'string'))
+    throw new TypeError('a field is invalid');
+  return { name, id, order, index, isConfirmed: isConfirmed === true, postgres, generation, ancestors };
 }
 
 async function decode<T>(bundle: Bundle, name: string, bytesMax: number, parse: (bytes: Buffer) => T): Promise<T> {

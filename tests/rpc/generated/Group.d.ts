@@ -191,6 +191,7 @@ import PostgresState = ttypes.PostgresState
 import PostgresCommand = ttypes.PostgresCommand
 import DormantState = ttypes.DormantState
 import MemberProgress = ttypes.MemberProgress
+import GroupLineage = ttypes.GroupLineage
 import GroupState = ttypes.GroupState
 import FoundRequest = ttypes.FoundRequest
 import MembersRequest = ttypes.MembersRequest
@@ -277,6 +278,16 @@ declare class Client {
      */
     leave(request: LeaveRequest, callback?: (error: ttypes.Failure, response: EmptyMessage)=>void): void;
 
+    /**
+     * Durably stops a member if the given group supersedes its own. Otherwise it does nothing.
+     */
+    fence(request: GroupLineage): Promise<EmptyMessage>;
+
+    /**
+     * Durably stops a member if the given group supersedes its own. Otherwise it does nothing.
+     */
+    fence(request: GroupLineage, callback?: (error: ttypes.Failure, response: EmptyMessage)=>void): void;
+
     resume(request: ResumeRequest): Promise<EmptyMessage>;
 
     resume(request: ResumeRequest, callback?: (error: ttypes.Failure, response: EmptyMessage)=>void): void;
@@ -309,6 +320,7 @@ declare class Processor {
     process_handOver(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_goOnAlone(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_leave(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
+    process_fence(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_resume(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_backup(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_controlPostgres(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;

@@ -191,6 +191,7 @@ import PostgresState = ttypes.PostgresState
 import PostgresCommand = ttypes.PostgresCommand
 import DormantState = ttypes.DormantState
 import MemberProgress = ttypes.MemberProgress
+import GroupLineage = ttypes.GroupLineage
 import GroupState = ttypes.GroupState
 import FoundRequest = ttypes.FoundRequest
 import MembersRequest = ttypes.MembersRequest

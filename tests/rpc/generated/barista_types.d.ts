@@ -1994,6 +1994,17 @@ declare class MemberProgress {
       constructor(args?: { number: Int64; index: Int64; silentMs?: number; });
   }
 
+/**
+ * A group supersedes another that has a lower generation, and is one of its ancestors or shares one with it.
+ */
+declare class GroupLineage {
+    public id: string;
+    public generation: Int64;
+    public ancestors: string[];
+
+      constructor(args?: { id: string; generation: Int64; ancestors: string[]; });
+  }
+
 declare class GroupState {
     public group: string;
     public id?: string;
@@ -2012,8 +2023,10 @@ declare class GroupState {
     public version?: number;
     public requiredVersion?: number;
     public dormant?: DormantState;
+    public lineage?: GroupLineage;
+    public fencedBy?: GroupLineage;
 
-      constructor(args?: { group: string; id?: string; number?: Int64; leader?: Int64; members: GroupMember[]; applied: Int64; progress: MemberProgress[]; last?: Int64; fault?: string; flushMs?: number; postgres?: PostgresState; lastEpoch?: Int64; copying?: string[]; order?: GroupOrder; version?: number; requiredVersion?: number; dormant?: DormantState; });
+      constructor(args?: { group: string; id?: string; number?: Int64; leader?: Int64; members: GroupMember[]; applied: Int64; progress: MemberProgress[]; last?: Int64; fault?: string; flushMs?: number; postgres?: PostgresState; lastEpoch?: Int64; copying?: string[]; order?: GroupOrder; version?: number; requiredVersion?: number; dormant?: DormantState; lineage?: GroupLineage; fencedBy?: GroupLineage; });
   }
 
 /**
@@ -2101,15 +2114,18 @@ declare class TellRequest {
     public receiver: Int64;
     public messages: Buffer;
     public probe?: MemberProbe;
+    public generation?: Int64;
+    public ancestors?: string[];
 
-      constructor(args?: { id: string; sender: Int64; receiver: Int64; messages: Buffer; probe?: MemberProbe; });
+      constructor(args?: { id: string; sender: Int64; receiver: Int64; messages: Buffer; probe?: MemberProbe; generation?: Int64; ancestors?: string[]; });
   }
 
 declare class TellReply {
     public messages?: Buffer;
     public probe?: MemberProbe;
+    public fencedBy?: GroupLineage;
 
-      constructor(args?: { messages?: Buffer; probe?: MemberProbe; });
+      constructor(args?: { messages?: Buffer; probe?: MemberProbe; fencedBy?: GroupLineage; });
   }
 
 /**

@@ -17536,6 +17536,108 @@ const MemberProgress = module.exports.MemberProgress = class {
   }
 
 };
+const GroupLineage = module.exports.GroupLineage = class {
+  constructor(args) {
+    this.id = null;
+    this.generation = null;
+    this.ancestors = null;
+    if (args) {
+      if (args.id !== undefined && args.id !== null) {
+        this.id = args.id;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field id is unset!');
+      }
+      if (args.generation !== undefined && args.generation !== null) {
+        this.generation = args.generation;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field generation is unset!');
+      }
+      if (args.ancestors !== undefined && args.ancestors !== null) {
+        this.ancestors = Thrift.copyList(args.ancestors, [null]);
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field ancestors is unset!');
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.STRING) {
+          this.id = input.readString();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 2:
+        if (ftype == Thrift.Type.I64) {
+          this.generation = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 3:
+        if (ftype == Thrift.Type.LIST) {
+          this.ancestors = [];
+          const _rtmp3466 = input.readListBegin();
+          const _size465 = _rtmp3466.size || 0;
+          for (let _i467 = 0; _i467 < _size465; ++_i467) {
+            let elem468 = null;
+            elem468 = input.readString();
+            this.ancestors.push(elem468);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('GroupLineage');
+    if (this.id !== null && this.id !== undefined) {
+      output.writeFieldBegin('id', Thrift.Type.STRING, 1);
+      output.writeString(this.id);
+      output.writeFieldEnd();
+    }
+    if (this.generation !== null && this.generation !== undefined) {
+      output.writeFieldBegin('generation', Thrift.Type.I64, 2);
+      output.writeI64(this.generation);
+      output.writeFieldEnd();
+    }
+    if (this.ancestors !== null && this.ancestors !== undefined) {
+      output.writeFieldBegin('ancestors', Thrift.Type.LIST, 3);
+      output.writeListBegin(Thrift.Type.STRING, this.ancestors.length);
+      for (let iter469 in this.ancestors) {
+        if (this.ancestors.hasOwnProperty(iter469)) {
+          iter469 = this.ancestors[iter469];
+          output.writeString(iter469);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
 const GroupState = module.exports.GroupState = class {
   constructor(args) {
     this.group = null;
@@ -17555,6 +17657,8 @@ const GroupState = module.exports.GroupState = class {
     this.version = null;
     this.requiredVersion = null;
     this.dormant = null;
+    this.lineage = null;
+    this.fencedBy = null;
     if (args) {
       if (args.group !== undefined && args.group !== null) {
         this.group = args.group;
@@ -17615,6 +17719,12 @@ const GroupState = module.exports.GroupState = class {
       if (args.dormant !== undefined && args.dormant !== null) {
         this.dormant = new ttypes.DormantState(args.dormant);
       }
+      if (args.lineage !== undefined && args.lineage !== null) {
+        this.lineage = new ttypes.GroupLineage(args.lineage);
+      }
+      if (args.fencedBy !== undefined && args.fencedBy !== null) {
+        this.fencedBy = new ttypes.GroupLineage(args.fencedBy);
+      }
     }
   }
 
@@ -17659,13 +17769,13 @@ const GroupState = module.exports.GroupState = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3466 = input.readListBegin();
-          const _size465 = _rtmp3466.size || 0;
-          for (let _i467 = 0; _i467 < _size465; ++_i467) {
-            let elem468 = null;
-            elem468 = new ttypes.GroupMember();
-            elem468.read(input);
-            this.members.push(elem468);
+          const _rtmp3471 = input.readListBegin();
+          const _size470 = _rtmp3471.size || 0;
+          for (let _i472 = 0; _i472 < _size470; ++_i472) {
+            let elem473 = null;
+            elem473 = new ttypes.GroupMember();
+            elem473.read(input);
+            this.members.push(elem473);
           }
           input.readListEnd();
         } else {
@@ -17682,13 +17792,13 @@ const GroupState = module.exports.GroupState = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.progress = [];
-          const _rtmp3470 = input.readListBegin();
-          const _size469 = _rtmp3470.size || 0;
-          for (let _i471 = 0; _i471 < _size469; ++_i471) {
-            let elem472 = null;
-            elem472 = new ttypes.MemberProgress();
-            elem472.read(input);
-            this.progress.push(elem472);
+          const _rtmp3475 = input.readListBegin();
+          const _size474 = _rtmp3475.size || 0;
+          for (let _i476 = 0; _i476 < _size474; ++_i476) {
+            let elem477 = null;
+            elem477 = new ttypes.MemberProgress();
+            elem477.read(input);
+            this.progress.push(elem477);
           }
           input.readListEnd();
         } else {
@@ -17734,12 +17844,12 @@ const GroupState = module.exports.GroupState = class {
         case 13:
         if (ftype == Thrift.Type.LIST) {
           this.copying = [];
-          const _rtmp3474 = input.readListBegin();
-          const _size473 = _rtmp3474.size || 0;
-          for (let _i475 = 0; _i475 < _size473; ++_i475) {
-            let elem476 = null;
-            elem476 = input.readString();
-            this.copying.push(elem476);
+          const _rtmp3479 = input.readListBegin();
+          const _size478 = _rtmp3479.size || 0;
+          for (let _i480 = 0; _i480 < _size478; ++_i480) {
+            let elem481 = null;
+            elem481 = input.readString();
+            this.copying.push(elem481);
           }
           input.readListEnd();
         } else {
@@ -17771,6 +17881,22 @@ const GroupState = module.exports.GroupState = class {
         if (ftype == Thrift.Type.STRUCT) {
           this.dormant = new ttypes.DormantState();
           this.dormant.read(input);
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 18:
+        if (ftype == Thrift.Type.STRUCT) {
+          this.lineage = new ttypes.GroupLineage();
+          this.lineage.read(input);
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 19:
+        if (ftype == Thrift.Type.STRUCT) {
+          this.fencedBy = new ttypes.GroupLineage();
+          this.fencedBy.read(input);
         } else {
           input.skip(ftype);
         }
@@ -17809,10 +17935,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter477 in this.members) {
-        if (this.members.hasOwnProperty(iter477)) {
-          iter477 = this.members[iter477];
-          iter477.write(output);
+      for (let iter482 in this.members) {
+        if (this.members.hasOwnProperty(iter482)) {
+          iter482 = this.members[iter482];
+          iter482.write(output);
         }
       }
       output.writeListEnd();
@@ -17826,10 +17952,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.progress !== null && this.progress !== undefined) {
       output.writeFieldBegin('progress', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.progress.length);
-      for (let iter478 in this.progress) {
-        if (this.progress.hasOwnProperty(iter478)) {
-          iter478 = this.progress[iter478];
-          iter478.write(output);
+      for (let iter483 in this.progress) {
+        if (this.progress.hasOwnProperty(iter483)) {
+          iter483 = this.progress[iter483];
+          iter483.write(output);
         }
       }
       output.writeListEnd();
@@ -17863,10 +17989,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.copying !== null && this.copying !== undefined) {
       output.writeFieldBegin('copying', Thrift.Type.LIST, 13);
       output.writeListBegin(Thrift.Type.STRING, this.copying.length);
-      for (let iter479 in this.copying) {
-        if (this.copying.hasOwnProperty(iter479)) {
-          iter479 = this.copying[iter479];
-          output.writeString(iter479);
+      for (let iter484 in this.copying) {
+        if (this.copying.hasOwnProperty(iter484)) {
+          iter484 = this.copying[iter484];
+          output.writeString(iter484);
         }
       }
       output.writeListEnd();
@@ -17890,6 +18016,16 @@ const GroupState = module.exports.GroupState = class {
     if (this.dormant !== null && this.dormant !== undefined) {
       output.writeFieldBegin('dormant', Thrift.Type.STRUCT, 17);
       this.dormant.write(output);
+      output.writeFieldEnd();
+    }
+    if (this.lineage !== null && this.lineage !== undefined) {
+      output.writeFieldBegin('lineage', Thrift.Type.STRUCT, 18);
+      this.lineage.write(output);
+      output.writeFieldEnd();
+    }
+    if (this.fencedBy !== null && this.fencedBy !== undefined) {
+      output.writeFieldBegin('fencedBy', Thrift.Type.STRUCT, 19);
+      this.fencedBy.write(output);
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -17966,13 +18102,13 @@ const FoundRequest = module.exports.FoundRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3481 = input.readListBegin();
-          const _size480 = _rtmp3481.size || 0;
-          for (let _i482 = 0; _i482 < _size480; ++_i482) {
-            let elem483 = null;
-            elem483 = new ttypes.GroupMember();
-            elem483.read(input);
-            this.members.push(elem483);
+          const _rtmp3486 = input.readListBegin();
+          const _size485 = _rtmp3486.size || 0;
+          for (let _i487 = 0; _i487 < _size485; ++_i487) {
+            let elem488 = null;
+            elem488 = new ttypes.GroupMember();
+            elem488.read(input);
+            this.members.push(elem488);
           }
           input.readListEnd();
         } else {
@@ -18015,10 +18151,10 @@ const FoundRequest = module.exports.FoundRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter484 in this.members) {
-        if (this.members.hasOwnProperty(iter484)) {
-          iter484 = this.members[iter484];
-          iter484.write(output);
+      for (let iter489 in this.members) {
+        if (this.members.hasOwnProperty(iter489)) {
+          iter489 = this.members[iter489];
+          iter489.write(output);
         }
       }
       output.writeListEnd();
@@ -18060,13 +18196,13 @@ const MembersRequest = module.exports.MembersRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3486 = input.readListBegin();
-          const _size485 = _rtmp3486.size || 0;
-          for (let _i487 = 0; _i487 < _size485; ++_i487) {
-            let elem488 = null;
-            elem488 = new ttypes.GroupMember();
-            elem488.read(input);
-            this.members.push(elem488);
+          const _rtmp3491 = input.readListBegin();
+          const _size490 = _rtmp3491.size || 0;
+          for (let _i492 = 0; _i492 < _size490; ++_i492) {
+            let elem493 = null;
+            elem493 = new ttypes.GroupMember();
+            elem493.read(input);
+            this.members.push(elem493);
           }
           input.readListEnd();
         } else {
@@ -18090,10 +18226,10 @@ const MembersRequest = module.exports.MembersRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter489 in this.members) {
-        if (this.members.hasOwnProperty(iter489)) {
-          iter489 = this.members[iter489];
-          iter489.write(output);
+      for (let iter494 in this.members) {
+        if (this.members.hasOwnProperty(iter494)) {
+          iter494 = this.members[iter494];
+          iter494.write(output);
         }
       }
       output.writeListEnd();
@@ -18493,13 +18629,13 @@ const MemberProbe = module.exports.MemberProbe = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.addresses = [];
-          const _rtmp3491 = input.readListBegin();
-          const _size490 = _rtmp3491.size || 0;
-          for (let _i492 = 0; _i492 < _size490; ++_i492) {
-            let elem493 = null;
-            elem493 = new ttypes.MemberAddress();
-            elem493.read(input);
-            this.addresses.push(elem493);
+          const _rtmp3496 = input.readListBegin();
+          const _size495 = _rtmp3496.size || 0;
+          for (let _i497 = 0; _i497 < _size495; ++_i497) {
+            let elem498 = null;
+            elem498 = new ttypes.MemberAddress();
+            elem498.read(input);
+            this.addresses.push(elem498);
           }
           input.readListEnd();
         } else {
@@ -18509,12 +18645,12 @@ const MemberProbe = module.exports.MemberProbe = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.unreachable = [];
-          const _rtmp3495 = input.readListBegin();
-          const _size494 = _rtmp3495.size || 0;
-          for (let _i496 = 0; _i496 < _size494; ++_i496) {
-            let elem497 = null;
-            elem497 = input.readI64();
-            this.unreachable.push(elem497);
+          const _rtmp3500 = input.readListBegin();
+          const _size499 = _rtmp3500.size || 0;
+          for (let _i501 = 0; _i501 < _size499; ++_i501) {
+            let elem502 = null;
+            elem502 = input.readI64();
+            this.unreachable.push(elem502);
           }
           input.readListEnd();
         } else {
@@ -18554,10 +18690,10 @@ const MemberProbe = module.exports.MemberProbe = class {
     if (this.addresses !== null && this.addresses !== undefined) {
       output.writeFieldBegin('addresses', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.addresses.length);
-      for (let iter498 in this.addresses) {
-        if (this.addresses.hasOwnProperty(iter498)) {
-          iter498 = this.addresses[iter498];
-          iter498.write(output);
+      for (let iter503 in this.addresses) {
+        if (this.addresses.hasOwnProperty(iter503)) {
+          iter503 = this.addresses[iter503];
+          iter503.write(output);
         }
       }
       output.writeListEnd();
@@ -18566,10 +18702,10 @@ const MemberProbe = module.exports.MemberProbe = class {
     if (this.unreachable !== null && this.unreachable !== undefined) {
       output.writeFieldBegin('unreachable', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.I64, this.unreachable.length);
-      for (let iter499 in this.unreachable) {
-        if (this.unreachable.hasOwnProperty(iter499)) {
-          iter499 = this.unreachable[iter499];
-          output.writeI64(iter499);
+      for (let iter504 in this.unreachable) {
+        if (this.unreachable.hasOwnProperty(iter504)) {
+          iter504 = this.unreachable[iter504];
+          output.writeI64(iter504);
         }
       }
       output.writeListEnd();
@@ -18598,6 +18734,8 @@ const TellRequest = module.exports.TellRequest = class {
     this.receiver = null;
     this.messages = null;
     this.probe = null;
+    this.generation = null;
+    this.ancestors = null;
     if (args) {
       if (args.id !== undefined && args.id !== null) {
         this.id = args.id;
@@ -18621,6 +18759,12 @@ const TellRequest = module.exports.TellRequest = class {
       }
       if (args.probe !== undefined && args.probe !== null) {
         this.probe = new ttypes.MemberProbe(args.probe);
+      }
+      if (args.generation !== undefined && args.generation !== null) {
+        this.generation = args.generation;
+      }
+      if (args.ancestors !== undefined && args.ancestors !== null) {
+        this.ancestors = Thrift.copyList(args.ancestors, [null]);
       }
     }
   }
@@ -18671,6 +18815,28 @@ const TellRequest = module.exports.TellRequest = class {
           input.skip(ftype);
         }
         break;
+        case 6:
+        if (ftype == Thrift.Type.I64) {
+          this.generation = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 7:
+        if (ftype == Thrift.Type.LIST) {
+          this.ancestors = [];
+          const _rtmp3506 = input.readListBegin();
+          const _size505 = _rtmp3506.size || 0;
+          for (let _i507 = 0; _i507 < _size505; ++_i507) {
+            let elem508 = null;
+            elem508 = input.readString();
+            this.ancestors.push(elem508);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -18707,6 +18873,23 @@ const TellRequest = module.exports.TellRequest = class {
       this.probe.write(output);
       output.writeFieldEnd();
     }
+    if (this.generation !== null && this.generation !== undefined) {
+      output.writeFieldBegin('generation', Thrift.Type.I64, 6);
+      output.writeI64(this.generation);
+      output.writeFieldEnd();
+    }
+    if (this.ancestors !== null && this.ancestors !== undefined) {
+      output.writeFieldBegin('ancestors', Thrift.Type.LIST, 7);
+      output.writeListBegin(Thrift.Type.STRING, this.ancestors.length);
+      for (let iter509 in this.ancestors) {
+        if (this.ancestors.hasOwnProperty(iter509)) {
+          iter509 = this.ancestors[iter509];
+          output.writeString(iter509);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
     output.writeFieldStop();
     output.writeStructEnd();
     return;
@@ -18717,12 +18900,16 @@ const TellReply = module.exports.TellReply = class {
   constructor(args) {
     this.messages = null;
     this.probe = null;
+    this.fencedBy = null;
     if (args) {
       if (args.messages !== undefined && args.messages !== null) {
         this.messages = args.messages;
       }
       if (args.probe !== undefined && args.probe !== null) {
         this.probe = new ttypes.MemberProbe(args.probe);
+      }
+      if (args.fencedBy !== undefined && args.fencedBy !== null) {
+        this.fencedBy = new ttypes.GroupLineage(args.fencedBy);
       }
     }
   }
@@ -18752,6 +18939,14 @@ const TellReply = module.exports.TellReply = class {
           input.skip(ftype);
         }
         break;
+        case 3:
+        if (ftype == Thrift.Type.STRUCT) {
+          this.fencedBy = new ttypes.GroupLineage();
+          this.fencedBy.read(input);
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -18771,6 +18966,11 @@ const TellReply = module.exports.TellReply = class {
     if (this.probe !== null && this.probe !== undefined) {
       output.writeFieldBegin('probe', Thrift.Type.STRUCT, 2);
       this.probe.write(output);
+      output.writeFieldEnd();
+    }
+    if (this.fencedBy !== null && this.fencedBy !== undefined) {
+      output.writeFieldBegin('fencedBy', Thrift.Type.STRUCT, 3);
+      this.fencedBy.write(output);
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -18849,13 +19049,13 @@ const ResumeRequest = module.exports.ResumeRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3501 = input.readListBegin();
-          const _size500 = _rtmp3501.size || 0;
-          for (let _i502 = 0; _i502 < _size500; ++_i502) {
-            let elem503 = null;
-            elem503 = new ttypes.GroupMember();
-            elem503.read(input);
-            this.members.push(elem503);
+          const _rtmp3511 = input.readListBegin();
+          const _size510 = _rtmp3511.size || 0;
+          for (let _i512 = 0; _i512 < _size510; ++_i512) {
+            let elem513 = null;
+            elem513 = new ttypes.GroupMember();
+            elem513.read(input);
+            this.members.push(elem513);
           }
           input.readListEnd();
         } else {
@@ -18898,10 +19098,10 @@ const ResumeRequest = module.exports.ResumeRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter504 in this.members) {
-        if (this.members.hasOwnProperty(iter504)) {
-          iter504 = this.members[iter504];
-          iter504.write(output);
+      for (let iter514 in this.members) {
+        if (this.members.hasOwnProperty(iter514)) {
+          iter514 = this.members[iter514];
+          iter514.write(output);
         }
       }
       output.writeListEnd();
@@ -19748,13 +19948,13 @@ const SqlAnswer = module.exports.SqlAnswer = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.columns = [];
-          const _rtmp3506 = input.readListBegin();
-          const _size505 = _rtmp3506.size || 0;
-          for (let _i507 = 0; _i507 < _size505; ++_i507) {
-            let elem508 = null;
-            elem508 = new ttypes.SqlColumn();
-            elem508.read(input);
-            this.columns.push(elem508);
+          const _rtmp3516 = input.readListBegin();
+          const _size515 = _rtmp3516.size || 0;
+          for (let _i517 = 0; _i517 < _size515; ++_i517) {
+            let elem518 = null;
+            elem518 = new ttypes.SqlColumn();
+            elem518.read(input);
+            this.columns.push(elem518);
           }
           input.readListEnd();
         } else {
@@ -19764,21 +19964,21 @@ const SqlAnswer = module.exports.SqlAnswer = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.rows = [];
-          const _rtmp3510 = input.readListBegin();
-          const _size509 = _rtmp3510.size || 0;
-          for (let _i511 = 0; _i511 < _size509; ++_i511) {
-            let elem512 = null;
-            elem512 = [];
-            const _rtmp3514 = input.readListBegin();
-            const _size513 = _rtmp3514.size || 0;
-            for (let _i515 = 0; _i515 < _size513; ++_i515) {
-              let elem516 = null;
-              elem516 = new ttypes.SqlValue();
-              elem516.read(input);
-              elem512.push(elem516);
+          const _rtmp3520 = input.readListBegin();
+          const _size519 = _rtmp3520.size || 0;
+          for (let _i521 = 0; _i521 < _size519; ++_i521) {
+            let elem522 = null;
+            elem522 = [];
+            const _rtmp3524 = input.readListBegin();
+            const _size523 = _rtmp3524.size || 0;
+            for (let _i525 = 0; _i525 < _size523; ++_i525) {
+              let elem526 = null;
+              elem526 = new ttypes.SqlValue();
+              elem526.read(input);
+              elem522.push(elem526);
             }
             input.readListEnd();
-            this.rows.push(elem512);
+            this.rows.push(elem522);
           }
           input.readListEnd();
         } else {
@@ -19829,10 +20029,10 @@ const SqlAnswer = module.exports.SqlAnswer = class {
     if (this.columns !== null && this.columns !== undefined) {
       output.writeFieldBegin('columns', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.columns.length);
-      for (let iter517 in this.columns) {
-        if (this.columns.hasOwnProperty(iter517)) {
-          iter517 = this.columns[iter517];
-          iter517.write(output);
+      for (let iter527 in this.columns) {
+        if (this.columns.hasOwnProperty(iter527)) {
+          iter527 = this.columns[iter527];
+          iter527.write(output);
         }
       }
       output.writeListEnd();
@@ -19841,14 +20041,14 @@ const SqlAnswer = module.exports.SqlAnswer = class {
     if (this.rows !== null && this.rows !== undefined) {
       output.writeFieldBegin('rows', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.LIST, this.rows.length);
-      for (let iter518 in this.rows) {
-        if (this.rows.hasOwnProperty(iter518)) {
-          iter518 = this.rows[iter518];
-          output.writeListBegin(Thrift.Type.STRUCT, iter518.length);
-          for (let iter519 in iter518) {
-            if (iter518.hasOwnProperty(iter519)) {
-              iter519 = iter518[iter519];
-              iter519.write(output);
+      for (let iter528 in this.rows) {
+        if (this.rows.hasOwnProperty(iter528)) {
+          iter528 = this.rows[iter528];
+          output.writeListBegin(Thrift.Type.STRUCT, iter528.length);
+          for (let iter529 in iter528) {
+            if (iter528.hasOwnProperty(iter529)) {
+              iter529 = iter528[iter529];
+              iter529.write(output);
             }
           }
           output.writeListEnd();
@@ -20003,13 +20203,13 @@ const SqlRequest = module.exports.SqlRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.parameters = [];
-          const _rtmp3521 = input.readListBegin();
-          const _size520 = _rtmp3521.size || 0;
-          for (let _i522 = 0; _i522 < _size520; ++_i522) {
-            let elem523 = null;
-            elem523 = new ttypes.SqlParameter();
-            elem523.read(input);
-            this.parameters.push(elem523);
+          const _rtmp3531 = input.readListBegin();
+          const _size530 = _rtmp3531.size || 0;
+          for (let _i532 = 0; _i532 < _size530; ++_i532) {
+            let elem533 = null;
+            elem533 = new ttypes.SqlParameter();
+            elem533.read(input);
+            this.parameters.push(elem533);
           }
           input.readListEnd();
         } else {
@@ -20130,10 +20330,10 @@ const SqlRequest = module.exports.SqlRequest = class {
     if (this.parameters !== null && this.parameters !== undefined) {
       output.writeFieldBegin('parameters', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.parameters.length);
-      for (let iter524 in this.parameters) {
-        if (this.parameters.hasOwnProperty(iter524)) {
-          iter524 = this.parameters[iter524];
-          iter524.write(output);
+      for (let iter534 in this.parameters) {
+        if (this.parameters.hasOwnProperty(iter534)) {
+          iter534 = this.parameters[iter534];
+          iter534.write(output);
         }
       }
       output.writeListEnd();
@@ -20662,13 +20862,13 @@ const SqlDatabases = module.exports.SqlDatabases = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.databases = [];
-          const _rtmp3526 = input.readListBegin();
-          const _size525 = _rtmp3526.size || 0;
-          for (let _i527 = 0; _i527 < _size525; ++_i527) {
-            let elem528 = null;
-            elem528 = new ttypes.SqlDatabaseState();
-            elem528.read(input);
-            this.databases.push(elem528);
+          const _rtmp3536 = input.readListBegin();
+          const _size535 = _rtmp3536.size || 0;
+          for (let _i537 = 0; _i537 < _size535; ++_i537) {
+            let elem538 = null;
+            elem538 = new ttypes.SqlDatabaseState();
+            elem538.read(input);
+            this.databases.push(elem538);
           }
           input.readListEnd();
         } else {
@@ -20692,10 +20892,10 @@ const SqlDatabases = module.exports.SqlDatabases = class {
     if (this.databases !== null && this.databases !== undefined) {
       output.writeFieldBegin('databases', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.databases.length);
-      for (let iter529 in this.databases) {
-        if (this.databases.hasOwnProperty(iter529)) {
-          iter529 = this.databases[iter529];
-          iter529.write(output);
+      for (let iter539 in this.databases) {
+        if (this.databases.hasOwnProperty(iter539)) {
+          iter539 = this.databases[iter539];
+          iter539.write(output);
         }
       }
       output.writeListEnd();

@@ -121,6 +121,7 @@ const ROWS = {
   handOver: { admits: ADMINS, with: () => 99 },
   rescue: { admits: ADMINS },
   leave: { admits: ADMINS },
+  fence: { admits: ADMINS },
   resume: { admits: ADMINS },
   controlPostgres: { admits: ADMINS },
   shutdown: { admits: ADMINS },

@@ -89,6 +89,7 @@ const SERVICES: Readonly<Record<MethodName, ServiceName>> = {
   controlPostgres: 'admin',
   rescue: 'admin',
   leave: 'admin',
+  fence: 'admin',
 };
 
 export function badInput(method: MethodName, name: string, bytes: () => Uint8Array, expected: Expected): BadInput {

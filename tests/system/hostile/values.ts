@@ -237,6 +237,7 @@ export const REQUESTS: Readonly<Record<MethodName, Fields>> = {
   controlPostgres: { 1: i32(1), 2: i64(1) },
   rescue: { 1: text('id'), 2: text('next') },
   leave: { 1: text('id') },
+  fence: { 1: text('id'), 2: i64(1), 3: list(WireType.string, []) },
   resume: { 1: text('id'), 2: text('next'), 3: i64(1), 4: list(WireType.struct, []), 5: i64(0) },
   backup: { 1: text('shop'), 2: i64(0), 3: i64(0), 4: bool(false) },
 };

@@ -1,13 +1,14 @@
-import { createReadStream } from 'node:fs';
 import { lossyTextOf } from '../../base/byte-codec.js';
 import { BaristaError } from '../../base/errors.js';
 import { fileError } from '../../base/file-error.js';
 import { formatCount, printable, quoted } from '../../base/printable.js';
+import { readStream } from '../../client/files/streams.js';
 import { type EntryForm, readEntries } from '../../formats/entry-reader.js';
 import type { Engine } from '../../hub/engine.js';
 import { LIST_BYTES_MAX, LIST_ENTRIES_MAX, LOAD_BYTES_MAX, LOAD_ENTRIES_MAX } from '../../hub/limits.js';
 import { checkEntry, type Difference, loadList } from '../../hub/lists.js';
 import { withExtraAdvice } from '../failure.js';
+import { inputPath } from '../file-argument.js';
 import type { HubRequest } from './hub-command.js';
 
 /** Reads and validates a whole file, and then sends its differences to a feed, or prints them. */
@@ -44,7 +45,7 @@ export async function load(engine: Engine, path: string, { feed, form, replace, 
 async function readList(path: string, form: EntryForm): Promise<ReadonlyMap<string, Uint8Array>> {
   const list = new Map<string, Uint8Array>();
   let bytes = 0;
-  for await (const entries of readEntries(path === '-' ? process.stdin : createReadStream(path), form)) {
+  for await (const entries of readEntries(readStream(inputPath(path), 'ERR_OPTION'), form)) {
     for (const { line, key, value, untilMs } of entries) {
       if (untilMs !== null)
         throw new BaristaError('ERR_SYNTAX', `line ${line}: entries of a feed cannot expire`, {

@@ -143,12 +143,24 @@ const compiledModules: Plugin = {
   },
 };
 
+/** Resolves the ORMs in the folder into which scripts/try-orms.sh has installed other versions of them. */
+const otherOrms = (folder: string): Plugin => ({
+  name: 'other-orms',
+  enforce: 'pre',
+  resolveId(specifier) {
+    if (!/^(?:kysely|drizzle-orm|@auth\/kysely-adapter)(?:\/|$)/.test(specifier)) return null;
+    return this.resolve(specifier, join(folder, 'package.json'));
+  },
+});
+const ORMS_FOLDER = process.env['BARISTA_ORMS'];
+
 // Node parses these certificates in each new process, which nearly doubles its start-up time. Only npm needs them.
 const certificates = process.env['NODE_EXTRA_CA_CERTS'] ?? '';
 delete process.env['NODE_EXTRA_CA_CERTS'];
 
 export default defineConfig(({ mode }) => ({
-  plugins: mode === 'short' || mode === 'slow' ? [compiledModules] : [],
+  plugins:
+    mode === 'short' || mode === 'slow' ? [compiledModules] : ORMS_FOLDER === undefined ? [] : [otherOrms(ORMS_FOLDER)],
   test: {
     include: FILES.filter((path) => runs(mode, path)),
     server: { deps: { external: [/\/dist\/(?:src|master)\//] } },

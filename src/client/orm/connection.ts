@@ -1,4 +1,4 @@
-import { BaristaError, toBaristaError } from '../../base/errors.js';
+import { BaristaError } from '../../base/errors.js';
 import { firstWordOf, QUOTED } from '../../group/machine/split-sql.js';
 import { logicError, type SqlValue } from '../../group/machine/sql-values.js';
 import { kindName, type OptionNames } from '../session/arguments.js';
@@ -35,7 +35,6 @@ export class OrmConnection {
   #savepoints = 0;
   /** Set while the transaction is a migration. */
   #migration: { readonly foreignKeys: boolean; hasWritten: boolean } | null = null;
-  #isLost = false;
 
   /** With `bigints` every integer is a `bigint`; otherwise only one that a `number` cannot hold exactly. */
   constructor(database: SqlDatabase, options: OrmOptions, bigints = false) {
@@ -48,9 +47,9 @@ export class OrmConnection {
     return this.#transaction !== null;
   }
 
-  /** True if the group has reported that the transaction is over, so that it cannot commit. */
-  get isLost(): boolean {
-    return this.#isLost;
+  /** True if a nested level is open. */
+  get isNested(): boolean {
+    return this.#savepoints > 0;
   }
 
   /** Returns an independent connection to the same database. */
@@ -60,22 +59,22 @@ export class OrmConnection {
 
   async query(sql: string, params: readonly unknown[] = []): Promise<SqlResult> {
     if (this.#handlesPragma(sql)) return { changes: 0, lastInsertRowid: 0, columns: [], rows: [] };
-    try {
-      return this.#converted(await this.#targetFor(sql).query(sql, params.map(toSqlValue), this.#callOptions()));
-    } catch (thrown) {
-      throw this.#noted(thrown);
+    return this.#converted(await this.#targetFor(sql).query(sql, params.map(toSqlValue), this.#callOptions()));
+  }
+
+  /** Like `query`, for a caller that needs only the first row. It transfers at most one chunk. */
+  async first(sql: string, params: readonly unknown[]): Promise<SqlResult> {
+    for await (const chunk of this.chunks(canBeLimited(sql) ? `${sql}\nlimit 1` : sql, params)) {
+      return { ...chunk, rows: chunk.rows.slice(0, 1) };
     }
+    return { changes: 0, lastInsertRowid: 0, columns: [], rows: [] };
   }
 
   /** Yields the rows of one snapshot in chunks. */
   async *chunks(sql: string, params: readonly unknown[]): AsyncGenerator<SqlResult, undefined> {
     if (this.#handlesPragma(sql)) return undefined;
-    try {
-      for await (const chunk of this.#targetFor(sql).pieces(sql, params.map(toSqlValue), this.#callOptions())) {
-        yield this.#converted(chunk);
-      }
-    } catch (thrown) {
-      throw this.#noted(thrown);
+    for await (const chunk of this.#targetFor(sql).pieces(sql, params.map(toSqlValue), this.#callOptions())) {
+      yield this.#converted(chunk);
     }
     return undefined;
   }
@@ -144,7 +143,6 @@ export class OrmConnection {
 
   /** Rolls back the whole transaction behind the ORM's back. Its further statements fail rather than autocommit. */
   async abort(): Promise<void> {
-    this.#isLost = this.#transaction !== null;
     await this.#transaction?.rollback();
   }
 
@@ -159,23 +157,17 @@ export class OrmConnection {
     this.#transaction = null;
     this.#savepoints = 0;
     this.#migration = null;
-    this.#isLost = false;
   }
 
   #targetFor(sql: string): SqlDatabase | SqlTransaction {
     if (this.#migration !== null) {
-      this.#migration.hasWritten ||= !['SELECT', 'SAVEPOINT', 'RELEASE'].includes(firstWordOf(sql));
+      this.#migration.hasWritten ||= !['SELECT', 'SAVEPOINT', 'RELEASE', 'ROLLBACK'].includes(firstWordOf(sql));
     }
     return this.#transaction ?? this.#database;
   }
 
   #callOptions(): SqlReadOptions {
     return this.#transaction === null ? { bigints: true, ...this.#options } : { bigints: true };
-  }
-
-  #noted(thrown: unknown): unknown {
-    this.#isLost ||= toBaristaError(thrown).code === 'ERR_TRANSACTION';
-    return thrown;
   }
 
   /** True for a `pragma foreign_keys = ...` that needs no action. Throws for one that would silently have no effect. */
@@ -224,6 +216,17 @@ export function foreignKeysSetBy(sql: string): boolean | null {
   const unquoted = sql.replace(QUOTED, (token) => (/^(?:--|\/\*)/.test(token) ? ' ' : ` ${token.slice(1, -1)} `));
   const value = SET_FOREIGN_KEYS.exec(unquoted)?.[1];
   return value === undefined ? null : /^(?:on|yes|true|0*[1-9]\d*)$/i.test(value);
+}
+
+/** True for a query that ends where a `limit` clause may follow. A transaction would otherwise compute all its rows. */
+function canBeLimited(sql: string): boolean {
+  if (!['SELECT', 'WITH'].includes(firstWordOf(sql))) return false;
+  let depth = 0;
+  for (const [token] of sql.replace(QUOTED, ' ').matchAll(/[();]|\b(?:limit|values|into|update|delete)\b/gi)) {
+    if (token === '(' || token === ')') depth += token === '(' ? 1 : -1;
+    else if (depth === 0) return false;
+  }
+  return true;
 }
 
 /** Returns the rows as plain objects, keyed by column name. */

@@ -1,8 +1,9 @@
-import { type MigrationConfig, type MigrationMeta, readMigrationFiles } from 'drizzle-orm/migrator';
+import { type MigrationConfig, readMigrationFiles } from 'drizzle-orm/migrator';
 import type { BaristaError } from '../../base/errors.js';
 import { splitSql } from '../../group/machine/split-sql.js';
 import { retrying } from '../session/retrying.js';
 import { foreignKeysSetBy, type OrmConnection } from './connection.js';
+import { type Migration, MigrationRecords } from './drizzle-records.js';
 
 /** A migration is recorded in its own transaction, so it is safe to repeat after a failover, even if it committed. */
 const RETRIES = {
@@ -16,19 +17,9 @@ const REBUILD = /^create\s+table\s+[`"]?__new_/i;
 
 /** Applies the pending migrations of a drizzle-kit folder, and records them as Drizzle's own migrators do. */
 export async function applyMigrations(connection: OrmConnection, config: MigrationConfig): Promise<void> {
-  const migrations = readMigrationFiles(config);
-  const name = config.migrationsTable ?? '__drizzle_migrations';
-  const table = `"${name.replaceAll('"', '""')}"`;
-  const pending = async (): Promise<readonly MigrationMeta[]> => {
-    const found = await connection.query(
-      "select 1 from sqlite_master where type = 'table' and name = ? collate nocase",
-      [name],
-    );
-    if (found.rows.length === 0) return migrations;
-    const { rows } = await connection.query(`select created_at from ${table}`);
-    return pendingOf(migrations, new Set(rows.map(([createdAt]) => Number(createdAt))));
-  };
-  for (const migration of await pending()) {
+  const migrations: readonly Migration[] = readMigrationFiles(config);
+  const records = new MigrationRecords(connection, config.migrationsTable ?? '__drizzle_migrations', migrations);
+  for (const migration of await records.pending()) {
     const statements = migration.sql.flatMap((chunk) => splitSql(chunk).map(({ text }) => text));
     // drizzle-kit re-enables foreign keys after the first of several rebuilds, so they stay off for the whole file.
     const rebuilds = statements.some((sql) => foreignKeysSetBy(sql) === false || REBUILD.test(sql));
@@ -36,21 +27,10 @@ export async function applyMigrations(connection: OrmConnection, config: Migrati
       await connection.beginMigration(!rebuilds);
       await connection.complete(async () => {
         // Another program may have applied it while this one waited for the write lock.
-        if (!(await pending()).includes(migration)) return;
-        await connection.query(
-          `create table if not exists ${table} (id SERIAL PRIMARY KEY, hash text NOT NULL, created_at numeric)`,
-        );
+        if (!(await records.pending()).includes(migration)) return;
+        await records.add(migration);
         for (const sql of statements) await connection.query(sql);
-        const record = [migration.hash, BigInt(migration.folderMillis)];
-        await connection.query(`insert into ${table} (hash, created_at) values (?, ?)`, record);
       });
     }, RETRIES);
   }
-}
-
-/** Returns the migrations after the last recorded one in the journal. Without such a one, timestamps decide. */
-function pendingOf(migrations: readonly MigrationMeta[], recorded: ReadonlySet<number>): readonly MigrationMeta[] {
-  const last = migrations.findLastIndex(({ folderMillis }) => recorded.has(folderMillis));
-  const newest = Math.max(...recorded);
-  return migrations.filter(({ folderMillis }, position) => folderMillis > newest || (last >= 0 && position > last));
 }

@@ -1,46 +1,56 @@
 /** `import { drizzle, migrate } from 'barista/drizzle'`: Drizzle ORM on an SQL database of a group. */
-import {
-  createTableRelationsHelpers,
-  DefaultLogger,
-  type DrizzleConfig,
-  type ExtractTablesWithRelations,
-  entityKind,
-  extractTablesRelationalConfig,
-  NoopLogger,
-  type Query,
-  type TablesRelationalConfig,
-} from 'drizzle-orm';
+import type * as orm from 'drizzle-orm';
+import { DefaultLogger, entityKind, type Logger, NoopLogger, type Query } from 'drizzle-orm';
 import type { BatchItem, BatchResponse } from 'drizzle-orm/batch';
 import type { MigrationConfig } from 'drizzle-orm/migrator';
-import { BaseSQLiteDatabase, SQLiteAsyncDialect } from 'drizzle-orm/sqlite-core';
+import type * as core from 'drizzle-orm/sqlite-core';
 import { BaristaError } from '../../base/errors.js';
-import { checkOptions, type OptionNames } from '../session/arguments.js';
+import { checkOptions } from '../session/arguments.js';
 import type { SqlDatabase, SqlRun } from '../sql/sql.js';
 import { checkDatabase, ORM_OPTIONS, OrmConnection, type OrmOptions } from './connection.js';
 import { applyMigrations } from './drizzle-migrations.js';
 import { BaristaSession, SESSIONS } from './drizzle-session.js';
+import { DRIZZLE, type Prepared } from './drizzle-versions.js';
 
 export type { OrmOptions };
 
-export interface BaristaDrizzleConfig<Schema extends Record<string, unknown>>
-  extends OrmOptions,
-    Pick<DrizzleConfig<Schema>, 'schema' | 'logger' | 'casing'> {}
+// biome-ignore-start lint/suspicious/noTsIgnore: each of these types exists in only one version, and only a doc comment reaches the declarations
+/** @ts-ignore */
+type Database0<Schema> = core.BaseSQLiteDatabase<'async', SqlRun, Schema, orm.ExtractTablesWithRelations<Schema>>;
+/** @ts-ignore */
+type Database1<Relations> = core.SQLiteAsyncDatabase<'async', SqlRun, Relations>;
+/** @ts-ignore */
+type Config0<Schema> = Pick<orm.DrizzleConfig<Schema>, 'schema' | 'logger' | 'casing'>;
+/** @ts-ignore */
+type Config1<Relations> = core.DrizzleSQLiteConfig<Relations>;
+// biome-ignore-end lint/suspicious/noTsIgnore: see above
+type ByVersion<Of0, Of1> = 'SQLiteAsyncDatabase' extends keyof typeof core ? Of1 : Of0;
+
+/** Drizzle's own options, except `cache`, and those of Barista. With Drizzle 1.0, `Schema` is the type of `relations`. */
+export type BaristaDrizzleConfig<Schema extends Record<string, unknown>> = OrmOptions &
+  ByVersion<Config0<Schema>, Config1<Schema>>;
 
 /** Drizzle's asynchronous SQLite database. `run` resolves to `{ changes, lastInsertRowid }`. */
-export interface BaristaDatabase<Schema extends Record<string, unknown> = Record<string, never>>
-  extends BaseSQLiteDatabase<'async', SqlRun, Schema, ExtractTablesWithRelations<Schema>> {
+export type BaristaDatabase<Schema extends Record<string, unknown> = Record<string, never>> = ByVersion<
+  Database0<Schema>,
+  Database1<Schema>
+> & {
   /** The underlying database. */
   readonly $client: SqlDatabase;
   /** Executes the queries in one transaction. */
   batch<Item extends BatchItem<'sqlite'>, Items extends Readonly<[Item, ...Item[]]>>(
     queries: Items,
   ): Promise<BatchResponse<Items>>;
-}
+};
 
-const CONFIG: OptionNames<BaristaDrizzleConfig<never>> = { schema: true, logger: true, casing: true, ...ORM_OPTIONS };
+const CONFIG = {
+  ...Object.fromEntries(DRIZZLE.options.map((name) => [name, true as const])),
+  logger: true,
+  ...ORM_OPTIONS,
+} as const;
 
-class Database extends BaseSQLiteDatabase<'async', SqlRun, Record<string, unknown>, TablesRelationalConfig> {
-  static override readonly [entityKind]: string = 'BaristaDatabase';
+class Database extends DRIZZLE.Database {
+  static readonly [entityKind]: string = 'BaristaDatabase';
   readonly $client: SqlDatabase;
   readonly #session: BaristaSession;
 
@@ -62,13 +72,12 @@ export function drizzle<Schema extends Record<string, unknown> = Record<string, 
   config: BaristaDrizzleConfig<Schema> = {},
 ): BaristaDatabase<Schema> {
   checkDatabase(database);
-  checkOptions(config, CONFIG, 'drizzle');
-  const { schema: fullSchema, logger = false, casing, ...options } = config;
-  const tables = fullSchema && extractTablesRelationalConfig(fullSchema, createTableRelationsHelpers);
+  checkOptions<OrmOptions>(config, CONFIG, 'drizzle');
+  const options = Object.fromEntries(Object.entries(config).filter(([name]) => name in ORM_OPTIONS));
+  const logger: Logger = config.logger === true ? new DefaultLogger() : config.logger || new NoopLogger();
   const session = new BaristaSession(new OrmConnection(database, options), {
-    dialect: new SQLiteAsyncDialect(casing === undefined ? {} : { casing }),
-    schema: fullSchema && tables && { fullSchema, schema: tables.tables, tableNamesMap: tables.tableNamesMap },
-    logger: logger === true ? new DefaultLogger() : logger || new NoopLogger(),
+    ...DRIZZLE.partsOf({ ...config }),
+    logger,
   });
   return new Database(database, session) as unknown as BaristaDatabase<Schema>;
 }
@@ -90,13 +99,14 @@ export async function migrate<Schema extends Record<string, unknown>>(
 
 /** Yields the rows of a `select` or `findMany` from one snapshot, without holding them all in memory. */
 export async function* stream<Row>(
-  query: PromiseLike<readonly Row[]> & { prepare(): { getQuery(): Query; mapAllResult(rows: unknown): unknown } },
+  query: PromiseLike<readonly Row[]> & { prepare(): { getQuery(): Query } },
 ): AsyncGenerator<Row, undefined> {
   const prepared = query?.prepare?.();
   const { connection, parts } = sessionOf(prepared, 'stream takes a query of a database from barista/drizzle');
   const { sql, params } = prepared.getQuery();
   parts.logger.logQuery(sql, params);
-  for await (const { rows } of connection.chunks(sql, params)) yield* prepared.mapAllResult(rows) as Row[];
+  for await (const chunk of connection.chunks(sql, params))
+    yield* DRIZZLE.mapRows(prepared as Prepared, chunk) as Row[];
   return undefined;
 }
 

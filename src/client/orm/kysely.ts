@@ -9,12 +9,14 @@ import {
   type Kysely,
   type QueryCompiler,
   type QueryResult,
+  SqliteAdapter,
   SqliteIntrospector,
   SqliteQueryCompiler,
 } from 'kysely';
 import { checkOptions, type OptionNames } from '../session/arguments.js';
 import type { SqlDatabase, SqlResult } from '../sql/sql.js';
 import { checkDatabase, ORM_OPTIONS, OrmConnection, type OrmOptions, objectsOf } from './connection.js';
+import { MigrationRun } from './kysely-migration.js';
 
 export type { OrmOptions };
 
@@ -47,7 +49,7 @@ export class BaristaDialect implements Dialect {
   }
 
   createAdapter(): DialectAdapter {
-    return ADAPTER;
+    return new BaristaAdapter();
   }
 
   createIntrospector(db: Kysely<unknown>): DatabaseIntrospector {
@@ -59,54 +61,42 @@ export class BaristaDialect implements Dialect {
 const LOCK = CompiledQuery.raw('begin /* migration lock */');
 const UNLOCK = CompiledQuery.raw('commit /* migration lock */');
 
-/** The migration lock is a transaction. The Migrator's own transaction is a savepoint within it. */
-const ADAPTER = {
-  supportsCreateIfNotExists: true,
-  supportsMultipleConnections: true,
-  supportsTransactionalDdl: true,
-  supportsReturning: true,
-  supportsOutput: false,
-  acquireMigrationLock: async (db: Kysely<unknown>) => void (await db.executeQuery(LOCK)),
-  releaseMigrationLock: async (db: Kysely<unknown>) => void (await db.executeQuery(UNLOCK)),
-};
+/** Libraries such as Auth.js recognize SQLite by the adapter's class. */
+class BaristaAdapter extends SqliteAdapter {
+  override async acquireMigrationLock(db: Kysely<unknown>): Promise<void> {
+    await db.executeQuery(LOCK);
+  }
+
+  override async releaseMigrationLock(db: Kysely<unknown>): Promise<void> {
+    await db.executeQuery(UNLOCK);
+  }
+}
+
+// Otherwise Kysely 0.29 runs one query at a time. Earlier versions have no such property to override.
+Object.defineProperty(BaristaAdapter.prototype, 'supportsMultipleConnections', { value: true });
 
 class BaristaConnection implements DatabaseConnection {
   readonly sql: OrmConnection;
-  /** True if the migration lock began the transaction, and so must end it. */
-  #ownsTransaction = false;
+  /** Set while a Migrator holds its lock. */
+  #migration: MigrationRun | null = null;
 
   constructor(sql: OrmConnection) {
     this.sql = sql;
   }
 
   async executeQuery<Row>(query: CompiledQuery): Promise<QueryResult<Row>> {
-    if (query !== LOCK && query !== UNLOCK) return resultOf(await this.sql.query(query.sql, query.parameters));
-    await (query === LOCK ? this.#lock() : this.#unlock());
+    const migration = this.#migration;
+    if (query === LOCK) this.#migration = await MigrationRun.begin(this.sql);
+    else if (query === UNLOCK) {
+      // The Migrator also releases a lock that it has failed to acquire.
+      this.#migration = null;
+      await migration?.end();
+    } else return resultOf(await (migration ?? this.sql).query(query.sql, query.parameters));
     return { rows: [] };
   }
 
   async *streamQuery<Row>({ sql, parameters }: CompiledQuery): AsyncIterableIterator<QueryResult<Row>> {
     for await (const chunk of this.sql.chunks(sql, parameters)) yield resultOf(chunk);
-  }
-
-  async #lock(): Promise<void> {
-    // Early 0.28 releases take the lock inside their transaction, which is still empty and is replaced.
-    const isInside = this.sql.isInTransaction;
-    await this.sql.close();
-    // A migration is code, so whether it rebuilds a table is not known in advance.
-    await this.sql.beginMigration(false);
-    this.#ownsTransaction = !isInside;
-  }
-
-  async #unlock(): Promise<void> {
-    if (!this.#ownsTransaction) return;
-    this.#ownsTransaction = false;
-    try {
-      // The Migrator reports the error with which the transaction was lost.
-      if (!this.sql.isLost) await this.sql.commit();
-    } finally {
-      await this.sql.close();
-    }
   }
 }
 

@@ -1,11 +1,18 @@
-import { CamelCasePlugin, Kysely, Migrator, NO_MIGRATIONS, sql } from 'kysely';
+import { KyselyAdapter } from '@auth/kysely-adapter';
+import { CamelCasePlugin, Kysely, SqliteAdapter, SqliteDialect, sql } from 'kysely';
 import { beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { BaristaDialect } from '../../../src/client/orm/kysely.js';
+import { localDatabase } from './local-database.js';
 import { oneMember } from './member.js';
+
+// Kysely 0.29 has moved the Migrator.
+const MIGRATION = 'kysely/migration';
+const { Migrator, NO_MIGRATIONS } = await import(MIGRATION).catch(() => import('kysely'));
 
 const member = oneMember();
 const open = (database = member.database(), options = {}) =>
   new Kysely({ dialect: new BaristaDialect({ database, ...options }) });
+const onSqlite = () => new Kysely({ dialect: new SqliteDialect({ database: localDatabase() }) });
 const names = async (db = open()) =>
   (await db.selectFrom('people').select('name').orderBy('name').execute()).map(({ name }) => name);
 const add = (db, name) => db.insertInto('people').values({ name }).executeTakeFirst();
@@ -112,6 +119,22 @@ test('a pragma foreign_keys that would have no effect is refused', async () => {
   }
 });
 
+test('Auth.js recognizes the dialect as SQLite, and stores its dates as it does there', async () => {
+  const sessionAt = async (db) => {
+    await sql`create table User(id text primary key, email text, emailVerified text)`.execute(db);
+    await sql`create table Session(id text, userId text, sessionToken text, expires text)`.execute(db);
+    const auth = KyselyAdapter(db);
+    const { id } = await auth.createUser({ email: 'ana@example.com', emailVerified: new Date(1.7e12) });
+    await auth.createSession({ userId: id, sessionToken: 't', expires: new Date(1.8e12) });
+    const { user, session } = await auth.getSessionAndUser('t');
+    return [user.emailVerified, session.expires];
+  };
+  expect(open().getExecutor().adapter).toBeInstanceOf(SqliteAdapter);
+  const found = await sessionAt(open(member.fresh()));
+  expect(found).toEqual(await sessionAt(onSqlite()));
+  expect(found).toEqual([new Date(1.7e12), new Date(1.8e12)]);
+});
+
 test('invalid options are refused', () => {
   for (const config of [{}, { database: 'shop.db' }, { database: member.database(), timeout: 1 }]) {
     expect(() => new BaristaDialect(config)).toThrow(expect.objectContaining({ code: 'ERR_OPTION' }));
@@ -163,14 +186,75 @@ describe('the Migrator', () => {
     },
   );
 
+  const insert = (n) => script(`insert into parent values (${n})`);
+  const failing = async (db) => {
+    await insert(3)(db);
+    throw new RangeError('no');
+  };
+  test.each([
+    ['opens its own transaction', (db) => db.transaction().execute(insert(2))],
+    [
+      'opens one with SQL',
+      script('BEGIN IMMEDIATE;', 'insert into parent values (2)', 'commit', 'begin', 'delete from child', 'rollback'),
+    ],
+    [
+      'survives the failure of its transaction',
+      (db) =>
+        db
+          .transaction()
+          .execute(failing)
+          .catch(() => insert(4)(db)),
+    ],
+    ['fails in its transaction', (db) => db.transaction().execute(failing)],
+    ['commits without a transaction', script('commit')],
+  ])("gives the results of Kysely's SQLite dialect for a migration that %s", async (_, up) => {
+    const outcomeAt = async (db) => {
+      const provider = { getMigrations: async () => ({ a: TABLES, b: { up }, c: { up: insert(9) } }) };
+      const { error, results } = await new Migrator({ db, provider }).migrateToLatest();
+      const { rows } =
+        await sql`select id from parent union all select parent from child union all select name from kysely_migration`.execute(
+          db,
+        );
+      return { hasFailed: error !== undefined, results, rows };
+    };
+    expect(await outcomeAt(open(member.fresh()))).toEqual(await outcomeAt(onSqlite()));
+  });
+
+  test("refuses to run in its caller's transaction, and leaves that intact", async () => {
+    const outcomeAt = async (db) => {
+      const migrate = (on, migrations) =>
+        new Migrator({ db: on, provider: { getMigrations: async () => migrations } }).migrateToLatest();
+      await migrate(db, { a: TABLES });
+      const { error } = await db.transaction().execute(async (trx) => {
+        await insert(2)(trx);
+        return migrate(trx, { a: TABLES, b: { up: insert(3) } });
+      });
+      return [error.message, await db.selectFrom('parent').selectAll().execute()];
+    };
+    const outcome = await outcomeAt(open(member.fresh()));
+    expect(outcome).toEqual(await outcomeAt(onSqlite()));
+    expect(outcome[1]).toEqual([{ id: 1 }, { id: 2 }]);
+  });
+
+  test.each([
+    ['leaves a transaction open', script('begin')],
+    ['ends the whole transaction', script('insert or rollback into parent values (1)')],
+  ])('reports no success for migrations that are lost because one %s', async (_, up) => {
+    const database = member.fresh();
+    const { error, results } = await migrator(database, { a: TABLES, b: { up } }).migrateToLatest();
+    expect([error.code, results]).toEqual(['ERR_SQL', undefined]);
+    expect(await database.all('select * from kysely_migration')).toEqual([]);
+  });
+
   test('rolls back a failing migration and one that orphans rows, but tolerates earlier orphans', async () => {
     const database = member.fresh();
     const errorOf = async (...statements) =>
       (await migrator(database, { a: TABLES, b: { up: script(...statements) } }).migrateToLatest()).error;
     expect(await errorOf('not sql')).toMatchObject({ code: 'ERR_SQL' });
+    expect(await errorOf('create table half(x)', 'not sql')).toMatchObject({ code: 'ERR_SQL' });
     expect(await errorOf('delete from parent')).toMatchObject({ code: 'ERR_SQL', errcode: 787 });
-    expect(await open(database).introspection.getTables()).toEqual([]);
-    await migrator(database, { a: TABLES }).migrateToLatest();
+    expect((await open(database).introspection.getTables()).map(({ name }) => name)).toEqual(['child', 'parent']);
+    expect(await database.all('select * from parent')).toHaveLength(1);
     await database.run('insert into child values (7)', [], { foreignKeys: false });
     expect(await errorOf('create table other(x)')).toBeUndefined();
   });

@@ -299,6 +299,7 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
         ...(disk?.notice == null ? [] : [disk.notice]),
         ...(control?.notices() ?? []),
         ...(uplink?.notices ?? []),
+        ...(group?.notices ?? []),
         ...notices,
       ];
       const devices = web && { devices: web.counts().connected, ...(web.url !== null && { web: web.url }) };

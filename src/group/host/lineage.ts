@@ -1,5 +1,3 @@
-import type { Identity } from './ports.js';
-
 /*
  * A restore creates a new group, while the members of the old one may still return and form a quorum. Both would then
  * grant the same lock. So the group that was restored last supersedes every group with which it shares an ancestor.
@@ -16,7 +14,10 @@ export interface Lineage {
   readonly ancestors: readonly string[];
 }
 
-export function lineageOf({ id, generation = 0, ancestors = [], rescuedFrom = [] }: Identity): Lineage {
+/** The part of a member's identity that holds its lineage. */
+type Stored = Pick<Lineage, 'id'> & Partial<Lineage> & { readonly rescuedFrom?: readonly string[] };
+
+export function lineageOf({ id, generation = 0, ancestors = [], rescuedFrom = [] }: Stored): Lineage {
   return { id, generation, ancestors: merged(ancestors, rescuedFrom) };
 }
 

@@ -138,6 +138,11 @@ export class ServedGroup implements GroupService {
     return this.#identity?.id ?? null;
   }
 
+  /** The notices about the group, for the replica's status. */
+  get notices(): readonly string[] {
+    return this.#fenced === null ? [] : [`${fencedError(this.#parts.name).message}. See barista group status.`];
+  }
+
   /** True if the leader is known and is in the local membership list. */
   get knowsLeader(): boolean {
     const host = this.#host;

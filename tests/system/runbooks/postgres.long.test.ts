@@ -37,13 +37,13 @@ describe.skipIf(MISSING !== null)('with PostgreSQL', { timeout: 600_000 }, () =>
     await expectWorking(site, ['one']);
   });
 
-  test('a backup without a primary is partial and restores, and one with a tablespace omits PostgreSQL', async () => {
+  test('a backup without a primary is partial and restores, and one with a tablespace is complete', async () => {
     const site = await filledSite(WORDS, { kinds });
     const [[isStandby]] = await site.postgres('a', 'select pg_is_in_recovery()', 'here');
     const left = isStandby ? 'a' : 'b';
     await site.lose(IDS.filter((id) => id !== left));
     const { out, error } = await site.run(['backup', site.folder], [left]);
-    expect(error).toContain('PostgreSQL had no primary');
+    expect(error).toContain('PostgreSQL, because it had no primary');
     expect(out).toMatch(CONTENTS);
     const [file] = /(?<=^file ).*\.partial\.backup$/m.exec(out);
     await site.lose([left]);
@@ -54,12 +54,8 @@ describe.skipIf(MISSING !== null)('with PostgreSQL', { timeout: 600_000 }, () =>
     await expectAll(site, ['one']);
 
     await site.postgres('a', `create tablespace far location '${site.folderOfPostgres()}'`);
-    const refused = await site.run(['backup', site.folder], ['a']);
-    expect(refused.error).toContain('tablespaces');
-    expect(refused.out).toMatch(/^file .*\.partial\.backup\n[\s\S]*^omitted PostgreSQL, because/m);
-    expect(await site.must(['backup', /(?<=^file ).*/m.exec(refused.out)[0], '--verify'])).toMatch(
-      /^omitted PostgreSQL$/m,
-    );
+    const complete = await site.must(['backup', site.folder], ['a']);
+    expect(await site.must(['backup', /(?<=^file ).*/m.exec(complete)[0], '--verify'])).toMatch(/^tablespace /m);
   });
 
   test('all members move to other machines', async () => {

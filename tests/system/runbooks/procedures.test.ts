@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { execa } from 'execa';
 import { describe, expect, test } from 'vitest';
 import { isLong, onlyLong } from '../../support/length.js';
-import { releaseWithGroups } from '../releases/released.js';
+import { releaseWithFormat3, releaseWithGroups } from '../releases/released.js';
 import { expectWorking, filledSite, writeAll } from './kinds.js';
 import { IDS } from './site.js';
 
@@ -50,7 +50,7 @@ describe.runIf(isLong)('in the long run', () => {
     }
   });
 
-  test('a former member that returns after a restore is reported, and joins as a new incarnation', async () => {
+  test('a former member that returns after a restore is fenced, also after a crash, and joins again', async () => {
     const site = await filledSite();
     const file = join(site.folder, 'all.backup');
     await site.must(['backup', file], ['a']);
@@ -59,10 +59,13 @@ describe.runIf(isLong)('in the long run', () => {
     await site.must(['restore', file, '--data-dir', site.dataDir('a'), '--id', 'a']);
     await site.start(IDS);
     await site.found(['a', 'b']);
-    expect(await site.must(['group', 'status'], IDS)).toContain(`${site.at('c')} belongs to another group`);
-    expect((await site.run(['group', 'add', site.at('c')], ['a'])).error).toContain('--new-incarnation');
-    await site.stop(['c']);
-    await site.start(['c'], AS_COPY);
+    // Its own probes must pass the permission checks of the restored members.
+    await expect.poll(() => site.running.get('c').log).toContain('is fenced');
+    expect(await site.must(['group', 'status'], IDS)).toContain(`${site.at('c')} belongs to the group from before`);
+    await site.stop(IDS, 'SIGKILL');
+    await site.start(['c']);
+    expect(await site.must(['status'], ['c'])).toContain('is fenced');
+    await site.start(['a', 'b']);
     await site.must(['group', 'add', site.at('c')], ['a']);
     await expectWorking(site, ['one']);
   });
@@ -184,7 +187,10 @@ describe.runIf(isLong)('in the long run', () => {
     const program = releaseWithGroups();
     const site = await filledSite([], { program });
     const file = join(site.folder, 'old.backup');
-    expect(await site.must(['backup', file], ['a'])).toMatch(/^omitted group shop/m);
+    expect(await site.run(['backup', file], ['a'])).toMatchObject({
+      status: 3,
+      out: expect.stringMatching(/^omitted group shop/m),
+    });
     const markers = ['one'];
     for (const id of IDS) {
       await site.stop([id]);
@@ -199,7 +205,33 @@ describe.runIf(isLong)('in the long run', () => {
     await moveAll(await filledSite([], { program: releaseWithGroups() }));
   });
 
-  test('backups of that release restore, and that release imports a new backup', async () => {
+  test('a backup of release 63b92299 restores, and returning members of that release leave their group', async () => {
+    const program = releaseWithFormat3();
+    const site = await filledSite([], { program });
+    const file = join(site.folder, 'old.backup');
+    await execa(process.execPath, [
+      program,
+      'backup',
+      file,
+      '--at',
+      site.at('a'),
+      '--tls-cert',
+      site.certOf('user-root'),
+    ]);
+    await site.stop(['b', 'c']);
+    await site.lose(['a']);
+    await site.must(['restore', file, '--data-dir', site.dataDir('a')]);
+    await site.start(['a']);
+    await site.found(['a']);
+    await site.start(['b', 'c'], { program });
+    for (const id of ['b', 'c']) {
+      await expect.poll(() => site.running.get(id).log).toContain('has continued without this member');
+      await site.must(['group', 'add', site.at(id)], ['a']);
+    }
+    await expectWorking(site, ['one']);
+  });
+
+  test('backups of the first release with groups restore, and that release imports a new backup', async () => {
     const program = releaseWithGroups();
     const site = await filledSite();
     const [old, current] = ['old', 'current'].map((name) => join(site.folder, name));

@@ -113,5 +113,6 @@ export async function openSpool(): Promise<FileHandle> {
 export function spoolError(thrown: unknown): BaristaError {
   if (thrown instanceof BaristaError) return thrown;
   const advice = 'A stream is buffered there. Set TMPDIR to a directory with enough free space.';
-  return fileError('ERR_OUTPUT', thrown, 'write a temporary file in', tmpdir()).advised(advice);
+  const { message } = fileError('ERR_OUTPUT', thrown, 'write a temporary file in', tmpdir());
+  return new BaristaError('ERR_OUTPUT', message, { cause: thrown, advice });
 }

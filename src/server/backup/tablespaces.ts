@@ -87,7 +87,8 @@ export function claimTablespaces(dataDir: string, tablespaces: readonly Tablespa
       for (const parent of [location, dirname(location)]) syncDirectory(parent);
     } catch (thrown) {
       const error = fileError('ERR_STORAGE', thrown, 'restore a tablespace to', printable(location));
-      throw error.advised(`${error.advice} To use another directory: --tablespace ${printable(location)}=DIR`);
+      const advice = `${error.advice} To use another directory: --tablespace ${printable(location)}=DIR`;
+      throw new BaristaError('ERR_STORAGE', error.message, { cause: thrown, advice });
     }
   }
 }

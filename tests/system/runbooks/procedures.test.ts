@@ -207,7 +207,8 @@ describe.runIf(isLong)('in the long run', () => {
 
   test('a backup of release 63b92299 restores, and returning members of that release leave their group', async () => {
     const program = releaseWithFormat3();
-    const site = await filledSite([], { program });
+    // The archive of that release lacks the program that runs SQLite.
+    const site = await filledSite([], { program, kinds: ['store', 'permissions', 'tree', 'keys'] });
     const file = join(site.folder, 'old.backup');
     await execa(process.execPath, [
       program,

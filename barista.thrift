@@ -1995,6 +1995,14 @@ struct WalPosition {
   2: required i64 lsn
 }
 
+/** The health of a PostgreSQL's WAL archiving. */
+struct WalArchive {
+  /** The number of files that wait to be archived. */
+  1: required i64 waiting
+  /** True if the archive command has failed for one of them, or makes no progress. */
+  2: required bool isFailing
+}
+
 struct PostgresState {
   /** The port of the proxy for PostgreSQL clients. */
   1: required i32 port
@@ -2021,8 +2029,14 @@ struct PostgresState {
   13: optional list<string> pendingRestart
   /** A condition that needs an operator, and what to do about it. */
   14: optional string problem
-  /** At a primary that serves: the numbers of the members whose majority acknowledges its commits. */
+  /** At a primary that serves: the numbers of the members whose majority acknowledges its commits. Empty until a change of them is complete. */
   15: optional list<i64> voters
+  /** True if its data directory holds a database that is not the group's. */
+  16: optional bool isForeign
+  /** Absent: its PostgreSQL archives no WAL. */
+  17: optional WalArchive archive
+  /** The folders with former data, which may hold commits that the primary lacks. */
+  18: optional list<string> setAside
 }
 
 enum PostgresAction {

@@ -8,11 +8,14 @@ import type { PostgresState } from '../../group/host/calls.js';
 
 export function describePostgres(postgres: PostgresState | undefined): string | null {
   if (postgres === undefined) return null;
-  const { directPort, pendingRestart = [] } = postgres;
+  const { directPort, pendingRestart = [], archive } = postgres;
   return [
     describeRole(postgres),
     ...(directPort === undefined ? [] : [`direct port ${directPort}`]),
     ...(pendingRestart.length === 0 ? [] : ['pending restart']),
+    ...(archive === undefined
+      ? []
+      : [`archiving${archive.isFailing ? ' fails' : ''}, ${archive.waiting} files waiting`]),
   ].join('; ');
 }
 
@@ -25,7 +28,17 @@ function describeRole({ role, behind }: PostgresState): string {
 
 export function postgresJson(host: string, postgres: PostgresState | undefined): object {
   if (postgres === undefined) return {};
-  const { port, role, behind, directPort, isPaused = false, pendingRestart = [], problem } = postgres;
+  const {
+    port,
+    role,
+    behind,
+    directPort,
+    isPaused = false,
+    pendingRestart = [],
+    problem,
+    archive,
+    setAside = [],
+  } = postgres;
   return {
     postgres: {
       at: formatAddress({ host, port }),
@@ -35,6 +48,8 @@ export function postgresJson(host: string, postgres: PostgresState | undefined):
       directAt: directPort === undefined ? null : formatAddress({ host, port: directPort }),
       paused: isPaused,
       pendingRestart: pendingRestart.map(printable),
+      archive: archive === undefined ? null : { waiting: archive.waiting, failing: archive.isFailing },
+      setAside: setAside.map(printable),
       problem: problem === undefined ? null : printable(problem),
     },
   };
@@ -47,11 +62,28 @@ export function postgresNotices(report: GroupReport): readonly string[] {
   return [
     ...(isPaused ? ['automatic failover of PostgreSQL is paused: barista postgres resume'] : []),
     ...(isQuorumChanging(report) ? [QUORUM_CHANGING] : []),
-    ...peers.flatMap(({ replica, postgres: { problem, pendingRestart = [] } }) => [
+    ...noticeOfLostQuorum(report),
+    ...peers.flatMap(({ replica, postgres: { problem, pendingRestart = [], setAside = [] } }) => [
       ...(problem === undefined ? [] : [`${replica}: ${problem}`]),
       ...(pendingRestart.length === 0
         ? []
         : [`${replica} needs a restart for ${pendingRestart.join(', ')}: barista postgres restart ${replica}`]),
+      ...setAside.map(
+        (path) =>
+          `${replica} has set aside ${path}, which may hold commits that the primary lacks: delete it when it is no longer needed`,
+      ),
     ]),
   ].map(printable);
+}
+
+/** With a witness, the group can have a quorum while PostgreSQL has none. */
+function noticeOfLostQuorum(report: GroupReport): readonly string[] {
+  const peers = postgresPeersOf(report);
+  const voters = report.state.members.filter(({ part }) => part === 'voter');
+  const absent = voters.filter(({ number }) => report.answers.get(number)?.id !== report.state.id);
+  if (!peers.some(({ hasLeader }) => hasLeader) || 2 * absent.length < voters.length) return [];
+  return absent.map(
+    ({ replica }) =>
+      `PostgreSQL cannot commit without ${replica}: start it, or continue without it: barista group remove ${replica}`,
+  );
 }

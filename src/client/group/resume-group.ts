@@ -41,17 +41,30 @@ export async function resumeGroup(initialMembers: readonly InitialMember[], dead
     const { replica, address, dormant } = holder;
     return { number: dormant.number, part: isWitness(holder) ? 'witness' : 'voter', replica, address };
   });
-  await resume(best, members);
+  const joining = initialMembers.filter((initial) => !members.some(({ replica }) => replica === initial.replica));
+  const partOf = ({ replica }: InitialMember): 'voter' | 'witness' =>
+    holders.some((holder) => holder.replica === replica && isWitness(holder)) ? 'witness' : 'voter';
+  // The first leader chooses the PostgreSQL database, so it must know every replica that has one from the start.
+  const hasPostgres = initialMembers.some(({ status }) => status.postgres !== undefined);
+  // A replica that has just started does not report its PostgreSQL yet.
+  const hasDatabase = ({ status }: InitialMember): boolean =>
+    status.postgres?.hasData ?? (hasPostgres && status.dormant !== undefined);
+  const firstNumber = unusedNumber(members);
+  const learners = joining
+    .filter((initial) => hasDatabase(initial) && partOf(initial) === 'voter')
+    .map(({ replica, address }, i): GroupMember => ({ number: firstNumber + i, part: 'learner', replica, address }));
+  await resume(best, [...members, ...(best.dormant.isBackup ? learners : [])]);
   // A bare majority cannot elect a leader without the vote of `best`, so the first leader has its log.
   const needed = Math.floor(members.length / 2);
   for (const copy of copies.slice(0, needed)) await resume(copy, []);
   await group.until(() => true);
   for (const copy of copies.slice(needed)) await resume(copy, []);
-  for (const initial of initialMembers) {
-    if (members.some(({ replica }) => replica === initial.replica)) continue;
-    const wasWitness = holders.some((holder) => holder.replica === initial.replica && isWitness(holder));
-    await group.add(initial, wasWitness ? 'witness' : 'voter');
-  }
+  for (const initial of joining) await group.add(initial, partOf(initial));
+}
+
+/** As with `barista group add`, a number from the clock was never used before. */
+function unusedNumber(members: readonly GroupMember[]): number {
+  return Math.max(Date.now(), ...members.map((member) => member.number + 1));
 }
 
 /** Chooses the most recent log, and the copies that can resume beside it. Throws if acknowledged writes could be lost. */
@@ -138,8 +151,7 @@ class NewGroup {
     const { replica, address } = initial;
     const error = joinError(status, initial.status, `replica ${replica}`);
     if (error !== null) throw error;
-    // As with `barista group add`, a number from the clock was never used before.
-    const number = Math.max(Date.now(), ...members.map((member) => member.number + 1));
+    const number = members.find((member) => member.replica === replica)?.number ?? unusedNumber(members);
     await this.ask(initial, 'found', { group, id: this.id, number, members, order });
     if (part === 'voter') {
       await this.#set({ number, part: 'learner', replica, address });

@@ -99,10 +99,13 @@ export class PostgresMember implements ProxyBackend {
   state(): MemberState | null {
     const state = this.#agent?.state();
     if (state === undefined) return null;
-    const { problem, pendingRestart, directPort } = this.server;
+    const { pendingRestart, directPort, archive, setAside } = this.server;
+    const problem = [this.server.problem, state.problem].filter((one) => one != null).join('; ');
     return {
       ...state,
-      ...(problem === null ? {} : { problem }),
+      ...(problem === '' ? {} : { problem }),
+      ...(archive === undefined ? {} : { archive }),
+      ...(setAside.length === 0 ? {} : { setAside }),
       ...(pendingRestart.length === 0 ? {} : { pendingRestart }),
       ...(this.#parts.direct.port === null || directPort === undefined ? {} : { directPort }),
     };

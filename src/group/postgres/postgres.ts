@@ -76,7 +76,7 @@ export async function startPostgres(
     const address = await proxy.listen(listen);
     member.start(address.port);
     assert(member.agent !== null, 'a started member has an agent');
-    const commands = new PostgresControl(group, member.agent, log);
+    const commands = new PostgresControl(group, member.agent, member.server, log);
     const control: RunningPostgres['control'] = (command, done) =>
       void commands.execute(command).then(
         () => done(succeed(undefined)),

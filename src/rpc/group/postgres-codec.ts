@@ -17,6 +17,13 @@ const walPosition: Codec<Position> = recordOf<Position>('WalPosition', {
   lsn: required(2, time),
 });
 
+type Archive = NonNullable<MemberState['archive']>;
+
+const walArchive: Codec<Archive> = recordOf<Archive>('WalArchive', {
+  waiting: required(1, time),
+  isFailing: required(2, bool),
+});
+
 export const postgresState: Codec<MemberState> = structOf<MemberState>('PostgresState')
   .required(1, 'port', port, (state) => state.port)
   .required(2, 'epoch', time, (state) => state.epoch)
@@ -33,6 +40,9 @@ export const postgresState: Codec<MemberState> = structOf<MemberState>('Postgres
   .optional(13, 'pendingRestart', list(key), (state) => state.pendingRestart ?? null)
   .optional(14, 'problem', message, (state) => state.problem ?? null)
   .optional(15, 'voters', list(time), (state) => state.voters ?? null)
+  .optional(16, 'isForeign', bool, (state) => state.isForeign ?? null)
+  .optional(17, 'archive', walArchive, (state) => state.archive ?? null)
+  .optional(18, 'setAside', list(message), (state) => state.setAside ?? null)
   .build(
     (
       port,
@@ -50,6 +60,9 @@ export const postgresState: Codec<MemberState> = structOf<MemberState>('Postgres
       pendingRestart,
       problem,
       voters,
+      isForeign,
+      archive,
+      setAside,
     ) => ({
       port,
       epoch,
@@ -64,6 +77,9 @@ export const postgresState: Codec<MemberState> = structOf<MemberState>('Postgres
       ...(pendingRestart === null ? {} : { pendingRestart }),
       ...(problem === null ? {} : { problem }),
       ...(voters === null ? {} : { voters }),
+      ...(isForeign === null ? {} : { isForeign }),
+      ...(archive === null ? {} : { archive }),
+      ...(setAside === null ? {} : { setAside }),
     }),
   );
 

@@ -216,6 +216,12 @@ export const METRICS: readonly MetricKind[] = [
   postgresGauge('barista_postgres_pending_restart', 'Number of settings that require a restart', (postgres) => [
     [postgres.pendingRestart?.length ?? 0],
   ]),
+  postgresGauge('barista_postgres_archive_waiting_files', 'WAL files that wait to be archived', ({ archive }) =>
+    archive === undefined ? [] : [[archive.waiting]],
+  ),
+  postgresGauge('barista_postgres_archive_failing', '1 while WAL archiving fails or is stalled', ({ archive }) =>
+    archive === undefined ? [] : [[Number(archive.isFailing)]],
+  ),
   postgresGauge('barista_postgres_problem', '1 if the local PostgreSQL needs operator attention', ({ problem }) => [
     [Number(problem !== undefined)],
   ]),

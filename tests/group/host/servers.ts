@@ -17,6 +17,8 @@ export class Servers {
   /** `words` are further options of each server. */
   constructor(name, ids, words = []) {
     this.words = words;
+    /** The command line that further replicas run. */
+    this.program = CLI;
     this.folder = mkdtempSync(join(tmpdir(), `barista-${name}-`));
     this.ids = ids;
     this.running = new Map();
@@ -40,7 +42,7 @@ export class Servers {
     const port = given || (await freePort());
     const data = join(this.folder, id);
     const words = ['server', '--id', id, '--port', `${port}`, '--group', 'shop', '--data-dir', data, '--lifeline'];
-    const [file, ...rest] = [...this.launcherOf(id), process.execPath, CLI, ...words, ...this.words];
+    const [file, ...rest] = [...this.launcherOf(id), process.execPath, this.program, ...words, ...this.words];
     const child = execa(file, rest, { reject: false, stdin: 'pipe' });
     const [line] = await once(createInterface({ input: child.stdout }), 'line');
     const said = JSON.parse(line);

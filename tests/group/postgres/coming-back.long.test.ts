@@ -1,4 +1,4 @@
-import { renameSync, rmSync } from 'node:fs';
+import { lstatSync, readdirSync, renameSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { GroupAdmin } from '../../../src/client/group/group-admin.js';
@@ -101,6 +101,9 @@ test('a former primary with a large database is rewound', async ({ skip }) => {
   await members.query(primary, 'alter table large alter t set storage external');
   await members.query(primary, "insert into large select repeat('x', 1000000) from generate_series(1, 270)");
   await members.untilAllServe();
+  const rules = join(members.folder, primary, 'postgres/data/pg_ident.conf');
+  renameSync(rules, join(members.folder, 'pg_ident.conf'));
+  symlinkSync(join(members.folder, 'pg_ident.conf'), rules);
   // The primary writes WAL that no other member gets, and is then killed.
   const session = await members.connect(primary);
   await members.cutOff(primary, 5_000, async () => {
@@ -114,6 +117,12 @@ test('a former primary with a large database is rewound', async ({ skip }) => {
   const said = () => members.said.join('\n');
   await expect.poll(said, { timeout: 120_000, interval: 100 }).toContain('pg_rewind has exited');
   await expectAllTheSame();
+  expect(said()).not.toContain('has copied the database');
+  expect(lstatSync(rules).isSymbolicLink()).toBe(true);
+  const { setAside } = (await members.ask(members.connections[members.ids.indexOf(primary)], 'groupState')).postgres;
+  expect(readdirSync(setAside.find((path) => path.includes('wal-before-')))).toContainEqual(
+    expect.stringMatching(/^[0-9A-F]{24}$/),
+  );
 });
 
 test('a primary whose group is rescued continues alone', async ({ skip }) => {

@@ -81,3 +81,39 @@ test.for([
 ])('a transaction is rolled back if the primary is lost during %s that cannot commit', async ([, trips]) => {
   expect(await codeAfter(trips)).toBe('57P01');
 });
+
+const LOCAL = 'set local synchronous_commit = off';
+
+/** The table of the guide's section "Lowering synchronous_commit". */
+test.for([
+  [true, 'set', [[query('set synchronous_commit to off')], [query('commit')], [query('begin')]]],
+  [true, 'set_config with literals', [[query("select set_config('synchronous_commit', 'off', false)")]]],
+  [true, 'set local', [[query(LOCAL)]]],
+  [false, 'set local in an earlier transaction', [[query(LOCAL)], [query('commit')], [query('begin')]]],
+  [false, 'a name that is a parameter', [[parse('select set_config($1, $2, false)'), bind(), execute(), SYNC]]],
+  [false, 'pg_settings', [[query("update pg_settings set setting = 'off' where name = 'synchronous_commit'")]]],
+  [
+    false,
+    'set local that an earlier transaction prepared',
+    [[parse(LOCAL, 's'), SYNC], [query('commit')], [query('begin')], [bind('s'), execute(), SYNC]],
+  ],
+])('whether a commit is held is %s after %s', async ([isHeld, , trips]) => {
+  const [[client, atProxy], [fromProxy, primary]] = [await socketPair(), await socketPair()];
+  const held = new Set();
+  const gate = {
+    pass: (run) => run(false),
+    beginAsynchronous: (session) => held.add(session),
+    endAsynchronous: (session) => held.delete(session),
+  };
+  new Session(atProxy, fromProxy, { gate });
+  let status = 'I';
+  for (const trip of [[query('begin')], ...trips, [query('commit')]]) {
+    primary.write(message('Z', status));
+    await once(client, 'data');
+    client.write(Buffer.concat(trip));
+    await once(primary, 'data');
+    status = trip[0].includes('commit\0') ? 'I' : 'T';
+  }
+  expect(held.size > 0).toBe(isHeld);
+  for (const socket of [client, primary]) socket.destroy();
+});

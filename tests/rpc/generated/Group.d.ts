@@ -187,6 +187,7 @@ import NodeEvent = ttypes.NodeEvent
 import WatchNodesReply = ttypes.WatchNodesReply
 import GroupMember = ttypes.GroupMember
 import WalPosition = ttypes.WalPosition
+import WalArchive = ttypes.WalArchive
 import PostgresState = ttypes.PostgresState
 import PostgresCommand = ttypes.PostgresCommand
 import DormantState = ttypes.DormantState

@@ -1944,6 +1944,16 @@ declare class WalPosition {
       constructor(args?: { timeline: Int64; lsn: Int64; });
   }
 
+/**
+ * The health of a PostgreSQL's WAL archiving.
+ */
+declare class WalArchive {
+    public waiting: Int64;
+    public isFailing: boolean;
+
+      constructor(args?: { waiting: Int64; isFailing: boolean; });
+  }
+
 declare class PostgresState {
     public port: number;
     public epoch: Int64;
@@ -1960,8 +1970,11 @@ declare class PostgresState {
     public pendingRestart?: string[];
     public problem?: string;
     public voters?: Int64[];
+    public isForeign?: boolean;
+    public archive?: WalArchive;
+    public setAside?: string[];
 
-      constructor(args?: { port: number; epoch: Int64; role: PostgresRole; followed?: Int64; position?: Int64; behindBytes?: Int64; behindMs?: Int64; version?: number; formerPosition?: WalPosition; hasData?: boolean; directPort?: number; isPaused?: boolean; pendingRestart?: string[]; problem?: string; voters?: Int64[]; });
+      constructor(args?: { port: number; epoch: Int64; role: PostgresRole; followed?: Int64; position?: Int64; behindBytes?: Int64; behindMs?: Int64; version?: number; formerPosition?: WalPosition; hasData?: boolean; directPort?: number; isPaused?: boolean; pendingRestart?: string[]; problem?: string; voters?: Int64[]; isForeign?: boolean; archive?: WalArchive; setAside?: string[]; });
   }
 
 declare class PostgresCommand {

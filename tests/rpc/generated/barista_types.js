@@ -16899,6 +16899,75 @@ const WalPosition = module.exports.WalPosition = class {
   }
 
 };
+const WalArchive = module.exports.WalArchive = class {
+  constructor(args) {
+    this.waiting = null;
+    this.isFailing = null;
+    if (args) {
+      if (args.waiting !== undefined && args.waiting !== null) {
+        this.waiting = args.waiting;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field waiting is unset!');
+      }
+      if (args.isFailing !== undefined && args.isFailing !== null) {
+        this.isFailing = args.isFailing;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field isFailing is unset!');
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.I64) {
+          this.waiting = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 2:
+        if (ftype == Thrift.Type.BOOL) {
+          this.isFailing = input.readBool();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('WalArchive');
+    if (this.waiting !== null && this.waiting !== undefined) {
+      output.writeFieldBegin('waiting', Thrift.Type.I64, 1);
+      output.writeI64(this.waiting);
+      output.writeFieldEnd();
+    }
+    if (this.isFailing !== null && this.isFailing !== undefined) {
+      output.writeFieldBegin('isFailing', Thrift.Type.BOOL, 2);
+      output.writeBool(this.isFailing);
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
 const PostgresState = module.exports.PostgresState = class {
   constructor(args) {
     this.port = null;
@@ -16916,6 +16985,9 @@ const PostgresState = module.exports.PostgresState = class {
     this.pendingRestart = null;
     this.problem = null;
     this.voters = null;
+    this.isForeign = null;
+    this.archive = null;
+    this.setAside = null;
     if (args) {
       if (args.port !== undefined && args.port !== null) {
         this.port = args.port;
@@ -16967,6 +17039,15 @@ const PostgresState = module.exports.PostgresState = class {
       }
       if (args.voters !== undefined && args.voters !== null) {
         this.voters = Thrift.copyList(args.voters, [null]);
+      }
+      if (args.isForeign !== undefined && args.isForeign !== null) {
+        this.isForeign = args.isForeign;
+      }
+      if (args.archive !== undefined && args.archive !== null) {
+        this.archive = new ttypes.WalArchive(args.archive);
+      }
+      if (args.setAside !== undefined && args.setAside !== null) {
+        this.setAside = Thrift.copyList(args.setAside, [null]);
       }
     }
   }
@@ -17103,6 +17184,36 @@ const PostgresState = module.exports.PostgresState = class {
           input.skip(ftype);
         }
         break;
+        case 16:
+        if (ftype == Thrift.Type.BOOL) {
+          this.isForeign = input.readBool();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 17:
+        if (ftype == Thrift.Type.STRUCT) {
+          this.archive = new ttypes.WalArchive();
+          this.archive.read(input);
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 18:
+        if (ftype == Thrift.Type.LIST) {
+          this.setAside = [];
+          const _rtmp3459 = input.readListBegin();
+          const _size458 = _rtmp3459.size || 0;
+          for (let _i460 = 0; _i460 < _size458; ++_i460) {
+            let elem461 = null;
+            elem461 = input.readString();
+            this.setAside.push(elem461);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -17177,10 +17288,10 @@ const PostgresState = module.exports.PostgresState = class {
     if (this.pendingRestart !== null && this.pendingRestart !== undefined) {
       output.writeFieldBegin('pendingRestart', Thrift.Type.LIST, 13);
       output.writeListBegin(Thrift.Type.STRING, this.pendingRestart.length);
-      for (let iter458 in this.pendingRestart) {
-        if (this.pendingRestart.hasOwnProperty(iter458)) {
-          iter458 = this.pendingRestart[iter458];
-          output.writeString(iter458);
+      for (let iter462 in this.pendingRestart) {
+        if (this.pendingRestart.hasOwnProperty(iter462)) {
+          iter462 = this.pendingRestart[iter462];
+          output.writeString(iter462);
         }
       }
       output.writeListEnd();
@@ -17194,10 +17305,32 @@ const PostgresState = module.exports.PostgresState = class {
     if (this.voters !== null && this.voters !== undefined) {
       output.writeFieldBegin('voters', Thrift.Type.LIST, 15);
       output.writeListBegin(Thrift.Type.I64, this.voters.length);
-      for (let iter459 in this.voters) {
-        if (this.voters.hasOwnProperty(iter459)) {
-          iter459 = this.voters[iter459];
-          output.writeI64(iter459);
+      for (let iter463 in this.voters) {
+        if (this.voters.hasOwnProperty(iter463)) {
+          iter463 = this.voters[iter463];
+          output.writeI64(iter463);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    if (this.isForeign !== null && this.isForeign !== undefined) {
+      output.writeFieldBegin('isForeign', Thrift.Type.BOOL, 16);
+      output.writeBool(this.isForeign);
+      output.writeFieldEnd();
+    }
+    if (this.archive !== null && this.archive !== undefined) {
+      output.writeFieldBegin('archive', Thrift.Type.STRUCT, 17);
+      this.archive.write(output);
+      output.writeFieldEnd();
+    }
+    if (this.setAside !== null && this.setAside !== undefined) {
+      output.writeFieldBegin('setAside', Thrift.Type.LIST, 18);
+      output.writeListBegin(Thrift.Type.STRING, this.setAside.length);
+      for (let iter464 in this.setAside) {
+        if (this.setAside.hasOwnProperty(iter464)) {
+          iter464 = this.setAside[iter464];
+          output.writeString(iter464);
         }
       }
       output.writeListEnd();
@@ -17358,13 +17491,13 @@ const DormantState = module.exports.DormantState = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3461 = input.readListBegin();
-          const _size460 = _rtmp3461.size || 0;
-          for (let _i462 = 0; _i462 < _size460; ++_i462) {
-            let elem463 = null;
-            elem463 = new ttypes.GroupMember();
-            elem463.read(input);
-            this.members.push(elem463);
+          const _rtmp3466 = input.readListBegin();
+          const _size465 = _rtmp3466.size || 0;
+          for (let _i467 = 0; _i467 < _size465; ++_i467) {
+            let elem468 = null;
+            elem468 = new ttypes.GroupMember();
+            elem468.read(input);
+            this.members.push(elem468);
           }
           input.readListEnd();
         } else {
@@ -17421,10 +17554,10 @@ const DormantState = module.exports.DormantState = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter464 in this.members) {
-        if (this.members.hasOwnProperty(iter464)) {
-          iter464 = this.members[iter464];
-          iter464.write(output);
+      for (let iter469 in this.members) {
+        if (this.members.hasOwnProperty(iter469)) {
+          iter469 = this.members[iter469];
+          iter469.write(output);
         }
       }
       output.writeListEnd();
@@ -17587,12 +17720,12 @@ const GroupLineage = module.exports.GroupLineage = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.ancestors = [];
-          const _rtmp3466 = input.readListBegin();
-          const _size465 = _rtmp3466.size || 0;
-          for (let _i467 = 0; _i467 < _size465; ++_i467) {
-            let elem468 = null;
-            elem468 = input.readString();
-            this.ancestors.push(elem468);
+          const _rtmp3471 = input.readListBegin();
+          const _size470 = _rtmp3471.size || 0;
+          for (let _i472 = 0; _i472 < _size470; ++_i472) {
+            let elem473 = null;
+            elem473 = input.readString();
+            this.ancestors.push(elem473);
           }
           input.readListEnd();
         } else {
@@ -17623,10 +17756,10 @@ const GroupLineage = module.exports.GroupLineage = class {
     if (this.ancestors !== null && this.ancestors !== undefined) {
       output.writeFieldBegin('ancestors', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRING, this.ancestors.length);
-      for (let iter469 in this.ancestors) {
-        if (this.ancestors.hasOwnProperty(iter469)) {
-          iter469 = this.ancestors[iter469];
-          output.writeString(iter469);
+      for (let iter474 in this.ancestors) {
+        if (this.ancestors.hasOwnProperty(iter474)) {
+          iter474 = this.ancestors[iter474];
+          output.writeString(iter474);
         }
       }
       output.writeListEnd();
@@ -17769,13 +17902,13 @@ const GroupState = module.exports.GroupState = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3471 = input.readListBegin();
-          const _size470 = _rtmp3471.size || 0;
-          for (let _i472 = 0; _i472 < _size470; ++_i472) {
-            let elem473 = null;
-            elem473 = new ttypes.GroupMember();
-            elem473.read(input);
-            this.members.push(elem473);
+          const _rtmp3476 = input.readListBegin();
+          const _size475 = _rtmp3476.size || 0;
+          for (let _i477 = 0; _i477 < _size475; ++_i477) {
+            let elem478 = null;
+            elem478 = new ttypes.GroupMember();
+            elem478.read(input);
+            this.members.push(elem478);
           }
           input.readListEnd();
         } else {
@@ -17792,13 +17925,13 @@ const GroupState = module.exports.GroupState = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.progress = [];
-          const _rtmp3475 = input.readListBegin();
-          const _size474 = _rtmp3475.size || 0;
-          for (let _i476 = 0; _i476 < _size474; ++_i476) {
-            let elem477 = null;
-            elem477 = new ttypes.MemberProgress();
-            elem477.read(input);
-            this.progress.push(elem477);
+          const _rtmp3480 = input.readListBegin();
+          const _size479 = _rtmp3480.size || 0;
+          for (let _i481 = 0; _i481 < _size479; ++_i481) {
+            let elem482 = null;
+            elem482 = new ttypes.MemberProgress();
+            elem482.read(input);
+            this.progress.push(elem482);
           }
           input.readListEnd();
         } else {
@@ -17844,12 +17977,12 @@ const GroupState = module.exports.GroupState = class {
         case 13:
         if (ftype == Thrift.Type.LIST) {
           this.copying = [];
-          const _rtmp3479 = input.readListBegin();
-          const _size478 = _rtmp3479.size || 0;
-          for (let _i480 = 0; _i480 < _size478; ++_i480) {
-            let elem481 = null;
-            elem481 = input.readString();
-            this.copying.push(elem481);
+          const _rtmp3484 = input.readListBegin();
+          const _size483 = _rtmp3484.size || 0;
+          for (let _i485 = 0; _i485 < _size483; ++_i485) {
+            let elem486 = null;
+            elem486 = input.readString();
+            this.copying.push(elem486);
           }
           input.readListEnd();
         } else {
@@ -17935,10 +18068,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter482 in this.members) {
-        if (this.members.hasOwnProperty(iter482)) {
-          iter482 = this.members[iter482];
-          iter482.write(output);
+      for (let iter487 in this.members) {
+        if (this.members.hasOwnProperty(iter487)) {
+          iter487 = this.members[iter487];
+          iter487.write(output);
         }
       }
       output.writeListEnd();
@@ -17952,10 +18085,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.progress !== null && this.progress !== undefined) {
       output.writeFieldBegin('progress', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.progress.length);
-      for (let iter483 in this.progress) {
-        if (this.progress.hasOwnProperty(iter483)) {
-          iter483 = this.progress[iter483];
-          iter483.write(output);
+      for (let iter488 in this.progress) {
+        if (this.progress.hasOwnProperty(iter488)) {
+          iter488 = this.progress[iter488];
+          iter488.write(output);
         }
       }
       output.writeListEnd();
@@ -17989,10 +18122,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.copying !== null && this.copying !== undefined) {
       output.writeFieldBegin('copying', Thrift.Type.LIST, 13);
       output.writeListBegin(Thrift.Type.STRING, this.copying.length);
-      for (let iter484 in this.copying) {
-        if (this.copying.hasOwnProperty(iter484)) {
-          iter484 = this.copying[iter484];
-          output.writeString(iter484);
+      for (let iter489 in this.copying) {
+        if (this.copying.hasOwnProperty(iter489)) {
+          iter489 = this.copying[iter489];
+          output.writeString(iter489);
         }
       }
       output.writeListEnd();
@@ -18102,13 +18235,13 @@ const FoundRequest = module.exports.FoundRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3486 = input.readListBegin();
-          const _size485 = _rtmp3486.size || 0;
-          for (let _i487 = 0; _i487 < _size485; ++_i487) {
-            let elem488 = null;
-            elem488 = new ttypes.GroupMember();
-            elem488.read(input);
-            this.members.push(elem488);
+          const _rtmp3491 = input.readListBegin();
+          const _size490 = _rtmp3491.size || 0;
+          for (let _i492 = 0; _i492 < _size490; ++_i492) {
+            let elem493 = null;
+            elem493 = new ttypes.GroupMember();
+            elem493.read(input);
+            this.members.push(elem493);
           }
           input.readListEnd();
         } else {
@@ -18151,10 +18284,10 @@ const FoundRequest = module.exports.FoundRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter489 in this.members) {
-        if (this.members.hasOwnProperty(iter489)) {
-          iter489 = this.members[iter489];
-          iter489.write(output);
+      for (let iter494 in this.members) {
+        if (this.members.hasOwnProperty(iter494)) {
+          iter494 = this.members[iter494];
+          iter494.write(output);
         }
       }
       output.writeListEnd();
@@ -18196,13 +18329,13 @@ const MembersRequest = module.exports.MembersRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3491 = input.readListBegin();
-          const _size490 = _rtmp3491.size || 0;
-          for (let _i492 = 0; _i492 < _size490; ++_i492) {
-            let elem493 = null;
-            elem493 = new ttypes.GroupMember();
-            elem493.read(input);
-            this.members.push(elem493);
+          const _rtmp3496 = input.readListBegin();
+          const _size495 = _rtmp3496.size || 0;
+          for (let _i497 = 0; _i497 < _size495; ++_i497) {
+            let elem498 = null;
+            elem498 = new ttypes.GroupMember();
+            elem498.read(input);
+            this.members.push(elem498);
           }
           input.readListEnd();
         } else {
@@ -18226,10 +18359,10 @@ const MembersRequest = module.exports.MembersRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter494 in this.members) {
-        if (this.members.hasOwnProperty(iter494)) {
-          iter494 = this.members[iter494];
-          iter494.write(output);
+      for (let iter499 in this.members) {
+        if (this.members.hasOwnProperty(iter499)) {
+          iter499 = this.members[iter499];
+          iter499.write(output);
         }
       }
       output.writeListEnd();
@@ -18629,13 +18762,13 @@ const MemberProbe = module.exports.MemberProbe = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.addresses = [];
-          const _rtmp3496 = input.readListBegin();
-          const _size495 = _rtmp3496.size || 0;
-          for (let _i497 = 0; _i497 < _size495; ++_i497) {
-            let elem498 = null;
-            elem498 = new ttypes.MemberAddress();
-            elem498.read(input);
-            this.addresses.push(elem498);
+          const _rtmp3501 = input.readListBegin();
+          const _size500 = _rtmp3501.size || 0;
+          for (let _i502 = 0; _i502 < _size500; ++_i502) {
+            let elem503 = null;
+            elem503 = new ttypes.MemberAddress();
+            elem503.read(input);
+            this.addresses.push(elem503);
           }
           input.readListEnd();
         } else {
@@ -18645,12 +18778,12 @@ const MemberProbe = module.exports.MemberProbe = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.unreachable = [];
-          const _rtmp3500 = input.readListBegin();
-          const _size499 = _rtmp3500.size || 0;
-          for (let _i501 = 0; _i501 < _size499; ++_i501) {
-            let elem502 = null;
-            elem502 = input.readI64();
-            this.unreachable.push(elem502);
+          const _rtmp3505 = input.readListBegin();
+          const _size504 = _rtmp3505.size || 0;
+          for (let _i506 = 0; _i506 < _size504; ++_i506) {
+            let elem507 = null;
+            elem507 = input.readI64();
+            this.unreachable.push(elem507);
           }
           input.readListEnd();
         } else {
@@ -18690,10 +18823,10 @@ const MemberProbe = module.exports.MemberProbe = class {
     if (this.addresses !== null && this.addresses !== undefined) {
       output.writeFieldBegin('addresses', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.addresses.length);
-      for (let iter503 in this.addresses) {
-        if (this.addresses.hasOwnProperty(iter503)) {
-          iter503 = this.addresses[iter503];
-          iter503.write(output);
+      for (let iter508 in this.addresses) {
+        if (this.addresses.hasOwnProperty(iter508)) {
+          iter508 = this.addresses[iter508];
+          iter508.write(output);
         }
       }
       output.writeListEnd();
@@ -18702,10 +18835,10 @@ const MemberProbe = module.exports.MemberProbe = class {
     if (this.unreachable !== null && this.unreachable !== undefined) {
       output.writeFieldBegin('unreachable', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.I64, this.unreachable.length);
-      for (let iter504 in this.unreachable) {
-        if (this.unreachable.hasOwnProperty(iter504)) {
-          iter504 = this.unreachable[iter504];
-          output.writeI64(iter504);
+      for (let iter509 in this.unreachable) {
+        if (this.unreachable.hasOwnProperty(iter509)) {
+          iter509 = this.unreachable[iter509];
+          output.writeI64(iter509);
         }
       }
       output.writeListEnd();
@@ -18825,12 +18958,12 @@ const TellRequest = module.exports.TellRequest = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.ancestors = [];
-          const _rtmp3506 = input.readListBegin();
-          const _size505 = _rtmp3506.size || 0;
-          for (let _i507 = 0; _i507 < _size505; ++_i507) {
-            let elem508 = null;
-            elem508 = input.readString();
-            this.ancestors.push(elem508);
+          const _rtmp3511 = input.readListBegin();
+          const _size510 = _rtmp3511.size || 0;
+          for (let _i512 = 0; _i512 < _size510; ++_i512) {
+            let elem513 = null;
+            elem513 = input.readString();
+            this.ancestors.push(elem513);
           }
           input.readListEnd();
         } else {
@@ -18881,10 +19014,10 @@ const TellRequest = module.exports.TellRequest = class {
     if (this.ancestors !== null && this.ancestors !== undefined) {
       output.writeFieldBegin('ancestors', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRING, this.ancestors.length);
-      for (let iter509 in this.ancestors) {
-        if (this.ancestors.hasOwnProperty(iter509)) {
-          iter509 = this.ancestors[iter509];
-          output.writeString(iter509);
+      for (let iter514 in this.ancestors) {
+        if (this.ancestors.hasOwnProperty(iter514)) {
+          iter514 = this.ancestors[iter514];
+          output.writeString(iter514);
         }
       }
       output.writeListEnd();
@@ -19049,13 +19182,13 @@ const ResumeRequest = module.exports.ResumeRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3511 = input.readListBegin();
-          const _size510 = _rtmp3511.size || 0;
-          for (let _i512 = 0; _i512 < _size510; ++_i512) {
-            let elem513 = null;
-            elem513 = new ttypes.GroupMember();
-            elem513.read(input);
-            this.members.push(elem513);
+          const _rtmp3516 = input.readListBegin();
+          const _size515 = _rtmp3516.size || 0;
+          for (let _i517 = 0; _i517 < _size515; ++_i517) {
+            let elem518 = null;
+            elem518 = new ttypes.GroupMember();
+            elem518.read(input);
+            this.members.push(elem518);
           }
           input.readListEnd();
         } else {
@@ -19098,10 +19231,10 @@ const ResumeRequest = module.exports.ResumeRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter514 in this.members) {
-        if (this.members.hasOwnProperty(iter514)) {
-          iter514 = this.members[iter514];
-          iter514.write(output);
+      for (let iter519 in this.members) {
+        if (this.members.hasOwnProperty(iter519)) {
+          iter519 = this.members[iter519];
+          iter519.write(output);
         }
       }
       output.writeListEnd();
@@ -19948,13 +20081,13 @@ const SqlAnswer = module.exports.SqlAnswer = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.columns = [];
-          const _rtmp3516 = input.readListBegin();
-          const _size515 = _rtmp3516.size || 0;
-          for (let _i517 = 0; _i517 < _size515; ++_i517) {
-            let elem518 = null;
-            elem518 = new ttypes.SqlColumn();
-            elem518.read(input);
-            this.columns.push(elem518);
+          const _rtmp3521 = input.readListBegin();
+          const _size520 = _rtmp3521.size || 0;
+          for (let _i522 = 0; _i522 < _size520; ++_i522) {
+            let elem523 = null;
+            elem523 = new ttypes.SqlColumn();
+            elem523.read(input);
+            this.columns.push(elem523);
           }
           input.readListEnd();
         } else {
@@ -19964,21 +20097,21 @@ const SqlAnswer = module.exports.SqlAnswer = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.rows = [];
-          const _rtmp3520 = input.readListBegin();
-          const _size519 = _rtmp3520.size || 0;
-          for (let _i521 = 0; _i521 < _size519; ++_i521) {
-            let elem522 = null;
-            elem522 = [];
-            const _rtmp3524 = input.readListBegin();
-            const _size523 = _rtmp3524.size || 0;
-            for (let _i525 = 0; _i525 < _size523; ++_i525) {
-              let elem526 = null;
-              elem526 = new ttypes.SqlValue();
-              elem526.read(input);
-              elem522.push(elem526);
+          const _rtmp3525 = input.readListBegin();
+          const _size524 = _rtmp3525.size || 0;
+          for (let _i526 = 0; _i526 < _size524; ++_i526) {
+            let elem527 = null;
+            elem527 = [];
+            const _rtmp3529 = input.readListBegin();
+            const _size528 = _rtmp3529.size || 0;
+            for (let _i530 = 0; _i530 < _size528; ++_i530) {
+              let elem531 = null;
+              elem531 = new ttypes.SqlValue();
+              elem531.read(input);
+              elem527.push(elem531);
             }
             input.readListEnd();
-            this.rows.push(elem522);
+            this.rows.push(elem527);
           }
           input.readListEnd();
         } else {
@@ -20029,10 +20162,10 @@ const SqlAnswer = module.exports.SqlAnswer = class {
     if (this.columns !== null && this.columns !== undefined) {
       output.writeFieldBegin('columns', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.columns.length);
-      for (let iter527 in this.columns) {
-        if (this.columns.hasOwnProperty(iter527)) {
-          iter527 = this.columns[iter527];
-          iter527.write(output);
+      for (let iter532 in this.columns) {
+        if (this.columns.hasOwnProperty(iter532)) {
+          iter532 = this.columns[iter532];
+          iter532.write(output);
         }
       }
       output.writeListEnd();
@@ -20041,14 +20174,14 @@ const SqlAnswer = module.exports.SqlAnswer = class {
     if (this.rows !== null && this.rows !== undefined) {
       output.writeFieldBegin('rows', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.LIST, this.rows.length);
-      for (let iter528 in this.rows) {
-        if (this.rows.hasOwnProperty(iter528)) {
-          iter528 = this.rows[iter528];
-          output.writeListBegin(Thrift.Type.STRUCT, iter528.length);
-          for (let iter529 in iter528) {
-            if (iter528.hasOwnProperty(iter529)) {
-              iter529 = iter528[iter529];
-              iter529.write(output);
+      for (let iter533 in this.rows) {
+        if (this.rows.hasOwnProperty(iter533)) {
+          iter533 = this.rows[iter533];
+          output.writeListBegin(Thrift.Type.STRUCT, iter533.length);
+          for (let iter534 in iter533) {
+            if (iter533.hasOwnProperty(iter534)) {
+              iter534 = iter533[iter534];
+              iter534.write(output);
             }
           }
           output.writeListEnd();
@@ -20203,13 +20336,13 @@ const SqlRequest = module.exports.SqlRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.parameters = [];
-          const _rtmp3531 = input.readListBegin();
-          const _size530 = _rtmp3531.size || 0;
-          for (let _i532 = 0; _i532 < _size530; ++_i532) {
-            let elem533 = null;
-            elem533 = new ttypes.SqlParameter();
-            elem533.read(input);
-            this.parameters.push(elem533);
+          const _rtmp3536 = input.readListBegin();
+          const _size535 = _rtmp3536.size || 0;
+          for (let _i537 = 0; _i537 < _size535; ++_i537) {
+            let elem538 = null;
+            elem538 = new ttypes.SqlParameter();
+            elem538.read(input);
+            this.parameters.push(elem538);
           }
           input.readListEnd();
         } else {
@@ -20330,10 +20463,10 @@ const SqlRequest = module.exports.SqlRequest = class {
     if (this.parameters !== null && this.parameters !== undefined) {
       output.writeFieldBegin('parameters', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.parameters.length);
-      for (let iter534 in this.parameters) {
-        if (this.parameters.hasOwnProperty(iter534)) {
-          iter534 = this.parameters[iter534];
-          iter534.write(output);
+      for (let iter539 in this.parameters) {
+        if (this.parameters.hasOwnProperty(iter539)) {
+          iter539 = this.parameters[iter539];
+          iter539.write(output);
         }
       }
       output.writeListEnd();
@@ -20862,13 +20995,13 @@ const SqlDatabases = module.exports.SqlDatabases = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.databases = [];
-          const _rtmp3536 = input.readListBegin();
-          const _size535 = _rtmp3536.size || 0;
-          for (let _i537 = 0; _i537 < _size535; ++_i537) {
-            let elem538 = null;
-            elem538 = new ttypes.SqlDatabaseState();
-            elem538.read(input);
-            this.databases.push(elem538);
+          const _rtmp3541 = input.readListBegin();
+          const _size540 = _rtmp3541.size || 0;
+          for (let _i542 = 0; _i542 < _size540; ++_i542) {
+            let elem543 = null;
+            elem543 = new ttypes.SqlDatabaseState();
+            elem543.read(input);
+            this.databases.push(elem543);
           }
           input.readListEnd();
         } else {
@@ -20892,10 +21025,10 @@ const SqlDatabases = module.exports.SqlDatabases = class {
     if (this.databases !== null && this.databases !== undefined) {
       output.writeFieldBegin('databases', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.databases.length);
-      for (let iter539 in this.databases) {
-        if (this.databases.hasOwnProperty(iter539)) {
-          iter539 = this.databases[iter539];
-          iter539.write(output);
+      for (let iter544 in this.databases) {
+        if (this.databases.hasOwnProperty(iter544)) {
+          iter544 = this.databases[iter544];
+          iter544.write(output);
         }
       }
       output.writeListEnd();

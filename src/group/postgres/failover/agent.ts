@@ -2,8 +2,8 @@ import { BaristaError } from '../../../base/errors.js';
 import type { Log } from '../../../base/log.js';
 import type { Done } from '../../../base/outcome.js';
 import { type ControllerParts, FailoverController } from './controller.js';
-import type { GroupView, MemberState } from './ports.js';
-import { FAILOVER_VERSION, type StoredRecord, vacate } from './record.js';
+import type { DataStatus, GroupView, MemberState } from './ports.js';
+import { areVotersSettled, FAILOVER_VERSION, type StoredRecord, vacate } from './record.js';
 import { Standby } from './standby.js';
 import { call, runTask, type Task } from './task.js';
 import { configOf, type GateState, Term, type TermParts } from './term.js';
@@ -18,6 +18,9 @@ const RETRY_MS = 250;
 const RETRY_MS_MAX = 8_000;
 /** A standby is restarted after this many consecutive operations timed out. A primary resigns after the first. */
 const STANDBY_TIMEOUTS_MAX = 3;
+
+const FOREIGN_DATA =
+  "its database is not the group's, as after a promotion or a restore by hand, and does not count in the election: start the other members";
 
 export interface AgentParts extends ControllerParts, TermParts {
   /** True if clients connect to the server directly, where their responses cannot be held. */
@@ -99,7 +102,8 @@ export class Agent {
     const dataStatus =
       this.#view === null || !this.#isSynced ? null : this.#standby.dataStatusIn(this.#record, this.#view);
     const former = dataStatus?.counts === false ? dataStatus.floor : undefined;
-    const problem = this.#problem();
+    const isForeign = this.#isForeign();
+    const problem = this.#problem(isForeign);
     return {
       port,
       epoch: this.#epoch.number,
@@ -111,17 +115,28 @@ export class Agent {
       ...(behind === null || role !== 'follows' ? {} : { behind }),
       ...(this.#record?.isPaused === true ? { isPaused: true } : {}),
       ...(problem === null ? {} : { problem }),
-      ...(role === 'serves' && this.#record !== null ? { voters: this.#record.voters } : {}),
+      ...(role === 'serves' && this.#record !== null ? { voters: reportedVoters(this.#record) } : {}),
+      ...(isForeign ? { isForeign } : {}),
     };
   }
 
-  #problem(): string | null {
-    if (this.#standby.isRebuildDue) return 'its database must be copied again, which waits for barista postgres resume';
+  /** True if the member has data, but not the group's. During an adoption that is expected of all members. */
+  #isForeign(): boolean {
+    const [record, view] = [this.#record, this.#view];
+    if (!this.#isSynced || view === null || record?.isFounded !== true || record.adopter !== undefined) return false;
+    return this.#parts.server.hasData && this.#standby.dataStatusIn(record, view) === null;
+  }
+
+  #problem(isForeign: boolean): string | null {
     const failure = this.#failure;
-    return (
-      this.#controller.problem ??
-      (failure !== null && failure.count > 1 && failure.error.code !== 'ERR_NO_MAJORITY' ? failure.error.message : null)
-    );
+    const isFailing = failure !== null && failure.count > 1 && failure.error.code !== 'ERR_NO_MAJORITY';
+    const problems = [
+      isForeign && this.#record?.isReady === false ? FOREIGN_DATA : null,
+      this.#standby.isRebuildDue ? 'its database must be copied again, which waits for barista postgres resume' : null,
+      this.#controller.problem,
+      isFailing ? failure.error.message : this.#standby.rebuildFailure,
+    ];
+    return problems.filter((problem) => problem !== null).join('; ') || null;
   }
 
   /**
@@ -215,6 +230,7 @@ export class Agent {
   #enterEpoch(number: number, since: number): void {
     this.#epoch = { number, since };
     this.#failure = null;
+    this.#standby.forgetFailures();
     this.#standby.fence();
     this.#endTerm();
   }
@@ -303,6 +319,7 @@ export class Agent {
       yield* call<void>((done) => server.stop('immediate', done));
       yield* call<void>((done) => server.create({ ...owner, followed: 1 }, done));
       const system = yield* call<string>((done) => server.startPrimary(config, done));
+      server.save({ ...owner, followed: 1, role: 'primary' });
       if (this.#epoch.number === epoch) this.#term = new Term(this.#parts, { epoch, since, history: [], system });
       // Scripts wait for "leads PostgreSQL" in the log, here and after a promotion.
       return this.#log.info({}, 'this member has created the database, and leads PostgreSQL');
@@ -315,6 +332,7 @@ export class Agent {
     // A member that was partitioned sees past epochs first, and must not act on them.
     if (!(yield* this.#confirm(epoch))) return;
     const begun = clock.now();
+    server.save({ ...(server.dataStatus as DataStatus), role: 'candidate' });
     let history: History;
     try {
       history = yield* call<History>((done) => server.promote(config, done));
@@ -325,7 +343,7 @@ export class Agent {
       yield* this.#resign();
       throw thrown;
     }
-    server.save({ ...owner, followed: epoch, floor: { timeline: epoch, lsn: 0 } });
+    server.save({ ...owner, followed: epoch, floor: { timeline: epoch, lsn: 0 }, role: 'primary' });
     if (this.#epoch.number !== epoch) return;
     this.#term = new Term(this.#parts, { epoch, since, history, system: replayed.system ?? undefined });
     this.#log.info({ ms: Math.round(clock.now() - begun) }, 'this member leads PostgreSQL');
@@ -377,4 +395,9 @@ export class Agent {
       yield* call<void>((done) => this.#parts.server.stop('fast', done));
     }
   }
+}
+
+/** An even number of voters survives the loss of half of them only once it is settled. */
+function reportedVoters(record: StoredRecord): readonly number[] {
+  return record.voters.length % 2 === 1 || areVotersSettled(record) ? record.voters : [];
 }

@@ -4,6 +4,7 @@ import type { Clock } from '../../../base/time.js';
 import type { Group, GroupView, MemberState } from './ports.js';
 import {
   adopt,
+  areVotersSettled,
   FAILOVER_VERSION,
   type PrimaryRecord,
   quorumOf,
@@ -27,6 +28,8 @@ const REFUSALS_MAX = 2;
 const BOOTSTRAP_MS = 10_000;
 /** The milliseconds that an election waits for the target of a switchover. */
 const PREFERRED_MS = 5_000;
+
+const CHOOSE = 'choose one with barista postgres adopt ID';
 
 interface Peer {
   /** Null if it runs no PostgreSQL; undefined until it has replied. */
@@ -134,7 +137,7 @@ export class FailoverController {
 
   /** Returns the first record. A database that a member already has is adopted, and never replaced by an empty one. */
   #bootstrap(view: GroupView, now: number): PrimaryRecord | null {
-    const { voters, self } = view;
+    const { voters, members, self } = view;
     const ready = voters.filter((number) => this.#stateOf(number) !== null);
     const isEarly = now < (this.#leaderSince ?? now) + BOOTSTRAP_MS;
     if (ready.length < (isEarly ? voters.length : quorumOf(voters))) return null;
@@ -148,19 +151,28 @@ export class FailoverController {
       history: [],
       voters,
     };
-    const holders = ready.filter(
+    const holders = members.filter(
       (number) => this.#stateOf(number)?.hasData ?? this.#stateOf(number)?.position !== undefined,
     );
+    // A silent member may have another database. A restored group starts with learners exactly where it has one.
+    const isAwaited = (number: number): boolean =>
+      voters.includes(number)
+        ? holders.length > 0 && this.#peer(number).state === undefined
+        : this.#stateOf(number) === null;
+    if (members.some(isAwaited)) {
+      if (!isEarly) this.problem = `a member that may have a database does not respond: start it, or ${CHOOSE}`;
+      return null;
+    }
     const isOld = ready.some((number) => this.#stateOf(number)?.version === undefined);
     if (holders.length === 0) return isOld ? first : { ...first, established: 0, ...this.#newSecret(view) };
     const candidates = this.#candidates(holders);
     const best = candidates.length === holders.length ? bestOf(candidates) : null;
     if (isOld && best !== null)
       return { ...first, epoch: best.position.timeline + 1, primary: best.number, isFounded: true };
-    const adopter = holders.length === 1 ? holders[0] : best?.number;
-    if (adopter !== undefined && !isOld)
+    const [adopter] = holders;
+    if (adopter !== undefined && holders.length === 1 && !isOld)
       return adopt({ ...first, primary: null, ...this.#newSecret(view) }, adopter, this.#parts.random.below(2 ** 31));
-    this.problem = 'several members have a database: choose one with barista postgres adopt ID';
+    this.problem = `several members have a database: ${CHOOSE}`;
     return null;
   }
 
@@ -180,20 +192,22 @@ export class FailoverController {
     const voters = record.established === 0 ? view.voters : counted;
     // A member reports a position after it has fenced itself, so no commit is acknowledged that all of them lack.
     const fenced = voters.filter((number) => view.voters.includes(number) && this.#stateOf(number)?.epoch === epoch);
-    const candidates = this.#candidates(fenced);
+    // No primary of this group has begun a timeline of this epoch. Members of earlier versions do not check that.
+    const isOwnHistory = record.group === view.id && record.established !== 0;
+    const candidates = this.#candidates(fenced).filter(({ position }) => !isOwnHistory || position.timeline < epoch);
     const formers = fenced.flatMap((number) => this.#stateOf(number)?.formerPosition ?? []);
     const best = bestOf(candidates, preferred);
-    const quorum = record.established === 0 ? 1 : quorumOf(voters);
+    const left = voters.filter((number) => view.voters.includes(number) && !this.#lacksDatabase(number));
+    // Half of an even number of voters intersects every commit quorum. It suffices only if no more can report, because
+    // a winner that is behind the others would make them discard WAL before it could commit anything.
+    const isHalfLeft = areVotersSettled(record) && voters === record.voters && 2 * left.length === voters.length;
+    const quorum = record.established === 0 ? 1 : isHalfLeft ? left.length : quorumOf(voters);
     if (
       best === null ||
       candidates.length + formers.length < quorum ||
       formers.some((former) => isBehind(best.position, former))
     ) {
-      const left = voters.filter((number) => view.voters.includes(number) && this.#stateOf(number)?.hasData !== false);
-      if (left.length < quorum) {
-        this.problem =
-          'too few members have the database to elect a primary: choose one with barista postgres adopt ID';
-      }
+      if (left.length < quorum) this.problem = `too few members have the database to elect a primary: ${CHOOSE}`;
       return null;
     }
     if (preferred !== undefined && best.number !== preferred && view.voters.includes(preferred)) {
@@ -205,6 +219,11 @@ export class FailoverController {
     if (best.position.timeline >= epoch) return { ...record, epoch: best.position.timeline + 1 };
     const leased = record.leased.filter((number) => !candidates.some((candidate) => candidate.number === number));
     return { ...record, primary: best.number, leased, voters, preferred: undefined };
+  }
+
+  #lacksDatabase(number: number): boolean {
+    const state = this.#stateOf(number);
+    return state?.hasData === false || state?.isForeign === true;
   }
 
   #candidates(numbers: readonly number[]): readonly Candidate[] {

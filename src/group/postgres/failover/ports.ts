@@ -28,8 +28,14 @@ export interface MemberState {
   readonly pendingRestart?: readonly string[];
   /** A condition that needs an operator, and what to do about it. */
   readonly problem?: string;
-  /** At a serving primary: the members from which its commit quorum is drawn. */
+  /** At a serving primary: the members from which its commit quorum is drawn. Empty until a change of them is complete. */
   readonly voters?: readonly number[];
+  /** True if its data directory holds a database that is not the group's. */
+  readonly isForeign?: boolean;
+  /** The number of WAL files that wait to be archived, and whether the first is stuck. Absent: it archives nothing. */
+  readonly archive?: { readonly waiting: number; readonly isFailing: boolean };
+  /** The folders with former data, which may hold commits that the primary lacks. */
+  readonly setAside?: readonly string[];
 }
 
 /** The group, as this member sees it. */
@@ -72,6 +78,21 @@ export interface DataStatus {
   readonly generation?: number | undefined;
   readonly group?: string | undefined;
   readonly member?: number | undefined;
+  /** How Barista has last run the data; absent: not yet. A `candidate` is being promoted. */
+  readonly role?: 'standby' | 'candidate' | 'primary' | undefined;
+  /** True if the end of its WAL was written by a server that someone started by hand. */
+  readonly hasManualWrites?: boolean | undefined;
+}
+
+/** The evidence in a data directory of what has happened to it since Barista last ran it. */
+export interface Inspection {
+  /** True if the last server on it accepted writes. */
+  readonly hasLeftRecovery: boolean;
+  readonly wasStartedByHand: boolean;
+  /** True if it is not the directory that this member last ran, but a backup or another member's copy. */
+  readonly isReplaced: boolean;
+  /** The newest timeline whose history it has. */
+  readonly timeline: number;
 }
 
 /** The primary, as a standby needs it. */
@@ -149,8 +170,14 @@ export interface Server {
   copy(upstream: Upstream, dataStatus: DataStatus, keepsOld: boolean, done: Done<void>): void;
   /** True if a rewind is available, and cheaper than a copy. The server must be running. */
   isWorthRewinding(done: Done<boolean>): void;
+  /** False only if the WAL from `from` up to `end` is known to hold no commit. */
+  hasCommits(from: Lsn, end: Position, done: Done<boolean>): void;
+  /** Sets a copy of the WAL from `from` up to `end` aside. The server must be stopped. */
+  keepWal(from: Lsn, end: Position, done: Done<void>): void;
   /** Overwrites the data in place with the primary's version of every changed block. */
   rewind(upstream: Upstream, done: Done<void>): void;
+  /** Stops any server that Barista has not started, and examines the data. The next start destroys the evidence. */
+  inspect(done: Done<Inspection>): void;
   /** Discards the WAL and the histories of timelines after this one. The server must be stopped. */
   trim(timeline: number): void;
   /** Starts a standby, which is fenced. */

@@ -25,6 +25,11 @@ export interface PrimaryRecord {
   readonly history: History;
   /** A quorum of these members stores each commit. */
   readonly voters: readonly number[];
+  /**
+   * Set once the primary of `epoch` has applied these voters, and a quorum of them stores all earlier commits. Members
+   * of earlier versions keep the field without updating it, so it is read only through `areVotersSettled`.
+   */
+  readonly settled?: { readonly epoch: number; readonly voters: readonly number[] } | undefined;
   /** The primary's `postgresql.auto.conf`, which the standbys copy. */
   readonly settings?: string | undefined;
   /** The TCP port of the primary's PostgreSQL, from which standbys can stream. Valid only in the epoch `directEpoch`. */
@@ -101,6 +106,11 @@ export function timelineOf({ epoch, history }: PrimaryRecord): number {
 
 export function quorumOf(voters: readonly number[]): number {
   return Math.floor(voters.length / 2) + 1;
+}
+
+/** True if every acknowledged commit is on a quorum of the record's voters, and not only on one of the previous voters. */
+export function areVotersSettled({ settled, established, voters }: PrimaryRecord): boolean {
+  return settled !== undefined && settled.epoch === established && settled.voters.join() === voters.join();
 }
 
 /** Returns the voters that remain after a majority of them has left the group, as in a rescue; otherwise `voters` itself. */

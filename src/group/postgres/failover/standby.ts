@@ -1,6 +1,17 @@
+import { messageOf } from '../../../base/errors.js';
 import type { Log } from '../../../base/log.js';
 import type { Clock } from '../../../base/time.js';
-import type { DataStatus, GroupView, MemberState, Replayed, Server, StandbyStatus, Upstream } from './ports.js';
+import { originOf } from './origin.js';
+import type {
+  DataStatus,
+  GroupView,
+  Inspection,
+  MemberState,
+  Replayed,
+  Server,
+  StandbyStatus,
+  Upstream,
+} from './ports.js';
 import { FOREIGN, type PrimaryRecord, timelineOf } from './record.js';
 import { call, type Task } from './task.js';
 import { isAscending, isBehind, isPrefixOf, type Position } from './timeline.js';
@@ -32,6 +43,8 @@ export class Standby {
   /** Counts the calls of `fence`. A result from before the last one is stale. */
   #fences = 0;
   #starts = 0;
+  /** The consecutive rebuilds that have failed. The steps between them succeed. */
+  #failedRebuilds = { count: 0, message: '' };
   #hasStreamed = false;
   #startedAt = Number.NEGATIVE_INFINITY;
   #measuredAt = 0;
@@ -60,6 +73,15 @@ export class Standby {
     return this.#starts > 2;
   }
 
+  /** Why the data repeatedly could not be replaced; null otherwise. */
+  get rebuildFailure(): string | null {
+    return this.#failedRebuilds.count > 1 && !this.isStreaming ? this.#failedRebuilds.message : null;
+  }
+
+  forgetFailures(): void {
+    this.#failedRebuilds = { count: 0, message: '' };
+  }
+
   /** Stops accepting WAL. It is called before the member reports anything in a new epoch. */
   fence(): void {
     this.#fences += 1;
@@ -84,7 +106,7 @@ export class Standby {
     const upstream = upstreamOf(record);
     const dataStatus = this.dataStatusIn(record, view);
     this.isRebuildDue = false;
-    if (dataStatus === null || dataStatus.followed === 0) return yield* this.#rebuild(record, view, false);
+    if (dataStatus === null || dataStatus.followed === 0) return yield* this.#rebuild(record, view, null);
     if (upstream !== null && record.settings !== undefined) server.takeSettings(record.settings);
     if (upstream !== null && this.#upstream !== null && server.role === 'standby')
       return yield* this.#monitor(record, view, upstream);
@@ -102,13 +124,14 @@ export class Standby {
     const { position } = replayed;
     const isRewound = !dataStatus.counts && dataStatus.followed === upstream.timeline;
     if (position === null ? !isRewound : !isPrefixOf(position, upstream.timeline, upstream.history)) {
-      return yield* this.#rebuild(record, view, this.position !== null);
+      return yield* this.#rebuild(record, view, position);
     }
     const next = {
       ...(server.dataStatus as DataStatus),
       floor: this.position ?? dataStatus.floor,
       group: view.id,
       member: view.self,
+      hasManualWrites: undefined,
     };
     server.save(next);
     this.#follow(upstream, next, view);
@@ -120,7 +143,7 @@ export class Standby {
     const dataStatus = this.dataStatusIn(record, view);
     if (dataStatus === null || dataStatus.followed === 0) return null;
     if (server.role !== 'standby') {
-      yield* this.#start();
+      yield* this.#start(dataStatus);
       return null;
     }
     if (this.#upstream !== null) this.fence();
@@ -142,16 +165,23 @@ export class Standby {
     }
     this.#starts = 0;
     if (position === null || (floor !== undefined && isBehind(position, floor))) return replayed;
-    if (!counts) server.save({ ...dataStatus, counts: true, floor: position });
+    if (!counts) server.save({ ...dataStatus, counts: true, floor: position, role: 'standby' });
+    else if (dataStatus.role !== 'standby') server.save({ ...dataStatus, role: 'standby' });
     this.position = position;
     return replayed;
   }
 
-  *#start(): Task<void> {
-    const { server, clock } = this.#parts;
+  *#start(dataStatus: DataStatus): Task<void> {
+    const { server, clock, log } = this.#parts;
     if (server.role === 'primary') yield* call<void>((done) => server.stop('immediate', done));
     const pauseMs = this.#starts === 0 ? 0 : Math.min(RESTART_MS * 2 ** this.#starts, RESTART_MS_MAX);
     if (clock.now() < this.#startedAt + pauseMs) return;
+    const origin = originOf(dataStatus, yield* call<Inspection>((done) => server.inspect(done)));
+    if (origin === 'foreign') {
+      log.warn({}, 'the database of this member was promoted, changed or restored by hand: it will be set aside');
+      return server.save({ ...dataStatus, generation: FOREIGN });
+    }
+    if (origin === 'extended') server.save({ ...dataStatus, hasManualWrites: true });
     this.#starts += 1;
     this.#hasStreamed = false;
     this.#startedAt = clock.now();
@@ -181,16 +211,26 @@ export class Standby {
     const [, fork = 0] = upstream.history.at(-1) ?? [];
     if (isOpen && replayed > fork && (!dataStatus.counts || dataStatus.floor?.timeline !== upstream.timeline)) {
       const { timeline } = upstream;
-      server.save({ ...dataStatus, counts: true, followed: timeline, floor: { timeline, lsn: 0 } });
-    }
+      server.save({ ...dataStatus, counts: true, followed: timeline, floor: { timeline, lsn: 0 }, role: 'standby' });
+    } else if (isOpen && dataStatus.role !== 'standby') server.save({ ...dataStatus, role: 'standby' });
     if (!isOpen || clock.now() < this.#progress.at + STALLED_MS) return;
     this.#progress = { lsn: replayed, at: clock.now() };
     const canCatchUp = yield* call<boolean>((done) => server.canCatchUp(upstream, replayed, done));
-    if (!canCatchUp && fences === this.#fences) yield* this.#rebuild(record, view, false);
+    if (!canCatchUp && fences === this.#fences) yield* this.#rebuild(record, view, null);
   }
 
-  /** Replaces the data by the primary's. `hasDiverged`: it is the group's database, and may be rewound. */
-  *#rebuild(record: PrimaryRecord, view: GroupView, hasDiverged: boolean): Task<void> {
+  *#rebuild(record: PrimaryRecord, view: GroupView, diverged: Position | null): Task<void> {
+    try {
+      yield* this.#replaceData(record, view, diverged);
+      this.forgetFailures();
+    } catch (thrown) {
+      this.#failedRebuilds = { count: this.#failedRebuilds.count + 1, message: messageOf(thrown) };
+      throw thrown;
+    }
+  }
+
+  /** Replaces the data by the primary's. `diverged` is the end of WAL that the primary lacks; null if there is none. */
+  *#replaceData(record: PrimaryRecord, view: GroupView, diverged: Position | null): Task<void> {
     const { server, log } = this.#parts;
     const upstream = upstreamOf(record);
     const dataStatus = this.dataStatusIn(record, view);
@@ -201,22 +241,27 @@ export class Standby {
     const fences = this.#fences;
     // After a rescue, this member may have commits that the new primary lacks.
     const isOwn = dataStatus !== null && (dataStatus.group ?? view.id) === view.id;
+    const keepsAll = !isOwn || dataStatus.hasManualWrites === true;
+    // Commits after the fork were not acknowledged, unless they did not wait for the standbys or a disk lost them.
+    const [, fork = 0] = upstream.history.find(([ancestor]) => ancestor === diverged?.timeline) ?? [];
+    const hasCommits = diverged !== null && (yield* call<boolean>((done) => server.hasCommits(fork, diverged, done)));
     // A rewind destroys this copy of the commits, so a quorum must have them without this member.
-    const mayRewind = hasDiverged && isOwn && record.established === record.epoch;
+    const mayRewind = diverged !== null && position !== null && !keepsAll && record.established === record.epoch;
     const rewinds = mayRewind && (yield* call<boolean>((done) => server.isWorthRewinding(done)));
     if (server.role !== null) yield* call<void>((done) => server.stop(rewinds ? 'fast' : 'immediate', done));
+    if (rewinds && hasCommits) yield* call<void>((done) => server.keepWal(fork, diverged, done));
     if (fences !== this.#fences) return;
     this.fence();
     const { timeline } = upstream;
     const owner = { generation: record.generation, group: view.id, member: view.self };
-    if (rewinds && position !== null) {
+    if (rewinds) {
       log.info({}, 'this member has WAL that the new primary does not have: rewinding');
       server.save({ ...owner, followed: 0, counts: false, floor: position });
       yield* call<void>((done) => server.rewind(upstream, done));
       server.save({ ...owner, followed: timeline, counts: false, floor: position });
     } else {
       const copied = { ...owner, followed: timeline, counts: true, floor: { timeline, lsn: 0 } };
-      yield* call<void>((done) => server.copy(upstream, copied, !isOwn, done));
+      yield* call<void>((done) => server.copy(upstream, copied, keepsAll || hasCommits, done));
       log.info({}, 'this member has copied the database');
     }
     this.#starts = 0;

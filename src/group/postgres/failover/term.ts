@@ -1,6 +1,6 @@
 import type { Clock } from '../../../base/time.js';
 import type { Group, GroupView, PrimaryConfig, PrimaryStatus, Server } from './ports.js';
-import { type PrimaryRecord, quorumOf, type StoredRecord, survivingVoters } from './record.js';
+import { areVotersSettled, type PrimaryRecord, quorumOf, type StoredRecord, survivingVoters } from './record.js';
 import { call, type Task } from './task.js';
 import type { History, Lsn } from './timeline.js';
 
@@ -119,7 +119,7 @@ export class Term {
     }
     const voters = view.voters.includes(view.self) ? survivingVoters(record.voters, view.voters) : record.voters;
     // Without a quorum of voters no commit would be acknowledged again. The primary has all earlier commits.
-    if (voters !== record.voters) return yield* this.#write(record, { voters });
+    if (voters !== record.voters) return yield* this.#write(record, { voters, settled: undefined });
     if (!status.isConfigured) return this.hold();
     if (!this.hasSkippedXids) {
       yield* call<void>((done) => server.skipXids(record.xid ?? 0, done));
@@ -136,7 +136,14 @@ export class Term {
     }
     if (record.leased.some((number) => number !== view.self) && clock.now() < since + LEASE_AND_DRIFT_MS) return;
     if (record.established !== epoch) {
-      return yield* this.#write(record, { established: epoch, group: view.id, leased: [], adopter: undefined });
+      const settled = { epoch, voters };
+      return yield* this.#write(record, {
+        established: epoch,
+        settled,
+        group: view.id,
+        leased: [],
+        adopter: undefined,
+      });
     }
     this.#isReplicated = true;
     this.hasOpened = true;
@@ -164,11 +171,15 @@ export class Term {
     const removed = record.voters.find((number) => !view.voters.includes(number) && number !== view.self);
     const key = record.voters.join();
     if (this.#reconfiguration?.voters !== key) this.#reconfiguration = { voters: key, lsn: status.flushed };
-    if (added === undefined && removed === undefined) return;
     const { lsn } = this.#reconfiguration;
+    if (added === undefined && removed === undefined) {
+      if (!areVotersSettled(record) && isStored(lsn, status, configOf(record, view)))
+        yield* this.#write(record, { settled: { epoch: this.epoch, voters: record.voters } });
+      return;
+    }
     const next = added === undefined ? record.voters.filter((number) => number !== removed) : [...record.voters, added];
     if ([record.voters, next].some((voters) => isStored(lsn, status, { ...configOf(record, view), voters })))
-      yield* this.#write(record, { voters: next });
+      yield* this.#write(record, { voters: next, settled: undefined });
   }
 
   *#write(record: StoredRecord, change: Partial<PrimaryRecord>): Task<void> {

@@ -2,15 +2,21 @@ import { appendFileSync, chmodSync, existsSync, readdirSync, readFileSync, rmSyn
 import { dirname, join } from 'node:path';
 import { BaristaError } from '../../../base/errors.js';
 import type { Log } from '../../../base/log.js';
-import type { DataStatus } from '../failover/ports.js';
+import type { DataStatus, Server } from '../failover/ports.js';
 import { DEFAULT_SETTINGS, PINNED_FILE } from './configuration.js';
 import { OWN_ROLE } from './control-connection.js';
+import { clusterState } from './control-file.js';
 import { type DataDirectory, STAGED } from './data-directory.js';
+import type { LinkedFiles } from './linked-files.js';
 import { serverOn } from './postmaster.js';
 import { NO_SYNC } from './rebuild.js';
+import { hasUnloggedData } from './unlogged.js';
 import type { Workspace } from './workspace.js';
 
 /* The two ways in which a group gets its database: initdb, and the adoption of an existing one. */
+
+/** The offset of the database's OID in the state file of a replication slot, after a header and the slot's name. */
+const SLOT_DATABASE = 80;
 
 /** Creates an empty database. Data that is already there is set aside. */
 export async function createDatabase(
@@ -39,29 +45,54 @@ export async function createDatabase(
 }
 
 /**
+ * Returns why the data directory cannot be adopted as it is; null if it can. It changes nothing. `running` is the role of
+ * the server that Barista runs on it, if any.
+ */
+export async function obstacleToAdoption(
+  { data, installation }: Workspace,
+  running: Server['role'],
+): Promise<string | null> {
+  if (!existsSync(join(data, 'global', 'pg_control'))) return `there is no database to adopt in ${data}`;
+  const version = Number.parseInt(readFileSync(join(data, 'PG_VERSION'), 'utf8'), 10);
+  if (version !== installation.version)
+    return `${data} is from PostgreSQL ${version}, but the binaries are version ${installation.version}: start the replica with --postgres-bin`;
+  const pid = running === null ? await serverOn(data) : null;
+  if (pid !== null) return `process ${pid} still runs on ${data}: stop it`;
+  const slot = logicalSlotIn(data);
+  if (slot !== undefined)
+    return `${data} has the logical replication slot ${slot}, which Barista does not support: drop it with pg_drop_replication_slot`;
+  // An adopted database becomes a standby first. After a crash, PostgreSQL would reset these tables in any case.
+  if ((running === 'primary' || clusterState(data) === 'shut down') && hasUnloggedData(data)) {
+    return (
+      `${data} has unlogged tables or sequences, which the adoption would reset: in each database, make those of ` +
+      `"select oid::regclass from pg_class where relpersistence = 'u' and relkind in ('r', 'S')" permanent with ` +
+      'alter table NAME set logged, or empty them with truncate NAME restart identity'
+    );
+  }
+  return null;
+}
+
+/**
  * Prepares the database in the data directory to run as a standby of the group: completes its recovery, which may be a
  * point-in-time recovery, and creates Barista's role. `prepare` writes the configuration, and returns the settings that name it.
  */
 export async function adoptDatabase(
   workspace: Workspace,
+  linkedFiles: LinkedFiles,
   prepare: () => Readonly<Record<string, string>>,
   log: Log,
 ): Promise<void> {
-  const { data, installation } = workspace;
+  const { data } = workspace;
   const refuse = (message: string): BaristaError =>
     new BaristaError('ERR_START', message, { advice: 'The adoption is tried again.' });
-  if (!existsSync(join(data, 'global', 'pg_control'))) throw refuse(`there is no database to adopt in ${data}`);
-  const version = Number.parseInt(readFileSync(join(data, 'PG_VERSION'), 'utf8'), 10);
-  if (version !== installation.version) {
-    throw refuse(
-      `${data} is from PostgreSQL ${version}, but the binaries are version ${installation.version}: start the replica with --postgres-bin`,
-    );
-  }
-  const pid = await serverOn(data);
-  if (pid !== null) throw refuse(`process ${pid} still runs on ${data}: stop it`);
+  const obstacle = await obstacleToAdoption(workspace, null);
+  if (obstacle !== null) throw refuse(obstacle);
+  linkedFiles.restore();
+  // Whoever has run the database until now, the operator has chosen it.
+  rmSync(join(data, 'postmaster.opts'), { force: true });
   const isOwn = existsSync(join(data, PINNED_FILE));
   workspace.chownAll(data);
-  for (const folder of tablespaceFolders(data, version)) {
+  for (const folder of tablespaceFolders(data, workspace.installation.version)) {
     workspace.chown(dirname(folder));
     workspace.chownAll(folder);
   }
@@ -83,6 +114,20 @@ export async function adoptDatabase(
   ]);
   if (!output.includes('usablerole'))
     throw refuse(`the database has a role "${OWN_ROLE}", which Barista needs for itself: rename it`);
+}
+
+/** A server whose `wal_level` is `replica` does not start with such a slot. Only a logical slot belongs to a database. */
+function logicalSlotIn(data: string): string | undefined {
+  const folder = join(data, 'pg_replslot');
+  return (existsSync(folder) ? readdirSync(folder) : []).find((name) => {
+    const path = join(folder, name, 'state');
+    return (
+      existsSync(path) &&
+      readFileSync(path)
+        .subarray(SLOT_DATABASE, SLOT_DATABASE + 4)
+        .some(Boolean)
+    );
+  });
 }
 
 /**

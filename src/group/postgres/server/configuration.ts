@@ -17,6 +17,9 @@ const SYSTEM_FILE = 'postgresql.auto.conf';
 /** The files that users write, and that Barista must read again when they change. */
 export const USER_FILES: readonly string[] = ['postgresql.conf', 'pg_hba.conf', SYSTEM_FILE];
 
+/** The files that belong to this member's configuration, and survive a rebuild. */
+export const OWN_FILES: RegExp = /^(?!barista|postgresql\.auto\.conf$).*\.(?:conf|crt|key|pem|d)$/;
+
 /** Users may override these. */
 export const DEFAULT_SETTINGS = `# A standby that was away for less than this much WAL follows again without a new copy.
 wal_keep_size = 256MB

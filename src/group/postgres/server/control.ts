@@ -8,6 +8,7 @@ import { type Agent, TICK_MS } from '../failover/agent.js';
 import type { GroupView, MemberState, PeerReply } from '../failover/ports.js';
 import { adopt, type PrimaryRecord } from '../failover/record.js';
 import type { MemberGroup } from '../member-group.js';
+import type { LocalServer } from './local-server.js';
 
 /** The most attempts to change a record that others change at the same time. */
 const WRITES_MAX = 10;
@@ -22,13 +23,15 @@ type States = ReadonlyMap<number, MemberState>;
 export class PostgresControl {
   readonly #group: MemberGroup;
   readonly #agent: Agent;
+  readonly #server: LocalServer;
   readonly #log: Log;
   /** The restart in progress, which further requests join. */
   #restart: Promise<void> | null = null;
 
-  constructor(group: MemberGroup, agent: Agent, log: Log) {
+  constructor(group: MemberGroup, agent: Agent, server: LocalServer, log: Log) {
     this.#group = group;
     this.#agent = agent;
+    this.#server = server;
     this.#log = log;
   }
 
@@ -39,6 +42,11 @@ export class PostgresControl {
     const states = command.action === 'withdraw' ? new Map() : await this.#states(view);
     checkPostgresVersions([...states].map(([number, state]) => [this.#nameOf(number), state]));
     if (command.action === 'restart') return this.#restartHere(command.member, view);
+    if (command.action === 'adopt' && command.member === view.self) {
+      // Once the record has changed, the current database is out of service.
+      const obstacle = await this.#server.obstacleToAdoption();
+      if (obstacle !== null) throw refusal(obstacle);
+    }
     if (command.action === 'switchover' && states.get(command.member)?.role === 'follows')
       await this.#untilCounted(command.member);
     for (let writes = 0; writes < WRITES_MAX; writes++) {

@@ -9,8 +9,8 @@ import {
   rmSync,
   symlinkSync,
 } from 'node:fs';
-import { rm } from 'node:fs/promises';
-import { join } from 'node:path';
+import { copyFile, rm } from 'node:fs/promises';
+import { basename, join, resolve } from 'node:path';
 import type { Log } from '../../../base/log.js';
 import { syncDirectory } from '../../../disk/node/directory.js';
 import { replaceFile } from '../../../disk/node/replace-file.js';
@@ -21,6 +21,12 @@ import type { Workspace } from './workspace.js';
 export const STAGED = 'data-new';
 /** The same inside a tablespace, or inside a `pg_wal` that is on another disk. */
 export const STAGED_INSIDE = 'barista-new';
+
+/** The folders that hold former data, and the most that are reported. */
+const SET_ASIDE = /^(?:data|wal)-before-\w+$/;
+const REPORTED_MAX = 10;
+/** The milliseconds between two searches for them. */
+const SEARCH_MS = 1_000;
 
 /** A folder outside the data directory, and the symbolic link in the data directory that points to it. */
 export interface External {
@@ -48,6 +54,7 @@ export class DataDirectory {
   readonly #statusFile: string;
   readonly #swapFile: string;
   #dataStatus: DataStatus | null = null;
+  #setAside: { readonly paths: readonly string[]; readonly until: number } = { paths: [], until: 0 };
 
   constructor(workspace: Workspace, log: Log) {
     this.#workspace = workspace;
@@ -77,6 +84,32 @@ export class DataDirectory {
     this.#dataStatus = dataStatus;
   }
 
+  /** The newest folders with former data. */
+  get setAside(): readonly string[] {
+    const { folder } = this.#workspace;
+    // During a swap, data that is about to be deleted has such a name too.
+    if (performance.now() < this.#setAside.until || existsSync(this.#swapFile)) return this.#setAside.paths;
+    const names = namesIn(folder).filter((name) => SET_ASIDE.test(name));
+    const timeOf = (name: string): string => name.slice(name.indexOf('-'));
+    const newest = names.sort((a, b) => timeOf(a).localeCompare(timeOf(b))).slice(-REPORTED_MAX);
+    this.#setAside = { paths: newest.map((name) => resolve(folder, name)), until: performance.now() + SEARCH_MS };
+    return this.#setAside.paths;
+  }
+
+  /** Durably sets copies of these WAL files aside. */
+  async keepWal(files: readonly string[]): Promise<void> {
+    const { folder } = this.#workspace;
+    const [staged, path] = [join(folder, STAGED), join(folder, `wal-${suffixOfNow()}`)];
+    await this.clearStaged([]);
+    mkdirSync(staged, { mode: 0o700 });
+    for (const file of files) await copyFile(file, join(staged, basename(file)));
+    this.#workspace.chownAll(staged);
+    await this.#workspace.sync();
+    renameSync(staged, path);
+    syncDirectory(folder);
+    this.#log.warn({ path }, `the WAL with commits that the new primary does not have was copied to ${path}`);
+  }
+
   /** Removes what an earlier attempt has staged. */
   async clearStaged(folders: readonly string[]): Promise<void> {
     await this.#finishSwap();
@@ -86,7 +119,7 @@ export class DataDirectory {
 
   /** Replaces the data by the staged data, which must be durable. */
   async swap(dataStatus: DataStatus, externals: readonly External[], keepsOld: boolean): Promise<void> {
-    const suffix = `before-${new Date().toISOString().replaceAll(/[:.-]/g, '')}`;
+    const suffix = suffixOfNow();
     replaceFile(
       this.#swapFile,
       JSON.stringify({ standing: dataStatus, externals, suffix, keepsOld, isOldAside: false } satisfies Swap),
@@ -152,6 +185,19 @@ export class DataDirectory {
     if (runsAs !== null) lchownSync(path, runsAs.uid, runsAs.gid);
     syncDirectory(join(path, '..'));
   }
+}
+
+/** Empty if the folder cannot be read: the status must be available on a failed disk too. */
+function namesIn(folder: string): readonly string[] {
+  try {
+    return readdirSync(folder);
+  } catch {
+    return [];
+  }
+}
+
+function suffixOfNow(): string {
+  return `before-${new Date().toISOString().replaceAll(/[:.-]/g, '')}`;
 }
 
 function readJson<T>(path: string): T | null {

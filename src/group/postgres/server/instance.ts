@@ -2,6 +2,7 @@ import { type FSWatcher, watch } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import type pg from 'pg';
 import { BaristaError } from '../../../base/errors.js';
+import { ARCHIVE_QUERY, type Archiver } from './archiver.js';
 import { type Configuration, type Pinned, USER_FILES } from './configuration.js';
 import {
   CANNOT_CONNECT_NOW,
@@ -11,6 +12,7 @@ import {
   type Row,
   sessionOptions,
 } from './control-connection.js';
+import type { LinkedFiles } from './linked-files.js';
 import type { Postmaster } from './postmaster.js';
 import type { Workspace } from './workspace.js';
 
@@ -28,6 +30,13 @@ const HEALTH = `select array(select name from pg_settings where pending_restart 
   (select min(slot_name::text) from pg_replication_slots where not active and
     case when pg_is_in_recovery() then pg_last_wal_replay_lsn() else pg_current_wal_lsn() end - restart_lsn > ${SLOT_BYTES_MAX})`;
 
+export interface InstanceParts {
+  readonly workspace: Workspace;
+  readonly configuration: Configuration;
+  readonly linkedFiles: LinkedFiles;
+  readonly archiver: Archiver;
+}
+
 /** One run of the server, from its start to its exit: its process, its pinned configuration, and Barista's connection to it. */
 export class Instance {
   role: 'primary' | 'standby';
@@ -38,11 +47,13 @@ export class Instance {
   isPromoting = false;
   /** True if Barista's role lacks an attribute that it cannot grant itself. */
   isRoleDamaged = false;
-  /** The settings that take effect at the next restart. */
+  /** The settings whose value in the files differs from the running one, and that a reload cannot change. */
   pendingRestart: readonly string[] = [];
   /** An unused replication slot that retains much WAL; null if there is none. */
   staleSlot: string | null = null;
   readonly postmaster: Postmaster;
+  readonly archiver: Archiver;
+  readonly #linkedFiles: LinkedFiles;
   /** The configuration of a connection to the server. */
   readonly address: pg.ClientConfig;
   readonly #connection: ControlConnection;
@@ -56,9 +67,10 @@ export class Instance {
     postmaster: Postmaster,
     port: number,
     pinned: Pinned,
-    workspace: Workspace,
-    configuration: Configuration,
+    { workspace, configuration, linkedFiles, archiver }: InstanceParts,
   ) {
+    this.archiver = archiver;
+    this.#linkedFiles = linkedFiles;
     this.role = role;
     this.postmaster = postmaster;
     this.address = { host: workspace.sockets, port, options: sessionOptions(workspace.installation.version) };
@@ -99,11 +111,19 @@ export class Instance {
       const [pending, slot] = await this.row(HEALTH);
       this.pendingRestart = pending as readonly string[];
       this.staleSlot = slot as string | null;
+      await this.#checkArchiver();
+      await this.#linkedFiles.refresh();
       return row;
     } catch (thrown) {
       if (thrown instanceof QueryError && (this.hasExited || NOT_OPEN.includes(thrown.state))) return null;
       throw thrown;
     }
+  }
+
+  async #checkArchiver(): Promise<void> {
+    const [isSuperuser] = await this.row('select rolsuper from pg_roles where rolname = current_user');
+    // A role that was altered is reported on its own, and its connection must stay open for the repair.
+    if (isSuperuser === true && this.archiver.observe(await this.row(ARCHIVE_QUERY))) this.postmaster.reload();
   }
 
   /** A user who has saved access rules may have reloaded before they were copied into the file that the server reads. */

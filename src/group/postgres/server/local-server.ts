@@ -7,6 +7,8 @@ import { type Done, fail, succeed } from '../../../base/outcome.js';
 import type { SecureDialer } from '../../../net/secure-dialer.js';
 import type {
   DataStatus,
+  Inspection,
+  MemberState,
   PrimaryConfig,
   PrimaryStatus,
   Replayed,
@@ -15,13 +17,16 @@ import type {
   Upstream,
 } from '../failover/ports.js';
 import { FOREIGN, quorumOf } from '../failover/record.js';
-import { type History, type Lsn, parseLsn } from '../failover/timeline.js';
+import { formatLsn, type History, type Lsn, type Position, parseLsn } from '../failover/timeline.js';
 import { type DirectOptions, DirectPort, scramVerifier, streamingPassword } from '../proxy/direct-port.js';
-import { adoptDatabase, createDatabase } from './bootstrap.js';
+import { Archiver } from './archiver.js';
+import { adoptDatabase, createDatabase, obstacleToAdoption } from './bootstrap.js';
 import { Configuration, type Pinned } from './configuration.js';
 import { ControlConnection, OWN_ROLE, QueryError, type Row } from './control-connection.js';
+import { Custody } from './custody.js';
 import { DataDirectory } from './data-directory.js';
 import { Instance } from './instance.js';
+import { LinkedFiles } from './linked-files.js';
 import { Postmaster, stopOrphan } from './postmaster.js';
 import { Rebuild } from './rebuild.js';
 import { ServerLog } from './server-log.js';
@@ -89,6 +94,8 @@ export class LocalServer implements Server {
   readonly #directory: DataDirectory;
   readonly #configuration: Configuration;
   readonly #timelines: TimelineFiles;
+  readonly #custody: Custody;
+  readonly #linkedFiles: LinkedFiles;
   readonly #direct: DirectPort;
   readonly #source: WalSource;
   readonly #rebuild: Rebuild;
@@ -112,6 +119,8 @@ export class LocalServer implements Server {
     this.#directory = new DataDirectory(workspace, log);
     this.#configuration = new Configuration(workspace, direct.isSecure);
     this.#timelines = new TimelineFiles(workspace);
+    this.#custody = new Custody(workspace);
+    this.#linkedFiles = new LinkedFiles(workspace);
     this.#direct = new DirectPort(workspace, direct);
     this.#source = new WalSource(workspace, this.#direct, locate, secure, log);
     this.#rebuild = new Rebuild(workspace, this.#directory);
@@ -129,6 +138,12 @@ export class LocalServer implements Server {
   close(): void {
     this.#source.close();
     this.#serverLog.close();
+    try {
+      // A copy that was taken while the server ran must not pass for the final state.
+      if (this.dataStatus?.role !== undefined && this.#custody.isStamped) this.#custody.renewStamp();
+    } catch {
+      // The last stamp stays valid.
+    }
   }
 
   get role(): Server['role'] {
@@ -156,8 +171,23 @@ export class LocalServer implements Server {
     return this.#workspace.socketOf(this.#direct.port ?? SOCKET_PORT);
   }
 
+  /** PostgreSQL also lists the settings that the command line overrides, although no restart would apply them. */
   get pendingRestart(): readonly string[] {
-    return this.#instance?.pendingRestart ?? [];
+    const instance = this.#instance;
+    return instance?.pendingRestart.filter((name) => !instance.postmaster.fixed.includes(name)) ?? [];
+  }
+
+  get archive(): MemberState['archive'] {
+    return this.#instance?.archiver.health;
+  }
+
+  get setAside(): readonly string[] {
+    return this.#directory.setAside;
+  }
+
+  /** Resolves to the reason why the data cannot be adopted as it is; null if it can. */
+  obstacleToAdoption(): Promise<string | null> {
+    return obstacleToAdoption(this.#workspace, this.role);
   }
 
   /** A condition that needs an operator; null if there is none. */
@@ -168,13 +198,17 @@ export class LocalServer implements Server {
     if (this.#exit !== null && !hasOpened) {
       return `PostgreSQL has exited: ${this.#exit}. Fix that, or move ${this.#workspace.data} away to have the database copied`;
     }
+    if (this.archive?.isFailing === true) {
+      const log = join(this.#workspace.folder, 'postgresql.log');
+      return `WAL archiving fails, so pg_wal grows: correct archive_command or the archive; ${log} has the cause`;
+    }
     return staleSlot === null
       ? null
       : `the unused replication slot ${staleSlot} retains more than 1 GiB of WAL: drop it`;
   }
 
   save(dataStatus: DataStatus): void {
-    this.#directory.save(dataStatus);
+    guarded(() => this.#directory.save(dataStatus));
   }
 
   takeSettings(settings: string): void {
@@ -187,7 +221,7 @@ export class LocalServer implements Server {
 
   adopt(dataStatus: DataStatus, done: Done<void>): void {
     perform(done, async () => {
-      await adoptDatabase(this.#workspace, () => this.#prepare(this.#pinnedFor(null)), this.#log);
+      await adoptDatabase(this.#workspace, this.#linkedFiles, () => this.#prepare(this.#pinnedFor(null)), this.#log);
       // The target of a point-in-time recovery has been reached, and would stop a standby.
       this.takeSettings(this.settings.replaceAll(/^[ \t]*(?:recovery_target|restore_command).*\n?/gim, ''));
       this.save(dataStatus);
@@ -207,6 +241,31 @@ export class LocalServer implements Server {
     });
   }
 
+  hasCommits(from: Lsn, { timeline, lsn }: Position, done: Done<boolean>): void {
+    const workspace = this.#workspace;
+    const range = ['-t', `${timeline}`, '-s', formatLsn(from), '-e', formatLsn(lsn)];
+    const words = ['-p', `${workspace.childPath}/data/pg_wal`, ...range, '-r', 'Transaction', '--stats=record'];
+    perform(done, async () => {
+      try {
+        return /COMMIT|PREPARE/.test(await workspace.tool('pg_waldump', words));
+      } catch {
+        // The tool may be missing, and so may the start of that WAL.
+        return true;
+      }
+    });
+  }
+
+  keepWal(from: Lsn, end: Position, done: Done<void>): void {
+    perform(done, async () => this.#directory.keepWal(this.#timelines.filesBetween(from, end.lsn)));
+  }
+
+  inspect(done: Done<Inspection>): void {
+    perform(done, async () => {
+      await stopOrphan(this.#workspace.data);
+      return this.#custody.inspect(this.#timelines.newest);
+    });
+  }
+
   rewind(upstream: Upstream, done: Done<void>): void {
     this.#source.openForTools(upstream);
     perform(done, () => this.#rebuild.rewind(upstream.timeline).catch(blamePrimary));
@@ -219,6 +278,7 @@ export class LocalServer implements Server {
   startStandby(done: Done<void>): void {
     perform(done, async () => {
       const pinned = this.#pinnedFor(null);
+      this.#linkedFiles.restore();
       this.#prepare(pinned);
       this.#workspace.write(join(this.#workspace.data, 'standby.signal'), '');
       this.#timelines.dropUnused();
@@ -269,6 +329,8 @@ export class LocalServer implements Server {
   async #start(role: Instance['role'], pinned: Pinned, more: Readonly<Record<string, number>>): Promise<Instance> {
     const workspace = this.#workspace;
     await stopOrphan(workspace.data);
+    this.#custody.renewStamp();
+    await this.#linkedFiles.refresh();
     await this.#direct.choose();
     this.#source.reset();
     [this.#password, this.#replayingSince, this.#closedSince] = [null, null, null];
@@ -276,7 +338,12 @@ export class LocalServer implements Server {
     const sockets = { unix_socket_directories: workspace.sockets };
     const settings = { ...FIXED_SETTINGS, ...this.#configuration.files, ...this.#direct.settings, ...sockets, ...more };
     const postmaster = new Postmaster(workspace, port, settings, this.#serverLog);
-    const instance = new Instance(role, postmaster, port, pinned, workspace, this.#configuration);
+    const instance = new Instance(role, postmaster, port, pinned, {
+      workspace,
+      configuration: this.#configuration,
+      linkedFiles: this.#linkedFiles,
+      archiver: new Archiver(workspace.data, this.#timelines),
+    });
     this.#instance = instance;
     void postmaster.exited.then(async (signal) => {
       if (this.#instance !== instance) return;
@@ -400,7 +467,7 @@ export class LocalServer implements Server {
     const demanded = await demandedLimits(this.#workspace, this.#configuration.files);
     const isRaised =
       demanded === null ||
-      this.pendingRestart.length > 0 ||
+      this.#running().pendingRestart.length > 0 ||
       Object.entries(demanded).some(([name, value]) => value > (this.#limits[name] ?? 0));
     if (!isRaised) return;
     this.#log.info({}, 'PostgreSQL restarts, because the primary has raised a limit');

@@ -21,11 +21,14 @@ export class Postmaster {
   readonly socket: string;
   /** Resolves when the process has exited, to the signal that ended it, if any. */
   readonly exited: Promise<string | null>;
+  /** The names of the settings on its command line. No file overrides them. */
+  readonly fixed: readonly string[];
   readonly #child: ChildProcess;
   #wokenAt = 0;
 
   constructor(workspace: Workspace, port: number, settings: Readonly<Record<string, string | number>>, log: ServerLog) {
     const words = Object.entries({ ...settings, port }).flatMap(([name, value]) => ['-c', `${name}=${value}`]);
+    this.fixed = [...Object.keys(settings), 'port'];
     this.socket = workspace.socketOf(port);
     const child = workspace.spawnServer(['-D', `${workspace.childPath}/data`, ...words]);
     this.#child = child;

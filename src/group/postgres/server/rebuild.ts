@@ -18,15 +18,13 @@ import pg from 'pg';
 import { BaristaError } from '../../../base/errors.js';
 import type { DataStatus } from '../failover/ports.js';
 import { receiveBackup } from './base-backup.js';
+import { OWN_FILES } from './configuration.js';
 import { ControlConnection, OWN_ROLE, RESPONSE_MS, sessionOptions } from './control-connection.js';
 import { type DataDirectory, STAGED, STAGED_INSIDE } from './data-directory.js';
 import { RELAY_PORT, type Workspace } from './workspace.js';
 
 /** The most milliseconds that a rewind waits for the primary's first checkpoint. */
 const CHECKPOINT_MS = 600_000;
-
-/** The files that belong to this member's configuration, and survive a rebuild. */
-const OWN_FILES = /^(?!barista|postgresql\.auto\.conf$).*\.(?:conf|crt|key|pem|d)$/;
 
 /** The tools flush file by file, which takes many times as long as one `syncfs`. */
 export const NO_SYNC: readonly string[] = process.platform === 'linux' ? ['--no-sync'] : [];
@@ -156,6 +154,8 @@ export class Rebuild {
     const source = `--source-server=host=${workspace.sockets} port=${RELAY_PORT} user=${OWN_ROLE} dbname=postgres`;
     const env = { PGOPTIONS: sessionOptions(workspace.installation.version) };
     const tablespaces = readdirSync(join(workspace.data, 'pg_tblspc')).map((oid) => `pg_tblspc/${oid}`);
+    // The tool fails if a file is a symbolic link here.
+    for (const name of readdirSync(this.#stash)) rmSync(join(workspace.data, name), { recursive: true, force: true });
     await workspace.tool('pg_rewind', ['-D', `${workspace.childPath}/data`, ...NO_SYNC, source], { env });
     this.#copyOwnFiles(this.#stash, workspace.data);
     const links = [...tablespaces, 'pg_wal'].filter((link) => existsSync(join(workspace.data, link)));

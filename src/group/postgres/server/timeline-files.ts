@@ -1,6 +1,6 @@
 import { readdirSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { formatLsn, type History, parseLsn } from '../failover/timeline.js';
+import { formatLsn, type History, type Lsn, parseLsn } from '../failover/timeline.js';
 import type { Workspace } from './workspace.js';
 
 const HISTORY = /^[0-9A-F]{8}\.history$/;
@@ -30,6 +30,23 @@ export class TimelineFiles {
   historyOf(timeline: number): History {
     const lines = readFileSync(join(this.#folder, nameOf(timeline)), 'utf8').matchAll(/^(\d+)\t(\S+)/gm);
     return [...lines].map(([, ancestor, upTo = '']) => [Number(ancestor), parseLsn(upTo)]);
+  }
+
+  /** True for a segment, complete or `.partial`, in or after which the newest timeline has left that segment's timeline. */
+  isSuperseded(name: string, segmentBytes: number): boolean {
+    const { newest } = this;
+    if (!SEGMENT.test(name.replace(/\.partial$/, '')) || timelineIn(name) >= newest) return false;
+    const [, fork = 0] = this.historyOf(newest).find(([ancestor]) => ancestor === timelineIn(name)) ?? [];
+    return startOf(name, segmentBytes) + segmentBytes > fork;
+  }
+
+  /** The paths of the histories, and of the segments with the WAL from `from` up to `end`. */
+  filesBetween(from: Lsn, end: Lsn): readonly string[] {
+    const segments = this.#named(SEGMENT).filter((name) => {
+      const bytes = this.#sizeOf(name);
+      return startOf(name, bytes) + bytes > from && startOf(name, bytes) <= end;
+    });
+    return [...this.#named(HISTORY), ...segments].map((name) => join(this.#folder, name));
   }
 
   /** Writes the missing files below `timeline`: the histories of its ancestors, and placeholders for the other numbers. */
@@ -77,6 +94,12 @@ export class TimelineFiles {
 
 function nameOf(timeline: number): string {
   return `${timeline.toString(16).toUpperCase().padStart(8, '0')}.history`;
+}
+
+function startOf(segment: string, segmentBytes: number): Lsn {
+  return (
+    Number.parseInt(segment.slice(8, 16), 16) * 2 ** 32 + Number.parseInt(segment.slice(16, 24), 16) * segmentBytes
+  );
 }
 
 function timelineIn(name: string): number {

@@ -21,6 +21,9 @@ import type { Installation } from './installation.js';
 /** The port in the name of the Unix socket at which the relay to the primary listens. */
 export const RELAY_PORT = 1;
 
+/** Starts the name of the temporary folder for sockets. */
+export const SOCKETS_PREFIX = 'barista-pg-';
+
 /** The most characters of a program's output that are kept. */
 const OUTPUT_MAX = 8_000;
 /** The most bytes in the path of a Unix socket, on macOS. */
@@ -51,6 +54,8 @@ export class Workspace {
   readonly childPath: string;
   /** A temporary folder for sockets and secrets, which only the user of PostgreSQL can enter. */
   readonly sockets: string;
+  /** Identifies the current data. It is outside `folder`, so that it survives a restore of that. */
+  readonly stampFile: string;
   readonly #log: Log;
   /** The open folder, which programs inherit as descriptor 3. */
   readonly #handle: number;
@@ -60,8 +65,9 @@ export class Workspace {
   constructor(installation: Installation, dataDir: string | null, log: Log) {
     this.installation = installation;
     this.#log = log;
-    this.sockets = temporaryFolder('barista-pg-');
+    this.sockets = temporaryFolder(SOCKETS_PREFIX);
     this.folder = dataDir === null ? temporaryFolder('barista-data-') : join(dataDir, 'postgres');
+    this.stampFile = join(dataDir ?? this.folder, 'postgres.stamp');
     const temporary = dataDir === null ? [this.sockets, this.folder] : [this.sockets];
     this.#watchdog = spawn('/bin/sh', ['-c', WATCHDOG, 'sh', ...temporary], {
       stdio: ['pipe', 'ignore', 'ignore'],

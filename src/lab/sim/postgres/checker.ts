@@ -24,6 +24,14 @@ export class FailoverChecker {
     for (let at = common + 1; at <= lsn; at++) this.#promised.push(data.at(at) as WalRecord);
   }
 
+  /** Checks data that is overwritten with the primary's, and of which no copy is kept. */
+  discard(data: Database | null, primary: Database, member: number): void {
+    if (data === null || data.isDamaged || data.position === null) return;
+    const { lsn } = data.position;
+    if (lsn > data.keptUpTo && data.at(lsn) !== primary.at(lsn))
+      this.fail(`member ${member} deletes commits that the primary lacks`);
+  }
+
   /** True if the data has every promised commit. */
   isComplete(data: Database | null): boolean {
     return data !== null && !data.isDamaged && data.at(this.#promised.length) === this.#promised.at(-1);

@@ -9,6 +9,7 @@ export interface Environment<Machine> {
   readonly checker: FailoverChecker;
   readonly machines: readonly Machine[];
   readonly isDirect: boolean;
+  readonly hasWitness: boolean;
   readonly cutReply: 'refused' | 'silent';
   readonly clockRate: number;
   trace(line: string): void;

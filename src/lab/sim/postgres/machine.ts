@@ -66,6 +66,10 @@ export class Machine {
   readonly clockRate: number;
   data: Database | null = null;
   dataStatus: DataStatus | null = null;
+  /** The current stamp of its data, which is stored elsewhere. */
+  stamp = 0;
+  /** A copy of its data directory that an operator has taken. */
+  backup: Pick<Machine, 'data' | 'dataStatus'> | null = null;
   process: Process | null = null;
   suspendedUntil = 0;
   /** True while PostgreSQL cannot start. */

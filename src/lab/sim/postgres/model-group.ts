@@ -2,7 +2,7 @@ import { BaristaError } from '../../../base/errors.js';
 import { type Done, fail, succeed } from '../../../base/outcome.js';
 import { pickOf } from '../../../base/random.js';
 import type { Group, GroupView, PeerReply } from '../../../group/postgres/failover/ports.js';
-import { type PrimaryRecord, quorumOf, type StoredRecord } from '../../../group/postgres/failover/record.js';
+import type { PrimaryRecord, StoredRecord } from '../../../group/postgres/failover/record.js';
 import type { Environment } from './environment.js';
 import type { Machine, Process } from './machine.js';
 
@@ -109,7 +109,8 @@ export class ModelGroup {
       const machine = this.#world.machine(number);
       return machine.isAwake && this.#world.areConnected(leader, machine);
     });
-    return reached.length >= quorumOf(voters);
+    const witnesses = Number(this.#world.hasWitness);
+    return 2 * (reached.length + witnesses) > voters.length + witnesses;
   }
 
   #reachesLeader(machine: Machine, process = machine.process): boolean {

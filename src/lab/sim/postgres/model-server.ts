@@ -3,6 +3,7 @@ import { assert, type Done, fail, succeed } from '../../../base/outcome.js';
 import type { Agent } from '../../../group/postgres/failover/agent.js';
 import type {
   DataStatus,
+  Inspection,
   PrimaryConfig,
   PrimaryStatus,
   Replayed,
@@ -11,7 +12,7 @@ import type {
   Upstream,
 } from '../../../group/postgres/failover/ports.js';
 import { quorumOf } from '../../../group/postgres/failover/record.js';
-import type { History, Lsn } from '../../../group/postgres/failover/timeline.js';
+import type { History, Lsn, Position } from '../../../group/postgres/failover/timeline.js';
 import type { Environment } from './environment.js';
 import { type Database, SEGMENT_RECORDS, type WalRecord } from './wal.js';
 
@@ -25,6 +26,7 @@ interface ServerMachine {
   readonly hasBadSetting: boolean;
   data: Database | null;
   dataStatus: DataStatus | null;
+  stamp: number;
   readonly process: {
     readonly server: ModelServer;
     readonly agent: Agent;
@@ -182,11 +184,14 @@ export class ModelServer implements Server {
   }
 
   adopt(dataStatus: DataStatus, done: Done<void>): void {
-    const recover = (): boolean => this.hasData;
+    const recover = (): boolean => {
+      if (this.hasData) this.#data.wasStartedByHand = false;
+      return this.hasData;
+    };
     this.#perform('adopt', done, [recover, () => void this.save(dataStatus)], () => undefined);
   }
 
-  copy(upstream: Upstream, dataStatus: DataStatus, _keepsOld: boolean, done: Done<void>): void {
+  copy(upstream: Upstream, dataStatus: DataStatus, keepsOld: boolean, done: Done<void>): void {
     assert(this.#isDead || this.#running === null, 'a running server is not overwritten');
     const fences = this.#fences;
     let copy: Database | null = null;
@@ -195,7 +200,10 @@ export class ModelServer implements Server {
       copy = primary === null ? null : primary.#data.clone();
       return copy !== null;
     };
-    const swap = (): undefined => void Object.assign(this.#machine, { data: copy, dataStatus });
+    const swap = (): undefined => {
+      if (!keepsOld) this.#world.checker.discard(this.#machine.data, copy as Database, this.#machine.number);
+      Object.assign(this.#machine, { data: copy, dataStatus });
+    };
     this.#perform('copy', done, [read, read, swap], () => undefined);
   }
 
@@ -203,7 +211,26 @@ export class ModelServer implements Server {
     this.#query(done, () => this.#world.random.below(4) > 0);
   }
 
+  /** Every record of the model is a commit. */
+  hasCommits(from: Lsn, end: Position, done: Done<boolean>): void {
+    this.#perform('read WAL', done, [], () => end.lsn > from);
+  }
+
+  keepWal(_from: Lsn, end: Position, done: Done<void>): void {
+    const keep = (): undefined => void Object.assign(this.#data, { keptUpTo: end.lsn });
+    this.#perform('keep WAL', done, [keep], () => undefined);
+  }
+
+  inspect(done: Done<Inspection>): void {
+    this.#perform('inspect', done, [], () => {
+      const { hasLeftRecovery, wasStartedByHand, stamp, target } = this.#data;
+      return { hasLeftRecovery, wasStartedByHand, isReplaced: stamp !== this.#machine.stamp, timeline: target };
+    });
+  }
+
   rewind(upstream: Upstream, done: Done<void>): void {
+    if (!this.#isDead && this.#data.keptUpTo < this.#data.needed)
+      this.#world.checker.fail(`member ${this.#machine.number} rewinds commits that it has not set aside`);
     const fences = this.#fences;
     const destroy = (): undefined => void Object.assign(this.#data, { isDamaged: true });
     const overwrite = (): boolean => {
@@ -220,7 +247,9 @@ export class ModelServer implements Server {
 
   #start(role: Running['role'], config: PrimaryConfig | null): boolean {
     assert(this.#running === null, 'one server runs on the data');
+    this.#data.stamp = ++this.#machine.stamp;
     if (this.#data.isDamaged || this.#machine.hasBadSetting) return false;
+    Object.assign(this.#data, { hasLeftRecovery: role === 'primary', wasStartedByHand: false });
     this.#data.recover();
     this.#running = {
       role,
@@ -300,6 +329,7 @@ export class ModelServer implements Server {
     const open = (): boolean => {
       if (running === null || !isRunning()) return false;
       this.#data.append();
+      this.#data.hasLeftRecovery = true;
       Object.assign(running, { role: 'primary', config, source: null });
       return true;
     };

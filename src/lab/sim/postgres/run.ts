@@ -1,7 +1,8 @@
 import { messageOf } from '../../../base/errors.js';
-import { pickOf } from '../../../base/random.js';
-import { quorumOf } from '../../../group/postgres/failover/record.js';
+import { pickOf, type Random } from '../../../base/random.js';
+import { areVotersSettled, quorumOf } from '../../../group/postgres/failover/record.js';
 import { Machine } from './machine.js';
+import { backUpByHand, promoteByHand, restoreByHand, startByHand } from './operator.js';
 import { SEGMENT_RECORDS } from './wal.js';
 import { FailoverWorld } from './world.js';
 
@@ -46,10 +47,21 @@ const FAULTS: Readonly<Record<string, Fault>> = {
   'restart in place': (_, { process }) => process?.agent.restart(() => undefined),
   'recycled WAL': (_, { data }) => data?.recycle(SEGMENT_RECORDS),
   'lost data directory': (world, machine, ms) => {
-    // Durability is promised only while a quorum of the disks survives.
-    if (world.group.committed.voters.length < 3 || !isWhole(world)) return;
+    if (!canLoseDisk(world)) return;
     world.crashFor(machine, ms, 'loses its data');
     Object.assign(machine, { data: null, dataStatus: null });
+  },
+  'start by hand': byHand(startByHand),
+  'promotion by hand': byHand(promoteByHand),
+  'restore by hand': byHand(restoreByHand),
+  'removal of one of two': (world, machine, ms) => {
+    const { voters } = world.group.committed;
+    if (voters.length !== 2 || !voters.includes(machine.number) || !canLoseDisk(world)) return;
+    world.crashFor(machine, ms, 'loses power');
+    world.after(world.random.below(3_000), () => {
+      if (world.group.committed.voters === voters && canLoseDisk(world))
+        world.group.change({ voters: voters.filter((voter) => voter !== machine.number) });
+    });
   },
   switchover: ({ group }, { number }) => {
     const { record } = group.committed;
@@ -75,6 +87,15 @@ const FAULTS: Readonly<Record<string, Fault>> = {
   },
 };
 
+/** Stops a member for an operator's work on its data, which may cost the group that disk. */
+function byHand(work: (machine: Machine, random: Random) => void): Fault {
+  return (world, machine, ms) => {
+    if (!canLoseDisk(world)) return;
+    world.crashFor(machine, ms, 'is stopped by an operator');
+    work(machine, world.random);
+  };
+}
+
 /** Plays one history of PostgreSQL failovers, in which faults overlap, and checks it. */
 export function playFailovers(seed: number, onTrace?: (line: string) => void): FailoverHistory {
   const world = new FailoverWorld(seed, onTrace);
@@ -91,6 +112,7 @@ export function playFailovers(seed: number, onTrace?: (line: string) => void): F
       const machine =
         primary !== null && random.below(2) === 0 ? world.machine(primary) : pickOf(world.machines, random);
       const name = pickOf(names, random);
+      for (const other of world.machines) if (other.backup === null) backUpByHand(other);
       world.trace(`${name} at member ${machine.number}`);
       FAULTS[name]?.(world, machine, random.below(5_000));
     }
@@ -139,7 +161,8 @@ function recover(world: FailoverWorld): void {
 function absentees(world: FailoverWorld): readonly Machine[] {
   const { record, voters } = world.group.committed;
   if (record === null || !record.established || !isSettled(world)) return [];
-  const hasNone = ({ number, data }: Machine): boolean => voters.includes(number) && data?.system !== record.system;
+  const hasNone = ({ number, data }: Machine): boolean =>
+    voters.includes(number) && (data?.system !== record.system || data?.isTampered === true);
   const spare = voters.length - quorumOf(voters) - world.machines.filter(hasNone).length;
   const drawn = Array.from({ length: Math.max(spare, 0) }, () => world.machine(pickOf(voters, world.random)));
   return [...new Set(drawn)];
@@ -151,13 +174,20 @@ function isSettled({ group }: FailoverWorld): boolean {
   return record?.voters.length === voters.length && record.voters.every((number) => voters.includes(number));
 }
 
+/** Durability is promised only while each commit remains on a disk. */
+function canLoseDisk(world: FailoverWorld): boolean {
+  const { record, voters } = world.group.committed;
+  return isWhole(world) && (voters.length > 2 || (voters.length === 2 && record !== null && areVotersSettled(record)));
+}
+
 /** True if every voter has the database. */
 function isWhole(world: FailoverWorld): boolean {
   const { record, voters } = world.group.committed;
   if (record === null || !record.established || !isSettled(world)) return false;
   return voters.every((number) => {
     const { dataStatus, data } = world.machine(number);
-    return dataStatus?.counts === true && dataStatus.generation === record.generation && data?.system === record.system;
+    const isIntact = data !== null && data.system === record.system && !data.isTampered;
+    return isIntact && dataStatus?.counts === true && dataStatus.generation === record.generation;
   });
 }
 

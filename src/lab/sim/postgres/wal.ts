@@ -15,6 +15,14 @@ export class Database {
   readonly system: string;
   /** True after an interrupted rewind. */
   isDamaged = false;
+  /** The evidence of its last run, and the stamp that Barista wrote into it before that. */
+  hasLeftRecovery = false;
+  wasStartedByHand = false;
+  stamp = 0;
+  /** True once an operator has changed or restored it. Only the simulator knows this. */
+  isTampered = false;
+  /** A copy of its WAL up to here has been set aside. */
+  keptUpTo: Lsn = 0;
   /** The newest timeline whose history is on the disk, and that history. */
   target: number;
   history: History = [];
@@ -64,6 +72,14 @@ export class Database {
     copy.history = this.history;
     copy.#wal = [...this.#wal];
     copy.#recycled = Math.max(this.lsn - SEGMENT_RECORDS, 0);
+    return copy;
+  }
+
+  /** Returns a copy of the files, as an operator takes one. */
+  snapshot(): Database {
+    const { isDamaged, hasLeftRecovery, stamp } = this;
+    const copy = Object.assign(this.clone(), { isDamaged, hasLeftRecovery, stamp, isTampered: true });
+    copy.#consistentAt = this.#consistentAt;
     return copy;
   }
 

@@ -15,6 +15,8 @@ export class FailoverWorld implements Environment<Machine> {
   readonly group: ModelGroup;
   /** True if standbys and clients connect to the servers directly. */
   readonly isDirect: boolean;
+  /** True if the group also has a witness, which never fails. */
+  readonly hasWitness: boolean;
   /** Whether a cut link rejects connections, as some firewalls do, or drops packets. */
   readonly cutReply: 'refused' | 'silent';
   /** The speed of all members' clocks. With slow ones, a failover fits into the lease of the former primary. */
@@ -43,6 +45,7 @@ export class FailoverWorld implements Environment<Machine> {
     this.#slowness = 1 + random.below(4) ** 2;
     this.#stepsPerCrash = 10 + random.below(60);
     const size = [3, 3, 3, 3, 5, 2, 1][random.below(7)] as number;
+    this.hasWitness = size === 2 && random.below(4) > 0;
     this.machines = Array.from({ length: size }, (_, at) => new Machine(this, at + 1));
     this.group = new ModelGroup(
       this,

@@ -27,11 +27,15 @@ test('no acknowledged commit is lost, one primary serves, and a quorum recovers'
 });
 
 test('a member does not rewind the only other copy of a commit', () => {
-  expect(playFailovers(295).violation).toBeNull();
+  expect(playFailovers(195).violation).toBeNull();
 });
 
 test('a member that crashes while it announces a new database does not create a second one', () => {
-  expect(playFailovers(779_596_421).violation).toBeNull();
+  expect(playFailovers(491).violation).toBeNull();
+});
+
+test('more WAL of an older timeline does not win an election', () => {
+  expect(playFailovers(198).violation).toBeNull();
 });
 
 test('a seed replays its history', () => {

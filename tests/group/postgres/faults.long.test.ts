@@ -129,9 +129,11 @@ test('a standby that is promoted by hand sets its data aside, and follows again'
   const [id] = standbys;
   const setAside = () =>
     readdirSync(join(members.folder, id, 'postgres')).filter((name) => name.startsWith('data-before'));
+  // It may have been a primary with unreplicated commits.
+  const before = setAside().length;
   await members.query(id, 'select pg_promote(false)', HERE);
   await members.query(primary, 'insert into t values (1)');
-  await expect.poll(setAside, SOON).toHaveLength(1);
+  await expect.poll(setAside, SOON).toHaveLength(before + 1);
   await expect.poll(() => members.query(id, 'select n, pg_is_in_recovery() from t', HERE), SOON).toEqual([[1, true]]);
 });
 

@@ -1,3 +1,4 @@
+import { DirectoryStorage } from '../src/device/node/directory-storage.js';
 import { openDevice, withAttachments } from '../src/device/node/library.js';
 import { openReplica } from '../src/server/library.js';
 import { freshPath } from './scratch.js';
@@ -5,7 +6,7 @@ import { freshPath } from './scratch.js';
 /* The cost of a device's attachments as its queue of uploads grows. Each result is in microseconds per operation. */
 
 const TIMED = 200;
-const LANES = 20;
+const LANES = 100;
 const SLOW = { timeoutMs: 600_000 };
 
 async function timed(operation: (i: number) => Promise<unknown>): Promise<number> {
@@ -16,7 +17,11 @@ async function timed(operation: (i: number) => Promise<unknown>): Promise<number
 
 export async function besideUploads(uploads: number): Promise<Readonly<Record<'put' | 'read' | 'upload', number>>> {
   const server = await openReplica({ id: 'a', web: 0 });
-  const options = { name: 'bench', dataDir: freshPath('device'), follow: ['photo/'], attachments: withAttachments() };
+  const storage = new DirectoryStorage(freshPath('device'));
+  const { put: putBlob } = storage.blobs;
+  // Flushes would hide the cost that is measured, and make filling the queue take a quarter of an hour.
+  storage.blobs.put = (name, bytes) => putBlob(name, bytes, false);
+  const options = { name: 'bench', storage, follow: ['photo/'], attachments: withAttachments() };
   const device = await openDevice({ ...options, servers: [server.web as string] });
   try {
     await device.synced();

@@ -19,7 +19,7 @@ import { fromWireError } from '../protocol/values.js';
 import { type ContentNotice, Contents, isUpload } from './core/contents.js';
 import { CoreKeys } from './core/core-keys.js';
 import type { Entry } from './core/ledger.js';
-import type { ContentProblem, Held } from './core/records.js';
+import { type ContentProblem, type Held, RESERVE } from './core/records.js';
 import { ContentHttp } from './http.js';
 import type { AttachmentModule, AttachmentParts, AttachmentStarter } from './module.js';
 import { Pins } from './pins.js';
@@ -28,6 +28,7 @@ import { checkLive, pause, run } from './waits.js';
 
 /** The default limit of the content that a device keeps besides its pending uploads. */
 const CACHE_BYTES = 256 * 1024 * 1024;
+const RESERVE_BYTES = 64 * 1024;
 const UPLOADED_MS = 3_600_000;
 /** How long a logout waits for the answer whether a server still has the device's content, and how often it looks. */
 const CHECKS_MS = 10_000;
@@ -64,6 +65,7 @@ class Transfers implements AttachmentModule {
   #problems: readonly Problem[] | null = null;
   readonly #problemOf = new WeakMap<ContentProblem, Problem>();
   #isStandIn = false;
+  #hasReserve = false;
   /** The number of calls that are storing content. */
   #storing = 0;
 
@@ -220,6 +222,7 @@ class Transfers implements AttachmentModule {
     checkLive(core, options.signal);
     this.#storing += 1;
     try {
+      await this.#reserve();
       await run(contents.queue(held));
       for await (const block of blocksOf(source)) {
         checkLive(core, options.signal);
@@ -235,6 +238,16 @@ class Transfers implements AttachmentModule {
     } finally {
       this.#storing -= 1;
     }
+  }
+
+  /** A device sends nothing before it has committed its first contact, so content must leave room for that. */
+  async #reserve(): Promise<void> {
+    const { core, blobs } = this.#parts;
+    if (this.#hasReserve || core.meta.contact > 0) return;
+    // A browser compresses its blobs.
+    const bytes = crypto.getRandomValues(new Uint8Array(RESERVE_BYTES));
+    await promised((done) => blobs.put(RESERVE, bytes, false, done)).catch(() => undefined);
+    this.#hasReserve = true;
   }
 
   async #uploaded(write: DeviceWrite | null, { id }: Held, options: UploadedOptions): Promise<void> {

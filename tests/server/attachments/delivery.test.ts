@@ -288,11 +288,26 @@ describe('a full storage', () => {
     expect(contentsIn(dataDir)).toHaveLength(5);
   });
 
+  test('uploads although the device has never been online, and not one more byte fits', async () => {
+    const { url, link, dataDir } = await shop();
+    link.isDown = true;
+    const pad = await device(url, { storage: limitedStorage(400_000) });
+    let saved = 0;
+    for (const size of [100_000, 10_000, 1_000]) {
+      while ((await codeOf(pad.photos.put(`${saved}`, noise(size, saved)))) === 'done') saved++;
+    }
+    while ((await codeOf(pad.collection('order/').put('1', ''))) === 'done');
+    link.isDown = false;
+    pad.reconnect();
+    await pad.synced();
+    await until(() => contentsIn(dataDir).length === saved);
+  });
+
   test('lets the user cancel an upload', async () => {
     const storage = limitedStorage(Number.POSITIVE_INFINITY);
     const pad = await device('http://127.0.0.1:1', { servers: [], storage });
     await pad.photos.put('1', noise(100_000));
-    storage.quota = 50_000;
+    storage.quota = 100_000;
     expect([await pad.photos.cancel('1'), await pad.photos.get('1')]).toEqual([true, undefined]);
   });
 });

@@ -3,7 +3,7 @@ import { type Done, fail, type Outcome, succeed } from '../../../base/outcome.js
 import { runTask, type Task, until } from '../../../base/task.js';
 import type { Clock, Timers } from '../../../base/time.js';
 import { INDEXES, MANIFESTS, type StoragePort } from '../../core/storage.js';
-import { type BlobPort, ENTRIES, evict, type Held, listed, PINS, type Pin, UPLOADS } from './records.js';
+import { type BlobPort, ENTRIES, evict, type Held, listed, PINS, type Pin, RESERVE, UPLOADS } from './records.js';
 
 /** A write that finds the storage full evicts a quarter of the cache, and at least this much. */
 const YIELD_BYTES_MIN = 1024 * 1024;
@@ -13,8 +13,8 @@ const ATTEMPTS_MAX = 32;
 /** How many of these attempts follow the last eviction. */
 const LATE_ATTEMPTS = 5;
 
-/** Content that can be fetched again displaces only other such content. */
-export type Use = 'fetched' | 'own';
+/** Content that can be fetched again displaces only other such content. Only a commit may take the reserve. */
+export type Use = 'fetched' | 'own' | 'commit';
 
 interface Append {
   /** The position among the calls. */
@@ -36,8 +36,8 @@ export class Budget {
   readonly #blobs: BlobPort;
   readonly #clock: Clock;
   readonly #timers: Timers;
-  /** The writes that wait for an eviction in progress: those of fetched content, and all others. */
-  readonly #waiting: Readonly<Record<Use, Done<boolean>[]>> = { fetched: [], own: [] };
+  /** The writes that wait for an eviction in progress. */
+  readonly #waiting: Readonly<Record<Use, Done<boolean>[]>> = { fetched: [], own: [], commit: [] };
 
   constructor(blobs: BlobPort, clock: Clock, timers: Timers) {
     [this.#blobs, this.#clock, this.#timers] = [blobs, clock, timers];
@@ -111,7 +111,7 @@ export class Budget {
       append: (record, done) => send({ position: calls++, record, done }),
       commit: (commit, done) =>
         runTask(
-          this.write<boolean>((next) => storage.commit(commit, next)),
+          this.write<boolean>((next) => storage.commit(commit, next), 'commit'),
           done,
         ),
     };
@@ -140,14 +140,19 @@ export class Budget {
     const rankOf = ({ stage, isReplicated }: Held): number => (stage === undefined ? 0 : isReplicated ? 1 : 2);
     const cached = entries
       .filter((held) => !held.isEvicted && !queued.has(held.id) && !pinned.has(held.hash) && !this.isQueued(held))
-      .filter((held) => (use === 'own' && isFull) || rankOf(held) < 2)
+      .filter((held) => (use !== 'fetched' && isFull) || rankOf(held) < 2)
       .sort((a, b) => rankOf(a) - rankOf(b) || a.at - b.at);
-    if (use === 'own' && cached.every((held) => rankOf(held) === 2)) {
+    if (use !== 'fetched' && cached.every((held) => rankOf(held) === 2)) {
       const indexes = yield* until<readonly Uint8Array[]>((done) => blobs.list(MANIFESTS, done));
       if (indexes.length > 0) {
         yield* until<void>((done) => blobs.delete(INDEXES, done));
         return true;
       }
+    }
+    if (use === 'commit' && cached.length === 0) {
+      if ((yield* until<readonly Uint8Array[]>((done) => blobs.list(RESERVE, done))).length === 0) return false;
+      yield* until<void>((done) => blobs.delete(RESERVE, done));
+      return true;
     }
     let bytes = Math.max(YIELD_BYTES_MIN, cached.reduce((sum, { size }) => sum + size, 0) / 4);
     for (const held of cached) {

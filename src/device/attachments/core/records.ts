@@ -9,12 +9,14 @@ import { type Task, until } from '../../../base/task.js';
  *   e/HASH/ID    its record
  *   q/ID         its record while it awaits its upload; this one has precedence
  *   p/KEY/       a pin
+ *   r/           room that is kept for a commit
  *
  * An upload ends by a deletion, so that it needs no free space.
  */
 export const ENTRIES = 'e/';
 export const UPLOADS = 'q/';
 export const PINS = 'p/';
+export const RESERVE = 'r/';
 
 /** `BlobStorage` with callbacks, which a simulation can replay. */
 export interface BlobPort {

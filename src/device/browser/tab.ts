@@ -1,5 +1,6 @@
 import type { ContentNotice } from '../attachments/core/contents.js';
 import type { LinkCommand, LinkState } from '../core/device-core.js';
+import { FORMAT } from '../core/meta.js';
 import { LOGGED_OUT, loggedOut, type OpenDevice } from '../device.js';
 import { Election } from './election.js';
 
@@ -19,6 +20,8 @@ interface Message {
   link?: LinkState;
   /** With `link`: the sender uploads content. Otherwise each tab that can does so. */
   uploads?: true;
+  /** With `link`: the latest format of the storage that the sender can read. Default: 1. */
+  format?: number;
   content?: ContentNotice;
   logout?: true;
   /** The application has called `pause`, `resume` or `reconnect`. A paused tab also answers a hello with `pause`. */
@@ -144,7 +147,9 @@ export class Tab {
       this.#mayTakeOver ||= link.link === 'online';
       // The leader may be an old tab whose token has expired, so this tab tries its own token.
       const isRefused = link.link === 'offline' && !/^ERR_(CONN|TIMEOUT)$/.test(link.error?.code ?? '');
-      if (isRefused && this.#mayTakeOver && this.#mayLead) this.#election.join(true);
+      // A leader of an earlier release stays online, but no longer sees the writes in an upgraded storage.
+      const isOutdated = (message.format ?? 1) < this.#device.core.meta.format;
+      if ((isOutdated || (isRefused && this.#mayTakeOver)) && this.#mayLead) this.#election.join(true);
       else this.#watch();
     }
     this.#load(message);
@@ -188,6 +193,7 @@ export class Tab {
     if (link !== undefined && JSON.stringify(link) !== this.#sentLink) {
       this.#sentLink = JSON.stringify(link);
       message.link = link;
+      message.format = FORMAT;
       if (this.#device.content !== null) message.uploads = true;
     }
     if (Object.keys(message).length > 0) this.#channel?.postMessage(message);

@@ -1,8 +1,7 @@
-import { spawn } from 'node:child_process';
 import { expect, onTestFinished, test } from 'vitest';
 import * as current from '../../../src/device/node/library.js';
 import { hasChromium } from '../../support/browser.js';
-import { releasedDeviceLibrary, releaseWithFormat3 } from '../../system/releases/released.js';
+import { releasedDeviceLibrary } from '../../system/releases/released.js';
 import { startPages } from './pages.js';
 import { at, expectBytes, folder, MIB, noise, photos, replica, sharedLink, until, webOf } from './support.js';
 
@@ -83,15 +82,14 @@ test.skipIf(!hasChromium)('the uploads and the cache that 63b92299 left in Index
   });
 });
 
-test.skipIf(!hasChromium)('a tab of 63b92299 leads, and a page uploads to a server of that release', async () => {
-  const server = spawn(process.execPath, [releaseWithFormat3(), 'server', '--id', 'a', '--port', '0', '--web', '0']);
-  onTestFinished(() => void server.kill());
-  const output = [];
-  for (const stream of [server.stdout, server.stderr]) stream.on('data', (text) => output.push(text));
-  const [url] = await until(() => /http:\/\/127\.0\.0\.1:\d+/.exec(output.join('')));
-  const pages = await startPages({ old: releasedDeviceLibrary('browser') });
-  await (await pages.open({ servers: [url] }, { library: 'old', hasContent: false })).evaluate('device.synced()');
-  const page = await pages.open({ servers: [url] });
-  await page.evaluate("photos.put('roof', new Blob(['a roof'])).then((write) => write.uploaded())");
-  expect(await (await fetch(`${url}/attachments/photo/roof`)).text()).toBe('a roof');
-});
+test.skipIf(!hasChromium)(
+  'a tab of 63b92299 that leads blocks neither the writes nor the uploads of a new one',
+  async () => {
+    const a = await replica('a', { web: 0 });
+    const pages = await startPages({ old: releasedDeviceLibrary('browser') });
+    await (await pages.open({ servers: [a.web] }, { library: 'old', hasContent: false })).evaluate('device.synced()');
+    const page = await pages.open({ servers: [a.web] });
+    await page.evaluate("photos.put('roof', new Blob(['a roof'])).then((write) => write.uploaded())");
+    expect(await (await fetch(`${a.web}/attachments/photo/roof`)).text()).toBe('a roof');
+  },
+);

@@ -29,7 +29,7 @@ const CHECK = 20;
 /** The failures that say nothing about one content. */
 const OF_LINK = /^ERR_(CONN|TIMEOUT|OVERLOADED|CLOSED|STORAGE|BEHIND|RETIRED)$/;
 
-/** A server's answer. `holder` names the incarnation of its storage; a server of an earlier release names none. */
+/** A server's answer. `holder` names the incarnation of its storage; null if a proxy has removed the name. */
 export type Receipt = { readonly holder: string | null } & (
   | { readonly kind: 'received'; readonly bytes: number; readonly isReplicated: boolean }
   /** The key does not refer to the content at this server. */

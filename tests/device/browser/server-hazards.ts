@@ -109,7 +109,7 @@ export function serverHazards(browser) {
     expect(await server.count('sold')).toBe(111);
   });
 
-  test('after 400 days, a write that was sent is unsure and does not count again', async () => {
+  test('after 400 days, a write whose mark the server still stores does not count again', async () => {
     const { server, tab, options } = await setUp(browser);
     await loseReply(server, tab);
     passTime(402 * DAY);
@@ -118,7 +118,7 @@ export function serverHazards(browser) {
     await tab.open(options);
     await tab.increment(10);
     await tab.synced();
-    expect([await server.count('sold'), (await tab.state()).problems]).toEqual([11, ['unsure count/sold']]);
+    expect([await server.count('sold'), (await tab.state()).problems]).toEqual([11, []]);
   });
 
   test.for([-5, 5])('a device whose clock is wrong by %i years syncs, and loses to a later put', async (years) => {

@@ -222,6 +222,11 @@ export class SimMachine {
     return storage !== undefined && !storage.dirty && !storage.failed && !this.#disk.isSyncing;
   }
 
+  /** How often its process has started. */
+  get runs(): number {
+    return this.#runs;
+  }
+
   /** The wall clock of its process; 0 if none runs. */
   get wallMs(): number {
     return this.#running === null ? 0 : this.host.process.now();

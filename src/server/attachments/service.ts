@@ -1,3 +1,4 @@
+import { randomBytes } from 'node:crypto';
 import { setImmediate as yieldTurn } from 'node:timers/promises';
 import { isContent } from '../../attachments/reference.js';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
@@ -43,6 +44,7 @@ export interface AttachmentCounts {
 /** Serves, replicates and collects the content of a replica's attachments. */
 export class AttachmentService {
   readonly #parts: AttachmentParts;
+  readonly #runId = randomBytes(6).toString('base64url');
   readonly store: ContentStore;
   readonly #keys: Keys;
   readonly #replicator: Replicator;
@@ -109,9 +111,9 @@ export class AttachmentService {
     return refers(storage.base(key)) || storage.history(key).some(refers) || driver.retainedConflicts().some(refers);
   }
 
-  /** Names the incarnation of the storage. Content that one has had stays, but the next may lack it. */
+  /** Names this run of the replica. Content that it has had stays, but the next run may be on a reverted disk. */
   get holder(): string {
-    return this.#parts.driver.feeds.core.origin;
+    return `${this.#parts.driver.feeds.core.origin}.${this.#runId}`;
   }
 
   get hasPeers(): boolean {

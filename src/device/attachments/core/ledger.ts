@@ -24,7 +24,8 @@ export type LedgerNotice =
   | { readonly kind: 'entry'; readonly id: string; readonly entry: Entry | null }
   | { readonly kind: 'pin'; readonly key: string; readonly hash: string | null };
 
-type Listener = (before: Entry | undefined, after: Entry | undefined) => void;
+/** `isAnnounced` is true if a running tab has just made the change, and false if it was read from the storage. */
+type Listener = (before: Entry | undefined, after: Entry | undefined, isAnnounced?: boolean) => void;
 
 const NONE: ReadonlySet<string> = new Set();
 
@@ -101,7 +102,7 @@ export class Ledger {
   receive(notice: LedgerNotice): void {
     for (const newer of this.#loads) newer.add(nameOf(notice));
     if (notice.kind === 'pin') this.#setPin(notice.key, notice.hash);
-    else this.#set(notice.id, notice.entry ?? undefined);
+    else this.#set(notice.id, notice.entry ?? undefined, true);
   }
 
   /** Like `receive`, for a change that this tab has stored. */
@@ -171,7 +172,7 @@ export class Ledger {
     }
   }
 
-  #set(id: string, entry: Entry | undefined): void {
+  #set(id: string, entry: Entry | undefined, isAnnounced = false): void {
     const before = this.entries.get(id);
     if (before !== undefined && (before.key !== entry?.key || before.hash !== entry.hash)) {
       this.#byKey.delete(before.key, id);
@@ -183,7 +184,7 @@ export class Ledger {
       this.#byKey.add(entry.key, id);
       this.#byHash.add(entry.hash, id);
     }
-    for (const listener of this.#listeners) listener(before, entry);
+    for (const listener of this.#listeners) listener(before, entry, isAnnounced);
   }
 
   #setPin(key: string, hash: string | null): void {

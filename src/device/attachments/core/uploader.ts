@@ -19,6 +19,8 @@ const IDLE_MS_MAX = 600_000;
 const FAILURES_MAX = 6;
 /** How long content waits for its reference, or to be replicated, and how long the record of evicted content stays. */
 const KEPT_MS = 7 * 86_400_000;
+/** How long a `put` may take to write its reference, by a timer. A step of the clock must not make it look abandoned. */
+const PUT_MS = 3_600_000;
 /** The most servers that a record names. */
 const HOLDERS_MAX = 8;
 
@@ -29,7 +31,7 @@ const CHECK = 20;
 /** The failures that say nothing about one content. */
 const OF_LINK = /^ERR_(CONN|TIMEOUT|OVERLOADED|CLOSED|STORAGE|BEHIND|RETIRED)$/;
 
-/** A server's answer. `holder` names the incarnation of its storage; null if a proxy has removed the name. */
+/** A server's answer. `holder` names the run of its process, as `id#run`; null if a proxy has removed the name. */
 export type Receipt = { readonly holder: string | null } & (
   | { readonly kind: 'received'; readonly bytes: number; readonly isReplicated: boolean }
   /** The key does not refer to the content at this server. */
@@ -78,11 +80,13 @@ export class Uploader {
   readonly #offsets = new Map<string, number>();
   /** The entries that the user may not ask the server about on this connection. */
   readonly #unasked = new Set<string>();
+  /** The timers of the entries that a `put` may still be working on. */
+  readonly #recent = new Map<string, Cancel>();
   #isActive = false;
   #link = { servers: '', isStuck: false };
-  /** The incarnations that have answered on this connection. Until there is one, any may be behind its address. */
+  /** The holders that have answered on this connection. Until there is one, any may be behind its address. */
   #holders = new Set<string>();
-  /** Stands for a server that names no incarnation. It changes with each connection. */
+  /** Stands for a server that names no holder. It changes with each connection. */
   #unnamed = '';
   /** The failures of the link in a row, and the pause of all transfers after the last. */
   #failures = 0;
@@ -93,8 +97,9 @@ export class Uploader {
   constructor(parts: UploaderParts) {
     this.#parts = parts;
     parts.keys.subscribe((event) => this.#react(event));
-    parts.ledger.subscribe((before, after) => {
+    parts.ledger.subscribe((before, after, isAnnounced = false) => {
       const { id } = (after ?? before ?? { id: '' }) as Held;
+      this.#time(id, after, isAnnounced);
       const isRetried = before?.problem !== undefined && after?.problem === undefined;
       if (after === undefined || isRetried || (after.isQueued && before?.isQueued === false)) this.#forget(id);
       this.#consider(id);
@@ -121,8 +126,10 @@ export class Uploader {
 
   #react(event: KeysEvent): void {
     const { keys, ledger } = this.#parts;
-    if (event.kind === 'closed') this.activate(false);
-    else if (event.kind === 'written') this.#written(event.key, event.hash);
+    if (event.kind === 'closed') {
+      this.activate(false);
+      for (const cancel of this.#recent.values()) cancel();
+    } else if (event.kind === 'written') this.#written(event.key, event.hash);
     else if (event.kind === 'changed') {
       if (event.keys === null) return this.#considerAll();
       for (const key of event.keys) for (const { id } of ledger.onKey(key)) this.#consider(id);
@@ -135,6 +142,16 @@ export class Uploader {
       if (servers.length > 0 && (!isSame || isStuck !== before.isStuck)) this.#restart();
       else if (isStuck !== before.isStuck) this.#considerAll();
     }
+  }
+
+  /** Times a `put` from the announcement of its entry until it has written the reference. */
+  #time(id: string, after: Entry | undefined, isAnnounced: boolean): void {
+    const end = (): void => {
+      this.#recent.get(id)?.();
+      this.#recent.delete(id);
+    };
+    if (after?.stage !== 'storing' && after?.stage !== 'stored') return end();
+    if (isAnnounced && !this.#recent.has(id)) this.#recent.set(id, this.#parts.timers.after(PUT_MS, end));
   }
 
   /** A reference that is written again needs its content again: the servers may have collected it. */
@@ -201,7 +218,7 @@ export class Uploader {
   #rankOf(entry: Entry): number | null {
     const { id, key, hash, stage, size, isQueued, isEvicted, isReplicated, holders = [], problem } = entry;
     const isOld = this.#isOld(entry);
-    if (stage === 'storing' || stage === 'stored') return isOld ? LOCAL : null;
+    if (stage === 'storing' || stage === 'stored') return isOld && !this.#recent.has(id) ? LOCAL : null;
     if (stage === 'refused' || (isEvicted === true && isOld && problem === undefined)) return LOCAL;
     if (this.#unasked.has(id)) {
       return isQueued && this.#parts.keys.reference(key, hash).problem === null ? CHECK : null;
@@ -220,7 +237,7 @@ export class Uploader {
     while (this.#isActive && this.#running.size < UPLOADS_MAX) {
       const [rank, { servers }] = [this.#turns.lowest, keys.link];
       if (rank > CHECK || (rank > LOCAL && (servers.length === 0 || this.#cancelPause !== null))) break;
-      // One answer shows which incarnation is there, and normally that it needs no further check.
+      // One answer shows which holder is there, and normally that it needs no further check.
       if (rank === CHECK && this.#holders.size === 0 && this.#running.size > 0) break;
       const entry = ledger.entries.get(this.#turns.take() as string) as Entry;
       const server = servers[this.#failures % servers.length] as string;
@@ -270,7 +287,7 @@ export class Uploader {
       this.#failures = 0;
       const holder = receipt.holder ?? this.#unnamed;
       if (holders === this.#holders && !holders.has(holder)) {
-        // An incarnation replaces the earlier ones of its replica.
+        // A run replaces the earlier ones of its replica.
         for (const other of holders) if (other.split('#')[0] === holder.split('#')[0]) holders.delete(other);
         holders.add(holder);
         this.#considerAll();
@@ -279,6 +296,8 @@ export class Uploader {
       if (entry === undefined || !this.#isActive) return;
       if (receipt.kind !== 'received') return yield* this.#refused(entry, receipt, holder, isCaughtUp);
       if (receipt.bytes >= size) return this.#settle(entry, holder, receipt.isReplicated || this.#isOld(entry));
+      // The disk of this server was reverted, so nothing that it confirmed counts any more.
+      if (entry.holders?.includes(holder) === true) return this.#distrust(holder);
       if (entry.isEvicted === true || (offset !== null && bytes === null)) {
         const message = `the server lacks the content of ${JSON.stringify(key)}, and the device no longer has it`;
         throw new BaristaError('ERR_NO_CONTENT', message);
@@ -312,10 +331,10 @@ export class Uploader {
     // Only the server's latest state tells that a write is not about to be sent again.
     if (isChanging || !wasCaughtUp || !keys.link.isCaughtUp) return void this.#pause(id, PAUSE_MS_MAX);
     const isNeeded = shown === undefined ? !isReplaced : shown === hash;
-    if (problem !== null) return void this.#unasked.add(id);
+    if (problem !== null) return this.#stopAsking(id);
     if (!isNeeded && isReplaced && entry.isQueued && receipt.kind === 'unreferenced') return ledger.remove(entry);
     if (!isNeeded && (entry.isQueued || receipt.kind === 'unreferenced')) return this.#settle(entry, holder, true);
-    if (!entry.isQueued && receipt.kind === 'denied') return void this.#unasked.add(id);
+    if (!entry.isQueued && receipt.kind === 'denied') return this.#stopAsking(id);
     // A server had this content before. Others may have replaced a key that the device cannot see, or the server lags.
     if (!entry.isQueued && shown === undefined) {
       return this.#isOld(entry) ? this.#settle(entry, holder, true) : void this.#pause(id, IDLE_MS_MAX);
@@ -327,6 +346,19 @@ export class Uploader {
     // A proxy may have chosen a server that lags.
     const message = `the server does not know that ${JSON.stringify(key)} refers to this content`;
     throw BaristaError.of('ERR_GONE', message, { advice: 'The device keeps the content, and tries again.' });
+  }
+
+  #stopAsking(id: string): void {
+    this.#forget(id);
+    this.#unasked.add(id);
+  }
+
+  #distrust(holder: string): void {
+    const { ledger } = this.#parts;
+    for (const entry of [...ledger.entries.values()]) {
+      if (entry.holders?.includes(holder) !== true) continue;
+      ledger.save({ ...entry, holders: entry.holders.filter((other) => other !== holder) });
+    }
   }
 
   /** Ends an upload or a check. */

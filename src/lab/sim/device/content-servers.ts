@@ -44,7 +44,7 @@ export class ContentServers {
     if (machine?.replica == null) return fail(new BaristaError('ERR_CONN', `${id} is down`));
     const { key, hash, size } = held;
     const [store, name] = [this.#storeOf(machine), `${key} ${hash}`];
-    const holder = store.origin;
+    const holder = `${store.origin}.${machine.runs}`;
     if (!isUnder(bytes === null ? [...rights.read, ...rights.write] : rights.write, key)) {
       return succeed({ kind: 'denied', holder, message: `the user may not write ${key}` });
     }

@@ -207,7 +207,7 @@ export class Download {
     yield* store.update(() => ({ meta: { partial: [] } }));
   }
 
-  /** The keys of the latest writes that are not under the prefixes. */
+  /** The keys of the latest writes that are not under the prefixes, and then those of the first pending writes. */
   #wroteOutside(prefixes: readonly string[]): readonly string[] {
     const { meta, outbox } = this.#store;
     const keys = new Set<string>();
@@ -216,6 +216,10 @@ export class Download {
       .slice()
       .reverse()) {
       for (const [key] of parts) if (!isUnder(prefixes, key) && keys.add(key).size === WROTE_MAX) return [...keys];
+    }
+    // The server may deny a loaded prefix, after it has accepted these.
+    for (const { parts } of outbox.after(meta.mark, WROTE_MAX)) {
+      for (const [key] of parts) if (keys.add(key).size === WROTE_MAX) return [...keys];
     }
     return [...keys];
   }

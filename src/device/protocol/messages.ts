@@ -111,7 +111,7 @@ export interface SyncRequest {
   /** The prefixes of the state at `cursor`. */
   readonly loaded: readonly string[];
   readonly cursor: Cursor | null;
-  /** The latest keys that the device has written outside `loaded`. No change shows that it has lost a conflict there. */
+  /** Keys of writes that are outside `loaded` or pending. Outside the prefixes, no change shows a lost conflict. */
   readonly wrote?: readonly string[];
   /** Asks for a comparison: the first key and the digest of each range of the device's keys. */
   readonly ranges?: readonly (readonly [from: string, digest: number])[];

@@ -66,7 +66,7 @@ export class Downloads {
     const unloaded = prefixes.filter((prefix) => !isUnder(loaded, prefix));
     this.#counting = unloaded.length === 0 ? null : this.#count(unloaded);
     this.#seen = vectorOf(cursor);
-    this.#unfollowed = new Set(wrote.toReversed());
+    this.#unfollowed = new Set(wrote.filter((key) => !isUnder(kept, key)).reverse());
     this.#feed = context.host.feeds.follow({
       prefixes,
       cursor: cursor && { seen: this.#seen, recent: cursor.recent },

@@ -69,7 +69,7 @@ class OutcomeCheck {
           () => `${key} ${what}, in spite of ${describeWrite(write)}`,
         );
       }
-      if (kind === 'put' && !parts.some(([other]) => other !== write && mayKnow(other, write)))
+      if (kind === 'put' && !parts.some(([other]) => other !== write && mayKnow(record, other, write)))
         this.#checkListed(write, key, put, excuse);
     }
   }
@@ -162,8 +162,10 @@ function allowedSends({ sends, parts }: RecordedWrite): number {
 }
 
 /** True if the author of `other` may have seen `write`, or a later value of the key. */
-function mayKnow(other: RecordedWrite, write: RecordedWrite): boolean {
+function mayKnow({ lives }: DeviceRecord, other: RecordedWrite, write: RecordedWrite): boolean {
   const arrivedAt = write.tab === undefined ? write.at : (write.sends[0]?.at ?? write.at);
   if (other.tab === undefined) return other.end >= arrivedAt;
-  return other.informedAt >= arrivedAt || (other.by === write.by && other.end >= write.at);
+  const isCopy = ({ event, device, from, at }: DeviceLifeEvent): boolean =>
+    event === 'copy' && device === other.by && from === write.by && at >= write.at && at <= other.end;
+  return other.informedAt >= arrivedAt || (other.by === write.by && other.end >= write.at) || lives.some(isCopy);
 }

@@ -128,7 +128,8 @@ function batchOf<Op, Value>(log: WriteLog<Op, Value>, { origin, acceptTime }: Wr
 
 /**
  * Finds forks: writes that follow a mark with their number or a higher one, but repeat no operation. A copy of a
- * running device, or of one of an earlier release, has made them. Once that mark is compacted they would be dropped as repeats, so they are compacted with it.
+ * running device, or of one of an earlier release, has made them, or one replica has accepted what another refused.
+ * Once that mark is compacted they would be dropped as repeats, so they are compacted with it.
  */
 export class Forks<Op, Value> {
   readonly #log: WriteLog<Op, Value>;
@@ -147,11 +148,14 @@ export class Forks<Op, Value> {
   }
 
   #find(markKey: string): readonly Write<Op>[] {
-    const earlier = new Set<number>();
+    const earlier = new Map<number, Write<Op>[]>();
+    // A mark on its own records a refusal. If another replica has accepted that write, its batch repeats nothing.
+    const hasOperations = (mark: Write<Op>): boolean => batchOf(this.#log, mark).length > 1;
     let highest = 0;
     const forks = this.#log.storage.history(markKey).filter((mark) => {
-      const isFork = mark.clientTime < highest && !earlier.has(mark.clientTime) && !this.#yields(mark);
-      earlier.add(mark.clientTime);
+      const copies = earlier.get(mark.clientTime) ?? [];
+      const isFork = mark.clientTime <= highest && !copies.some(hasOperations) && !this.#yields(mark);
+      earlier.set(mark.clientTime, [...copies, mark]);
       highest = Math.max(highest, mark.clientTime);
       return isFork;
     });

@@ -157,6 +157,29 @@ describe.skipIf(MISSING !== null)('PostgreSQL as people run it', () => {
     120_000,
   );
 
+  test('with unusual defaults, and a publication of all tables', async () => {
+    const url = await server().newDatabase();
+    const database = url.split('/').at(-1);
+    await sql(url, 'create publication everything for all tables');
+    for (const setting of [
+      'extra_float_digits = 0',
+      'bytea_output = escape',
+      "datestyle = 'German, DMY'",
+      "timezone = 'Asia/Kathmandu'",
+      "search_path = ''",
+      'default_transaction_isolation = serializable',
+    ])
+      await sql(url, `alter database ${database} set ${setting}`);
+    const chain = await Chain.start(`${server().urlOf('')}?dbname=${database}`);
+    const till = await chain.replica('shop', 'till');
+    await chain.send('all', { price: '\\2\0', gone: null });
+    await till.session.put('sale', 'tea', { ttlMs: 600_000 });
+    await chain.untilHubHas('shop', { price: '\\2\0', sale: 'tea' });
+    await till.session.delete('sale');
+    await chain.untilCaughtUp('shop');
+    expect(await sql(url, 'select key from hub.values')).toEqual([{ key: 'price' }]);
+  });
+
   test('with a password that has special characters', async () => {
     const own = await PostgresServer.start();
     onTestFinished(() => own.end());

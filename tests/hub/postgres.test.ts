@@ -1,3 +1,4 @@
+import { execFileSync } from 'node:child_process';
 import pg from 'pg';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { addSite } from '../../src/hub/admin.js';
@@ -121,18 +122,36 @@ describe.skipIf(MISSING !== null)('PostgreSQL as an engine', () => {
     expect(await engine.rejections()).toEqual([]);
   });
 
-  test('the documented job misses no change, whatever the order of the commits', async () => {
-    const { url, commit } = await hubWith(['ship', 'town']);
+  /** Returns the documented job, which runs at the URL that it is given. */
+  function newJob() {
     const [first, second] = /```sql\n(select hub\.next_change.*?);.*?\n(select .*?);\n```/s
       .exec(pageOf('operate/hub-queries.md'))
       .slice(1);
-    let since = 0;
-    const job = async () => {
-      const [{ next_change: next }] = await sql(url, first);
-      const rows = await sql(url, second, [since]);
-      since = next;
+    let since = [0, null];
+    return async (url) => {
+      const [{ next_change: next, now }] = await sql(url, first);
+      const rows = await sql(url, second, since);
+      since = [next, now];
       return rows.map(({ site, key, is_deleted, value }) => `${site} ${key} ${is_deleted ? 'deleted' : value}`).sort();
     };
+  }
+
+  test('the documented job misses no change after a move to a server with lower transaction IDs', async () => {
+    const [{ url, commit }, job, other] = [await hubWith(['shop']), newJob(), await PostgresServer.start()];
+    onTestFinished(() => other.end());
+    await sql(url, 'do $$ begin for i in 1..1000 loop perform pg_current_xact_id(); commit; end loop; end $$');
+    await commit('shop', { old: '1', gone: '1' });
+    expect(await job(url)).toEqual(['shop gone 1', 'shop old 1']);
+    const moved = await other.newDatabase();
+    const input = execFileSync(server.program('pg_dump'), ['-Fc', url]);
+    execFileSync(server.program('pg_restore'), ['-d', moved], { input });
+    await (await hubWith([], moved)).commit('shop', { old: '2', gone: null, new: '1' });
+    expect(await job(moved)).toEqual(['shop gone deleted', 'shop new 1', 'shop old 2']);
+  });
+
+  test('the documented job misses no change, whatever the order of the commits', async () => {
+    const [{ url, commit }, run] = [await hubWith(['ship', 'town']), newJob()];
+    const job = () => run(url);
     await commit('town', { old: '1', gone: '1', back: null });
     expect(await job()).toEqual(['town back deleted', 'town gone 1', 'town old 1']);
     // The page of the ship begins first, and commits last.

@@ -153,6 +153,26 @@ describe.skipIf(MISSING !== null)('a hub of release 63b92299', { timeout: 600_00
     await b.has({ stock: '64', 'sale/lost': 'soup' });
   });
 
+  test('keeps the privileges of a role that does not own the tables, and gives a reader no more', async () => {
+    const { url, run, start, hubHas, worker } = await releasedChain();
+    await sql(
+      url,
+      `create role "Worker" login; create role reader login; grant usage on schema hub to "Worker", reader;
+       grant select, insert, update, delete on all tables in schema hub to "Worker";
+       grant select on hub.sites to reader`,
+    );
+    await run(CLI, 'init');
+    await worker.kill();
+    const as = (role) => url.replace('postgres@', `${role}@`);
+    await new Daemon(['hub', 'serve', '--engine', as('Worker'), '--port', `${worker.said.port}`]).start();
+    const till = await start(CLI, 'till');
+    await hubHas({ stock: '100' });
+    await till.session.delete('stock');
+    await hubHas({});
+    expect((await fetch(`http://${worker.at}/ready`)).status).toBe(200);
+    await expect(sql(as('reader'), 'table hub.states')).rejects.toThrow('permission denied');
+  });
+
   test('restores a site without applying its feed again', async () => {
     const { old, run, serve, start, hubHas, worker } = await releasedChain();
     const till = await start(old, 'till');

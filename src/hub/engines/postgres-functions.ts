@@ -46,6 +46,9 @@ const ADVANCE = `
 const content = (of: string): string => `${of}.stamp, ${of}.expires, ${of}.value, ${of}.value_bytes`;
 const version = (of: string): string => `${content(of)}, ${of}.copy, substr(${of}.state, 1, ${STATE_HEAD_BYTES})`;
 
+const ifChanged = (column: string): string =>
+  `case when (${content('old')}) is distinct from (${content('excluded')}) then excluded.${column} else old.${column} end`;
+
 const putValues = (rows: string): string => `
   insert into hub.values as old (site, key, key_bytes, value, value_bytes, json, stamp, expires, state, copy, changed)
   select site, key, key_bytes, value, value_bytes, case when kind = 'json' then value::jsonb end, stamp, expires, state,
@@ -54,7 +57,7 @@ const putValues = (rows: string): string => `
   on conflict (site, key) do update
   set (value, value_bytes, json, stamp, expires, state, copy) =
       (excluded.value, excluded.value_bytes, excluded.json, excluded.stamp, excluded.expires, excluded.state, excluded.copy),
-    changed = case when (${content('old')}) is distinct from (${content('excluded')}) then excluded.changed else old.changed end
+    changed = ${ifChanged('changed')}, changed_at = ${ifChanged('changed_at')}
   where (${version('old')}) is distinct from (${version('excluded')})`;
 
 const putOthers = (rows: string): string => `
@@ -63,9 +66,9 @@ const putOthers = (rows: string): string => `
     case when kind <> 'internal' then ${CHANGE} end, case when kind = 'missed' then '${MISSED_REASON}' end
   from ${rows}
   on conflict (site, key) do update
-  set (kind, value, value_bytes, stamp, expires, state, copy, changed, reason, is_rejected, is_locked) =
+  set (kind, value, value_bytes, stamp, expires, state, copy, changed, changed_at, reason, is_rejected, is_locked) =
     (excluded.kind, excluded.value, excluded.value_bytes, excluded.stamp, excluded.expires, excluded.state, excluded.copy,
-      excluded.changed, excluded.reason, false, false)
+      excluded.changed, now(), excluded.reason, false, false)
   where old.is_rejected or (${version('old')}) is distinct from (${version('excluded')})`;
 
 const COMMIT_PAGES = `
@@ -188,6 +191,7 @@ const TRIGGER_FUNCTIONS = `
 create or replace function hub.note_update() returns trigger language plpgsql as $$
 begin
   new.changed := ${CHANGE};
+  new.changed_at := now();
   if new.state = old.state then new.state := null; end if;
   return new;
 end $$;
@@ -197,7 +201,7 @@ begin
   insert into hub.states as known (site, key, key_bytes, kind, changed)
   values (old.site, old.key, old.key_bytes, 'deleted', ${CHANGE})
   on conflict (site, key) do update
-  set changed = excluded.changed, state = case when known.is_rejected then known.state end
+  set changed = excluded.changed, changed_at = now(), state = case when known.is_rejected then known.state end
   where known.changed is distinct from excluded.changed;
   return null;
 end $$;

@@ -29,13 +29,14 @@ export class PostgresPool {
 
   /** Throws ERR_OPTION if the URL is invalid. */
   constructor(url: string) {
-    const { servers, connectMs, needsPrimary } = serversOf(url, process.env);
+    const { servers, connectMs, needsPrimary, bindsChannel } = serversOf(url, process.env);
     this.#needsPrimary = needsPrimary;
     this.#servers = servers.map(({ connectionString, ssl: ways }) =>
       ways.map((ssl) => {
         const pool = new pg.Pool({
           connectionString,
           ssl,
+          enableChannelBinding: bindsChannel,
           fallback_application_name: 'barista hub',
           idleTimeoutMillis: IDLE_CONNECTION_MS,
           max: ENGINE_CONNECTIONS_MAX,

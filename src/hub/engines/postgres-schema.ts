@@ -47,6 +47,18 @@ insert into hub.feeds values ('${DEFAULT_FEED}') on conflict do nothing;
 insert into hub.schema_version values (${SCHEMA_VERSION}) on conflict do nothing;
 `;
 
+/** A worker need not own the tables. Each role that may update the sites gets the same privileges on the new tables. */
+const GRANTS = `do $$ declare granted record; begin
+  for granted in
+    select grantee::regrole as role, string_agg(distinct privilege_type, ', ') as privileges
+    from pg_class, aclexplode(relacl) where oid = 'hub.sites'::regclass and grantee not in (0, relowner)
+    group by grantee having bool_or(privilege_type = 'UPDATE')
+  loop
+    execute format('grant %s on hub.states, hub.replicas, hub.feed_gaps, hub.schema_revision to %s',
+      granted.privileges, granted.role);
+  end loop;
+end $$;`;
+
 /**
  * Rewrites no table, so it takes the same short time for any number of rows. Workers of the first revision keep running:
  * the defaults and the triggers record their changes.
@@ -62,8 +74,9 @@ create index if not exists sites_renamed on hub.sites (renamed_from) where renam
 create index if not exists sites_registered on hub.sites (registered_at);
 alter table hub.values
   add column if not exists changed bigint not null default 0,
+  add column if not exists changed_at timestamptz,
   add column if not exists state bytea;
-alter table hub.values alter column changed set default ${CHANGE};
+alter table hub.values alter column changed set default ${CHANGE}, alter column changed_at set default now();
 create table if not exists hub.states (
   site text collate "C" not null,
   key text collate "C" not null,
@@ -76,6 +89,7 @@ create table if not exists hub.states (
   state bytea,
   copy integer not null default -1,
   changed bigint,
+  changed_at timestamptz default now(),
   is_rejected boolean not null default false,
   is_locked boolean not null default false,
   reason text,
@@ -100,10 +114,12 @@ create table if not exists hub.feed_gaps (
   primary key (feed, up_to)
 );
 create table if not exists hub.schema_revision (revision integer primary key, probed_at timestamptz);
+${GRANTS}
 create or replace view hub.changes as
-  select site, key, false as is_deleted, value, json, stamp, expires, key_bytes, value_bytes, changed from hub.values
+  select site, key, false as is_deleted, value, json, stamp, expires, key_bytes, value_bytes, changed, changed_at
+  from hub.values
   union all
-  select site, key, true, null, null, stamp, null, key_bytes, null, changed from hub.states as gone
+  select site, key, true, null, null, stamp, null, key_bytes, null, changed, changed_at from hub.states as gone
   where changed is not null and not exists (select from hub.values where site = gone.site and key = gone.key);
 create or replace view hub.rejected as
   select site, key, reason, value, stamp, key_bytes, value_bytes from hub.states where reason is not null;

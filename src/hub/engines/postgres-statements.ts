@@ -43,7 +43,7 @@ const EMPTIED = `(kind, value, value_bytes, state, copy, reason, is_rejected, is
 const SOME_VALUES = `site = $1 and key = any(array(select key from hub.values where site = $1 limit ${SWEEP_ROWS_MAX}))`;
 const RECORD_MOVED = `insert into hub.states (site, key, key_bytes, kind, changed)
   select $1, key, key_bytes, 'deleted', ${CHANGE} from moved
-  on conflict (site, key) do update set changed = excluded.changed returning true`;
+  on conflict (site, key) do update set changed = excluded.changed, changed_at = now() returning true`;
 
 /** Each is one statement. All data are parameters. */
 export const STATEMENTS = {
@@ -84,7 +84,7 @@ export const STATEMENTS = {
       update hub.states set ${EMPTIED} where site = $1 and key in (select key from some_rows where changed is not null)
     ) select from some_rows`,
   moveValues: `with moved as (
-      update hub.values set site = $2, changed = ${CHANGE} where ${SOME_VALUES} returning key, key_bytes
+      update hub.values set site = $2, changed = ${CHANGE}, changed_at = now() where ${SOME_VALUES} returning key, key_bytes
     ) ${RECORD_MOVED}`,
   removeValues: `with moved as (delete from hub.values where ${SOME_VALUES} returning key, key_bytes) ${RECORD_MOVED}`,
   endRename: `with contacts as (delete from hub.replicas where site = $1)
@@ -142,5 +142,6 @@ export const STATEMENTS = {
   ),
   hasLost: `select from hub.feeds where feed = $1 and (head < $2 or
     (select after from hub.feed_gaps where feed = $1 and up_to >= $2 order by up_to limit 1) < $2)`,
-  heads: 'select feed, head::float8 from hub.feeds',
+  // As a float, the number would lose its 16th digit on a server with `extra_float_digits = 0`.
+  heads: 'select feed, head from hub.feeds',
 } as const;

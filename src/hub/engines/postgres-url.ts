@@ -16,6 +16,8 @@ const SESSION_KINDS = ['any', 'read-write', 'primary', 'read-only', 'standby', '
 const VARIABLES = {
   host: 'PGHOST',
   port: 'PGPORT',
+  dbname: '',
+  channel_binding: 'PGCHANNELBINDING',
   ssl: '',
   sslmode: 'PGSSLMODE',
   sslrootcert: 'PGSSLROOTCERT',
@@ -41,6 +43,8 @@ export interface Servers {
   readonly connectMs: number;
   /** True if only a server that accepts writes may be used. Otherwise such a server is merely preferred. */
   readonly needsPrimary: boolean;
+  /** True to bind the password's proof to the TLS connection, if the server offers that. */
+  readonly bindsChannel: boolean;
 }
 
 /** Throws ERR_OPTION if the URL is invalid. The message never quotes it. */
@@ -60,13 +64,14 @@ export function serversOf(url: string, env: Readonly<Record<string, string | und
   const [hosts, ports] = [listOf('host', 1), listOf('port', 2)];
   if (ports.length > 1 && ports.length !== hosts.length) throw invalid('it has other numbers of hosts and ports');
   const ssl = sslOf(settings);
+  const database = settings.dbname === undefined ? path : `/${encodeURI(settings.dbname)}`;
   const servers = hosts.map((host, i): Server => {
     const port = (ports[i] ?? ports[0]) || '5432';
     if (!/^\d+$/.test(port) || Number(port) < 1 || Number(port) > 65_535)
       throw invalid('a port is not from 1 to 65535');
     const rest = passed.filter((pair) => !Object.hasOwn(VARIABLES, nameOf(pair)));
     const all = [...rest, `host=${encodeURIComponent(host || 'localhost')}`, `port=${port}`];
-    const connectionString = `postgres://${user === undefined ? '' : `${escaped(user)}@`}localhost${path}?${all.join('&')}`;
+    const connectionString = `postgres://${user === undefined ? '' : `${escaped(user)}@`}localhost${database}?${all.join('&')}`;
     // A Unix socket has no TLS. Without `host`, the certificate of an IP address would be checked against localhost.
     return {
       connectionString,
@@ -77,7 +82,11 @@ export function serversOf(url: string, env: Readonly<Record<string, string | und
   if (!SESSION_KINDS.includes(kind)) throw invalid(`target_session_attrs is none of ${SESSION_KINDS.join(', ')}`);
   // A host that does not answer must leave time for the next.
   const connectMs = Math.min(1_000 * Number(seconds) || Number.POSITIVE_INFINITY, ENGINE_CONNECT_MS_MAX / hosts.length);
-  return { servers, connectMs: Math.max(connectMs, 2_000), needsPrimary: kind === 'read-write' || kind === 'primary' };
+  const [needsPrimary, bindsChannel] = [
+    kind === 'read-write' || kind === 'primary',
+    settings.channel_binding === 'require',
+  ];
+  return { servers, connectMs: Math.max(connectMs, 2_000), needsPrimary, bindsChannel };
 }
 
 function sslOf({ ssl, sslmode, sslrootcert, sslcert, sslkey, sslpassword }: Settings): Server['ssl'] {

@@ -188,7 +188,8 @@ export class PostgresEngine implements Engine {
   }
 
   async heads(): Promise<ReadonlyMap<string, number>> {
-    return new Map((await this.#query<{ feed: string; head: number }>('heads')).map(({ feed, head }) => [feed, head]));
+    const stored = await this.#query<{ feed: string; head: string }>('heads');
+    return new Map(stored.map(({ feed, head }) => [feed, Number(head)]));
   }
 
   close(): Promise<void> {

@@ -170,7 +170,8 @@ function merge(old: RunWrites, changes: RunChanges, from: number, to: number): R
 }
 
 function rangeOf(ordinal: number, from: number, upTo: number) {
-  const end = keyOf(ordinal, Math.min(upTo, Number.MAX_SAFE_INTEGER));
+  // A time that lies a span before a young clock is negative.
+  const end = keyOf(ordinal, Math.max(0, Math.min(upTo, Number.MAX_SAFE_INTEGER)));
   return { start: keyOf(ordinal, from), end, inclusiveEnd: true };
 }
 

@@ -126,8 +126,6 @@ export class Worker {
   /** Rejects unless the engine can store pages. */
   async #probe(): Promise<void> {
     const { engine, registrations } = this.#shared;
-    // The engine may have been down at the start, or restored from a backup with an earlier schema.
-    if (this.engineError !== null) await requireSchema(engine);
     await registrations.poll();
     await engine.probe();
     await engine.retryLocked().catch((thrown) => this.#warn('retry', {}, toBaristaError(thrown).message));
@@ -137,6 +135,8 @@ export class Worker {
   async #pollFeeds(intervalMs: number): Promise<void> {
     const shared = this.#shared;
     try {
+      // The engine may have been down at the start, or restored from a backup with an earlier schema.
+      if (this.engineError !== null) await requireSchema(shared.engine);
       const [before, heads] = [shared.heads, await shared.engine.heads()];
       shared.heads = heads;
       const grown = new Set([...heads.keys()].filter((feed) => heads.get(feed) !== before.get(feed)));

@@ -9,10 +9,13 @@ const LOCK_MS_MAX = 5_000;
 /** The driver's message if all connections are in use. That says nothing about the server. */
 const POOL_IS_BUSY = 'timeout exceeded when trying to connect';
 
-/** These settings end with the transaction, so they work behind a pooler, which rejects them at the start of a session. */
+/**
+ * These settings end with the transaction, so they work behind a pooler, which rejects them at the start of a session.
+ * Pages must follow an index: while the statistics lack a new list or site, each would otherwise sort all its rows.
+ */
 const BEGIN = `begin isolation level read committed; set local statement_timeout = ${STATEMENT_MS_MAX};
   set local lock_timeout = ${LOCK_MS_MAX}; set local idle_in_transaction_session_timeout = ${STATEMENT_MS_MAX};
-  set local jit = off`;
+  set local jit = off; set local enable_seqscan = off; set local enable_bitmapscan = off`;
 
 const IS_READ_ONLY = "select current_setting('transaction_read_only') = 'on' as is_read_only";
 

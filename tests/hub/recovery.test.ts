@@ -1,12 +1,14 @@
 import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { openDevice } from '../../src/device/node/library.js';
 import { forgetReplica, retryRows } from '../../src/hub/admin.js';
 import { isBehind } from '../../src/hub/status.js';
 import { Procedures } from '../../src/kv/machine/procedures.js';
 import { restoreSite } from '../../src/server/backup/restore-site.js';
 import { MISSING } from '../group/postgres/installed.js';
+import { freePort } from '../support/ports.js';
 import { Chain, compactAll, lowerLimits, untilHas, writeMany } from './chain.js';
 import { serverForAll } from './postgres-server.js';
 import { until } from './until.js';
@@ -162,6 +164,67 @@ describe.skipIf(MISSING !== null)('a site whose replicas diverge from its hub', 
     await untilHas(till, { sold: '16' });
     await chain.untilHubHas('shop', { sold: '16' });
     await chain.untilCaughtUp('shop');
+  });
+
+  test.each([{ clock: 'logical' }, { history: 'whole' }])(
+    'an emptied site with %j recovers and compacts',
+    async (terms) => {
+      const chain = await newChain();
+      const lost = await chain.replica('shop', 'till', terms);
+      await lost.session.put('hold', 'x', { ttlMs: 3_600_000 });
+      await lost.session.append('log', 'a');
+      await chain.untilSent(lost);
+      await lost.stop();
+      const options = { ...terms, dataDir: join(chain.folder, 'till') };
+      const empty = await chain.replica('shop', 'till', options);
+      await untilHas(empty, { hold: 'x', log: 'a' });
+      await empty.stop();
+      const till = await chain.replica('shop', 'till', options);
+      await till.compact();
+      await till.session.append('log', 'b');
+      await chain.untilHubHas('shop', { hold: 'x', log: 'ab' });
+    },
+  );
+
+  test('a device gets the recovered writes, and its own write at the lost till counts once', async () => {
+    const chain = await newChain();
+    const { a, b } = await splitShop(chain);
+    await Promise.all([a.stop(), b.stop()]);
+    const web = { listen: { host: '127.0.0.1', port: await freePort() } };
+    const start = (id) => chain.replica('shop', id, { dataDir: join(chain.folder, id), web });
+    const servers = [`http://127.0.0.1:${web.listen.port}`];
+    const lost = await start('a');
+    const device = await openDevice({
+      name: 'pad',
+      user: 'ana',
+      servers,
+      follow: [''],
+      dataDir: join(chain.folder, 'pad'),
+    });
+    onTestFinished(() => device.close());
+    await (await device.counters('').increment('sold', 10)).accepted();
+    await device.close();
+    await lost.session.put('sale', 'tea');
+    const hubHas = (values) =>
+      until('the hub has them', async () => expect(await chain.content('shop')).toMatchObject(values));
+    await hubHas({ sale: 'tea', sold: '11' });
+    await lost.stop();
+    const till = await start('b');
+    const again = await openDevice({
+      name: 'pad',
+      user: 'ana',
+      servers,
+      follow: [''],
+      dataDir: join(chain.folder, 'pad'),
+    });
+    onTestFinished(() => again.close());
+    await again.counters('').increment('sold', 100);
+    const all = { table: 'free', sale: 'tea', sold: '111' };
+    await untilHas(till, all);
+    await hubHas(all);
+    await chain.send('all', { price: '2' });
+    const shown = () => Promise.all(['sale', 'sold', 'price'].map((key) => again.collection('').get(key)));
+    await until('the device has all', async () => expect(await shown()).toEqual(['tea', '111', '2']));
   });
 
   test('an emptied site gets its data back, and applies no old entry of its feed', async () => {

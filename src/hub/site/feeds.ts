@@ -1,5 +1,6 @@
 import { bytesOf, sameBytes, utf8Length } from '../../base/byte-codec.js';
 import { checkKey, checkValue } from '../../base/checks.js';
+import { BaristaError } from '../../base/errors.js';
 import { BATCH_BYTES_MAX, BATCH_PARTS_MAX } from '../../base/limits.js';
 import { isReservedKey } from '../../base/reserved-keys.js';
 import type { Entry } from '../engine.js';
@@ -186,7 +187,7 @@ export class FeedUpdate {
     const followed = { feeds: this.#feeds };
     if (isLast && this.#followed !== JSON.stringify(followed)) parts.push(followedPart(followed));
     // A restricted replica fails here, before it has applied the entries that it may write.
-    if (parts.length > 0) store.write(parts);
+    if (parts.length > 0) writeMarkers(store, parts);
     for (const batch of batchesOf(due)) store.write(batch);
     this.#changes.clear();
     this.#bytes = 0;
@@ -211,6 +212,16 @@ export class FeedUpdate {
     // An equal value is not enough: without the entry's write, that of an earlier entry could still arrive and win.
     if (!isHeld && (last === null || exchange.holds(last))) return true;
     return !sameBytes(this.#store.value(key) ?? undefined, value ?? undefined);
+  }
+}
+
+function writeMarkers(store: LocalStore, parts: readonly Part[]): void {
+  try {
+    store.write(parts);
+  } catch (cause) {
+    if (!(cause instanceof BaristaError) || cause.code !== 'ERR_DENIED') throw cause;
+    const message = `replica ${store.core.id} cannot apply feeds, because its permissions are restricted`;
+    throw new BaristaError('ERR_DENIED', message, { cause, advice: 'Run an unrestricted replica with --hub.' });
   }
 }
 

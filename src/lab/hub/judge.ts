@@ -94,10 +94,8 @@ export class Judge {
         if ((content.get(key) ?? null) !== (value && lossyTextOf(value))) return `${till.machine.id} has an old ${key}`;
       }
     }
-    // The operator must repeat the lost entries, dismiss the missed rows, and forget a lost disk that had a backlog.
-    const gone = /replica (\S+), whose last changes have not arrived/.exec(status.problem ?? '')?.[1];
-    const isGone = gone !== undefined && tills.every(({ machine }) => machine.origin !== gone);
-    const isExplained = status.rejected > 0 || isGone || status.problem?.includes('that the hub has lost') === true;
+    // The operator must repeat the lost entries, and dismiss the missed rows.
+    const isExplained = status.rejected > 0 || status.problem?.includes('that the hub has lost') === true;
     if (isSplit || isExplained || !isBehind(status, this.#now() - 2 * PACE.reportMs)) return null;
     return `the status says that the site is behind: ${JSON.stringify(status)}`;
   }

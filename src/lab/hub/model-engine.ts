@@ -85,6 +85,12 @@ export class ModelEngine implements AnsweringEngine {
     return [...this.data.contacts.values()];
   }
 
+  forget(replica: string): void {
+    const { data } = this;
+    for (const [reporter, { report }] of data.contacts) if (report.replica === replica) data.contacts.delete(reporter);
+    if (data.site.report?.replica === replica) data.site = { ...data.site, report: null };
+  }
+
   async commit(_site: string, { follows, position, rows, report }: Page): Promise<readonly string[] | null> {
     const { data } = this;
     if (data.site.position.page !== follows) return null;

@@ -5,6 +5,7 @@ const FAULTY_MS = 20_000;
 /** The time in which everything must arrive once the faults have ended, and the interval of the checks meanwhile. */
 const SETTLING_MS_MAX = 120_000;
 const CHECK_MS = 2_500;
+const ADVICE_MS = 75_000;
 /** The most events between two steps of a run. More indicate a livelock. */
 const EVENTS_MAX = 100_000;
 
@@ -52,6 +53,8 @@ export async function runHubSeed(seed: number, { checksum, drain, onStep }: HubP
     // One check may pass just before a late effect, so two in a row must.
     for (let [ms, passed] = [0, 0]; passed < 2 && recorder.failures.length === 0; ms += CHECK_MS) {
       if (ms > SETTLING_MS_MAX) recorder.failed(`${isSplit ? 'while split' : 'in the end'}, ${wrong}`);
+      // The operator first waits, so that no advice can hide a fault that should have healed by itself.
+      if (ms >= ADVICE_MS) await shop.followAdvice();
       await pass(CHECK_MS);
       await judge.checkStatus(tills);
       wrong = await judge.checkEnd(tills, isSplit);

@@ -1,6 +1,7 @@
 import { bytesOf } from '../../base/byte-codec.js';
 import type { ClientId, ReplicaId } from '../../base/ids.js';
 import { pickOf, type Random, seededRandom } from '../../base/random.js';
+import { readStatus } from '../../hub/status.js';
 import { type BatchPart, PROTOCOL_VERSION } from '../../kv/core/messages/messages.js';
 import { DEFAULT_SETTINGS } from '../../kv/driver/settings.js';
 import { type KvOperation, kvMachine } from '../../kv/machine/kv.js';
@@ -164,6 +165,15 @@ export class Shop {
         if (isCut) this.#network.cut(from, to);
         else this.#network.wire(from, to).isCut = false;
       }
+    }
+  }
+
+  /** Runs `barista hub forget` if the status advises it, for each replica that has lost a disk which it once reported. */
+  async followAdvice(): Promise<void> {
+    const [status] = await readStatus(this.engine);
+    if (status?.problem?.includes('`barista hub forget') !== true) return;
+    for (const { report } of await this.engine.contacts()) {
+      if (this.tills.every(({ machine }) => machine.origin !== report.origin)) this.engine.forget(report.replica);
     }
   }
 

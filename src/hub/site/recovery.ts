@@ -42,12 +42,17 @@ export class Recovery {
     }, Number.MAX_SAFE_INTEGER);
   }
 
-  /** True if rows that were read before this position have the names of the view and of the replica. */
+  /**
+   * True if rows that were read before this position have the names of the view and of the replica, and all writes of the
+   * view. The engine may have been restored since.
+   */
   accepts({ cursor, copy }: Position): boolean {
     const isCurrent = this.#core === this.#store.core && this.#core.forks.length === this.#forks;
-    const isSameHistory = cursor !== null && decodeCursor(cursor).history === this.#view.cursor.history;
+    const [now, then] = [cursor, this.#view.position.cursor].map((text) => (text === null ? null : decodeCursor(text)));
+    const isSameHistory = now != null && now.history === this.#view.cursor.history;
+    const hasAll = then?.seen == null || now?.seen?.dominates(then.seen) === true;
     const isOpen = this.#core.reader.claimed.isReadable && !this.#core.hasLeft;
-    return isCurrent && isOpen && isSameHistory && copy === this.#view.position.copy;
+    return isCurrent && isOpen && isSameHistory && hasAll && copy === this.#view.position.copy;
   }
 
   /** Merges rows into the replica. Throws ERR_CLOCK_DRIFT if one is too far ahead of the wall clock. */

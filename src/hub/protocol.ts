@@ -51,6 +51,8 @@ export interface Replies {
     readonly heads: readonly (readonly [feed: string, head: number])[];
     readonly prefixes: readonly string[] | null;
     readonly peers?: readonly Peer[];
+    /** The entries whose writes a replica of release 63b92299 has sent. That release sends no markers. */
+    readonly applied?: Report['applied'];
   };
   readonly commit: { readonly isCommitted: boolean };
   readonly sweep: { readonly next: string | null };

@@ -153,6 +153,19 @@ describe.skipIf(MISSING !== null)('a hub of release 63b92299', { timeout: 600_00
     await b.has({ stock: '64', 'sale/lost': 'soup' });
   });
 
+  test('returns its rows to an empty replica, which does not apply the feed again', async () => {
+    const { old, run, serve, start, hubHas, worker } = await releasedChain();
+    const till = await start(old, 'till');
+    await till.has({ stock: '100' });
+    await till.session.increment('stock', -30);
+    await hubHas({ stock: '70' });
+    await Promise.all([till.kill(), worker.kill()]);
+    await run(CLI, 'put price 2');
+    await serve(CLI);
+    await (await start(CLI, 'till', { dataDir: 'empty' })).has({ stock: '70', price: '2' });
+    await hubHas({ stock: '70', price: '2' });
+  });
+
   test('keeps the privileges of a role that does not own the tables, and gives a reader no more', async () => {
     const { url, run, start, hubHas, worker } = await releasedChain();
     await sql(

@@ -3,7 +3,7 @@ import { checkKey, checkValue } from '../../base/checks.js';
 import { BaristaError } from '../../base/errors.js';
 import { BATCH_BYTES_MAX, BATCH_PARTS_MAX } from '../../base/limits.js';
 import { isReservedKey } from '../../base/reserved-keys.js';
-import type { Entry } from '../engine.js';
+import type { Entry, Report } from '../engine.js';
 import { LIST_BYTES_MAX, LIST_ENTRIES_MAX } from '../limits.js';
 import { malformed } from '../protocol.js';
 import type { Downloads } from './downloads.js';
@@ -73,6 +73,14 @@ export function requireRecheck(store: LocalStore, before: Markers = []): void {
   const followed = followedOf(store);
   const earliest = new Map([...before, ...(followed.before ?? [])]);
   store.write([followedPart({ ...followed, mustRecheck: true, before: [...earliest] })]);
+}
+
+/** Raises the markers after a recovery from release 63b92299, which does not send them, but reports them. */
+export function adoptMarkers(store: LocalStore, reported: Report['applied']): void {
+  const ahead = reported.filter(([feed, seq]) => seq > appliedOf(store, feed));
+  if (ahead.length === 0) return;
+  store.write(ahead.map(([feed, seq]) => markerPart(feed, appliedOf(store, feed), seq)));
+  requireRecheck(store);
 }
 
 /** True if the site has entries to apply, or must compare its keys with its feeds. */

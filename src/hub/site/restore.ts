@@ -2,7 +2,7 @@ import { type Origin, replicaIdOf } from '../../base/ids.js';
 import { stampsOf } from '../../kv/core/compaction/summary.js';
 import { VersionVector } from '../../kv/core/version-vector.js';
 import { type Engine, kindOf, type Row, type Site } from '../engine.js';
-import { appliedOf, markerPart, requireRecheck } from './feeds.js';
+import { adoptMarkers, appliedOf } from './feeds.js';
 import { HISTORY_KEY, historyOf } from './history.js';
 import { HubView } from './hub-view.js';
 import type { LocalStore } from './local-store.js';
@@ -37,12 +37,7 @@ export async function restoreRows(engine: Engine, site: Site, store: LocalStore)
     await store.settle();
   });
   recovery.finish();
-  // Release 63b92299 does not send the markers of the feeds, but reports them.
-  const reported = site.report?.applied.filter(([feed, seq]) => seq > 0 && appliedOf(store, feed) === 0) ?? [];
-  if (reported.length > 0) {
-    store.write(reported.map(([feed, seq]) => markerPart(feed, 0, seq)));
-    requireRecheck(store);
-  }
+  adoptMarkers(store, site.report?.applied.filter(([feed]) => appliedOf(store, feed) === 0) ?? []);
   retireAll(
     store,
     [...view.cursor.reached.sorted()].map(([origin]) => origin),

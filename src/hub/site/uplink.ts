@@ -11,7 +11,7 @@ import { EXPIRED_KEPT_MS, type Pace, PROBLEM_LENGTH_MAX } from '../limits.js';
 import type { HubCalls, Peer } from '../protocol.js';
 import { decodeCursor, type SiteCursor } from './cursor.js';
 import { Downloads } from './downloads.js';
-import { appliedOf, FeedUpdate, type Heads, markerOf, needsUpdate } from './feeds.js';
+import { adoptMarkers, appliedOf, FeedUpdate, type Heads, markerOf, needsUpdate } from './feeds.js';
 import { HISTORY_KEY, historyOf, type SiteHistory } from './history.js';
 import { HubView } from './hub-view.js';
 import { LocalStore } from './local-store.js';
@@ -83,6 +83,8 @@ export class Uplink {
   #recovery: Recovery | null = null;
   /** True if another replica has applied the pending entries. This one must recover its writes, and not repeat them. */
   #isFeedAtHub = false;
+  /** See `applied` in the reply to `state`. The hub forgets it with the next report of a sender. */
+  #appliedEarlier: Report['applied'] = [];
   /** The monotonic time of the last page that held a whole backlog; null if the last backlog needed several. */
   #smallPageAt: number | null = null;
   /** The monotonic time at which to ask the hub for its state again. */
@@ -214,7 +216,9 @@ export class Uplink {
     const report = own && { ...own, caughtUpWith, seen: core.seen().sorted(), members: core.members };
     const wantsPeers = this.#standing.isLacking;
     const askedAt = system.steady();
-    const { position, heads, prefixes, peers = null } = (await link.call({ call: 'state', report, wantsPeers })).head;
+    const { head } = await link.call({ call: 'state', report, wantsPeers });
+    const { position, heads, prefixes, peers = null } = head;
+    this.#appliedEarlier = head.applied ?? this.#appliedEarlier;
     this.#contactAt = system.now();
     this.#reported = own === null ? '' : summaryOf(own);
     const history = await this.#historyAt(position);
@@ -324,6 +328,7 @@ export class Uplink {
   }
 
   async #hasHubAppliedMore(): Promise<boolean> {
+    if (this.#appliedEarlier.some(([feed, seq]) => seq > appliedOf(this.#store, feed))) return true;
     for (const [feed, head] of this.#heads) {
       const [key, applied] = [markerOf(feed), appliedOf(this.#store, feed)];
       const row = applied < head ? (await this.#downloads.fetch([key])).rows.get(key) : undefined;
@@ -348,6 +353,7 @@ export class Uplink {
     recovery.take(rows);
     if (head.next === null) {
       recovery.finish();
+      adoptMarkers(this.#store, this.#appliedEarlier);
       [this.#isFeedAtHub, this.#peers] = [false, null];
       this.#parts.log.info({}, 'recovered the writes that only the hub had');
     } else [this.#recovery, recovery.after] = [recovery, head.next];

@@ -40,7 +40,9 @@ export async function answer(request: Request, rows: readonly Row[], caller: Cal
       const site = check(await (report === null ? engine.site(name) : engine.report(name, report)));
       const own = site.feeds.map((feed) => [feed, heads.get(feed) ?? 0] as const);
       const peers = wantsPeers === true && report !== null && { peers: await peersOf(engine, name, report) };
-      return { head: { position: site.position, heads: own, prefixes: site.prefixes, ...peers }, rows: [] };
+      const { report: last } = site;
+      const earlier = last?.backlog === 0 && last.origin === undefined && { applied: last.applied };
+      return { head: { position: site.position, heads: own, prefixes: site.prefixes, ...peers, ...earlier }, rows: [] };
     }
     case 'commit': {
       const reasons = await engine.commit(name, { ...request, rows });

@@ -214,8 +214,10 @@ export class FeedUpdate {
 
   /** True if the key differs from an entry that was applied before, and not because the site has changed it. */
   #isOutdated({ key, value, isHeld }: Change): boolean {
-    const { exchange } = this.#store.core;
-    const last = exchange.claimedOn(key).at(-1) ?? exchange.baseOf(key);
+    const { exchange, rules } = this.#store.core;
+    // A recovered base may be later than the writes in the log.
+    const [logged = null, base] = [exchange.claimedOn(key).at(-1), exchange.baseOf(key)];
+    const last = logged === null || (base !== null && rules.order(base, logged) > 0) ? base : logged;
     if (last !== null && !last.client.startsWith(HUB_CLIENTS)) return false;
     // An equal value is not enough: without the entry's write, that of an earlier entry could still arrive and win.
     if (!isHeld && (last === null || exchange.holds(last))) return true;

@@ -3,6 +3,7 @@ import { BaristaError } from '../../base/errors.js';
 import type { Origin } from '../../base/ids.js';
 import { isReservedKey } from '../../base/reserved-keys.js';
 import { latestTimeOf } from '../../kv/core/anti-entropy/key-exchange.js';
+import { stampsOf } from '../../kv/core/compaction/summary.js';
 import type { Core } from '../../kv/driver/watch-handler.js';
 import type { Position, Row } from '../engine.js';
 import { EXPIRED_KEPT_MS } from '../limits.js';
@@ -94,6 +95,10 @@ export class Recovery {
     if (isLongExpired && base === null && claimed.length === 0) return null;
     const isComputed = (base !== null && !isPlain(base)) || claimed.some((it) => !rules.machine.isBlind(it.operation));
     const state = stateOf(row, this.#core, view.history, isComputed);
-    return state !== null && view.isAhead(state, this.#lacking, this.#core.reader.claimed.seen) ? state : null;
+    if (state === null) return null;
+    // A write of any origin may have overwritten a lacking one since the recovery began.
+    const later = stampsOf(state).filter((stamp) => !view.cursor.reached.includes(stamp));
+    const origins = later.length === 0 ? this.#lacking : new Set([...this.#lacking, ...later.map((it) => it.origin)]);
+    return view.isAhead(state, origins, this.#core.reader.claimed.seen) ? state : null;
   }
 }

@@ -21,7 +21,8 @@ async function askedFor(outcomes) {
   for (const [i, endpoint] of pool.endpoints.entries()) {
     Object.defineProperty(endpoint, 'id', { value: ids[i] });
     Object.defineProperty(endpoint, 'roundTripMs', { get: () => (i === asked.length % ids.length ? 1 : 2) });
-    endpoint.connection.call = (_name, _request, _timeoutMs, done) => done(outcomes[asked.push(ids[i]) - 1]);
+    endpoint.connection.call = (name, _request, _timeoutMs, done) =>
+      done(name === 'groupState' ? succeed({ id: 'group' }) : outcomes[asked.push(ids[i]) - 1]);
   }
   expect(await new SqlClient(pool, 'shop').get('select count(*) as n from orders')).toEqual({ n: 7 });
   return asked;

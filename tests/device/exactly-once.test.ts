@@ -205,6 +205,26 @@ describe('a refused write', () => {
     expect(refusals.map(([{ isDurable }]) => isDurable)).toEqual([true]);
   });
 
+  test('is listed if it was sent again to a server that was behind, and its first server is lost', async () => {
+    const world = new World();
+    const [a, b] = await world.cluster('a', 'b');
+    const device = await world.device([a, b]);
+    await device.counters('n/').increment('sold');
+    await device.sync();
+    b.grant.write = [];
+    a.stop();
+    await device.offline();
+    device.net.up = true;
+    await world.pass(10_000);
+    expect(device.status.link).toBe('behind');
+    const emptied = world.server('a', undefined, 2);
+    emptied.grant.write = [];
+    await world.exchange(emptied, b);
+    await world.pass(15 * MINUTE);
+    await device.sync();
+    expect([b.get('n/sold'), device.problems.map(({ kind }) => kind)]).toEqual([undefined, ['refused']]);
+  });
+
   test.each(['a server that has not heard of it', 'a restored server'])('never takes effect at %s', async (where) => {
     const world = new World();
     const servers = await (where === 'a restored server' ? world.cluster('a') : world.cluster('a', 'b'));

@@ -101,6 +101,9 @@ export class Uploads<G extends Grant> {
         counts.accepted += 1;
         for (const { key } of parts) this.#onAccepted(key);
       } else {
+        // The device ignores a refusal of a write that its state includes. Either the write arrives from a peer, or the
+        // device first stores a state without it.
+        if (write.number <= heard) throw behind('the replica lacks a write that another has accepted');
         if (refused.length >= REFUSALS_MAX) throw behind(UNHEARD);
         const entry: Refusal = [write.number, refusal.code, refusal.message.slice(0, REFUSAL_LENGTH_MAX)];
         const error = this.#accept(write, [], stored, [...refused, entry]);

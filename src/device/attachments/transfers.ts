@@ -16,6 +16,7 @@ import type {
 } from '../api.js';
 import { lastWrite, WAIT_OPTIONS } from '../calls.js';
 import { fromWireError } from '../protocol/values.js';
+import { CallOrder, type StoringPut } from './call-order.js';
 import { type ContentNotice, Contents, isUpload } from './core/contents.js';
 import { CoreKeys } from './core/core-keys.js';
 import type { Entry } from './core/ledger.js';
@@ -64,6 +65,7 @@ class Transfers implements AttachmentModule {
   /** The listed problems; null after a change. */
   #problems: readonly Problem[] | null = null;
   readonly #problemOf = new WeakMap<ContentProblem, Problem>();
+  readonly #order = new CallOrder();
   #isStandIn = false;
   #hasReserve = false;
   /** The number of calls that are storing content. */
@@ -155,7 +157,9 @@ class Transfers implements AttachmentModule {
       open,
       put: async (key, content, options = {}) => {
         checkOptions(options, { type: true, ttlMs: true, signal: true }, 'put');
-        return this.#put(fullKey(prefix, key), content, options);
+        const full = fullKey(prefix, key);
+        const call = this.#order.begin(full);
+        return this.#put(full, content, options, call).finally(() => this.#order.end(full, call));
       },
       upload: async (key, content, options = {}) => {
         checkOptions(options, { type: true, signal: true }, 'upload');
@@ -167,7 +171,7 @@ class Transfers implements AttachmentModule {
       },
       delete: async (key) => {
         const drafts = uploadsOn(key);
-        const write = await references.delete(key);
+        const write = await this.#order.overwrite(fullKey(prefix, key), references.delete(key));
         for (const { id } of drafts) if (ledger.entries.get(id)?.stage === 'stored') await this.#discard(id);
         return write;
       },
@@ -197,16 +201,26 @@ class Transfers implements AttachmentModule {
     this.#pins.activate(isUploader);
   }
 
-  async #put(key: string, source: AttachmentSource, options: DevicePutOptions): Promise<AttachmentWrite> {
+  async #put(
+    key: string,
+    source: AttachmentSource,
+    options: DevicePutOptions,
+    call: StoringPut,
+  ): Promise<AttachmentWrite> {
     const { ttlMs } = options;
     const held = await this.#store(key, source, options, true);
-    const write = await this.#references
-      .put(key, referenceOf(held), ttlMs === undefined ? {} : { ttlMs })
-      .catch(async (thrown) => {
-        // The write may have been stored, and then needs its content.
-        if ((thrown as BaristaError).code !== 'ERR_OUTCOME') await this.#discard(held.id).catch(() => undefined);
-        throw thrown;
-      });
+    if (call.isOverwritten !== undefined && (await call.isOverwritten)) {
+      await this.#discard(held.id);
+      const later = lastWrite(this.#parts.core);
+      const uploaded = ({ onProgress: _, ...limits }: UploadedOptions = {}): Promise<void> => later.accepted(limits);
+      return Object.assign(later, { uploaded, cancel: async () => false });
+    }
+    const writing = this.#references.put(key, referenceOf(held), ttlMs === undefined ? {} : { ttlMs });
+    const write = await this.#order.overwrite(key, writing, call).catch(async (thrown) => {
+      // The write may have been stored, and then needs its content.
+      if ((thrown as BaristaError).code !== 'ERR_OUTCOME') await this.#discard(held.id).catch(() => undefined);
+      throw thrown;
+    });
     return Object.assign(write, {
       uploaded: (limits: UploadedOptions = {}) => this.#uploaded(write, held, limits),
       cancel: () => this.#cancel(held.id),

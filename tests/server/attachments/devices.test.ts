@@ -238,3 +238,21 @@ test('HTTP serves ranges under the permissions of the key, and never an active p
     expect((await Promise.all(asked)).map((response) => `${response.status}`)).toEqual(asked.map(() => status));
   }
 });
+
+test.each([
+  ['a smaller put', (photos) => photos.put('7', new Blob(['second'])), 6],
+  ['a delete', (photos) => photos.delete('7'), undefined],
+  ['a put that fails', (photos) => photos.put('7', new Blob(['second']), { ttlMs: -1 }).catch(() => undefined), MIB],
+])('a put that is still storing its content keeps its place before %s', async (_, next, size) => {
+  const { url } = await shop();
+  const pad = await device(url);
+  const { readable, writable } = new TransformStream();
+  const first = pad.photos.put('7', readable);
+  await next(pad.photos);
+  await new Blob([noise(MIB)]).stream().pipeTo(writable);
+  await (await first).uploaded();
+  await until(() => pad.status.uploads === 0);
+  await pad.synced();
+  const shown = await pad.photos.get('7');
+  expect([(await shown?.bytes())?.length, pad.problems]).toEqual([size, []]);
+});

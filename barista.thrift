@@ -1153,6 +1153,15 @@ struct OriginStarts {
   3: required bool isWhole
 }
 
+/** The runs of an origin whose writes the responder has recovered from a hub. Its snapshot has them without a claim. */
+struct RecoveredRuns {
+  1: required Origin origin
+  /** As in OriginStarts. */
+  2: required binary starts
+  /** The accept time of the last known write of these runs. */
+  3: required i64 reach
+}
+
 /** Declares that the run with this start, and all that follow it, are a branch with an origin of its own. */
 struct Fork {
   1: required Origin origin
@@ -1273,6 +1282,8 @@ struct PullBatch {
   22: optional ClockSkip skip
   /** The sum, modulo 2^35, of the IDs of the runs at the entries that are equal in the request. Absent: not checked. */
   23: optional i64 startsDigest
+  /** Only with a snapshot page or a comparison. */
+  24: optional list<RecoveredRuns> recovered
 }
 
 /** Asks every replica which of the given writes it has, on behalf of a waiting caller. Neighbours forward it. */

@@ -408,6 +408,7 @@ export const pullBatch = fc.record({
   report: orNull(report),
   ...announcements,
   startsDigest: orAbsent(time),
+  recovered: orAbsent(few(fc.record({ origin, starts, reach: time }))),
   isAhead: orAbsent(fc.constant(true as const)),
   comparison: orAbsent(comparison),
 });

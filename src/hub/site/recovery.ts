@@ -4,6 +4,7 @@ import type { Origin } from '../../base/ids.js';
 import { isReservedKey } from '../../base/reserved-keys.js';
 import { latestTimeOf } from '../../kv/core/anti-entropy/key-exchange.js';
 import { stampsOf } from '../../kv/core/compaction/summary.js';
+import type { Timeline } from '../../kv/core/membership/starts.js';
 import type { Core } from '../../kv/driver/watch-handler.js';
 import type { Position, Row } from '../engine.js';
 import { EXPIRED_KEPT_MS } from '../limits.js';
@@ -26,6 +27,7 @@ export class Recovery {
   readonly #core: Core;
   readonly #view: HubView;
   readonly #lacking: ReadonlySet<Origin>;
+  readonly #timelines: ReadonlyMap<Origin, Timeline>;
   readonly #forks: number;
 
   /** The view must be aligned. */
@@ -35,6 +37,8 @@ export class Recovery {
     this.#core = core;
     this.#view = view;
     this.#lacking = view.lacking();
+    this.#timelines = new Map([...this.#lacking].map((origin) => [origin, view.timelineOf(origin)]));
+    store.driver.exchange(({ exchange }) => exchange.expect(this.#timelines));
     this.#forks = core.forks.length;
     this.since = [...this.#lacking].reduce((since, origin) => {
       const recovered = view.recoveredOf(origin);
@@ -77,8 +81,7 @@ export class Recovery {
   /** Records that all rows were taken, and passes them on to the replica's peers. */
   finish(): void {
     const [view, store] = [this.#view, this.#store];
-    const timelines = new Map([...this.#lacking].map((origin) => [origin, view.timelineOf(origin)]));
-    store.driver.exchange(({ exchange }) => exchange.publish(timelines, store.now()));
+    store.driver.exchange(({ exchange }) => exchange.publish(this.#timelines, store.now()));
     for (const origin of this.#lacking) {
       const recovered: Recovered = { news: view.newsOf(origin), upTo: view.seen.get(origin), forks: this.#forks };
       const value = bytesOf(JSON.stringify(recovered));

@@ -6,6 +6,7 @@ import type {
   Gap,
   Horizon,
   OriginStarts,
+  RecoveredRuns,
   RestampedRun,
   Restamping,
   WallReport,
@@ -62,6 +63,12 @@ const originStarts = recordOf<OriginStarts>('OriginStarts', {
   origin: required(1, origin),
   starts: required(2, packedStarts),
   isWhole: required(3, bool),
+});
+
+export const recoveredRuns = recordOf<RecoveredRuns>('RecoveredRuns', {
+  origin: required(1, origin),
+  starts: required(2, packedStarts),
+  reach: required(3, time),
 });
 
 const fork = recordOf<Fork>('Fork', {

@@ -36,7 +36,7 @@ import {
   versionVector,
 } from '../schema.js';
 import { tabular } from '../table-codec.js';
-import { announcementsFrom, corrections, horizon } from './announcement-codec.js';
+import { announcementsFrom, corrections, horizon, recoveredRuns } from './announcement-codec.js';
 import { conflict } from './conflict-codec.js';
 import { packedWrites } from './packed-writes-codec.js';
 
@@ -262,6 +262,7 @@ export const pullBatch: Codec<PullBatch<KvOperation>> = structOf<PullBatch<KvOpe
       comparison: optional(17, comparison),
       ...announcementsFrom(18),
       startsDigest: optional(23, time),
+      recovered: optional(24, list(recoveredRuns)),
     },
     (from, resumed, writes, seen, more, standing, store, left, report) => {
       return { from, resumed, writes, seen, more, standing, store, left, report };

@@ -7,7 +7,7 @@ import { append, DAY, increment, put, putIfAbsent, Site, Sites, setAdd, setRemov
 /** The site as a source that announces no more than edition 3 does. */
 function earlier(site) {
   const serve = (request, now) => {
-    const { starts, startsDigest, forks, gaps, wall, skip, ...batch } = site.replica.serve(request, now);
+    const { starts, startsDigest, recovered, forks, gaps, wall, skip, ...batch } = site.replica.serve(request, now);
     return { ...batch, report: null, edition: 3 };
   };
   return { now: site.now, replica: { id: site.replica.id, serve } };

@@ -122,6 +122,7 @@ import RestampedRun = ttypes.RestampedRun
 import Restamping = ttypes.Restamping
 import Correction = ttypes.Correction
 import OriginStarts = ttypes.OriginStarts
+import RecoveredRuns = ttypes.RecoveredRuns
 import Fork = ttypes.Fork
 import Gap = ttypes.Gap
 import ClockJump = ttypes.ClockJump

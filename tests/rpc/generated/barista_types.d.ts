@@ -1207,6 +1207,17 @@ declare class OriginStarts {
   }
 
 /**
+ * The runs of an origin whose writes the responder has recovered from a hub. Its snapshot has them without a claim.
+ */
+declare class RecoveredRuns {
+    public origin: Origin;
+    public starts: Buffer;
+    public reach: Int64;
+
+      constructor(args?: { origin: Origin; starts: Buffer; reach: Int64; });
+  }
+
+/**
  * Declares that the run with this start, and all that follow it, are a branch with an origin of its own.
  */
 declare class Fork {
@@ -1326,8 +1337,9 @@ declare class PullBatch {
     public wall?: WallReport;
     public skip?: ClockSkip;
     public startsDigest?: Int64;
+    public recovered?: RecoveredRuns[];
 
-      constructor(args?: { sender: Origin; resumed: boolean; writes: PackedWrites; seen: VectorEntry[]; more: boolean; standing: Standing; store?: StorePage; left?: Int64; report?: Report; replaced?: VectorEntry[]; edition?: number; number?: Int64; follows?: Int64; horizon?: Horizon; corrections?: Correction[]; isAhead?: boolean; comparison?: Comparison; starts?: OriginStarts[]; forks?: Fork[]; gaps?: Gap[]; wall?: WallReport; skip?: ClockSkip; startsDigest?: Int64; });
+      constructor(args?: { sender: Origin; resumed: boolean; writes: PackedWrites; seen: VectorEntry[]; more: boolean; standing: Standing; store?: StorePage; left?: Int64; report?: Report; replaced?: VectorEntry[]; edition?: number; number?: Int64; follows?: Int64; horizon?: Horizon; corrections?: Correction[]; isAhead?: boolean; comparison?: Comparison; starts?: OriginStarts[]; forks?: Fork[]; gaps?: Gap[]; wall?: WallReport; skip?: ClockSkip; startsDigest?: Int64; recovered?: RecoveredRuns[]; });
   }
 
 /**

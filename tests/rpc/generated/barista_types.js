@@ -9039,6 +9039,94 @@ const OriginStarts = module.exports.OriginStarts = class {
   }
 
 };
+const RecoveredRuns = module.exports.RecoveredRuns = class {
+  constructor(args) {
+    this.origin = null;
+    this.starts = null;
+    this.reach = null;
+    if (args) {
+      if (args.origin !== undefined && args.origin !== null) {
+        this.origin = new ttypes.Origin(args.origin);
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field origin is unset!');
+      }
+      if (args.starts !== undefined && args.starts !== null) {
+        this.starts = args.starts;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field starts is unset!');
+      }
+      if (args.reach !== undefined && args.reach !== null) {
+        this.reach = args.reach;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field reach is unset!');
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.STRUCT) {
+          this.origin = new ttypes.Origin();
+          this.origin.read(input);
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 2:
+        if (ftype == Thrift.Type.STRING) {
+          this.starts = input.readBinary();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 3:
+        if (ftype == Thrift.Type.I64) {
+          this.reach = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('RecoveredRuns');
+    if (this.origin !== null && this.origin !== undefined) {
+      output.writeFieldBegin('origin', Thrift.Type.STRUCT, 1);
+      this.origin.write(output);
+      output.writeFieldEnd();
+    }
+    if (this.starts !== null && this.starts !== undefined) {
+      output.writeFieldBegin('starts', Thrift.Type.STRING, 2);
+      output.writeBinary(this.starts);
+      output.writeFieldEnd();
+    }
+    if (this.reach !== null && this.reach !== undefined) {
+      output.writeFieldBegin('reach', Thrift.Type.I64, 3);
+      output.writeI64(this.reach);
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
 const Fork = module.exports.Fork = class {
   constructor(args) {
     this.origin = null;
@@ -9892,6 +9980,7 @@ const PullBatch = module.exports.PullBatch = class {
     this.wall = null;
     this.skip = null;
     this.startsDigest = null;
+    this.recovered = null;
     if (args) {
       if (args.sender !== undefined && args.sender !== null) {
         this.sender = new ttypes.Origin(args.sender);
@@ -9973,6 +10062,9 @@ const PullBatch = module.exports.PullBatch = class {
       }
       if (args.startsDigest !== undefined && args.startsDigest !== null) {
         this.startsDigest = args.startsDigest;
+      }
+      if (args.recovered !== undefined && args.recovered !== null) {
+        this.recovered = Thrift.copyList(args.recovered, [ttypes.RecoveredRuns]);
       }
     }
   }
@@ -10211,6 +10303,22 @@ const PullBatch = module.exports.PullBatch = class {
           input.skip(ftype);
         }
         break;
+        case 24:
+        if (ftype == Thrift.Type.LIST) {
+          this.recovered = [];
+          const _rtmp3235 = input.readListBegin();
+          const _size234 = _rtmp3235.size || 0;
+          for (let _i236 = 0; _i236 < _size234; ++_i236) {
+            let elem237 = null;
+            elem237 = new ttypes.RecoveredRuns();
+            elem237.read(input);
+            this.recovered.push(elem237);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -10240,10 +10348,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter234 in this.seen) {
-        if (this.seen.hasOwnProperty(iter234)) {
-          iter234 = this.seen[iter234];
-          iter234.write(output);
+      for (let iter238 in this.seen) {
+        if (this.seen.hasOwnProperty(iter238)) {
+          iter238 = this.seen[iter238];
+          iter238.write(output);
         }
       }
       output.writeListEnd();
@@ -10277,10 +10385,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.replaced !== null && this.replaced !== undefined) {
       output.writeFieldBegin('replaced', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRUCT, this.replaced.length);
-      for (let iter235 in this.replaced) {
-        if (this.replaced.hasOwnProperty(iter235)) {
-          iter235 = this.replaced[iter235];
-          iter235.write(output);
+      for (let iter239 in this.replaced) {
+        if (this.replaced.hasOwnProperty(iter239)) {
+          iter239 = this.replaced[iter239];
+          iter239.write(output);
         }
       }
       output.writeListEnd();
@@ -10309,10 +10417,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.corrections !== null && this.corrections !== undefined) {
       output.writeFieldBegin('corrections', Thrift.Type.LIST, 15);
       output.writeListBegin(Thrift.Type.STRUCT, this.corrections.length);
-      for (let iter236 in this.corrections) {
-        if (this.corrections.hasOwnProperty(iter236)) {
-          iter236 = this.corrections[iter236];
-          iter236.write(output);
+      for (let iter240 in this.corrections) {
+        if (this.corrections.hasOwnProperty(iter240)) {
+          iter240 = this.corrections[iter240];
+          iter240.write(output);
         }
       }
       output.writeListEnd();
@@ -10331,10 +10439,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.starts !== null && this.starts !== undefined) {
       output.writeFieldBegin('starts', Thrift.Type.LIST, 18);
       output.writeListBegin(Thrift.Type.STRUCT, this.starts.length);
-      for (let iter237 in this.starts) {
-        if (this.starts.hasOwnProperty(iter237)) {
-          iter237 = this.starts[iter237];
-          iter237.write(output);
+      for (let iter241 in this.starts) {
+        if (this.starts.hasOwnProperty(iter241)) {
+          iter241 = this.starts[iter241];
+          iter241.write(output);
         }
       }
       output.writeListEnd();
@@ -10343,10 +10451,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.forks !== null && this.forks !== undefined) {
       output.writeFieldBegin('forks', Thrift.Type.LIST, 19);
       output.writeListBegin(Thrift.Type.STRUCT, this.forks.length);
-      for (let iter238 in this.forks) {
-        if (this.forks.hasOwnProperty(iter238)) {
-          iter238 = this.forks[iter238];
-          iter238.write(output);
+      for (let iter242 in this.forks) {
+        if (this.forks.hasOwnProperty(iter242)) {
+          iter242 = this.forks[iter242];
+          iter242.write(output);
         }
       }
       output.writeListEnd();
@@ -10355,10 +10463,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.gaps !== null && this.gaps !== undefined) {
       output.writeFieldBegin('gaps', Thrift.Type.LIST, 20);
       output.writeListBegin(Thrift.Type.STRUCT, this.gaps.length);
-      for (let iter239 in this.gaps) {
-        if (this.gaps.hasOwnProperty(iter239)) {
-          iter239 = this.gaps[iter239];
-          iter239.write(output);
+      for (let iter243 in this.gaps) {
+        if (this.gaps.hasOwnProperty(iter243)) {
+          iter243 = this.gaps[iter243];
+          iter243.write(output);
         }
       }
       output.writeListEnd();
@@ -10377,6 +10485,18 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.startsDigest !== null && this.startsDigest !== undefined) {
       output.writeFieldBegin('startsDigest', Thrift.Type.I64, 23);
       output.writeI64(this.startsDigest);
+      output.writeFieldEnd();
+    }
+    if (this.recovered !== null && this.recovered !== undefined) {
+      output.writeFieldBegin('recovered', Thrift.Type.LIST, 24);
+      output.writeListBegin(Thrift.Type.STRUCT, this.recovered.length);
+      for (let iter244 in this.recovered) {
+        if (this.recovered.hasOwnProperty(iter244)) {
+          iter244 = this.recovered[iter244];
+          iter244.write(output);
+        }
+      }
+      output.writeListEnd();
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -10427,13 +10547,13 @@ const Survey = module.exports.Survey = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.writes = [];
-          const _rtmp3241 = input.readListBegin();
-          const _size240 = _rtmp3241.size || 0;
-          for (let _i242 = 0; _i242 < _size240; ++_i242) {
-            let elem243 = null;
-            elem243 = new ttypes.VectorEntry();
-            elem243.read(input);
-            this.writes.push(elem243);
+          const _rtmp3246 = input.readListBegin();
+          const _size245 = _rtmp3246.size || 0;
+          for (let _i247 = 0; _i247 < _size245; ++_i247) {
+            let elem248 = null;
+            elem248 = new ttypes.VectorEntry();
+            elem248.read(input);
+            this.writes.push(elem248);
           }
           input.readListEnd();
         } else {
@@ -10443,13 +10563,13 @@ const Survey = module.exports.Survey = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.whole = [];
-          const _rtmp3245 = input.readListBegin();
-          const _size244 = _rtmp3245.size || 0;
-          for (let _i246 = 0; _i246 < _size244; ++_i246) {
-            let elem247 = null;
-            elem247 = new ttypes.VectorEntry();
-            elem247.read(input);
-            this.whole.push(elem247);
+          const _rtmp3250 = input.readListBegin();
+          const _size249 = _rtmp3250.size || 0;
+          for (let _i251 = 0; _i251 < _size249; ++_i251) {
+            let elem252 = null;
+            elem252 = new ttypes.VectorEntry();
+            elem252.read(input);
+            this.whole.push(elem252);
           }
           input.readListEnd();
         } else {
@@ -10475,10 +10595,10 @@ const Survey = module.exports.Survey = class {
     if (this.writes !== null && this.writes !== undefined) {
       output.writeFieldBegin('writes', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.writes.length);
-      for (let iter248 in this.writes) {
-        if (this.writes.hasOwnProperty(iter248)) {
-          iter248 = this.writes[iter248];
-          iter248.write(output);
+      for (let iter253 in this.writes) {
+        if (this.writes.hasOwnProperty(iter253)) {
+          iter253 = this.writes[iter253];
+          iter253.write(output);
         }
       }
       output.writeListEnd();
@@ -10487,10 +10607,10 @@ const Survey = module.exports.Survey = class {
     if (this.whole !== null && this.whole !== undefined) {
       output.writeFieldBegin('whole', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.whole.length);
-      for (let iter249 in this.whole) {
-        if (this.whole.hasOwnProperty(iter249)) {
-          iter249 = this.whole[iter249];
-          iter249.write(output);
+      for (let iter254 in this.whole) {
+        if (this.whole.hasOwnProperty(iter254)) {
+          iter254 = this.whole[iter254];
+          iter254.write(output);
         }
       }
       output.writeListEnd();
@@ -10558,13 +10678,13 @@ const SurveyAnswer = module.exports.SurveyAnswer = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.holds = [];
-          const _rtmp3251 = input.readListBegin();
-          const _size250 = _rtmp3251.size || 0;
-          for (let _i252 = 0; _i252 < _size250; ++_i252) {
-            let elem253 = null;
-            elem253 = new ttypes.VectorEntry();
-            elem253.read(input);
-            this.holds.push(elem253);
+          const _rtmp3256 = input.readListBegin();
+          const _size255 = _rtmp3256.size || 0;
+          for (let _i257 = 0; _i257 < _size255; ++_i257) {
+            let elem258 = null;
+            elem258 = new ttypes.VectorEntry();
+            elem258.read(input);
+            this.holds.push(elem258);
           }
           input.readListEnd();
         } else {
@@ -10574,13 +10694,13 @@ const SurveyAnswer = module.exports.SurveyAnswer = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.beyond = [];
-          const _rtmp3255 = input.readListBegin();
-          const _size254 = _rtmp3255.size || 0;
-          for (let _i256 = 0; _i256 < _size254; ++_i256) {
-            let elem257 = null;
-            elem257 = new ttypes.VectorEntry();
-            elem257.read(input);
-            this.beyond.push(elem257);
+          const _rtmp3260 = input.readListBegin();
+          const _size259 = _rtmp3260.size || 0;
+          for (let _i261 = 0; _i261 < _size259; ++_i261) {
+            let elem262 = null;
+            elem262 = new ttypes.VectorEntry();
+            elem262.read(input);
+            this.beyond.push(elem262);
           }
           input.readListEnd();
         } else {
@@ -10611,10 +10731,10 @@ const SurveyAnswer = module.exports.SurveyAnswer = class {
     if (this.holds !== null && this.holds !== undefined) {
       output.writeFieldBegin('holds', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.holds.length);
-      for (let iter258 in this.holds) {
-        if (this.holds.hasOwnProperty(iter258)) {
-          iter258 = this.holds[iter258];
-          iter258.write(output);
+      for (let iter263 in this.holds) {
+        if (this.holds.hasOwnProperty(iter263)) {
+          iter263 = this.holds[iter263];
+          iter263.write(output);
         }
       }
       output.writeListEnd();
@@ -10623,10 +10743,10 @@ const SurveyAnswer = module.exports.SurveyAnswer = class {
     if (this.beyond !== null && this.beyond !== undefined) {
       output.writeFieldBegin('beyond', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.beyond.length);
-      for (let iter259 in this.beyond) {
-        if (this.beyond.hasOwnProperty(iter259)) {
-          iter259 = this.beyond[iter259];
-          iter259.write(output);
+      for (let iter264 in this.beyond) {
+        if (this.beyond.hasOwnProperty(iter264)) {
+          iter264 = this.beyond[iter264];
+          iter264.write(output);
         }
       }
       output.writeListEnd();
@@ -10720,13 +10840,13 @@ const NewsRequest = module.exports.NewsRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.fresh = [];
-          const _rtmp3261 = input.readListBegin();
-          const _size260 = _rtmp3261.size || 0;
-          for (let _i262 = 0; _i262 < _size260; ++_i262) {
-            let elem263 = null;
-            elem263 = new ttypes.VectorEntry();
-            elem263.read(input);
-            this.fresh.push(elem263);
+          const _rtmp3266 = input.readListBegin();
+          const _size265 = _rtmp3266.size || 0;
+          for (let _i267 = 0; _i267 < _size265; ++_i267) {
+            let elem268 = null;
+            elem268 = new ttypes.VectorEntry();
+            elem268.read(input);
+            this.fresh.push(elem268);
           }
           input.readListEnd();
         } else {
@@ -10736,12 +10856,12 @@ const NewsRequest = module.exports.NewsRequest = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.told = [];
-          const _rtmp3265 = input.readListBegin();
-          const _size264 = _rtmp3265.size || 0;
-          for (let _i266 = 0; _i266 < _size264; ++_i266) {
-            let elem267 = null;
-            elem267 = input.readString();
-            this.told.push(elem267);
+          const _rtmp3270 = input.readListBegin();
+          const _size269 = _rtmp3270.size || 0;
+          for (let _i271 = 0; _i271 < _size269; ++_i271) {
+            let elem272 = null;
+            elem272 = input.readString();
+            this.told.push(elem272);
           }
           input.readListEnd();
         } else {
@@ -10751,13 +10871,13 @@ const NewsRequest = module.exports.NewsRequest = class {
         case 6:
         if (ftype == Thrift.Type.LIST) {
           this.surveys = [];
-          const _rtmp3269 = input.readListBegin();
-          const _size268 = _rtmp3269.size || 0;
-          for (let _i270 = 0; _i270 < _size268; ++_i270) {
-            let elem271 = null;
-            elem271 = new ttypes.Survey();
-            elem271.read(input);
-            this.surveys.push(elem271);
+          const _rtmp3274 = input.readListBegin();
+          const _size273 = _rtmp3274.size || 0;
+          for (let _i275 = 0; _i275 < _size273; ++_i275) {
+            let elem276 = null;
+            elem276 = new ttypes.Survey();
+            elem276.read(input);
+            this.surveys.push(elem276);
           }
           input.readListEnd();
         } else {
@@ -10767,13 +10887,13 @@ const NewsRequest = module.exports.NewsRequest = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.surveyAnswers = [];
-          const _rtmp3273 = input.readListBegin();
-          const _size272 = _rtmp3273.size || 0;
-          for (let _i274 = 0; _i274 < _size272; ++_i274) {
-            let elem275 = null;
-            elem275 = new ttypes.SurveyAnswer();
-            elem275.read(input);
-            this.surveyAnswers.push(elem275);
+          const _rtmp3278 = input.readListBegin();
+          const _size277 = _rtmp3278.size || 0;
+          for (let _i279 = 0; _i279 < _size277; ++_i279) {
+            let elem280 = null;
+            elem280 = new ttypes.SurveyAnswer();
+            elem280.read(input);
+            this.surveyAnswers.push(elem280);
           }
           input.readListEnd();
         } else {
@@ -10816,10 +10936,10 @@ const NewsRequest = module.exports.NewsRequest = class {
     if (this.fresh !== null && this.fresh !== undefined) {
       output.writeFieldBegin('fresh', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.fresh.length);
-      for (let iter276 in this.fresh) {
-        if (this.fresh.hasOwnProperty(iter276)) {
-          iter276 = this.fresh[iter276];
-          iter276.write(output);
+      for (let iter281 in this.fresh) {
+        if (this.fresh.hasOwnProperty(iter281)) {
+          iter281 = this.fresh[iter281];
+          iter281.write(output);
         }
       }
       output.writeListEnd();
@@ -10828,10 +10948,10 @@ const NewsRequest = module.exports.NewsRequest = class {
     if (this.told !== null && this.told !== undefined) {
       output.writeFieldBegin('told', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRING, this.told.length);
-      for (let iter277 in this.told) {
-        if (this.told.hasOwnProperty(iter277)) {
-          iter277 = this.told[iter277];
-          output.writeString(iter277);
+      for (let iter282 in this.told) {
+        if (this.told.hasOwnProperty(iter282)) {
+          iter282 = this.told[iter282];
+          output.writeString(iter282);
         }
       }
       output.writeListEnd();
@@ -10840,10 +10960,10 @@ const NewsRequest = module.exports.NewsRequest = class {
     if (this.surveys !== null && this.surveys !== undefined) {
       output.writeFieldBegin('surveys', Thrift.Type.LIST, 6);
       output.writeListBegin(Thrift.Type.STRUCT, this.surveys.length);
-      for (let iter278 in this.surveys) {
-        if (this.surveys.hasOwnProperty(iter278)) {
-          iter278 = this.surveys[iter278];
-          iter278.write(output);
+      for (let iter283 in this.surveys) {
+        if (this.surveys.hasOwnProperty(iter283)) {
+          iter283 = this.surveys[iter283];
+          iter283.write(output);
         }
       }
       output.writeListEnd();
@@ -10852,10 +10972,10 @@ const NewsRequest = module.exports.NewsRequest = class {
     if (this.surveyAnswers !== null && this.surveyAnswers !== undefined) {
       output.writeFieldBegin('surveyAnswers', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.surveyAnswers.length);
-      for (let iter279 in this.surveyAnswers) {
-        if (this.surveyAnswers.hasOwnProperty(iter279)) {
-          iter279 = this.surveyAnswers[iter279];
-          iter279.write(output);
+      for (let iter284 in this.surveyAnswers) {
+        if (this.surveyAnswers.hasOwnProperty(iter284)) {
+          iter284 = this.surveyAnswers[iter284];
+          iter284.write(output);
         }
       }
       output.writeListEnd();
@@ -11530,13 +11650,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3281 = input.readListBegin();
-          const _size280 = _rtmp3281.size || 0;
-          for (let _i282 = 0; _i282 < _size280; ++_i282) {
-            let elem283 = null;
-            elem283 = new ttypes.VectorEntry();
-            elem283.read(input);
-            this.seen.push(elem283);
+          const _rtmp3286 = input.readListBegin();
+          const _size285 = _rtmp3286.size || 0;
+          for (let _i287 = 0; _i287 < _size285; ++_i287) {
+            let elem288 = null;
+            elem288 = new ttypes.VectorEntry();
+            elem288.read(input);
+            this.seen.push(elem288);
           }
           input.readListEnd();
         } else {
@@ -11567,13 +11687,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.waitsFor = [];
-          const _rtmp3285 = input.readListBegin();
-          const _size284 = _rtmp3285.size || 0;
-          for (let _i286 = 0; _i286 < _size284; ++_i286) {
-            let elem287 = null;
-            elem287 = new ttypes.Origin();
-            elem287.read(input);
-            this.waitsFor.push(elem287);
+          const _rtmp3290 = input.readListBegin();
+          const _size289 = _rtmp3290.size || 0;
+          for (let _i291 = 0; _i291 < _size289; ++_i291) {
+            let elem292 = null;
+            elem292 = new ttypes.Origin();
+            elem292.read(input);
+            this.waitsFor.push(elem292);
           }
           input.readListEnd();
         } else {
@@ -11583,13 +11703,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 8:
         if (ftype == Thrift.Type.LIST) {
           this.retired = [];
-          const _rtmp3289 = input.readListBegin();
-          const _size288 = _rtmp3289.size || 0;
-          for (let _i290 = 0; _i290 < _size288; ++_i290) {
-            let elem291 = null;
-            elem291 = new ttypes.Origin();
-            elem291.read(input);
-            this.retired.push(elem291);
+          const _rtmp3294 = input.readListBegin();
+          const _size293 = _rtmp3294.size || 0;
+          for (let _i295 = 0; _i295 < _size293; ++_i295) {
+            let elem296 = null;
+            elem296 = new ttypes.Origin();
+            elem296.read(input);
+            this.retired.push(elem296);
           }
           input.readListEnd();
         } else {
@@ -11599,13 +11719,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 9:
         if (ftype == Thrift.Type.LIST) {
           this.links = [];
-          const _rtmp3293 = input.readListBegin();
-          const _size292 = _rtmp3293.size || 0;
-          for (let _i294 = 0; _i294 < _size292; ++_i294) {
-            let elem295 = null;
-            elem295 = new ttypes.LinkStatus();
-            elem295.read(input);
-            this.links.push(elem295);
+          const _rtmp3298 = input.readListBegin();
+          const _size297 = _rtmp3298.size || 0;
+          for (let _i299 = 0; _i299 < _size297; ++_i299) {
+            let elem300 = null;
+            elem300 = new ttypes.LinkStatus();
+            elem300.read(input);
+            this.links.push(elem300);
           }
           input.readListEnd();
         } else {
@@ -11615,12 +11735,12 @@ const StatusReply = module.exports.StatusReply = class {
         case 10:
         if (ftype == Thrift.Type.LIST) {
           this.lacks = [];
-          const _rtmp3297 = input.readListBegin();
-          const _size296 = _rtmp3297.size || 0;
-          for (let _i298 = 0; _i298 < _size296; ++_i298) {
-            let elem299 = null;
-            elem299 = input.readString();
-            this.lacks.push(elem299);
+          const _rtmp3302 = input.readListBegin();
+          const _size301 = _rtmp3302.size || 0;
+          for (let _i303 = 0; _i303 < _size301; ++_i303) {
+            let elem304 = null;
+            elem304 = input.readString();
+            this.lacks.push(elem304);
           }
           input.readListEnd();
         } else {
@@ -11630,12 +11750,12 @@ const StatusReply = module.exports.StatusReply = class {
         case 11:
         if (ftype == Thrift.Type.LIST) {
           this.unmet = [];
-          const _rtmp3301 = input.readListBegin();
-          const _size300 = _rtmp3301.size || 0;
-          for (let _i302 = 0; _i302 < _size300; ++_i302) {
-            let elem303 = null;
-            elem303 = input.readString();
-            this.unmet.push(elem303);
+          const _rtmp3306 = input.readListBegin();
+          const _size305 = _rtmp3306.size || 0;
+          for (let _i307 = 0; _i307 < _size305; ++_i307) {
+            let elem308 = null;
+            elem308 = input.readString();
+            this.unmet.push(elem308);
           }
           input.readListEnd();
         } else {
@@ -11645,12 +11765,12 @@ const StatusReply = module.exports.StatusReply = class {
         case 12:
         if (ftype == Thrift.Type.LIST) {
           this.notices = [];
-          const _rtmp3305 = input.readListBegin();
-          const _size304 = _rtmp3305.size || 0;
-          for (let _i306 = 0; _i306 < _size304; ++_i306) {
-            let elem307 = null;
-            elem307 = input.readString();
-            this.notices.push(elem307);
+          const _rtmp3310 = input.readListBegin();
+          const _size309 = _rtmp3310.size || 0;
+          for (let _i311 = 0; _i311 < _size309; ++_i311) {
+            let elem312 = null;
+            elem312 = input.readString();
+            this.notices.push(elem312);
           }
           input.readListEnd();
         } else {
@@ -11717,10 +11837,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter308 in this.seen) {
-        if (this.seen.hasOwnProperty(iter308)) {
-          iter308 = this.seen[iter308];
-          iter308.write(output);
+      for (let iter313 in this.seen) {
+        if (this.seen.hasOwnProperty(iter313)) {
+          iter313 = this.seen[iter313];
+          iter313.write(output);
         }
       }
       output.writeListEnd();
@@ -11744,10 +11864,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.waitsFor !== null && this.waitsFor !== undefined) {
       output.writeFieldBegin('waitsFor', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.waitsFor.length);
-      for (let iter309 in this.waitsFor) {
-        if (this.waitsFor.hasOwnProperty(iter309)) {
-          iter309 = this.waitsFor[iter309];
-          iter309.write(output);
+      for (let iter314 in this.waitsFor) {
+        if (this.waitsFor.hasOwnProperty(iter314)) {
+          iter314 = this.waitsFor[iter314];
+          iter314.write(output);
         }
       }
       output.writeListEnd();
@@ -11756,10 +11876,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.retired !== null && this.retired !== undefined) {
       output.writeFieldBegin('retired', Thrift.Type.LIST, 8);
       output.writeListBegin(Thrift.Type.STRUCT, this.retired.length);
-      for (let iter310 in this.retired) {
-        if (this.retired.hasOwnProperty(iter310)) {
-          iter310 = this.retired[iter310];
-          iter310.write(output);
+      for (let iter315 in this.retired) {
+        if (this.retired.hasOwnProperty(iter315)) {
+          iter315 = this.retired[iter315];
+          iter315.write(output);
         }
       }
       output.writeListEnd();
@@ -11768,10 +11888,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.links !== null && this.links !== undefined) {
       output.writeFieldBegin('links', Thrift.Type.LIST, 9);
       output.writeListBegin(Thrift.Type.STRUCT, this.links.length);
-      for (let iter311 in this.links) {
-        if (this.links.hasOwnProperty(iter311)) {
-          iter311 = this.links[iter311];
-          iter311.write(output);
+      for (let iter316 in this.links) {
+        if (this.links.hasOwnProperty(iter316)) {
+          iter316 = this.links[iter316];
+          iter316.write(output);
         }
       }
       output.writeListEnd();
@@ -11780,10 +11900,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.lacks !== null && this.lacks !== undefined) {
       output.writeFieldBegin('lacks', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRING, this.lacks.length);
-      for (let iter312 in this.lacks) {
-        if (this.lacks.hasOwnProperty(iter312)) {
-          iter312 = this.lacks[iter312];
-          output.writeString(iter312);
+      for (let iter317 in this.lacks) {
+        if (this.lacks.hasOwnProperty(iter317)) {
+          iter317 = this.lacks[iter317];
+          output.writeString(iter317);
         }
       }
       output.writeListEnd();
@@ -11792,10 +11912,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.unmet !== null && this.unmet !== undefined) {
       output.writeFieldBegin('unmet', Thrift.Type.LIST, 11);
       output.writeListBegin(Thrift.Type.STRING, this.unmet.length);
-      for (let iter313 in this.unmet) {
-        if (this.unmet.hasOwnProperty(iter313)) {
-          iter313 = this.unmet[iter313];
-          output.writeString(iter313);
+      for (let iter318 in this.unmet) {
+        if (this.unmet.hasOwnProperty(iter318)) {
+          iter318 = this.unmet[iter318];
+          output.writeString(iter318);
         }
       }
       output.writeListEnd();
@@ -11804,10 +11924,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.notices !== null && this.notices !== undefined) {
       output.writeFieldBegin('notices', Thrift.Type.LIST, 12);
       output.writeListBegin(Thrift.Type.STRING, this.notices.length);
-      for (let iter314 in this.notices) {
-        if (this.notices.hasOwnProperty(iter314)) {
-          iter314 = this.notices[iter314];
-          output.writeString(iter314);
+      for (let iter319 in this.notices) {
+        if (this.notices.hasOwnProperty(iter319)) {
+          iter319 = this.notices[iter319];
+          output.writeString(iter319);
         }
       }
       output.writeListEnd();
@@ -11879,12 +11999,12 @@ const StabilizeRequest = module.exports.StabilizeRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.peers = [];
-          const _rtmp3316 = input.readListBegin();
-          const _size315 = _rtmp3316.size || 0;
-          for (let _i317 = 0; _i317 < _size315; ++_i317) {
-            let elem318 = null;
-            elem318 = input.readString();
-            this.peers.push(elem318);
+          const _rtmp3321 = input.readListBegin();
+          const _size320 = _rtmp3321.size || 0;
+          for (let _i322 = 0; _i322 < _size320; ++_i322) {
+            let elem323 = null;
+            elem323 = input.readString();
+            this.peers.push(elem323);
           }
           input.readListEnd();
         } else {
@@ -11919,10 +12039,10 @@ const StabilizeRequest = module.exports.StabilizeRequest = class {
     if (this.peers !== null && this.peers !== undefined) {
       output.writeFieldBegin('peers', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRING, this.peers.length);
-      for (let iter319 in this.peers) {
-        if (this.peers.hasOwnProperty(iter319)) {
-          iter319 = this.peers[iter319];
-          output.writeString(iter319);
+      for (let iter324 in this.peers) {
+        if (this.peers.hasOwnProperty(iter324)) {
+          iter324 = this.peers[iter324];
+          output.writeString(iter324);
         }
       }
       output.writeListEnd();
@@ -12076,13 +12196,13 @@ const StabilizeReply = module.exports.StabilizeReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.outcomes = [];
-          const _rtmp3321 = input.readListBegin();
-          const _size320 = _rtmp3321.size || 0;
-          for (let _i322 = 0; _i322 < _size320; ++_i322) {
-            let elem323 = null;
-            elem323 = new ttypes.PullOutcome();
-            elem323.read(input);
-            this.outcomes.push(elem323);
+          const _rtmp3326 = input.readListBegin();
+          const _size325 = _rtmp3326.size || 0;
+          for (let _i327 = 0; _i327 < _size325; ++_i327) {
+            let elem328 = null;
+            elem328 = new ttypes.PullOutcome();
+            elem328.read(input);
+            this.outcomes.push(elem328);
           }
           input.readListEnd();
         } else {
@@ -12092,13 +12212,13 @@ const StabilizeReply = module.exports.StabilizeReply = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3325 = input.readListBegin();
-          const _size324 = _rtmp3325.size || 0;
-          for (let _i326 = 0; _i326 < _size324; ++_i326) {
-            let elem327 = null;
-            elem327 = new ttypes.VectorEntry();
-            elem327.read(input);
-            this.seen.push(elem327);
+          const _rtmp3330 = input.readListBegin();
+          const _size329 = _rtmp3330.size || 0;
+          for (let _i331 = 0; _i331 < _size329; ++_i331) {
+            let elem332 = null;
+            elem332 = new ttypes.VectorEntry();
+            elem332.read(input);
+            this.seen.push(elem332);
           }
           input.readListEnd();
         } else {
@@ -12119,10 +12239,10 @@ const StabilizeReply = module.exports.StabilizeReply = class {
     if (this.outcomes !== null && this.outcomes !== undefined) {
       output.writeFieldBegin('outcomes', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.outcomes.length);
-      for (let iter328 in this.outcomes) {
-        if (this.outcomes.hasOwnProperty(iter328)) {
-          iter328 = this.outcomes[iter328];
-          iter328.write(output);
+      for (let iter333 in this.outcomes) {
+        if (this.outcomes.hasOwnProperty(iter333)) {
+          iter333 = this.outcomes[iter333];
+          iter333.write(output);
         }
       }
       output.writeListEnd();
@@ -12131,10 +12251,10 @@ const StabilizeReply = module.exports.StabilizeReply = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter329 in this.seen) {
-        if (this.seen.hasOwnProperty(iter329)) {
-          iter329 = this.seen[iter329];
-          iter329.write(output);
+      for (let iter334 in this.seen) {
+        if (this.seen.hasOwnProperty(iter334)) {
+          iter334 = this.seen[iter334];
+          iter334.write(output);
         }
       }
       output.writeListEnd();
@@ -12313,13 +12433,13 @@ const StoreReply = module.exports.StoreReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.entries = [];
-          const _rtmp3331 = input.readListBegin();
-          const _size330 = _rtmp3331.size || 0;
-          for (let _i332 = 0; _i332 < _size330; ++_i332) {
-            let elem333 = null;
-            elem333 = new ttypes.StoreEntry();
-            elem333.read(input);
-            this.entries.push(elem333);
+          const _rtmp3336 = input.readListBegin();
+          const _size335 = _rtmp3336.size || 0;
+          for (let _i337 = 0; _i337 < _size335; ++_i337) {
+            let elem338 = null;
+            elem338 = new ttypes.StoreEntry();
+            elem338.read(input);
+            this.entries.push(elem338);
           }
           input.readListEnd();
         } else {
@@ -12347,10 +12467,10 @@ const StoreReply = module.exports.StoreReply = class {
     if (this.entries !== null && this.entries !== undefined) {
       output.writeFieldBegin('entries', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.entries.length);
-      for (let iter334 in this.entries) {
-        if (this.entries.hasOwnProperty(iter334)) {
-          iter334 = this.entries[iter334];
-          iter334.write(output);
+      for (let iter339 in this.entries) {
+        if (this.entries.hasOwnProperty(iter339)) {
+          iter339 = this.entries[iter339];
+          iter339.write(output);
         }
       }
       output.writeListEnd();
@@ -12639,13 +12759,13 @@ const LogReply = module.exports.LogReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.entries = [];
-          const _rtmp3336 = input.readListBegin();
-          const _size335 = _rtmp3336.size || 0;
-          for (let _i337 = 0; _i337 < _size335; ++_i337) {
-            let elem338 = null;
-            elem338 = new ttypes.LogEntry();
-            elem338.read(input);
-            this.entries.push(elem338);
+          const _rtmp3341 = input.readListBegin();
+          const _size340 = _rtmp3341.size || 0;
+          for (let _i342 = 0; _i342 < _size340; ++_i342) {
+            let elem343 = null;
+            elem343 = new ttypes.LogEntry();
+            elem343.read(input);
+            this.entries.push(elem343);
           }
           input.readListEnd();
         } else {
@@ -12673,10 +12793,10 @@ const LogReply = module.exports.LogReply = class {
     if (this.entries !== null && this.entries !== undefined) {
       output.writeFieldBegin('entries', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.entries.length);
-      for (let iter339 in this.entries) {
-        if (this.entries.hasOwnProperty(iter339)) {
-          iter339 = this.entries[iter339];
-          iter339.write(output);
+      for (let iter344 in this.entries) {
+        if (this.entries.hasOwnProperty(iter344)) {
+          iter344 = this.entries[iter344];
+          iter344.write(output);
         }
       }
       output.writeListEnd();
@@ -12742,13 +12862,13 @@ const ExportRequest = module.exports.ExportRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.since = [];
-          const _rtmp3341 = input.readListBegin();
-          const _size340 = _rtmp3341.size || 0;
-          for (let _i342 = 0; _i342 < _size340; ++_i342) {
-            let elem343 = null;
-            elem343 = new ttypes.VectorEntry();
-            elem343.read(input);
-            this.since.push(elem343);
+          const _rtmp3346 = input.readListBegin();
+          const _size345 = _rtmp3346.size || 0;
+          for (let _i347 = 0; _i347 < _size345; ++_i347) {
+            let elem348 = null;
+            elem348 = new ttypes.VectorEntry();
+            elem348.read(input);
+            this.since.push(elem348);
           }
           input.readListEnd();
         } else {
@@ -12806,10 +12926,10 @@ const ExportRequest = module.exports.ExportRequest = class {
     if (this.since !== null && this.since !== undefined) {
       output.writeFieldBegin('since', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.since.length);
-      for (let iter344 in this.since) {
-        if (this.since.hasOwnProperty(iter344)) {
-          iter344 = this.since[iter344];
-          iter344.write(output);
+      for (let iter349 in this.since) {
+        if (this.since.hasOwnProperty(iter349)) {
+          iter349 = this.since[iter349];
+          iter349.write(output);
         }
       }
       output.writeListEnd();
@@ -12980,13 +13100,13 @@ const ImportRequest = module.exports.ImportRequest = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.since = [];
-          const _rtmp3346 = input.readListBegin();
-          const _size345 = _rtmp3346.size || 0;
-          for (let _i347 = 0; _i347 < _size345; ++_i347) {
-            let elem348 = null;
-            elem348 = new ttypes.VectorEntry();
-            elem348.read(input);
-            this.since.push(elem348);
+          const _rtmp3351 = input.readListBegin();
+          const _size350 = _rtmp3351.size || 0;
+          for (let _i352 = 0; _i352 < _size350; ++_i352) {
+            let elem353 = null;
+            elem353 = new ttypes.VectorEntry();
+            elem353.read(input);
+            this.since.push(elem353);
           }
           input.readListEnd();
         } else {
@@ -12996,13 +13116,13 @@ const ImportRequest = module.exports.ImportRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3350 = input.readListBegin();
-          const _size349 = _rtmp3350.size || 0;
-          for (let _i351 = 0; _i351 < _size349; ++_i351) {
-            let elem352 = null;
-            elem352 = new ttypes.VectorEntry();
-            elem352.read(input);
-            this.seen.push(elem352);
+          const _rtmp3355 = input.readListBegin();
+          const _size354 = _rtmp3355.size || 0;
+          for (let _i356 = 0; _i356 < _size354; ++_i356) {
+            let elem357 = null;
+            elem357 = new ttypes.VectorEntry();
+            elem357.read(input);
+            this.seen.push(elem357);
           }
           input.readListEnd();
         } else {
@@ -13040,10 +13160,10 @@ const ImportRequest = module.exports.ImportRequest = class {
     if (this.since !== null && this.since !== undefined) {
       output.writeFieldBegin('since', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.since.length);
-      for (let iter353 in this.since) {
-        if (this.since.hasOwnProperty(iter353)) {
-          iter353 = this.since[iter353];
-          iter353.write(output);
+      for (let iter358 in this.since) {
+        if (this.since.hasOwnProperty(iter358)) {
+          iter358 = this.since[iter358];
+          iter358.write(output);
         }
       }
       output.writeListEnd();
@@ -13052,10 +13172,10 @@ const ImportRequest = module.exports.ImportRequest = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter354 in this.seen) {
-        if (this.seen.hasOwnProperty(iter354)) {
-          iter354 = this.seen[iter354];
-          iter354.write(output);
+      for (let iter359 in this.seen) {
+        if (this.seen.hasOwnProperty(iter359)) {
+          iter359 = this.seen[iter359];
+          iter359.write(output);
         }
       }
       output.writeListEnd();
@@ -13282,13 +13402,13 @@ const BundleHead = module.exports.BundleHead = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.since = [];
-          const _rtmp3356 = input.readListBegin();
-          const _size355 = _rtmp3356.size || 0;
-          for (let _i357 = 0; _i357 < _size355; ++_i357) {
-            let elem358 = null;
-            elem358 = new ttypes.VectorEntry();
-            elem358.read(input);
-            this.since.push(elem358);
+          const _rtmp3361 = input.readListBegin();
+          const _size360 = _rtmp3361.size || 0;
+          for (let _i362 = 0; _i362 < _size360; ++_i362) {
+            let elem363 = null;
+            elem363 = new ttypes.VectorEntry();
+            elem363.read(input);
+            this.since.push(elem363);
           }
           input.readListEnd();
         } else {
@@ -13319,10 +13439,10 @@ const BundleHead = module.exports.BundleHead = class {
     if (this.since !== null && this.since !== undefined) {
       output.writeFieldBegin('since', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.since.length);
-      for (let iter359 in this.since) {
-        if (this.since.hasOwnProperty(iter359)) {
-          iter359 = this.since[iter359];
-          iter359.write(output);
+      for (let iter364 in this.since) {
+        if (this.since.hasOwnProperty(iter364)) {
+          iter364 = this.since[iter364];
+          iter364.write(output);
         }
       }
       output.writeListEnd();
@@ -13365,12 +13485,12 @@ const BundleSignature = module.exports.BundleSignature = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.certificates = [];
-          const _rtmp3361 = input.readListBegin();
-          const _size360 = _rtmp3361.size || 0;
-          for (let _i362 = 0; _i362 < _size360; ++_i362) {
-            let elem363 = null;
-            elem363 = input.readBinary();
-            this.certificates.push(elem363);
+          const _rtmp3366 = input.readListBegin();
+          const _size365 = _rtmp3366.size || 0;
+          for (let _i367 = 0; _i367 < _size365; ++_i367) {
+            let elem368 = null;
+            elem368 = input.readBinary();
+            this.certificates.push(elem368);
           }
           input.readListEnd();
         } else {
@@ -13398,10 +13518,10 @@ const BundleSignature = module.exports.BundleSignature = class {
     if (this.certificates !== null && this.certificates !== undefined) {
       output.writeFieldBegin('certificates', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRING, this.certificates.length);
-      for (let iter364 in this.certificates) {
-        if (this.certificates.hasOwnProperty(iter364)) {
-          iter364 = this.certificates[iter364];
-          output.writeBinary(iter364);
+      for (let iter369 in this.certificates) {
+        if (this.certificates.hasOwnProperty(iter369)) {
+          iter369 = this.certificates[iter369];
+          output.writeBinary(iter369);
         }
       }
       output.writeListEnd();
@@ -13705,13 +13825,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3366 = input.readListBegin();
-          const _size365 = _rtmp3366.size || 0;
-          for (let _i367 = 0; _i367 < _size365; ++_i367) {
-            let elem368 = null;
-            elem368 = new ttypes.VectorEntry();
-            elem368.read(input);
-            this.seen.push(elem368);
+          const _rtmp3371 = input.readListBegin();
+          const _size370 = _rtmp3371.size || 0;
+          for (let _i372 = 0; _i372 < _size370; ++_i372) {
+            let elem373 = null;
+            elem373 = new ttypes.VectorEntry();
+            elem373.read(input);
+            this.seen.push(elem373);
           }
           input.readListEnd();
         } else {
@@ -13744,13 +13864,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.replaced = [];
-          const _rtmp3370 = input.readListBegin();
-          const _size369 = _rtmp3370.size || 0;
-          for (let _i371 = 0; _i371 < _size369; ++_i371) {
-            let elem372 = null;
-            elem372 = new ttypes.VectorEntry();
-            elem372.read(input);
-            this.replaced.push(elem372);
+          const _rtmp3375 = input.readListBegin();
+          const _size374 = _rtmp3375.size || 0;
+          for (let _i376 = 0; _i376 < _size374; ++_i376) {
+            let elem377 = null;
+            elem377 = new ttypes.VectorEntry();
+            elem377.read(input);
+            this.replaced.push(elem377);
           }
           input.readListEnd();
         } else {
@@ -13775,13 +13895,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 8:
         if (ftype == Thrift.Type.LIST) {
           this.corrections = [];
-          const _rtmp3374 = input.readListBegin();
-          const _size373 = _rtmp3374.size || 0;
-          for (let _i375 = 0; _i375 < _size373; ++_i375) {
-            let elem376 = null;
-            elem376 = new ttypes.Correction();
-            elem376.read(input);
-            this.corrections.push(elem376);
+          const _rtmp3379 = input.readListBegin();
+          const _size378 = _rtmp3379.size || 0;
+          for (let _i380 = 0; _i380 < _size378; ++_i380) {
+            let elem381 = null;
+            elem381 = new ttypes.Correction();
+            elem381.read(input);
+            this.corrections.push(elem381);
           }
           input.readListEnd();
         } else {
@@ -13791,13 +13911,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 9:
         if (ftype == Thrift.Type.LIST) {
           this.starts = [];
-          const _rtmp3378 = input.readListBegin();
-          const _size377 = _rtmp3378.size || 0;
-          for (let _i379 = 0; _i379 < _size377; ++_i379) {
-            let elem380 = null;
-            elem380 = new ttypes.OriginStarts();
-            elem380.read(input);
-            this.starts.push(elem380);
+          const _rtmp3383 = input.readListBegin();
+          const _size382 = _rtmp3383.size || 0;
+          for (let _i384 = 0; _i384 < _size382; ++_i384) {
+            let elem385 = null;
+            elem385 = new ttypes.OriginStarts();
+            elem385.read(input);
+            this.starts.push(elem385);
           }
           input.readListEnd();
         } else {
@@ -13807,13 +13927,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 10:
         if (ftype == Thrift.Type.LIST) {
           this.forks = [];
-          const _rtmp3382 = input.readListBegin();
-          const _size381 = _rtmp3382.size || 0;
-          for (let _i383 = 0; _i383 < _size381; ++_i383) {
-            let elem384 = null;
-            elem384 = new ttypes.Fork();
-            elem384.read(input);
-            this.forks.push(elem384);
+          const _rtmp3387 = input.readListBegin();
+          const _size386 = _rtmp3387.size || 0;
+          for (let _i388 = 0; _i388 < _size386; ++_i388) {
+            let elem389 = null;
+            elem389 = new ttypes.Fork();
+            elem389.read(input);
+            this.forks.push(elem389);
           }
           input.readListEnd();
         } else {
@@ -13823,13 +13943,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 11:
         if (ftype == Thrift.Type.LIST) {
           this.gaps = [];
-          const _rtmp3386 = input.readListBegin();
-          const _size385 = _rtmp3386.size || 0;
-          for (let _i387 = 0; _i387 < _size385; ++_i387) {
-            let elem388 = null;
-            elem388 = new ttypes.Gap();
-            elem388.read(input);
-            this.gaps.push(elem388);
+          const _rtmp3391 = input.readListBegin();
+          const _size390 = _rtmp3391.size || 0;
+          for (let _i392 = 0; _i392 < _size390; ++_i392) {
+            let elem393 = null;
+            elem393 = new ttypes.Gap();
+            elem393.read(input);
+            this.gaps.push(elem393);
           }
           input.readListEnd();
         } else {
@@ -13866,10 +13986,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter389 in this.seen) {
-        if (this.seen.hasOwnProperty(iter389)) {
-          iter389 = this.seen[iter389];
-          iter389.write(output);
+      for (let iter394 in this.seen) {
+        if (this.seen.hasOwnProperty(iter394)) {
+          iter394 = this.seen[iter394];
+          iter394.write(output);
         }
       }
       output.writeListEnd();
@@ -13893,10 +14013,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.replaced !== null && this.replaced !== undefined) {
       output.writeFieldBegin('replaced', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.replaced.length);
-      for (let iter390 in this.replaced) {
-        if (this.replaced.hasOwnProperty(iter390)) {
-          iter390 = this.replaced[iter390];
-          iter390.write(output);
+      for (let iter395 in this.replaced) {
+        if (this.replaced.hasOwnProperty(iter395)) {
+          iter395 = this.replaced[iter395];
+          iter395.write(output);
         }
       }
       output.writeListEnd();
@@ -13915,10 +14035,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.corrections !== null && this.corrections !== undefined) {
       output.writeFieldBegin('corrections', Thrift.Type.LIST, 8);
       output.writeListBegin(Thrift.Type.STRUCT, this.corrections.length);
-      for (let iter391 in this.corrections) {
-        if (this.corrections.hasOwnProperty(iter391)) {
-          iter391 = this.corrections[iter391];
-          iter391.write(output);
+      for (let iter396 in this.corrections) {
+        if (this.corrections.hasOwnProperty(iter396)) {
+          iter396 = this.corrections[iter396];
+          iter396.write(output);
         }
       }
       output.writeListEnd();
@@ -13927,10 +14047,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.starts !== null && this.starts !== undefined) {
       output.writeFieldBegin('starts', Thrift.Type.LIST, 9);
       output.writeListBegin(Thrift.Type.STRUCT, this.starts.length);
-      for (let iter392 in this.starts) {
-        if (this.starts.hasOwnProperty(iter392)) {
-          iter392 = this.starts[iter392];
-          iter392.write(output);
+      for (let iter397 in this.starts) {
+        if (this.starts.hasOwnProperty(iter397)) {
+          iter397 = this.starts[iter397];
+          iter397.write(output);
         }
       }
       output.writeListEnd();
@@ -13939,10 +14059,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.forks !== null && this.forks !== undefined) {
       output.writeFieldBegin('forks', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRUCT, this.forks.length);
-      for (let iter393 in this.forks) {
-        if (this.forks.hasOwnProperty(iter393)) {
-          iter393 = this.forks[iter393];
-          iter393.write(output);
+      for (let iter398 in this.forks) {
+        if (this.forks.hasOwnProperty(iter398)) {
+          iter398 = this.forks[iter398];
+          iter398.write(output);
         }
       }
       output.writeListEnd();
@@ -13951,10 +14071,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.gaps !== null && this.gaps !== undefined) {
       output.writeFieldBegin('gaps', Thrift.Type.LIST, 11);
       output.writeListBegin(Thrift.Type.STRUCT, this.gaps.length);
-      for (let iter394 in this.gaps) {
-        if (this.gaps.hasOwnProperty(iter394)) {
-          iter394 = this.gaps[iter394];
-          iter394.write(output);
+      for (let iter399 in this.gaps) {
+        if (this.gaps.hasOwnProperty(iter399)) {
+          iter399 = this.gaps[iter399];
+          iter399.write(output);
         }
       }
       output.writeListEnd();
@@ -14039,12 +14159,12 @@ const DigestRequest = module.exports.DigestRequest = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.ends = [];
-          const _rtmp3396 = input.readListBegin();
-          const _size395 = _rtmp3396.size || 0;
-          for (let _i397 = 0; _i397 < _size395; ++_i397) {
-            let elem398 = null;
-            elem398 = input.readString();
-            this.ends.push(elem398);
+          const _rtmp3401 = input.readListBegin();
+          const _size400 = _rtmp3401.size || 0;
+          for (let _i402 = 0; _i402 < _size400; ++_i402) {
+            let elem403 = null;
+            elem403 = input.readString();
+            this.ends.push(elem403);
           }
           input.readListEnd();
         } else {
@@ -14096,10 +14216,10 @@ const DigestRequest = module.exports.DigestRequest = class {
     if (this.ends !== null && this.ends !== undefined) {
       output.writeFieldBegin('ends', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRING, this.ends.length);
-      for (let iter399 in this.ends) {
-        if (this.ends.hasOwnProperty(iter399)) {
-          iter399 = this.ends[iter399];
-          output.writeString(iter399);
+      for (let iter404 in this.ends) {
+        if (this.ends.hasOwnProperty(iter404)) {
+          iter404 = this.ends[iter404];
+          output.writeString(iter404);
         }
       }
       output.writeListEnd();
@@ -14163,13 +14283,13 @@ const StoredKey = module.exports.StoredKey = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.writes = [];
-          const _rtmp3401 = input.readListBegin();
-          const _size400 = _rtmp3401.size || 0;
-          for (let _i402 = 0; _i402 < _size400; ++_i402) {
-            let elem403 = null;
-            elem403 = new ttypes.VectorEntry();
-            elem403.read(input);
-            this.writes.push(elem403);
+          const _rtmp3406 = input.readListBegin();
+          const _size405 = _rtmp3406.size || 0;
+          for (let _i407 = 0; _i407 < _size405; ++_i407) {
+            let elem408 = null;
+            elem408 = new ttypes.VectorEntry();
+            elem408.read(input);
+            this.writes.push(elem408);
           }
           input.readListEnd();
         } else {
@@ -14195,10 +14315,10 @@ const StoredKey = module.exports.StoredKey = class {
     if (this.writes !== null && this.writes !== undefined) {
       output.writeFieldBegin('writes', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.writes.length);
-      for (let iter404 in this.writes) {
-        if (this.writes.hasOwnProperty(iter404)) {
-          iter404 = this.writes[iter404];
-          iter404.write(output);
+      for (let iter409 in this.writes) {
+        if (this.writes.hasOwnProperty(iter409)) {
+          iter409 = this.writes[iter409];
+          iter409.write(output);
         }
       }
       output.writeListEnd();
@@ -14349,13 +14469,13 @@ const DigestReply = module.exports.DigestReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.ranges = [];
-          const _rtmp3406 = input.readListBegin();
-          const _size405 = _rtmp3406.size || 0;
-          for (let _i407 = 0; _i407 < _size405; ++_i407) {
-            let elem408 = null;
-            elem408 = new ttypes.RangeDigest();
-            elem408.read(input);
-            this.ranges.push(elem408);
+          const _rtmp3411 = input.readListBegin();
+          const _size410 = _rtmp3411.size || 0;
+          for (let _i412 = 0; _i412 < _size410; ++_i412) {
+            let elem413 = null;
+            elem413 = new ttypes.RangeDigest();
+            elem413.read(input);
+            this.ranges.push(elem413);
           }
           input.readListEnd();
         } else {
@@ -14365,13 +14485,13 @@ const DigestReply = module.exports.DigestReply = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3410 = input.readListBegin();
-          const _size409 = _rtmp3410.size || 0;
-          for (let _i411 = 0; _i411 < _size409; ++_i411) {
-            let elem412 = null;
-            elem412 = new ttypes.VectorEntry();
-            elem412.read(input);
-            this.seen.push(elem412);
+          const _rtmp3415 = input.readListBegin();
+          const _size414 = _rtmp3415.size || 0;
+          for (let _i416 = 0; _i416 < _size414; ++_i416) {
+            let elem417 = null;
+            elem417 = new ttypes.VectorEntry();
+            elem417.read(input);
+            this.seen.push(elem417);
           }
           input.readListEnd();
         } else {
@@ -14399,10 +14519,10 @@ const DigestReply = module.exports.DigestReply = class {
     if (this.ranges !== null && this.ranges !== undefined) {
       output.writeFieldBegin('ranges', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.ranges.length);
-      for (let iter413 in this.ranges) {
-        if (this.ranges.hasOwnProperty(iter413)) {
-          iter413 = this.ranges[iter413];
-          iter413.write(output);
+      for (let iter418 in this.ranges) {
+        if (this.ranges.hasOwnProperty(iter418)) {
+          iter418 = this.ranges[iter418];
+          iter418.write(output);
         }
       }
       output.writeListEnd();
@@ -14411,10 +14531,10 @@ const DigestReply = module.exports.DigestReply = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter414 in this.seen) {
-        if (this.seen.hasOwnProperty(iter414)) {
-          iter414 = this.seen[iter414];
-          iter414.write(output);
+      for (let iter419 in this.seen) {
+        if (this.seen.hasOwnProperty(iter419)) {
+          iter419 = this.seen[iter419];
+          iter419.write(output);
         }
       }
       output.writeListEnd();
@@ -15143,13 +15263,13 @@ const ChangeRequest = module.exports.ChangeRequest = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.changes = [];
-          const _rtmp3416 = input.readListBegin();
-          const _size415 = _rtmp3416.size || 0;
-          for (let _i417 = 0; _i417 < _size415; ++_i417) {
-            let elem418 = null;
-            elem418 = new ttypes.NodeChange();
-            elem418.read(input);
-            this.changes.push(elem418);
+          const _rtmp3421 = input.readListBegin();
+          const _size420 = _rtmp3421.size || 0;
+          for (let _i422 = 0; _i422 < _size420; ++_i422) {
+            let elem423 = null;
+            elem423 = new ttypes.NodeChange();
+            elem423.read(input);
+            this.changes.push(elem423);
           }
           input.readListEnd();
         } else {
@@ -15197,10 +15317,10 @@ const ChangeRequest = module.exports.ChangeRequest = class {
     if (this.changes !== null && this.changes !== undefined) {
       output.writeFieldBegin('changes', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.changes.length);
-      for (let iter419 in this.changes) {
-        if (this.changes.hasOwnProperty(iter419)) {
-          iter419 = this.changes[iter419];
-          iter419.write(output);
+      for (let iter424 in this.changes) {
+        if (this.changes.hasOwnProperty(iter424)) {
+          iter424 = this.changes[iter424];
+          iter424.write(output);
         }
       }
       output.writeListEnd();
@@ -15415,13 +15535,13 @@ const ChangeReply = module.exports.ChangeReply = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.nodes = [];
-          const _rtmp3421 = input.readListBegin();
-          const _size420 = _rtmp3421.size || 0;
-          for (let _i422 = 0; _i422 < _size420; ++_i422) {
-            let elem423 = null;
-            elem423 = new ttypes.ChangedNode();
-            elem423.read(input);
-            this.nodes.push(elem423);
+          const _rtmp3426 = input.readListBegin();
+          const _size425 = _rtmp3426.size || 0;
+          for (let _i427 = 0; _i427 < _size425; ++_i427) {
+            let elem428 = null;
+            elem428 = new ttypes.ChangedNode();
+            elem428.read(input);
+            this.nodes.push(elem428);
           }
           input.readListEnd();
         } else {
@@ -15455,10 +15575,10 @@ const ChangeReply = module.exports.ChangeReply = class {
     if (this.nodes !== null && this.nodes !== undefined) {
       output.writeFieldBegin('nodes', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.nodes.length);
-      for (let iter424 in this.nodes) {
-        if (this.nodes.hasOwnProperty(iter424)) {
-          iter424 = this.nodes[iter424];
-          iter424.write(output);
+      for (let iter429 in this.nodes) {
+        if (this.nodes.hasOwnProperty(iter429)) {
+          iter429 = this.nodes[iter429];
+          iter429.write(output);
         }
       }
       output.writeListEnd();
@@ -15506,13 +15626,13 @@ const ChangeManyRequest = module.exports.ChangeManyRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.requests = [];
-          const _rtmp3426 = input.readListBegin();
-          const _size425 = _rtmp3426.size || 0;
-          for (let _i427 = 0; _i427 < _size425; ++_i427) {
-            let elem428 = null;
-            elem428 = new ttypes.ChangeRequest();
-            elem428.read(input);
-            this.requests.push(elem428);
+          const _rtmp3431 = input.readListBegin();
+          const _size430 = _rtmp3431.size || 0;
+          for (let _i432 = 0; _i432 < _size430; ++_i432) {
+            let elem433 = null;
+            elem433 = new ttypes.ChangeRequest();
+            elem433.read(input);
+            this.requests.push(elem433);
           }
           input.readListEnd();
         } else {
@@ -15540,10 +15660,10 @@ const ChangeManyRequest = module.exports.ChangeManyRequest = class {
     if (this.requests !== null && this.requests !== undefined) {
       output.writeFieldBegin('requests', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.requests.length);
-      for (let iter429 in this.requests) {
-        if (this.requests.hasOwnProperty(iter429)) {
-          iter429 = this.requests[iter429];
-          iter429.write(output);
+      for (let iter434 in this.requests) {
+        if (this.requests.hasOwnProperty(iter434)) {
+          iter434 = this.requests[iter434];
+          iter434.write(output);
         }
       }
       output.writeListEnd();
@@ -15585,13 +15705,13 @@ const ChangeManyReply = module.exports.ChangeManyReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.replies = [];
-          const _rtmp3431 = input.readListBegin();
-          const _size430 = _rtmp3431.size || 0;
-          for (let _i432 = 0; _i432 < _size430; ++_i432) {
-            let elem433 = null;
-            elem433 = new ttypes.ChangeReply();
-            elem433.read(input);
-            this.replies.push(elem433);
+          const _rtmp3436 = input.readListBegin();
+          const _size435 = _rtmp3436.size || 0;
+          for (let _i437 = 0; _i437 < _size435; ++_i437) {
+            let elem438 = null;
+            elem438 = new ttypes.ChangeReply();
+            elem438.read(input);
+            this.replies.push(elem438);
           }
           input.readListEnd();
         } else {
@@ -15615,10 +15735,10 @@ const ChangeManyReply = module.exports.ChangeManyReply = class {
     if (this.replies !== null && this.replies !== undefined) {
       output.writeFieldBegin('replies', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.replies.length);
-      for (let iter434 in this.replies) {
-        if (this.replies.hasOwnProperty(iter434)) {
-          iter434 = this.replies[iter434];
-          iter434.write(output);
+      for (let iter439 in this.replies) {
+        if (this.replies.hasOwnProperty(iter439)) {
+          iter439 = this.replies[iter439];
+          iter439.write(output);
         }
       }
       output.writeListEnd();
@@ -16239,12 +16359,12 @@ const NodeReply = module.exports.NodeReply = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.children = [];
-          const _rtmp3436 = input.readListBegin();
-          const _size435 = _rtmp3436.size || 0;
-          for (let _i437 = 0; _i437 < _size435; ++_i437) {
-            let elem438 = null;
-            elem438 = input.readString();
-            this.children.push(elem438);
+          const _rtmp3441 = input.readListBegin();
+          const _size440 = _rtmp3441.size || 0;
+          for (let _i442 = 0; _i442 < _size440; ++_i442) {
+            let elem443 = null;
+            elem443 = input.readString();
+            this.children.push(elem443);
           }
           input.readListEnd();
         } else {
@@ -16268,13 +16388,13 @@ const NodeReply = module.exports.NodeReply = class {
         case 10:
         if (ftype == Thrift.Type.LIST) {
           this.nodes = [];
-          const _rtmp3440 = input.readListBegin();
-          const _size439 = _rtmp3440.size || 0;
-          for (let _i441 = 0; _i441 < _size439; ++_i441) {
-            let elem442 = null;
-            elem442 = new ttypes.ListedNode();
-            elem442.read(input);
-            this.nodes.push(elem442);
+          const _rtmp3445 = input.readListBegin();
+          const _size444 = _rtmp3445.size || 0;
+          for (let _i446 = 0; _i446 < _size444; ++_i446) {
+            let elem447 = null;
+            elem447 = new ttypes.ListedNode();
+            elem447.read(input);
+            this.nodes.push(elem447);
           }
           input.readListEnd();
         } else {
@@ -16325,10 +16445,10 @@ const NodeReply = module.exports.NodeReply = class {
     if (this.children !== null && this.children !== undefined) {
       output.writeFieldBegin('children', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRING, this.children.length);
-      for (let iter443 in this.children) {
-        if (this.children.hasOwnProperty(iter443)) {
-          iter443 = this.children[iter443];
-          output.writeString(iter443);
+      for (let iter448 in this.children) {
+        if (this.children.hasOwnProperty(iter448)) {
+          iter448 = this.children[iter448];
+          output.writeString(iter448);
         }
       }
       output.writeListEnd();
@@ -16347,10 +16467,10 @@ const NodeReply = module.exports.NodeReply = class {
     if (this.nodes !== null && this.nodes !== undefined) {
       output.writeFieldBegin('nodes', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRUCT, this.nodes.length);
-      for (let iter444 in this.nodes) {
-        if (this.nodes.hasOwnProperty(iter444)) {
-          iter444 = this.nodes[iter444];
-          iter444.write(output);
+      for (let iter449 in this.nodes) {
+        if (this.nodes.hasOwnProperty(iter449)) {
+          iter449 = this.nodes[iter449];
+          iter449.write(output);
         }
       }
       output.writeListEnd();
@@ -16629,13 +16749,13 @@ const WatchNodesReply = module.exports.WatchNodesReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.events = [];
-          const _rtmp3446 = input.readListBegin();
-          const _size445 = _rtmp3446.size || 0;
-          for (let _i447 = 0; _i447 < _size445; ++_i447) {
-            let elem448 = null;
-            elem448 = new ttypes.NodeEvent();
-            elem448.read(input);
-            this.events.push(elem448);
+          const _rtmp3451 = input.readListBegin();
+          const _size450 = _rtmp3451.size || 0;
+          for (let _i452 = 0; _i452 < _size450; ++_i452) {
+            let elem453 = null;
+            elem453 = new ttypes.NodeEvent();
+            elem453.read(input);
+            this.events.push(elem453);
           }
           input.readListEnd();
         } else {
@@ -16677,10 +16797,10 @@ const WatchNodesReply = module.exports.WatchNodesReply = class {
     if (this.events !== null && this.events !== undefined) {
       output.writeFieldBegin('events', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.events.length);
-      for (let iter449 in this.events) {
-        if (this.events.hasOwnProperty(iter449)) {
-          iter449 = this.events[iter449];
-          iter449.write(output);
+      for (let iter454 in this.events) {
+        if (this.events.hasOwnProperty(iter454)) {
+          iter454 = this.events[iter454];
+          iter454.write(output);
         }
       }
       output.writeListEnd();
@@ -17150,12 +17270,12 @@ const PostgresState = module.exports.PostgresState = class {
         case 13:
         if (ftype == Thrift.Type.LIST) {
           this.pendingRestart = [];
-          const _rtmp3451 = input.readListBegin();
-          const _size450 = _rtmp3451.size || 0;
-          for (let _i452 = 0; _i452 < _size450; ++_i452) {
-            let elem453 = null;
-            elem453 = input.readString();
-            this.pendingRestart.push(elem453);
+          const _rtmp3456 = input.readListBegin();
+          const _size455 = _rtmp3456.size || 0;
+          for (let _i457 = 0; _i457 < _size455; ++_i457) {
+            let elem458 = null;
+            elem458 = input.readString();
+            this.pendingRestart.push(elem458);
           }
           input.readListEnd();
         } else {
@@ -17172,12 +17292,12 @@ const PostgresState = module.exports.PostgresState = class {
         case 15:
         if (ftype == Thrift.Type.LIST) {
           this.voters = [];
-          const _rtmp3455 = input.readListBegin();
-          const _size454 = _rtmp3455.size || 0;
-          for (let _i456 = 0; _i456 < _size454; ++_i456) {
-            let elem457 = null;
-            elem457 = input.readI64();
-            this.voters.push(elem457);
+          const _rtmp3460 = input.readListBegin();
+          const _size459 = _rtmp3460.size || 0;
+          for (let _i461 = 0; _i461 < _size459; ++_i461) {
+            let elem462 = null;
+            elem462 = input.readI64();
+            this.voters.push(elem462);
           }
           input.readListEnd();
         } else {
@@ -17202,12 +17322,12 @@ const PostgresState = module.exports.PostgresState = class {
         case 18:
         if (ftype == Thrift.Type.LIST) {
           this.setAside = [];
-          const _rtmp3459 = input.readListBegin();
-          const _size458 = _rtmp3459.size || 0;
-          for (let _i460 = 0; _i460 < _size458; ++_i460) {
-            let elem461 = null;
-            elem461 = input.readString();
-            this.setAside.push(elem461);
+          const _rtmp3464 = input.readListBegin();
+          const _size463 = _rtmp3464.size || 0;
+          for (let _i465 = 0; _i465 < _size463; ++_i465) {
+            let elem466 = null;
+            elem466 = input.readString();
+            this.setAside.push(elem466);
           }
           input.readListEnd();
         } else {
@@ -17288,10 +17408,10 @@ const PostgresState = module.exports.PostgresState = class {
     if (this.pendingRestart !== null && this.pendingRestart !== undefined) {
       output.writeFieldBegin('pendingRestart', Thrift.Type.LIST, 13);
       output.writeListBegin(Thrift.Type.STRING, this.pendingRestart.length);
-      for (let iter462 in this.pendingRestart) {
-        if (this.pendingRestart.hasOwnProperty(iter462)) {
-          iter462 = this.pendingRestart[iter462];
-          output.writeString(iter462);
+      for (let iter467 in this.pendingRestart) {
+        if (this.pendingRestart.hasOwnProperty(iter467)) {
+          iter467 = this.pendingRestart[iter467];
+          output.writeString(iter467);
         }
       }
       output.writeListEnd();
@@ -17305,10 +17425,10 @@ const PostgresState = module.exports.PostgresState = class {
     if (this.voters !== null && this.voters !== undefined) {
       output.writeFieldBegin('voters', Thrift.Type.LIST, 15);
       output.writeListBegin(Thrift.Type.I64, this.voters.length);
-      for (let iter463 in this.voters) {
-        if (this.voters.hasOwnProperty(iter463)) {
-          iter463 = this.voters[iter463];
-          output.writeI64(iter463);
+      for (let iter468 in this.voters) {
+        if (this.voters.hasOwnProperty(iter468)) {
+          iter468 = this.voters[iter468];
+          output.writeI64(iter468);
         }
       }
       output.writeListEnd();
@@ -17327,10 +17447,10 @@ const PostgresState = module.exports.PostgresState = class {
     if (this.setAside !== null && this.setAside !== undefined) {
       output.writeFieldBegin('setAside', Thrift.Type.LIST, 18);
       output.writeListBegin(Thrift.Type.STRING, this.setAside.length);
-      for (let iter464 in this.setAside) {
-        if (this.setAside.hasOwnProperty(iter464)) {
-          iter464 = this.setAside[iter464];
-          output.writeString(iter464);
+      for (let iter469 in this.setAside) {
+        if (this.setAside.hasOwnProperty(iter469)) {
+          iter469 = this.setAside[iter469];
+          output.writeString(iter469);
         }
       }
       output.writeListEnd();
@@ -17491,13 +17611,13 @@ const DormantState = module.exports.DormantState = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3466 = input.readListBegin();
-          const _size465 = _rtmp3466.size || 0;
-          for (let _i467 = 0; _i467 < _size465; ++_i467) {
-            let elem468 = null;
-            elem468 = new ttypes.GroupMember();
-            elem468.read(input);
-            this.members.push(elem468);
+          const _rtmp3471 = input.readListBegin();
+          const _size470 = _rtmp3471.size || 0;
+          for (let _i472 = 0; _i472 < _size470; ++_i472) {
+            let elem473 = null;
+            elem473 = new ttypes.GroupMember();
+            elem473.read(input);
+            this.members.push(elem473);
           }
           input.readListEnd();
         } else {
@@ -17554,10 +17674,10 @@ const DormantState = module.exports.DormantState = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter469 in this.members) {
-        if (this.members.hasOwnProperty(iter469)) {
-          iter469 = this.members[iter469];
-          iter469.write(output);
+      for (let iter474 in this.members) {
+        if (this.members.hasOwnProperty(iter474)) {
+          iter474 = this.members[iter474];
+          iter474.write(output);
         }
       }
       output.writeListEnd();
@@ -17720,12 +17840,12 @@ const GroupLineage = module.exports.GroupLineage = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.ancestors = [];
-          const _rtmp3471 = input.readListBegin();
-          const _size470 = _rtmp3471.size || 0;
-          for (let _i472 = 0; _i472 < _size470; ++_i472) {
-            let elem473 = null;
-            elem473 = input.readString();
-            this.ancestors.push(elem473);
+          const _rtmp3476 = input.readListBegin();
+          const _size475 = _rtmp3476.size || 0;
+          for (let _i477 = 0; _i477 < _size475; ++_i477) {
+            let elem478 = null;
+            elem478 = input.readString();
+            this.ancestors.push(elem478);
           }
           input.readListEnd();
         } else {
@@ -17756,10 +17876,10 @@ const GroupLineage = module.exports.GroupLineage = class {
     if (this.ancestors !== null && this.ancestors !== undefined) {
       output.writeFieldBegin('ancestors', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRING, this.ancestors.length);
-      for (let iter474 in this.ancestors) {
-        if (this.ancestors.hasOwnProperty(iter474)) {
-          iter474 = this.ancestors[iter474];
-          output.writeString(iter474);
+      for (let iter479 in this.ancestors) {
+        if (this.ancestors.hasOwnProperty(iter479)) {
+          iter479 = this.ancestors[iter479];
+          output.writeString(iter479);
         }
       }
       output.writeListEnd();
@@ -17902,13 +18022,13 @@ const GroupState = module.exports.GroupState = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3476 = input.readListBegin();
-          const _size475 = _rtmp3476.size || 0;
-          for (let _i477 = 0; _i477 < _size475; ++_i477) {
-            let elem478 = null;
-            elem478 = new ttypes.GroupMember();
-            elem478.read(input);
-            this.members.push(elem478);
+          const _rtmp3481 = input.readListBegin();
+          const _size480 = _rtmp3481.size || 0;
+          for (let _i482 = 0; _i482 < _size480; ++_i482) {
+            let elem483 = null;
+            elem483 = new ttypes.GroupMember();
+            elem483.read(input);
+            this.members.push(elem483);
           }
           input.readListEnd();
         } else {
@@ -17925,13 +18045,13 @@ const GroupState = module.exports.GroupState = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.progress = [];
-          const _rtmp3480 = input.readListBegin();
-          const _size479 = _rtmp3480.size || 0;
-          for (let _i481 = 0; _i481 < _size479; ++_i481) {
-            let elem482 = null;
-            elem482 = new ttypes.MemberProgress();
-            elem482.read(input);
-            this.progress.push(elem482);
+          const _rtmp3485 = input.readListBegin();
+          const _size484 = _rtmp3485.size || 0;
+          for (let _i486 = 0; _i486 < _size484; ++_i486) {
+            let elem487 = null;
+            elem487 = new ttypes.MemberProgress();
+            elem487.read(input);
+            this.progress.push(elem487);
           }
           input.readListEnd();
         } else {
@@ -17977,12 +18097,12 @@ const GroupState = module.exports.GroupState = class {
         case 13:
         if (ftype == Thrift.Type.LIST) {
           this.copying = [];
-          const _rtmp3484 = input.readListBegin();
-          const _size483 = _rtmp3484.size || 0;
-          for (let _i485 = 0; _i485 < _size483; ++_i485) {
-            let elem486 = null;
-            elem486 = input.readString();
-            this.copying.push(elem486);
+          const _rtmp3489 = input.readListBegin();
+          const _size488 = _rtmp3489.size || 0;
+          for (let _i490 = 0; _i490 < _size488; ++_i490) {
+            let elem491 = null;
+            elem491 = input.readString();
+            this.copying.push(elem491);
           }
           input.readListEnd();
         } else {
@@ -18068,10 +18188,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter487 in this.members) {
-        if (this.members.hasOwnProperty(iter487)) {
-          iter487 = this.members[iter487];
-          iter487.write(output);
+      for (let iter492 in this.members) {
+        if (this.members.hasOwnProperty(iter492)) {
+          iter492 = this.members[iter492];
+          iter492.write(output);
         }
       }
       output.writeListEnd();
@@ -18085,10 +18205,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.progress !== null && this.progress !== undefined) {
       output.writeFieldBegin('progress', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.progress.length);
-      for (let iter488 in this.progress) {
-        if (this.progress.hasOwnProperty(iter488)) {
-          iter488 = this.progress[iter488];
-          iter488.write(output);
+      for (let iter493 in this.progress) {
+        if (this.progress.hasOwnProperty(iter493)) {
+          iter493 = this.progress[iter493];
+          iter493.write(output);
         }
       }
       output.writeListEnd();
@@ -18122,10 +18242,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.copying !== null && this.copying !== undefined) {
       output.writeFieldBegin('copying', Thrift.Type.LIST, 13);
       output.writeListBegin(Thrift.Type.STRING, this.copying.length);
-      for (let iter489 in this.copying) {
-        if (this.copying.hasOwnProperty(iter489)) {
-          iter489 = this.copying[iter489];
-          output.writeString(iter489);
+      for (let iter494 in this.copying) {
+        if (this.copying.hasOwnProperty(iter494)) {
+          iter494 = this.copying[iter494];
+          output.writeString(iter494);
         }
       }
       output.writeListEnd();
@@ -18235,13 +18355,13 @@ const FoundRequest = module.exports.FoundRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3491 = input.readListBegin();
-          const _size490 = _rtmp3491.size || 0;
-          for (let _i492 = 0; _i492 < _size490; ++_i492) {
-            let elem493 = null;
-            elem493 = new ttypes.GroupMember();
-            elem493.read(input);
-            this.members.push(elem493);
+          const _rtmp3496 = input.readListBegin();
+          const _size495 = _rtmp3496.size || 0;
+          for (let _i497 = 0; _i497 < _size495; ++_i497) {
+            let elem498 = null;
+            elem498 = new ttypes.GroupMember();
+            elem498.read(input);
+            this.members.push(elem498);
           }
           input.readListEnd();
         } else {
@@ -18284,10 +18404,10 @@ const FoundRequest = module.exports.FoundRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter494 in this.members) {
-        if (this.members.hasOwnProperty(iter494)) {
-          iter494 = this.members[iter494];
-          iter494.write(output);
+      for (let iter499 in this.members) {
+        if (this.members.hasOwnProperty(iter499)) {
+          iter499 = this.members[iter499];
+          iter499.write(output);
         }
       }
       output.writeListEnd();
@@ -18329,13 +18449,13 @@ const MembersRequest = module.exports.MembersRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3496 = input.readListBegin();
-          const _size495 = _rtmp3496.size || 0;
-          for (let _i497 = 0; _i497 < _size495; ++_i497) {
-            let elem498 = null;
-            elem498 = new ttypes.GroupMember();
-            elem498.read(input);
-            this.members.push(elem498);
+          const _rtmp3501 = input.readListBegin();
+          const _size500 = _rtmp3501.size || 0;
+          for (let _i502 = 0; _i502 < _size500; ++_i502) {
+            let elem503 = null;
+            elem503 = new ttypes.GroupMember();
+            elem503.read(input);
+            this.members.push(elem503);
           }
           input.readListEnd();
         } else {
@@ -18359,10 +18479,10 @@ const MembersRequest = module.exports.MembersRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter499 in this.members) {
-        if (this.members.hasOwnProperty(iter499)) {
-          iter499 = this.members[iter499];
-          iter499.write(output);
+      for (let iter504 in this.members) {
+        if (this.members.hasOwnProperty(iter504)) {
+          iter504 = this.members[iter504];
+          iter504.write(output);
         }
       }
       output.writeListEnd();
@@ -18762,13 +18882,13 @@ const MemberProbe = module.exports.MemberProbe = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.addresses = [];
-          const _rtmp3501 = input.readListBegin();
-          const _size500 = _rtmp3501.size || 0;
-          for (let _i502 = 0; _i502 < _size500; ++_i502) {
-            let elem503 = null;
-            elem503 = new ttypes.MemberAddress();
-            elem503.read(input);
-            this.addresses.push(elem503);
+          const _rtmp3506 = input.readListBegin();
+          const _size505 = _rtmp3506.size || 0;
+          for (let _i507 = 0; _i507 < _size505; ++_i507) {
+            let elem508 = null;
+            elem508 = new ttypes.MemberAddress();
+            elem508.read(input);
+            this.addresses.push(elem508);
           }
           input.readListEnd();
         } else {
@@ -18778,12 +18898,12 @@ const MemberProbe = module.exports.MemberProbe = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.unreachable = [];
-          const _rtmp3505 = input.readListBegin();
-          const _size504 = _rtmp3505.size || 0;
-          for (let _i506 = 0; _i506 < _size504; ++_i506) {
-            let elem507 = null;
-            elem507 = input.readI64();
-            this.unreachable.push(elem507);
+          const _rtmp3510 = input.readListBegin();
+          const _size509 = _rtmp3510.size || 0;
+          for (let _i511 = 0; _i511 < _size509; ++_i511) {
+            let elem512 = null;
+            elem512 = input.readI64();
+            this.unreachable.push(elem512);
           }
           input.readListEnd();
         } else {
@@ -18823,10 +18943,10 @@ const MemberProbe = module.exports.MemberProbe = class {
     if (this.addresses !== null && this.addresses !== undefined) {
       output.writeFieldBegin('addresses', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.addresses.length);
-      for (let iter508 in this.addresses) {
-        if (this.addresses.hasOwnProperty(iter508)) {
-          iter508 = this.addresses[iter508];
-          iter508.write(output);
+      for (let iter513 in this.addresses) {
+        if (this.addresses.hasOwnProperty(iter513)) {
+          iter513 = this.addresses[iter513];
+          iter513.write(output);
         }
       }
       output.writeListEnd();
@@ -18835,10 +18955,10 @@ const MemberProbe = module.exports.MemberProbe = class {
     if (this.unreachable !== null && this.unreachable !== undefined) {
       output.writeFieldBegin('unreachable', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.I64, this.unreachable.length);
-      for (let iter509 in this.unreachable) {
-        if (this.unreachable.hasOwnProperty(iter509)) {
-          iter509 = this.unreachable[iter509];
-          output.writeI64(iter509);
+      for (let iter514 in this.unreachable) {
+        if (this.unreachable.hasOwnProperty(iter514)) {
+          iter514 = this.unreachable[iter514];
+          output.writeI64(iter514);
         }
       }
       output.writeListEnd();
@@ -18958,12 +19078,12 @@ const TellRequest = module.exports.TellRequest = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.ancestors = [];
-          const _rtmp3511 = input.readListBegin();
-          const _size510 = _rtmp3511.size || 0;
-          for (let _i512 = 0; _i512 < _size510; ++_i512) {
-            let elem513 = null;
-            elem513 = input.readString();
-            this.ancestors.push(elem513);
+          const _rtmp3516 = input.readListBegin();
+          const _size515 = _rtmp3516.size || 0;
+          for (let _i517 = 0; _i517 < _size515; ++_i517) {
+            let elem518 = null;
+            elem518 = input.readString();
+            this.ancestors.push(elem518);
           }
           input.readListEnd();
         } else {
@@ -19014,10 +19134,10 @@ const TellRequest = module.exports.TellRequest = class {
     if (this.ancestors !== null && this.ancestors !== undefined) {
       output.writeFieldBegin('ancestors', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRING, this.ancestors.length);
-      for (let iter514 in this.ancestors) {
-        if (this.ancestors.hasOwnProperty(iter514)) {
-          iter514 = this.ancestors[iter514];
-          output.writeString(iter514);
+      for (let iter519 in this.ancestors) {
+        if (this.ancestors.hasOwnProperty(iter519)) {
+          iter519 = this.ancestors[iter519];
+          output.writeString(iter519);
         }
       }
       output.writeListEnd();
@@ -19182,13 +19302,13 @@ const ResumeRequest = module.exports.ResumeRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3516 = input.readListBegin();
-          const _size515 = _rtmp3516.size || 0;
-          for (let _i517 = 0; _i517 < _size515; ++_i517) {
-            let elem518 = null;
-            elem518 = new ttypes.GroupMember();
-            elem518.read(input);
-            this.members.push(elem518);
+          const _rtmp3521 = input.readListBegin();
+          const _size520 = _rtmp3521.size || 0;
+          for (let _i522 = 0; _i522 < _size520; ++_i522) {
+            let elem523 = null;
+            elem523 = new ttypes.GroupMember();
+            elem523.read(input);
+            this.members.push(elem523);
           }
           input.readListEnd();
         } else {
@@ -19231,10 +19351,10 @@ const ResumeRequest = module.exports.ResumeRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter519 in this.members) {
-        if (this.members.hasOwnProperty(iter519)) {
-          iter519 = this.members[iter519];
-          iter519.write(output);
+      for (let iter524 in this.members) {
+        if (this.members.hasOwnProperty(iter524)) {
+          iter524 = this.members[iter524];
+          iter524.write(output);
         }
       }
       output.writeListEnd();
@@ -20081,13 +20201,13 @@ const SqlAnswer = module.exports.SqlAnswer = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.columns = [];
-          const _rtmp3521 = input.readListBegin();
-          const _size520 = _rtmp3521.size || 0;
-          for (let _i522 = 0; _i522 < _size520; ++_i522) {
-            let elem523 = null;
-            elem523 = new ttypes.SqlColumn();
-            elem523.read(input);
-            this.columns.push(elem523);
+          const _rtmp3526 = input.readListBegin();
+          const _size525 = _rtmp3526.size || 0;
+          for (let _i527 = 0; _i527 < _size525; ++_i527) {
+            let elem528 = null;
+            elem528 = new ttypes.SqlColumn();
+            elem528.read(input);
+            this.columns.push(elem528);
           }
           input.readListEnd();
         } else {
@@ -20097,21 +20217,21 @@ const SqlAnswer = module.exports.SqlAnswer = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.rows = [];
-          const _rtmp3525 = input.readListBegin();
-          const _size524 = _rtmp3525.size || 0;
-          for (let _i526 = 0; _i526 < _size524; ++_i526) {
-            let elem527 = null;
-            elem527 = [];
-            const _rtmp3529 = input.readListBegin();
-            const _size528 = _rtmp3529.size || 0;
-            for (let _i530 = 0; _i530 < _size528; ++_i530) {
-              let elem531 = null;
-              elem531 = new ttypes.SqlValue();
-              elem531.read(input);
-              elem527.push(elem531);
+          const _rtmp3530 = input.readListBegin();
+          const _size529 = _rtmp3530.size || 0;
+          for (let _i531 = 0; _i531 < _size529; ++_i531) {
+            let elem532 = null;
+            elem532 = [];
+            const _rtmp3534 = input.readListBegin();
+            const _size533 = _rtmp3534.size || 0;
+            for (let _i535 = 0; _i535 < _size533; ++_i535) {
+              let elem536 = null;
+              elem536 = new ttypes.SqlValue();
+              elem536.read(input);
+              elem532.push(elem536);
             }
             input.readListEnd();
-            this.rows.push(elem527);
+            this.rows.push(elem532);
           }
           input.readListEnd();
         } else {
@@ -20162,10 +20282,10 @@ const SqlAnswer = module.exports.SqlAnswer = class {
     if (this.columns !== null && this.columns !== undefined) {
       output.writeFieldBegin('columns', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.columns.length);
-      for (let iter532 in this.columns) {
-        if (this.columns.hasOwnProperty(iter532)) {
-          iter532 = this.columns[iter532];
-          iter532.write(output);
+      for (let iter537 in this.columns) {
+        if (this.columns.hasOwnProperty(iter537)) {
+          iter537 = this.columns[iter537];
+          iter537.write(output);
         }
       }
       output.writeListEnd();
@@ -20174,14 +20294,14 @@ const SqlAnswer = module.exports.SqlAnswer = class {
     if (this.rows !== null && this.rows !== undefined) {
       output.writeFieldBegin('rows', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.LIST, this.rows.length);
-      for (let iter533 in this.rows) {
-        if (this.rows.hasOwnProperty(iter533)) {
-          iter533 = this.rows[iter533];
-          output.writeListBegin(Thrift.Type.STRUCT, iter533.length);
-          for (let iter534 in iter533) {
-            if (iter533.hasOwnProperty(iter534)) {
-              iter534 = iter533[iter534];
-              iter534.write(output);
+      for (let iter538 in this.rows) {
+        if (this.rows.hasOwnProperty(iter538)) {
+          iter538 = this.rows[iter538];
+          output.writeListBegin(Thrift.Type.STRUCT, iter538.length);
+          for (let iter539 in iter538) {
+            if (iter538.hasOwnProperty(iter539)) {
+              iter539 = iter538[iter539];
+              iter539.write(output);
             }
           }
           output.writeListEnd();
@@ -20336,13 +20456,13 @@ const SqlRequest = module.exports.SqlRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.parameters = [];
-          const _rtmp3536 = input.readListBegin();
-          const _size535 = _rtmp3536.size || 0;
-          for (let _i537 = 0; _i537 < _size535; ++_i537) {
-            let elem538 = null;
-            elem538 = new ttypes.SqlParameter();
-            elem538.read(input);
-            this.parameters.push(elem538);
+          const _rtmp3541 = input.readListBegin();
+          const _size540 = _rtmp3541.size || 0;
+          for (let _i542 = 0; _i542 < _size540; ++_i542) {
+            let elem543 = null;
+            elem543 = new ttypes.SqlParameter();
+            elem543.read(input);
+            this.parameters.push(elem543);
           }
           input.readListEnd();
         } else {
@@ -20463,10 +20583,10 @@ const SqlRequest = module.exports.SqlRequest = class {
     if (this.parameters !== null && this.parameters !== undefined) {
       output.writeFieldBegin('parameters', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.parameters.length);
-      for (let iter539 in this.parameters) {
-        if (this.parameters.hasOwnProperty(iter539)) {
-          iter539 = this.parameters[iter539];
-          iter539.write(output);
+      for (let iter544 in this.parameters) {
+        if (this.parameters.hasOwnProperty(iter544)) {
+          iter544 = this.parameters[iter544];
+          iter544.write(output);
         }
       }
       output.writeListEnd();
@@ -20995,13 +21115,13 @@ const SqlDatabases = module.exports.SqlDatabases = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.databases = [];
-          const _rtmp3541 = input.readListBegin();
-          const _size540 = _rtmp3541.size || 0;
-          for (let _i542 = 0; _i542 < _size540; ++_i542) {
-            let elem543 = null;
-            elem543 = new ttypes.SqlDatabaseState();
-            elem543.read(input);
-            this.databases.push(elem543);
+          const _rtmp3546 = input.readListBegin();
+          const _size545 = _rtmp3546.size || 0;
+          for (let _i547 = 0; _i547 < _size545; ++_i547) {
+            let elem548 = null;
+            elem548 = new ttypes.SqlDatabaseState();
+            elem548.read(input);
+            this.databases.push(elem548);
           }
           input.readListEnd();
         } else {
@@ -21025,10 +21145,10 @@ const SqlDatabases = module.exports.SqlDatabases = class {
     if (this.databases !== null && this.databases !== undefined) {
       output.writeFieldBegin('databases', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.databases.length);
-      for (let iter544 in this.databases) {
-        if (this.databases.hasOwnProperty(iter544)) {
-          iter544 = this.databases[iter544];
-          iter544.write(output);
+      for (let iter549 in this.databases) {
+        if (this.databases.hasOwnProperty(iter549)) {
+          iter549 = this.databases[iter549];
+          iter549.write(output);
         }
       }
       output.writeListEnd();

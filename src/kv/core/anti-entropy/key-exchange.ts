@@ -111,6 +111,13 @@ export class KeyExchange<Op, Value> {
     return this.#integration.forks.resolve(fork);
   }
 
+  /** Begins a merge of the writes in these timelines, which must agree with the local ones. Peers compare them from now on. */
+  expect(timelines: ReadonlyMap<Origin, Timeline>): void {
+    const { log, save } = this.#parts;
+    for (const [origin, timeline] of timelines) log.lineage.extend(origin, timeline);
+    save();
+  }
+
   /** Merges sound states into the bases. `theirs` covers their writes. Peers receive them only after `publish`. */
   merge(states: readonly Write<Op>[], theirs: VersionVector): void {
     const { log, clock, save } = this.#parts;
@@ -133,10 +140,7 @@ export class KeyExchange<Op, Value> {
    */
   publish(timelines: ReadonlyMap<Origin, Timeline>, now: number): void {
     const { self, log, clock, save } = this.#parts;
-    for (const [origin, timeline] of timelines) {
-      log.lineage.extend(origin, timeline);
-      log.replaced.raise(origin, timeline.reach);
-    }
+    for (const [origin, timeline] of timelines) log.replaced.raise(origin, timeline.reach);
     const marker = new VersionVector([[freshOrigin(self, 'merged'), clock.next(0, now) ?? clock.latest]]);
     log.claim(marker);
     log.baseVector.merge(marker);

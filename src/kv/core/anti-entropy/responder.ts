@@ -94,6 +94,9 @@ export class Responder<Op, Value> {
     // The end of a bundle has the starts, so its parts need none.
     const starts = isBundle && batch.more ? [] : lineage.excerpts(request, isBundle || request.wantsStarts === true);
     if (starts.length > 0) batch.starts = starts;
+    const hasBases = batch.store !== null || request.compare !== undefined;
+    const recovered = hasBases && !isBundle ? lineage.recovered(log.replaced) : [];
+    if (recovered.length > 0) batch.recovered = recovered;
     // A report vouches for equal entries too. Under a logical clock, two branches often reach the same accept time.
     const isChecked = request.report || request.compare !== undefined || clock.kind === 'logical';
     if (isChecked && !isBundle) batch.startsDigest = lineage.digest(request.seen, log.seen);

@@ -50,7 +50,8 @@ export class ForkResolver<Op, Value> {
     seen: VersionVector,
     limits: ReplicaRestrictions | null,
   ): Integrated | Refused | null {
-    const { lineage, archive } = this.#parts.log;
+    const { log, self } = this.#parts;
+    const { lineage, archive } = log;
     const forks = (batch.forks ?? []).filter(({ origin }) => limits?.isTrustedFor(origin) !== false);
     // The request named the old entries, so its reply may lack writes.
     if (forks.filter((fork) => this.resolve(fork)).length > 0) return ASK_AGAIN;
@@ -69,18 +70,17 @@ export class ForkResolver<Op, Value> {
         isClear = false;
         continue;
       }
-      const known = lineage.forks.find((fork) => branchOf(fork) !== origin && hasStart(starts, fork));
-      const start = known ?? (this.#isCut(origin, own, other) ? null : divergence(own, other));
-      if (start === null) timelines.push([origin, other]);
-      else if (
-        this.resolve({ origin, after: start.after, first: start.first, id: start.id }) &&
-        !hasStart(starts, start)
-      )
-        return ASK_AGAIN;
-      else {
-        const message = `the disk of ${origin} went back, and replica ${peer} must first learn of that: sync the other way, then again`;
-        return refused('ERR_BEHIND', message);
-      }
+      const stopped = this.#compare(peer, origin, other);
+      if (stopped !== null) return stopped;
+      timelines.push([origin, other]);
+    }
+    // A restricted peer's bases are not merged.
+    const recovered = limits === null ? (batch.recovered ?? []) : [];
+    for (const { origin, ...other } of recovered) {
+      const stopped = this.#compare(peer, origin, other);
+      if (stopped !== null) return stopped;
+      if (origin !== self) timelines.push([origin, other]);
+      else if (!log.seen.covers(self, other.reach)) this.#fence();
     }
     if (!isClear && request.wantsStarts !== true) {
       this.#unclear.add(peer);
@@ -91,6 +91,19 @@ export class ForkResolver<Op, Value> {
     for (const [origin, timeline] of timelines) lineage.extend(origin, timeline);
     if (records !== archive.records) this.#parts.save();
     return null;
+  }
+
+  /** Returns null if a peer's timeline agrees with the local one. Otherwise records their fork. */
+  #compare(peer: ReplicaId, origin: Origin, other: Timeline): Integrated | Refused | null {
+    const { lineage } = this.#parts.log;
+    const own = lineage.timelineOf(origin);
+    const known = lineage.forks.find((fork) => branchOf(fork) !== origin && hasStart(other.starts, fork));
+    const start = known ?? (this.#isCut(origin, own, other) ? null : divergence(own, other));
+    if (start === null) return null;
+    const isNew = this.resolve({ origin, after: start.after, first: start.first, id: start.id });
+    if (isNew && !hasStart(other.starts, start)) return ASK_AGAIN;
+    const message = `the disk of ${origin} went back, and replica ${peer} must first learn of that: sync the other way, then again`;
+    return refused('ERR_BEHIND', message);
   }
 
   /** True if one side ends where an earlier edition corrected a clock. No write need have that accept time. */
@@ -148,7 +161,11 @@ export class ForkResolver<Op, Value> {
     gaps.rename(origin, fork.after, branch);
     this.#unclaimed.reset();
     assert(log.first(origin, fork.after) === undefined, 'invariant 9: no write of a renamed branch keeps its origin');
-    if (origin === self) this.fenced ??= `its disk went back: other replicas hold writes of ${self} that it has lost`;
+    if (origin === self) this.#fence();
+  }
+
+  #fence(): void {
+    this.fenced ??= `its disk went back: other replicas hold writes of ${this.#parts.self} that it has lost`;
   }
 }
 

@@ -9,7 +9,7 @@ import {
 } from '../../../base/ids.js';
 import { assert } from '../../../base/outcome.js';
 import type { Archive } from '../compaction/archive.js';
-import type { Fork, OriginStarts, PullRequest } from '../messages/messages.js';
+import type { Fork, OriginStarts, PullRequest, RecoveredRuns } from '../messages/messages.js';
 import type { LineageState } from '../ports.js';
 import { VersionVector } from '../version-vector.js';
 import type { AcceptStamp } from '../write.js';
@@ -165,6 +165,17 @@ export class Lineage<Op> {
       excerpts.push({ origin, starts: starts.slice(Math.max(from, end - each), end), isWhole: from === 0 });
     }
     return excerpts;
+  }
+
+  /** The timelines that go beyond the claims, of the origins that have writes here without a claim. */
+  recovered(unclaimed: VersionVector): readonly RecoveredRuns[] {
+    const each = Math.max(1, Math.floor(SENT_MAX / unclaimed.size));
+    return [...unclaimed.entries()].flatMap(([origin, acceptTime]) => {
+      const { starts, reach } = this.timelineOf(origin);
+      return this.#seen.covers(origin, Math.min(acceptTime, reach))
+        ? []
+        : { origin, starts: starts.slice(-each), reach };
+    });
   }
 
   /** A checksum of the runs at the entries that two vectors share. Two branches may reach the same accept time. */

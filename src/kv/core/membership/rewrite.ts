@@ -60,14 +60,19 @@ export function rewriteBase<Op, Value>(base: Write<Op>, rewrite: Rewrite<Op>, ru
   return buildBase({ floor, writes, repeats: whole.summary?.repeats ?? [], settled: 0 }, rules) ?? whole;
 }
 
+/** A stamp in `(after, first)` is of the other branch. A base may have one that was recovered from a hub. */
+function isOnBranch(stamp: AcceptStamp, origin: Origin, fork: Fork): boolean {
+  return stamp.origin === origin && stamp.acceptTime >= fork.first;
+}
+
 /** Returns the stamp under the name of its branch, if it is of `origin` and follows the fork. */
 export function renamedStamp<Stamp extends AcceptStamp>(stamp: Stamp, origin: Origin, fork: Fork): Stamp {
-  return stamp.origin === origin && stamp.acceptTime > fork.after ? { ...stamp, origin: branchOf(fork) } : stamp;
+  return isOnBranch(stamp, origin, fork) ? { ...stamp, origin: branchOf(fork) } : stamp;
 }
 
 /** Renames the stamps of `origin` that follow the fork, wherever a write has them. */
 export function renaming<Op>(origin: Origin, fork: Fork): Rewrite<Op> {
-  const isMoved = (stamp: AcceptStamp): boolean => stamp.origin === origin && stamp.acceptTime > fork.after;
+  const isMoved = (stamp: AcceptStamp): boolean => isOnBranch(stamp, origin, fork);
   const moved = <Stamp extends AcceptStamp>(stamp: Stamp): Stamp => renamedStamp(stamp, origin, fork);
   const renamedSummary = (summary: Summary): Summary => {
     const { anchor, shares, repeats } = summary;

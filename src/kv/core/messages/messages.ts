@@ -1,6 +1,6 @@
 import type { ClientId, Origin, ReplicaId } from '../../../base/ids.js';
 import type { ClockKind } from '../clock.js';
-import type { Start } from '../membership/starts.js';
+import type { Start, Timeline } from '../membership/starts.js';
 import type { VersionVector } from '../version-vector.js';
 import type { AcceptStamp, TieBreak, Write } from '../write.js';
 import type { Conflict } from './conflict.js';
@@ -167,6 +167,8 @@ export interface PullBatch<Op> extends Announcements {
   readonly edition?: number;
   /** A checksum of the runs at the entries that the request's `seen` shares with this one; absent: not checked. */
   readonly startsDigest?: number | undefined;
+  /** Set only if the batch has bases, which may include such writes. */
+  readonly recovered?: readonly RecoveredRuns[] | undefined;
   /** Set if the requester's clock is far ahead of the responder's wall clock. */
   readonly isAhead?: true | undefined;
   readonly comparison?: Comparison<Op> | undefined;
@@ -192,6 +194,11 @@ export interface OriginStarts {
   readonly starts: readonly Start[];
   /** True if the responder has no earlier ones to send. */
   readonly isWhole: boolean;
+}
+
+/** The timeline of an origin whose writes the responder has recovered from a hub. `seen` does not cover them. */
+export interface RecoveredRuns extends Timeline {
+  readonly origin: Origin;
 }
 
 /** Declares that the run with this start, and all that follow it, are a branch with an origin of its own. */

@@ -5,7 +5,7 @@ import { parseArgs } from 'node:util';
 import { json, openReplica } from 'barista';
 
 /*
- * A till, or the hub in the back office. All sell from a shared stock, online or offline, and their counts converge.
+ * A till, or the depot in the back office. All sell from a shared stock, online or offline, and their counts converge.
  *
  *   node till.js DIR --listen 7070 [--peer 127.0.0.1:7071]
  *

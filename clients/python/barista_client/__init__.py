@@ -1,6 +1,6 @@
 """A Thrift client for Barista's eventually consistent key-value store, with session guarantees.
 
-    with connect("till-7:7070", "hub.example:7070") as session:
+    with connect("till-7:7070", "depot.example:7070") as session:
         session.put("table-4", b"two espressos")
         session.get("table-4")
 """

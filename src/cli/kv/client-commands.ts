@@ -493,7 +493,7 @@ responds there yet, the command prints a warning and exits with status 0;
 syncing starts when the other replica does.
 ${SILENT_HELP}
 Example:
-  barista link hub=127.0.0.1:7071 --at 127.0.0.1:7070`,
+  barista link depot=127.0.0.1:7071 --at 127.0.0.1:7070`,
     );
   onAction<readonly [Peer]>(link, 'one', run, ([peer]) =>
     handledBy(async () => (await import('../admin/replica-run.js')).handleLink, { kind: 'link', peer }),
@@ -503,7 +503,7 @@ Example:
     .summary('remove the link between two replicas')
     .description('Removes the link between two replicas, until "barista link". A missing link is not an error.')
     .argument('<ID>', 'the other replica', id)
-    .addHelpText('after', `${SILENT_HELP}\nExample:\n  barista unlink hub --at 127.0.0.1:7070`);
+    .addHelpText('after', `${SILENT_HELP}\nExample:\n  barista unlink depot --at 127.0.0.1:7070`);
   onAction(unlink, 'one', run, ([peer = '']) =>
     handledBy(async () => (await import('../admin/replica-run.js')).handleUnlink, { kind: 'unlink', peer }),
   );

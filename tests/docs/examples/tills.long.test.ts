@@ -1,17 +1,17 @@
 import { expect, test } from 'vitest';
 import { conversationsWith } from './conversation.js';
 
-/* The tills of examples/ and their hub, each in a process of its own, over the package as it is built. */
+/* The tills of examples/ and their depot, each in a process of its own, over the package as it is built. */
 
 const start = conversationsWith('tills/till.js');
 
 test('tills that sell apart from each other come to one stock', async () => {
-  const hub = await start('hub', '0');
-  const first = await start('till-1', '0', hub.address);
-  const second = await start('till-2', '0', hub.address);
-  await hub.do('restock espresso 10');
+  const depot = await start('depot', '0');
+  const first = await start('till-1', '0', depot.address);
+  const second = await start('till-2', '0', depot.address);
+  await depot.do('restock espresso 10');
   for (const till of [first, second]) await till.until('stock', ['espresso 10']);
-  await hub.kill();
+  await depot.kill();
 
   expect(await first.do('sell espresso 2')).toEqual([expect.stringMatching(/^order \w+-1: 2 espresso$/)]);
   await second.do('sell espresso 3');
@@ -20,10 +20,10 @@ test('tills that sell apart from each other come to one stock', async () => {
   expect(await second.do('stock')).toEqual(['espresso 6']);
   // A till that was switched off in the middle of the day.
   await first.kill();
-  const again = await start('till-1', first.address, hub.address);
+  const again = await start('till-1', first.address, depot.address);
   expect(await again.do('stock')).toEqual(['espresso 8']);
 
-  const back = await start('hub', hub.address);
+  const back = await start('depot', depot.address);
   for (const till of [back, again, second]) {
     await till.until('stock', ['espresso 4']);
     await till.until('orders', ['till-1 2', 'till-2 4']);

@@ -1,5 +1,6 @@
 #!/usr/bin/env node
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
+import { basename } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { Script } from 'node:vm';
 
@@ -19,7 +20,8 @@ export const cachePath = `${program}.cache`;
 let memory = Buffer.alloc(0);
 
 export const script: Script = new Script(read(`${program}.cjs`).toString('latin1'), {
-  filename: `${program}.cjs`,
+  // A cache keeps this name for stack traces, so it must not be a path of the machine that built the package.
+  filename: `barista/dist/src/bin/${basename(program)}.cjs`,
   ...cached(),
 });
 

@@ -159,3 +159,8 @@ describe('a web application', () => {
     expect([...warnings, ...built.warnings]).toEqual([]);
   });
 });
+
+test('no shipped file names the directory in which it was built', () => {
+  const inside = join(ROOT, 'dist');
+  expect(shipped.filter((file) => readFileSync(join(installed, file)).includes(inside))).toEqual([]);
+});

@@ -14,6 +14,8 @@ let native: NativeLocks | null | undefined;
 
 function nativeLocks(): NativeLocks | null {
   if (native !== undefined) return native;
+  // Deno lacks a function of libuv that the module calls, and the process would die without an exception.
+  if ('deno' in process.versions) return null;
   try {
     native = require('fs-native-extensions') as NativeLocks;
   } catch {

@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Optional
+from typing import Any, Mapping, Optional
 
 from .advice import ADVICE
-
-if TYPE_CHECKING:
-    from .writes import Origin, Write
+from .stamps import Origin
 
 #: Errors from a reachable replica. They are more informative than ERR_CONN, so they take precedence over it.
 REFUSALS = frozenset(
@@ -43,7 +41,8 @@ class BaristaError(Exception):
         self.code = code
         self.message = message
         self.advice = advice if advice is not None else ADVICE.get(code, "See docs/reference/errors.md.")
-        self.write: Optional[Write] = None
+        #: A ``Write`` or None. That type cannot be named here, because its module raises these errors.
+        self.write: Any = None
 
     def __str__(self) -> str:
         return f"{self.code}: {self.message}\n  {self.advice}"

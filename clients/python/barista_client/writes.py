@@ -1,4 +1,4 @@
-"""Public types for writes and their IDs."""
+"""Public types for writes."""
 
 from __future__ import annotations
 
@@ -6,28 +6,9 @@ from dataclasses import dataclass
 from typing import Any, Mapping, NamedTuple, Optional, Sequence, Union
 
 from .checks import Operand, check_key, check_member, check_number, check_ttl, check_value
+from .stamps import Origin, Stamp
 
-
-class Origin(NamedTuple):
-    """A replica ID and the incarnation of its data directory."""
-
-    id: str
-    #: Starts at 1, and never repeats for the same ID.
-    incarnation: int
-
-    def __str__(self) -> str:
-        return f"{self.id}#{self.incarnation}"
-
-
-class Stamp(NamedTuple):
-    """A write ID. Writes are ordered by timestamp, and then by origin according to the cluster's tie-break rule."""
-
-    #: The timestamp from the origin's clock; strictly increasing for each origin.
-    accept_time: int
-    origin: Origin
-
-    def __str__(self) -> str:
-        return f"{self.accept_time}@{self.origin}"
+__all__ = ["Operation", "Origin", "Stamp", "Write"]
 
 
 class Operation(NamedTuple):

@@ -1,4 +1,3 @@
-import { BaristaError } from '../base/errors.js';
 import { fileError } from '../base/file-error.js';
 import { printable } from '../base/printable.js';
 import { printableLines } from './printable-lines.js';
@@ -20,11 +19,6 @@ interface Failure {
   readonly code: string;
   readonly message: string;
   readonly advice: string;
-}
-
-/** Returns the failure with a further line of advice, such as how much was done and how to continue. */
-export function withExtraAdvice(error: BaristaError, advice: string): BaristaError {
-  return BaristaError.of(error.code, error.message, { cause: error, advice: `${error.advice}\n  ${advice}` });
 }
 
 /** Formats a failure: the location, code and message, with the advice on the next line. */

@@ -21,6 +21,7 @@ export class DumpFile {
   readonly #descriptor: number;
   /** The number of bytes written. */
   bytes = 0;
+  #isOpen = true;
 
   /** Opens or creates the file. Throws if another dump is writing it. */
   static open(path: string): DumpFile {
@@ -65,9 +66,19 @@ export class DumpFile {
       // A file that is replaced keeps the mode that the user gave it.
       const mode = statSync(target, { throwIfNoEntry: false })?.mode ?? 0o600;
       fchmodSync(this.#descriptor, mode & 0o777);
-      closeSync(this.#descriptor);
+      this.#close();
       renameSync(this.#path, target);
     });
+  }
+
+  #close(): void {
+    if (!this.#isOpen) return;
+    this.#isOpen = false;
+    closeSync(this.#descriptor);
+  }
+
+  [Symbol.dispose](): void {
+    this.#close();
     if (this.#lock !== 'unknown') this.#lock.release();
   }
 }

@@ -6,6 +6,7 @@ export * from '../client/bundle/exports.js';
 export type * from '../client/query/api.js';
 export type * from '../client/query/local-session.js';
 export * from '../client/session/exports.js';
+export * from '../formats/library.js';
 export type { ClockKind } from '../kv/core/clock.js';
 export type { LinkStatus, OneWay, Progress, Status } from '../kv/core/messages/admin.js';
 export type { ClusterTerms, Drift, HistoryKind, Horizon } from '../kv/core/messages/messages.js';

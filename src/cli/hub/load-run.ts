@@ -1,5 +1,6 @@
 import { lossyTextOf } from '../../base/byte-codec.js';
 import { BaristaError } from '../../base/errors.js';
+import { withExtraAdvice } from '../../base/extra-advice.js';
 import { fileError } from '../../base/file-error.js';
 import { formatCount, printable, quoted } from '../../base/printable.js';
 import { readStream } from '../../client/files/streams.js';
@@ -7,7 +8,6 @@ import { type EntryForm, readEntries } from '../../formats/entry-reader.js';
 import type { Engine } from '../../hub/engine.js';
 import { LIST_BYTES_MAX, LIST_ENTRIES_MAX, LOAD_BYTES_MAX, LOAD_ENTRIES_MAX } from '../../hub/limits.js';
 import { checkEntry, type Difference, loadList } from '../../hub/lists.js';
-import { withExtraAdvice } from '../failure.js';
 import { inputPath } from '../file-argument.js';
 import type { HubRequest } from './hub-command.js';
 

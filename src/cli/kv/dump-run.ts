@@ -1,186 +1,33 @@
-import { statSync } from 'node:fs';
-import { BaristaError } from '../../base/errors.js';
-import { newFileError } from '../../base/file-error.js';
-import { formatCount, quoted } from '../../base/printable.js';
-import { finalPathOf, isStandardOutput, isStream } from '../../client/files/paths.js';
+import { isStandardOutput, isStream } from '../../client/files/paths.js';
 import { OutputStream } from '../../client/files/streams.js';
-import { binary, type Client, type Scan, type ScanOptions, type Session } from '../../client/library.js';
-import { chunksOf } from '../../formats/dump-chunks.js';
-import { DumpFile } from '../../formats/dump-file.js';
-import type { WrittenForm } from '../../formats/entry-text.js';
-import { headerText } from '../../formats/entry-text.js';
-import { FileProgress } from '../../formats/file-progress.js';
-import { withExtraAdvice } from '../failure.js';
-import { printMessage } from '../print-message.js';
+import { checkDumpPath, type DumpForm, dumpText, dumpTo } from '../../formats/dump.js';
 import { show, showLines } from '../standard-streams.js';
-import { whenStopped } from '../stopping.js';
-import { TerminalLine } from '../terminal-line.js';
 import { forStandardOutput } from '../terminal-output.js';
 import type { ClientRequest } from './client-request.js';
-import { beginScan, callMs, libraryClient } from './library-client.js';
+import { libraryClient } from './library-client.js';
+import { terminalObserver } from './terminal-observer.js';
 
-/** The progress of a dump. */
-interface DumpProgress {
-  readonly entries: number;
-  readonly bytes: number;
-  /** The cursor from which the scan continues. */
-  readonly cursor: string;
-  /** The reading session's token, with which a replica can check that it has everything that was read. */
-  readonly token: string;
-  /** The options that determine the file's content. A command with other options starts over. */
-  readonly form: string;
-}
-
-const BEGINNING = { entries: 0, bytes: 0, cursor: '' };
-
-/** Yields the store as text for standard output. */
-export async function* dumpText(request: ClientRequest, task: DumpTask): AsyncGenerator<string, undefined> {
-  await using client = await libraryClient(request);
-  const session = client.session({ codec: binary, timeoutMs: callMs(request) });
-  const { after } = task;
-  let lastKey: string | null = null;
-  try {
-    const scan = await beginScan(session, rangeOf(task));
-    if (after === null) yield headerText(task);
-    for await (const chunk of chunksOf(session, scan, task, printMessage)) {
-      yield chunk.text;
-      lastKey = chunk.lastKey;
-    }
-  } catch (thrown) {
-    if (!(thrown instanceof BaristaError) || lastKey === null) throw thrown;
-    throw withExtraAdvice(thrown, `To resume, run the command again with --after ${quoted(lastKey)}.`);
-  }
-  return undefined;
-}
-
-/** Dumps the store to a temporary file, and renames it when it is complete. Returns the lines to print. */
-export async function dumpTo(path: string, request: ClientRequest, task: DumpTask): Promise<readonly string[]> {
-  const target = targetOf(path);
-  const unfinished = `${target}.part`;
-  await using client = await libraryClient(request);
-  const file = DumpFile.open(unfinished);
-  const progress = new FileProgress<DumpProgress>(unfinished);
-  const form = JSON.stringify([task.format, task.separator, task.prefix, task.after]);
-  const saved = progress.read(isDumpProgress);
-  const earlier = saved?.form === form && file.size >= saved.bytes ? await resumeScan(client, request, saved) : null;
-  if (saved !== null && earlier !== null) {
-    printMessage(`resuming after ${formatCount(saved.entries)} entries, with current values`);
-  }
-  const session = earlier?.session ?? client.session({ codec: binary, timeoutMs: callMs(request) });
-  const scan = earlier?.scan ?? (await beginScan(session, rangeOf(task)));
-  // The saved progress does not apply when starting over.
-  if (earlier === null) progress.remove();
-  // The position after the last completely written chunk.
-  let position: Pick<DumpProgress, 'entries' | 'bytes' | 'cursor'> =
-    earlier === null || saved === null ? BEGINNING : saved;
-  file.truncate(position.bytes);
-  const dumped = (): DumpProgress => {
-    file.sync();
-    const { entries, bytes, cursor } = position;
-    return { entries, bytes, cursor, token: session.token(), form };
-  };
-  const resumeAdvice = (): string =>
-    position.entries > 0 && saveNow(progress, dumped)
-      ? `Wrote ${formatCount(position.entries)} entries. Run the command again to resume.`
-      : 'Run the same command again.';
-  const line = new TerminalLine(process.stderr);
-  const restoreSignals = whenStopped(() => {
-    line.clear();
-    printMessage(`stopped. ${resumeAdvice()}`);
-  });
-  const [startedMs, startEntries] = [performance.now(), position.entries];
-  try {
-    if (earlier === null && task.after === null) {
-      // Without a byte-order mark, Excel reads a CSV file in the system's encoding.
-      if (task.format === 'csv') file.write('\ufeff');
-      file.write(headerText(task));
-    }
-    for await (const { text, entries, cursor } of chunksOf(session, scan, task, printMessage)) {
-      file.write(text);
-      position = { entries: position.entries + entries, bytes: file.bytes, cursor };
-      progress.saveIfDue(dumped);
-      line.show(() => {
-        const perSecond = ((position.entries - startEntries) * 1000) / (performance.now() - startedMs);
-        return `wrote ${formatCount(position.entries)} entries, ${formatCount(perSecond)}/s`;
-      });
-    }
-    file.end(target);
-  } catch (thrown) {
-    throw thrown instanceof BaristaError ? withExtraAdvice(thrown, resumeAdvice()) : thrown;
-  } finally {
-    restoreSignals();
-    line.clear();
-  }
-  progress.remove();
-  return [`entries ${position.entries}`, `bytes ${file.bytes}`];
-}
-
-/** Saves the progress. Returns false if that fails, since the disk may have caused the first failure. */
-function saveNow(progress: FileProgress<DumpProgress>, dumped: () => DumpProgress): boolean {
-  try {
-    return progress.save(dumped());
-  } catch {
-    return false;
-  }
-}
-
-function isDumpProgress(read: unknown): read is DumpProgress {
-  const { entries, bytes, cursor, token, form } = (read ?? {}) as Partial<DumpProgress>;
-  return (
-    [entries, bytes].every(Number.isSafeInteger) && [cursor, token, form].every((text) => typeof text === 'string')
-  );
-}
-
-/**
- * Returns the session and scan that resume an interrupted dump. Null if the replica is missing writes that the dump has
- * read, or belongs to another cluster.
- */
-async function resumeScan(
-  client: Client,
-  request: ClientRequest,
-  { cursor, token }: DumpProgress,
-): Promise<{ readonly session: Session<Uint8Array>; readonly scan: Scan<Uint8Array> } | null> {
-  try {
-    const session = client.session({ codec: binary, timeoutMs: callMs(request), token });
-    const scan = await session.scan({ cursor });
-    return scan.kind === 'scan' ? { session, scan } : null;
-  } catch (thrown) {
-    if (thrown instanceof BaristaError && thrown.code === 'ERR_TOKEN') return null;
-    throw thrown;
-  }
-}
-
-function rangeOf({ prefix, after }: DumpTask): ScanOptions {
-  return { prefix, ...(after === null ? {} : { from: after }) };
-}
-
-/** Returns the path of the final file, following a symbolic link. Throws for a folder. */
-function targetOf(path: string): string {
-  try {
-    if (statSync(path, { throwIfNoEntry: false })?.isDirectory() !== true) return finalPathOf(path);
-  } catch (thrown) {
-    throw newFileError('ERR_OUTPUT', thrown, path);
-  }
-  const advice = 'Specify a file, or omit it to write to standard output.';
-  throw new BaristaError('ERR_OPTION', `${path} is not a file`, { advice });
+export interface DumpTask extends DumpForm {
+  readonly kind: 'dump';
+  /** The file to write; null: standard output. */
+  readonly path: string | null;
 }
 
 export async function handleDump(request: ClientRequest, task: DumpTask): Promise<number> {
   const { path } = task;
+  const observer = terminalObserver('wrote');
   if (path === null || isStandardOutput(path)) {
-    for await (const text of dumpText(request, task)) await show(forStandardOutput(text));
+    await using client = await libraryClient(request);
+    for await (const text of dumpText(client, task, observer)) await show(forStandardOutput(text));
   } else if (isStream(path)) {
     await using output = await OutputStream.open(path);
-    for await (const text of dumpText(request, task)) await output.write(text);
-  } else await showLines(await dumpTo(path, request, task));
+    await using client = await libraryClient(request);
+    for await (const text of dumpText(client, task, observer)) await output.write(text);
+  } else {
+    checkDumpPath(path);
+    await using client = await libraryClient(request);
+    const { entries, bytes } = await dumpTo(client, path, task, observer);
+    await showLines([`entries ${entries}`, `bytes ${bytes}`]);
+  }
   return 0;
 }
-
-export type DumpTask = {
-  readonly kind: 'dump';
-  /** The file to write; null: standard output. */
-  readonly path: string | null;
-  readonly prefix: string;
-  /** Limits the dump to keys after this one; null starts at the first. */
-  readonly after: string | null;
-} & WrittenForm;

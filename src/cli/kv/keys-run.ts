@@ -1,8 +1,9 @@
 import { printable } from '../../base/printable.js';
 import { binary } from '../../client/library.js';
+import { beginScan } from '../../formats/begin-scan.js';
 import { showLines } from '../standard-streams.js';
 import type { ClientRequest } from './client-request.js';
-import { beginScan, callMs, libraryClient } from './library-client.js';
+import { callMs, libraryClient } from './library-client.js';
 
 /** The number of lines that are printed together, since each write to standard output is a system call. */
 const LINES = 1_024;

@@ -1,7 +1,6 @@
 import { formatAddress } from '../../base/address.js';
-import { BaristaError } from '../../base/errors.js';
 import { promised } from '../../base/outcome.js';
-import { type Client, connect, type Scan, type ScanOptions, type Session } from '../../client/library.js';
+import { type Client, connect } from '../../client/library.js';
 import { TIMEOUT_MS_MAX } from '../../client/session/limits.js';
 import type { Status } from '../../kv/core/messages/admin.js';
 import { secureDialer } from '../../net/secure-dialer.js';
@@ -34,11 +33,4 @@ export async function libraryClient({ at, timeoutMs, tls }: ClientRequest): Prom
 /** Returns the call timeout of such a client, in milliseconds. */
 export function callMs({ timeoutMs }: Pick<ClientRequest, 'timeoutMs'>): number {
   return Math.min(CALL_FACTOR * timeoutMs, TIMEOUT_MS_MAX);
-}
-
-/** Starts a scan. A new session has no dependencies, so the result is never `missing`. */
-export async function beginScan<V>(session: Session<V>, options: ScanOptions): Promise<Scan<V>> {
-  const scan = await session.scan(options);
-  if (scan.kind === 'scan') return scan;
-  throw new BaristaError('ERR_DEP', 'the replica is missing writes that an earlier read returned');
 }

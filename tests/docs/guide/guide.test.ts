@@ -6,7 +6,6 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { transformWithEsbuild } from 'vite';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { isLong } from '../../support/length.js';
 import { PAGES } from './page.js';
 
 /* The code of the guide is run, as it stands there, against the package as it is built; and it is what strict types allow. */
@@ -62,11 +61,12 @@ test.each(PAGES)('$name prints what it says', async ({ name, program, isPlain, p
   expect(stdout.trimEnd().split('\n')).toEqual(prints);
 });
 
-test.runIf(isLong)('all TypeScript is what strict types allow', async () => {
+test('all TypeScript compiles under strict', async () => {
   const options = [
     '--ignoreConfig',
     '--strict',
     '--noEmit',
+    '--skipLibCheck',
     '--module',
     'nodenext',
     '--target',

@@ -2,9 +2,9 @@ import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { execa, execaSync } from 'execa';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, test } from 'vitest';
 import { CLI } from '../support/barista.js';
-import { isLong } from '../support/length.js';
+import { describeLong, isLong, onlyLong } from '../support/length.js';
 import { hasTool } from '../support/tools.js';
 import { run } from './running.js';
 
@@ -62,7 +62,7 @@ const SHELLS = {
 };
 
 for (const [shell, complete] of Object.entries(SHELLS)) {
-  describe.skipIf(!isLong || !isInstalled(shell))(shell, () => {
+  describeLong.runIf(isLong && isInstalled(shell))(shell, () => {
     test('completes commands, options and their values', async () => {
       expect(found(await complete('barista re'))).toEqual([
         'remove-from-set',
@@ -82,14 +82,14 @@ for (const [shell, complete] of Object.entries(SHELLS)) {
   });
 }
 
-test.skipIf(!isLong || !isInstalled('fish'))(
+onlyLong.runIf(isLong && isInstalled('fish'))(
   `fish completes file names where a file is expected${!isLong || isInstalled('fish') ? '' : ' (not installed)'}`,
   async () => {
     expect(found(await SHELLS.fish('barista load sh'))).toEqual(['shop.jsonl']);
   },
 );
 
-test.skipIf(!isLong || !isInstalled('zsh'))(
+onlyLong.runIf(isLong && isInstalled('zsh'))(
   `zsh completes commands, options and files${!isLong || isInstalled('zsh') ? '' : ' (not installed)'}`,
   async () => {
     for (const [line, shown] of [

@@ -3,11 +3,11 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync 
 import { createConnection, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished } from 'vitest';
 import { BaristaError } from '../../src/base/errors.js';
 import { lockFile } from '../../src/disk/node/file-lock.js';
 import { chunksOf } from '../../src/formats/dump-chunks.js';
-import { isLong, onlyShort } from '../support/length.js';
+import { onlyLong, onlyShort } from '../support/length.js';
 import { done, jsonIn, replica, run, start } from './running.js';
 
 /* Files with many keys, against real replicas. */
@@ -104,7 +104,7 @@ onlyShort('the last of several lines with one key stands, and what has expired i
   expect((await run(['get', 'new', '--at', at])).out).toBe('first\n');
 });
 
-test.runIf(isLong)('a killed dump resumes where it stopped', async () => {
+onlyLong('a killed dump resumes where it stopped', async () => {
   const at = await replica();
   const cwd = folder();
   const value = 'x'.repeat(100_000);

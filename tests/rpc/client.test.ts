@@ -11,7 +11,7 @@ import { BinaryReader, MessageHeader, MessageType } from '../../src/net/thrift.j
 import { ReplicaConnection } from '../../src/rpc/client.js';
 import { type Listener, listen } from '../../src/rpc/server.js';
 import { METHODS } from '../../src/rpc/services.js';
-import { isLong } from '../support/length.js';
+import { onlyLong } from '../support/length.js';
 import { memoryService } from './memory-service.js';
 import { connectTo, errorOf, get, PATIENCE_MS, putRequest, reply, startServer } from './replica.js';
 import { encode, frame, message } from './wire.js';
@@ -365,7 +365,7 @@ describe('a server that stalls a call', () => {
   });
 
   // It waits as long as a slow link may pause.
-  test.runIf(isLong)('by reporting more received bytes than were sent is abandoned', async () => {
+  onlyLong('by reporting more received bytes than were sent is abandoned', async () => {
     const told = (bytes: number): Buffer => frame(message('', Buffer.alloc(1), bytes, MessageType.oneway));
     expect(await trickle(told(1), (count) => told(1 + 5_000 * count))).toBe('ERR_TIMEOUT');
   });

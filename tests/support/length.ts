@@ -1,4 +1,4 @@
-import { test } from 'vitest';
+import { describe, test } from 'vitest';
 
 /*
  * The long run (`npm run test:long`) runs the `*.long.test.ts` files and the files that import this module. The short run
@@ -8,11 +8,16 @@ import { test } from 'vitest';
 /** Whether this is the long run. */
 export const isLong = process.env['MODE'] === 'long';
 
+/** Declares nothing. A skipped test would read as one that no run covers. */
+const omitted = Object.assign(() => undefined, { each: () => () => undefined, runIf: () => () => undefined });
+
 /** A slow test that a larger one replaces in the long run. */
-export const onlyShort = test.skipIf(isLong);
+export const onlyShort = isLong ? omitted : test;
+export const describeShort = isLong ? omitted : describe;
 
 /** A slow test of a feature that another test shows in the short run. */
-export const onlyLong = test.runIf(isLong);
+export const onlyLong = isLong ? test : omitted;
+export const describeLong = isLong ? describe : omitted;
 
 /** Options for fast-check: `many` random cases in the long run, and a tenth of them in the short run. */
 export const cases = (many: number): { readonly numRuns: number } => ({

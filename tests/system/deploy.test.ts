@@ -17,7 +17,7 @@ import { fileURLToPath } from 'node:url';
 import { execa } from 'execa';
 import { beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { CLI } from '../support/barista.js';
-import { isLong } from '../support/length.js';
+import { onlyLong } from '../support/length.js';
 import { hasTool } from '../support/tools.js';
 
 /* The files of deploy/: their commands run as written, except for the folders. */
@@ -100,7 +100,7 @@ test('the guide for operators says what to do on each alert', () => {
   expect([...alerts].map(([, name]) => name).filter((name) => !guide.includes(`\`${name}\``))).toEqual([]);
 });
 
-test.skipIf(!isLong)('the commands of the Dockerfile install and run a replica', { timeout: 600_000 }, async () => {
+onlyLong('the commands of the Dockerfile install and run a replica', { timeout: 600_000 }, async () => {
   const file = readFileSync(join(ROOT, 'deploy/container/Dockerfile'), 'utf8').replaceAll('\\\n', '');
   const [build, install] = [...file.matchAll(/^RUN (.*)$/gm)].map(([, line]) => line);
   const shell = (line, cwd) => execFileSync('bash', ['-euc', line], { cwd, stdio: 'pipe' });

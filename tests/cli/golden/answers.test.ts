@@ -10,7 +10,7 @@ import { execa } from 'execa';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { type Actions, runProgram } from '../../../src/cli/program.js';
 import { CLI } from '../../support/barista.js';
-import { isLong } from '../../support/length.js';
+import { isLong, onlyLong } from '../../support/length.js';
 
 /*
  * The complete output for invalid input. Each line of wrong-input.txt is a shell command, run in a folder with the
@@ -160,7 +160,7 @@ function steady(text: string): string {
     .replace(/Node.js v[\d.]+/g, 'Node.js VERSION');
 }
 
-test.runIf(isLong)('invalid input gets the expected error messages', async () => {
+onlyLong('invalid input gets the expected error messages', async () => {
   const lines = readFileSync(file('wrong-input.txt'), 'utf8').trimEnd().split('\n');
   const answers: string[] = [];
   /**

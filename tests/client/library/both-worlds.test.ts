@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { isLong } from '../../support/length.js';
+import { describeLong, describeShort, isLong } from '../../support/length.js';
 import { whyNoFileLimit } from '../../system/chaos/disks.js';
 import { codesOf } from './codes.js';
 import { runCollectionSuite } from './collection-suite.js';
@@ -18,19 +18,19 @@ import { EmbeddedWorld, REACHED, RemoteWorld } from './world.js';
  * short run the first.
  */
 
-describe.skipIf(isLong)('embedded', () => runLibrarySuite(() => new EmbeddedWorld()));
+describeShort('embedded', () => runLibrarySuite(() => new EmbeddedWorld()));
 describe('remote', () => runLibrarySuite(() => new RemoteWorld()));
-describe.skipIf(isLong)('embedded, collections', () => runCollectionSuite(() => new EmbeddedWorld()));
-describe.runIf(isLong)('remote, collections', () => runCollectionSuite(() => new RemoteWorld()));
-describe.skipIf(isLong)('embedded, watching', () => runWatchSuite(() => new EmbeddedWorld()));
-describe.runIf(isLong)('remote, watching', () => runWatchSuite(() => new RemoteWorld()));
-describe.skipIf(isLong)('embedded, merging', () => runMergeSuite(() => new EmbeddedWorld()));
-describe.runIf(isLong)('remote, merging', () => runMergeSuite(() => new RemoteWorld()));
-describe.skipIf(isLong)('embedded, conflicts', () => runConflictSuite(() => new EmbeddedWorld()));
-describe.runIf(isLong)('remote, conflicts', () => runConflictSuite(() => new RemoteWorld()));
-describe.skipIf(isLong)('embedded, errors', () => runErrorSuite(() => new EmbeddedWorld()));
-describe.runIf(isLong)('remote, errors', () => runErrorSuite(() => new RemoteWorld()));
-describe.skipIf(isLong)('embedded, opening', runOpeningSuite);
+describeShort('embedded, collections', () => runCollectionSuite(() => new EmbeddedWorld()));
+describeLong('remote, collections', () => runCollectionSuite(() => new RemoteWorld()));
+describeShort('embedded, watching', () => runWatchSuite(() => new EmbeddedWorld()));
+describeLong('remote, watching', () => runWatchSuite(() => new RemoteWorld()));
+describeShort('embedded, merging', () => runMergeSuite(() => new EmbeddedWorld()));
+describeLong('remote, merging', () => runMergeSuite(() => new RemoteWorld()));
+describeShort('embedded, conflicts', () => runConflictSuite(() => new EmbeddedWorld()));
+describeLong('remote, conflicts', () => runConflictSuite(() => new RemoteWorld()));
+describeShort('embedded, errors', () => runErrorSuite(() => new EmbeddedWorld()));
+describeLong('remote, errors', () => runErrorSuite(() => new RemoteWorld()));
+describeShort('embedded, opening', runOpeningSuite);
 describe('remote, over the wire', runWireSuite);
 
 /* Runs last: checks what all the suites above covered. */

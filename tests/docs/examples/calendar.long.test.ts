@@ -2,7 +2,7 @@ import { fileURLToPath } from 'node:url';
 import { execa } from 'execa';
 import { expect, test } from 'vitest';
 import { CLI } from '../../support/barista.js';
-import { isLong } from '../../support/length.js';
+import { onlyLong } from '../../support/length.js';
 import { conversationsWith } from './conversation.js';
 
 /* The calendar of examples/, on laptops that are apart for a while, over the package as it is built. */
@@ -42,7 +42,7 @@ test('what it does not understand it says, and goes on', async () => {
   expect(await laptop.end()).toBe(0);
 });
 
-test.runIf(isLong)('its procedure stands up to a simulation', async () => {
+onlyLong('its procedure stands up to a simulation', async () => {
   const rooms = fileURLToPath(new URL('../../../examples/calendar/rooms.js', import.meta.url));
   const { stdout } = await execa(process.execPath, [
     CLI,

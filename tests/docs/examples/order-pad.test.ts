@@ -3,7 +3,7 @@ import { join, resolve } from 'node:path';
 import type { Browser } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { hasChromium, launchChromium } from '../../support/browser.js';
-import { isLong } from '../../support/length.js';
+import { onlyLong } from '../../support/length.js';
 import { pictureOf, signIn, startPad, temporaryFolder } from './order-pad.js';
 
 const PICTURE = 'examples/order-pad/screenshot.png';
@@ -132,7 +132,7 @@ describe.skipIf(!hasChromium)('the order pad', () => {
     expect(installabilityErrors.filter(({ errorId }) => errorId !== 'in-incognito')).toEqual([]);
   });
 
-  test.runIf(isLong)('--dev serves the sources, which work under StrictMode', async () => {
+  onlyLong('--dev serves the sources, which work under StrictMode', async () => {
     const cy = await signIn(browser, await startPad(['order-pad/server.mjs', '--dev'], project()), 'Cy');
     await cy.tap('3', 'Add Espresso', 'Take payment · €2.50');
     await cy.shows('.shift', ['Cy · €2.50 taken today']);

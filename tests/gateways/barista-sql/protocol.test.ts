@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { MessageSplitter } from '../../../src/gateways/barista-sql/message-splitter.js';
 import { MISSING } from '../../group/postgres/installed.js';
-import { isLong } from '../../support/length.js';
+import { onlyLong } from '../../support/length.js';
 import { startPostgres } from './postgres.js';
 import { Client, field, i32, message, params, readReply, startMember, statement } from './servers.js';
 
@@ -167,7 +167,7 @@ describe.runIf(MISSING === null)("Barista SQL's protocol", () => {
       client.close();
     });
 
-    test.runIf(isLong)('a statement over 16 MiB is refused with a reason, and a smaller one is executed', async () => {
+    onlyLong('a statement over 16 MiB is refused with a reason, and a smaller one is executed', async () => {
       const names = { client: 'long', seq: '1' };
       const client = new Client(member.port);
       await client.call('open_connection', params(names));
@@ -188,7 +188,7 @@ describe.runIf(MISSING === null)("Barista SQL's protocol", () => {
       client.close();
     });
 
-    test.runIf(isLong)('an oversized result is an error, and the client can continue', async () => {
+    onlyLong('an oversized result is an error, and the client can continue', async () => {
       const names = { client: 'longer', seq: '1' };
       const client = new Client(member.port);
       await client.call('open_connection', params(names));

@@ -7,29 +7,26 @@ import { promised, unwrap } from '../../../src/base/outcome.js';
 import { FileLogDirectory } from '../../../src/disk/node/file-log-directory.js';
 import { GroupLog } from '../../../src/group/host/group-log.js';
 import { FaultyDirectory, PowerLoss } from '../../../src/lab/sim/disk/faulty-directory.js';
-import { isLong } from '../../support/length.js';
+import { onlyLong } from '../../support/length.js';
 
-test.runIf(isLong)(
-  'a log is compacted with more remaining entries than fit in one record group',
-  async ({ onTestFinished }) => {
-    const folder = mkdtempSync(join(tmpdir(), 'barista-group-log-'));
-    onTestFinished(() => rmSync(folder, { recursive: true }));
-    const directory = new FileLogDirectory(join(folder, 'log'));
-    const members = new Map([[1, { part: 'voter', name: 'a' }]]);
-    const state = { epoch: 3, votedFor: null };
-    const snapshot = { index: 7, epoch: 2, members };
-    const command = new Uint8Array(32 * 1024 * 1024).fill(7);
-    const entries = Array.from({ length: 9 }, (_, i) => ({ index: 8 + i, epoch: 3, command, members: null }));
-    const { log } = GroupLog.open(directory, crc32);
-    await promised((done) => log.begin({ state, snapshot, data: new Uint8Array(3), entries }, done));
-    await promised((done) => log.close(done));
-    const { found } = GroupLog.open(directory, crc32);
-    expect(found.snapshot.index).toBe(7);
-    expect(found.entries.map(({ index, command }) => [index, command.length])).toEqual(
-      entries.map(({ index }) => [index, command.length]),
-    );
-  },
-);
+onlyLong('a log is compacted with more remaining entries than fit in one record group', async ({ onTestFinished }) => {
+  const folder = mkdtempSync(join(tmpdir(), 'barista-group-log-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const directory = new FileLogDirectory(join(folder, 'log'));
+  const members = new Map([[1, { part: 'voter', name: 'a' }]]);
+  const state = { epoch: 3, votedFor: null };
+  const snapshot = { index: 7, epoch: 2, members };
+  const command = new Uint8Array(32 * 1024 * 1024).fill(7);
+  const entries = Array.from({ length: 9 }, (_, i) => ({ index: 8 + i, epoch: 3, command, members: null }));
+  const { log } = GroupLog.open(directory, crc32);
+  await promised((done) => log.begin({ state, snapshot, data: new Uint8Array(3), entries }, done));
+  await promised((done) => log.close(done));
+  const { found } = GroupLog.open(directory, crc32);
+  expect(found.snapshot.index).toBe(7);
+  expect(found.entries.map(({ index, command }) => [index, command.length])).toEqual(
+    entries.map(({ index }) => [index, command.length]),
+  );
+});
 
 test('of two concurrent snapshots the last one wins', async ({ onTestFinished }) => {
   const folder = mkdtempSync(join(tmpdir(), 'barista-group-log-'));

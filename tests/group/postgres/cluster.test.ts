@@ -12,7 +12,7 @@ import { RECORD_KEY } from '../../../src/group/postgres/failover/record.js';
 import { writeMemberRequest } from '../../../src/group/postgres/proxy/messages.js';
 import { ReplicaConnection } from '../../../src/rpc/client.js';
 import { CLI } from '../../support/barista.js';
-import { isLong } from '../../support/length.js';
+import { onlyLong } from '../../support/length.js';
 import { hasTool } from '../../support/tools.js';
 import { cancel } from './cancel.js';
 import { MISSING } from './installed.js';
@@ -114,7 +114,7 @@ test('pgbench works as with any PostgreSQL', async () => {
   expect(stdout).toContain('actually processed: 80/80');
 });
 
-test.runIf(isLong)('psycopg works as with any PostgreSQL', async ({ skip }) => {
+onlyLong('psycopg works as with any PostgreSQL', async ({ skip }) => {
   const program = `
 import psycopg2
 connection = psycopg2.connect('')

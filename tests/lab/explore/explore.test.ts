@@ -7,7 +7,7 @@ import type { OpenReplica } from '../../../src/lab/explore/live-replica.js';
 import { followPath } from '../../../src/lab/explore/path.js';
 import { Search, type SearchResult } from '../../../src/lab/explore/search.js';
 import type { WorldOptions } from '../../../src/lab/explore/world.js';
-import { isLong, onlyLong } from '../../support/length.js';
+import { describeLong, isLong, onlyLong } from '../../support/length.js';
 import { MISTAKES } from './explore-mistakes.js';
 
 const LIMITS = { statesMax: 5_000_000, depthMax: 1_000, bytesMax: 1_000_000_000, violationsMax: 1 };
@@ -52,19 +52,15 @@ function expectSound(options: WorldOptions, states: number): void {
 }
 
 describe('every run of a small world keeps all guarantees', () => {
-  test.runIf(isLong)('three replicas, two clients, three writes', { timeout: 900_000 }, () => {
+  onlyLong('three replicas, two clients, three writes', { timeout: 900_000 }, () => {
     expectSound(world(['put k, get k, put k', 'delete k, get k']), 100_000);
   });
 
-  test.runIf(isLong)(
-    'three replicas, a partition, a crash, or a request that is lost or late',
-    { timeout: 900_000 },
-    () => {
-      expectSound(world(['put k, put k'], { faults: 1 }), 10_000);
-    },
-  );
+  onlyLong('three replicas, a partition, a crash, or a request that is lost or late', { timeout: 900_000 }, () => {
+    expectSound(world(['put k, put k'], { faults: 1 }), 10_000);
+  });
 
-  test.runIf(isLong)(
+  onlyLong(
     'two replicas that pull from each other at the same time, a fault, larger batches',
     { timeout: 900_000 },
     () => {
@@ -77,7 +73,7 @@ describe('every run of a small world keeps all guarantees', () => {
     expectSound(world(programs, { replicas: 2, faults: 2, faultKinds: ['cut', 'crash'], lives: true }), 300);
   });
 
-  test.runIf(isLong)('two replicas that compact stable writes', { timeout: 900_000 }, () => {
+  onlyLong('two replicas that compact stable writes', { timeout: 900_000 }, () => {
     const options = world(['put k', 'delete k'], { replicas: 2, reports: 2, faults: 1, faultKinds: ['crash'] });
     const search = explore(options);
     const { replicas, ids } = search.world;
@@ -144,7 +140,7 @@ describe('a mistake is found, by a shortest run that shows it', () => {
   });
 });
 
-describe.runIf(isLong)('the search is exhaustive', () => {
+describeLong('the search is exhaustive', () => {
   /** The observable part of a state: what replicas show, what is in flight, what clients know. */
   function views(options: WorldOptions, depthMax: number): Set<string> {
     const search = explore(options, { ...LIMITS, depthMax });

@@ -16,7 +16,7 @@ import { generatePlan } from '../../../src/lab/sim/generate.js';
 import { checkPlan } from '../../../src/lab/sim/verdict.js';
 import { runHere } from '../../cli/here.js';
 import { CLI } from '../../support/barista.js';
-import { isLong } from '../../support/length.js';
+import { onlyLong } from '../../support/length.js';
 import { plantForgetfulSession } from './planted.js';
 import { replay } from './replay.js';
 
@@ -185,7 +185,7 @@ describe('barista sim', () => {
     expect(again.facts.get('hash')).toBe(facts.get('hash'));
   });
 
-  it.runIf(isLong)('searches the same whatever the number of jobs', async () => {
+  onlyLong('searches the same whatever the number of jobs', async () => {
     const both = await Promise.all(
       ['1', '2'].map((jobs) => sim(...SMALL, '--seeds', '2', '--first-seed', '11', '--jobs', jobs)),
     );

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
-import { isLong } from '../../support/length.js';
+import { onlyLong } from '../../support/length.js';
 import { build } from './builds.js';
 import { applyEdit, parseEdits } from './edit.js';
 import { readMutants } from './mutant.js';
@@ -70,7 +70,7 @@ describe('an edit', () => {
   });
 });
 
-test.runIf(isLong)('bugs that are built together each get the same verdict as alone', async () => {
+onlyLong('bugs that are built together each get the same verdict as alone', async () => {
   const tree = join(mkdtempSync(join(tmpdir(), 'barista-mutants-')), 'tree');
   copyTree(ROOT, tree);
   const adding = (name, file, line, find = 'import') => {

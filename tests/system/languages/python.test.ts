@@ -8,7 +8,7 @@ import { execa, execaSync } from 'execa';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { initFolder } from '../../../src/net/tls/authority.js';
 import { CLI } from '../../support/barista.js';
-import { isLong } from '../../support/length.js';
+import { isLong, onlyLong } from '../../support/length.js';
 import { hasTool } from '../../support/tools.js';
 
 /* The Python client of clients/python, on stock Apache Thrift, against two real replicas that are not linked yet. */
@@ -112,7 +112,7 @@ describe.runIf(hasThrift)('the Python client', () => {
   });
 
   const packs = PYTHON !== undefined && runs(PYTHON, ['-c', 'import setuptools, wheel, pip']);
-  test.runIf(isLong && hasTool(packs, 'pip: apt install python3-pip python3-setuptools python3-wheel'))(
+  onlyLong.runIf(isLong && hasTool(packs, 'pip: apt install python3-pip python3-setuptools python3-wheel'))(
     'can be installed',
     async () => {
       const target = mkdtempSync(join(tmpdir(), 'barista-python-'));

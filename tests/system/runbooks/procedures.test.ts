@@ -1,8 +1,8 @@
 import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { execa } from 'execa';
-import { describe, expect, test } from 'vitest';
-import { isLong, onlyLong } from '../../support/length.js';
+import { expect, test } from 'vitest';
+import { describeLong, onlyLong } from '../../support/length.js';
 import { releaseWithFormat3, releaseWithGroups } from '../releases/released.js';
 import { expectWorking, filledSite, writeAll } from './kinds.js';
 import { IDS } from './site.js';
@@ -39,7 +39,7 @@ test('one backup restores everything on empty machines', async () => backUpAndRe
 
 onlyLong('all members move to other machines', async () => moveAll(await filledSite()));
 
-describe.runIf(isLong)('in the long run', () => {
+describeLong('in the long run', () => {
   test.each(['vr', 'paxos'])('a group with the election policy %s is restored and moved', async (order) => {
     for (const procedure of [backUpAndRestore, moveAll]) {
       const site = await filledSite(['--order', order]);

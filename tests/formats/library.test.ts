@@ -2,7 +2,8 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'n
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { connect, dumpFile, loadFile, openReplica } from '../../src/server/library.js';
+import { connect } from '../../src/client/library.js';
+import { dumpFile, loadFile, openReplica } from '../../src/server/library.js';
 
 async function shop() {
   const folder = mkdtempSync(join(tmpdir(), 'barista-files-'));

@@ -51,7 +51,7 @@ function expectSound(options: WorldOptions, states: number): void {
   expect(result.states).toBeGreaterThan(states);
 }
 
-describe('every run of a small world keeps all guarantees', () => {
+describeLong('every run of a small world keeps all guarantees', () => {
   onlyLong('three replicas, two clients, three writes', { timeout: 900_000 }, () => {
     expectSound(world(['put k, get k, put k', 'delete k, get k']), 100_000);
   });

@@ -1,14 +1,13 @@
 import { BaristaError } from '../base/errors.js';
 import type { Client } from '../client/library.js';
 import { checkOptions } from '../client/session/arguments.js';
-import type { EntryFormat } from './entry.js';
 import type { Observer } from './observer.js';
 
 /* `barista dump` and `barista load` for programs. The parsers are loaded on first use. */
 
 export interface FileOptions {
   /** By default a dump is CSV if its name ends in `.csv`, and a load detects the format. */
-  readonly format?: EntryFormat;
+  readonly format?: 'jsonl' | 'csv';
   /** The separator of CSV. A dump writes commas by default, and a load detects it. */
   readonly separator?: string;
   /** Called with the number of entries that are done. */

@@ -71,6 +71,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     'net/tls',
     'rpc',
     'client',
+    'formats',
     'gateways',
     ...KV,
     'kv/driver',

@@ -1,19 +1,10 @@
-import { appendFileSync, mkdirSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { appendFileSync, mkdirSync, readFileSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { execa } from 'execa';
 import { describe, expect, test } from 'vitest';
 import { CLI } from '../../support/barista.js';
 import { MISSING } from './installed.js';
 import { HERE, OperatedMembers, SOON } from './operator.js';
-
-/** Puts a new database where member `id` adopts it. */
-async function initdb(members, id) {
-  const data = join(members.newFolder(), 'data');
-  await members.tool('initdb', '-D', data, '-U', 'postgres', '--auth=trust', '--no-sync');
-  rmSync(join(members.dataOf(id), '..'), { recursive: true, force: true });
-  mkdirSync(join(members.dataOf(id), '..'), { recursive: true });
-  renameSync(data, members.dataOf(id));
-}
 
 /** Takes a backup, and replaces the group by one whose members `ids` are restored from it. */
 async function restored(members, ids) {
@@ -29,7 +20,7 @@ async function restored(members, ids) {
 describe.skipIf(MISSING !== null)('adoption', () => {
   test('is refused while it would empty an unlogged table, and keeps the rows after the advice', async () => {
     const members = new OperatedMembers(['a']);
-    await initdb(members, 'a');
+    await members.initdb('a');
     await members.byHand('a', [
       'create unlogged table u as select generate_series(1, 100)',
       'create unlogged table emptied (n serial primary key); insert into emptied default values',
@@ -45,7 +36,7 @@ describe.skipIf(MISSING !== null)('adoption', () => {
 
   test('is refused until a logical replication slot is dropped', async () => {
     const members = new OperatedMembers(['a']);
-    await initdb(members, 'a');
+    await members.initdb('a');
     appendFileSync(join(members.dataOf('a'), 'postgresql.conf'), 'wal_level = logical\n');
     await members.byHand('a', [
       "select pg_create_logical_replication_slot('changes', 'pgoutput')",
@@ -65,7 +56,7 @@ describe.skipIf(MISSING !== null)('adoption', () => {
     const [primary, standby] = await members.roles();
     await members.must('postgres', 'pause');
     await members.stop(standby);
-    await initdb(members, standby);
+    await members.initdb(standby);
     await members.byHand(standby, ['create unlogged table u as select 1']);
     await members.restart(standby);
     await expect.poll(() => members.notices(), SOON).toContain('waits for barista postgres resume');
@@ -95,7 +86,7 @@ describe.skipIf(MISSING !== null)('adoption', () => {
 
   test('of a configuration like that of Debian needs a restart only for settings that one applies', async () => {
     const members = new OperatedMembers(['a']);
-    await initdb(members, 'a');
+    await members.initdb('a');
     const overridden = ["data_directory = '/former'", "hba_file = '/former/pg_hba.conf'", 'port = 5499'];
     const lines = [...overridden, 'hot_standby = off', 'wal_log_hints = off', "listen_addresses = 'elsewhere'"];
     appendFileSync(join(members.dataOf('a'), 'postgresql.conf'), `${lines.join('\n')}\n`);
@@ -113,7 +104,7 @@ describe.skipIf(MISSING !== null)('adoption', () => {
 
   test('takes linked configuration files to the standbys and into backups', async () => {
     const members = new OperatedMembers(['a', 'b']);
-    await initdb(members, 'a');
+    await members.initdb('a');
     const [data, etc] = [members.dataOf('a'), members.newFolder()];
     appendFileSync(join(data, 'postgresql.conf'), "work_mem = 7MB\ninclude_dir = 'conf.d'\n");
     mkdirSync(join(etc, 'conf.d'));

@@ -1,7 +1,9 @@
 import { renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
+import { CLI } from '../../support/barista.js';
 import { mountSmallDisk } from '../../system/chaos/disks.js';
+import { releaseWithGroups } from '../../system/releases/released.js';
 import { MISSING } from './installed.js';
 import { HERE, OperatedMembers, SOON } from './operator.js';
 import { powerOff } from './processes.js';
@@ -14,6 +16,15 @@ async function twoAndWitness() {
   await members.query('a', 'create table t as select 1 n');
   await members.must('group', 'add', await members.run('w', 0), '--witness');
   return [members, ...roles];
+}
+
+/** Runs `start`, whose members do not get the option `--postgres`. */
+async function withoutPostgres(members, start) {
+  const { words } = members;
+  members.words = words.filter((word) => word !== '--postgres');
+  const result = await start();
+  members.words = words;
+  return result;
 }
 
 describe.skipIf(MISSING !== null)('the advice of a notice ends it', () => {
@@ -79,6 +90,61 @@ describe.skipIf(MISSING !== null)('the advice of a notice ends it', () => {
     await members.untilAllServe();
     expect(await members.query('c', 'table t', HERE)).toEqual([[1]]);
     await expect.poll(() => members.notices(), SOON).toMatch(/^c has set aside .*$/);
+  });
+
+  test('failover is resumed', async () => {
+    const members = new OperatedMembers(['a']);
+    await members.begin();
+    await members.must('postgres', 'pause');
+    await expect.poll(() => members.notices(), SOON).toMatch(/is paused: barista postgres resume$/);
+    await members.must('postgres', 'resume');
+    await expect.poll(() => members.notices(), SOON).toBe('');
+  });
+
+  test.for(['started', 'passed over'])('a silent member that may have a database is %s', async (advice) => {
+    const members = new OperatedMembers(['a', 'b', 'c']);
+    await withoutPostgres(members, () => members.start());
+    await members.found();
+    for (const id of members.ids) await members.stop(id);
+    await members.initdb('a');
+    await members.byHand('a', ['create table t as select 1']);
+    for (const id of ['a', 'b']) await members.restart(id);
+    await expect
+      .poll(() => members.notices(), SOON)
+      .toMatch(/may have a database does not respond: start it, or .* barista postgres adopt ID/);
+    if (advice === 'started') await members.restart('c');
+    else await members.must('postgres', 'adopt', 'a', '--yes');
+    await expect.poll(() => members.notices(), SOON).not.toContain('may have a database');
+    await expect.poll(() => members.query('b', 'table t'), SOON).toEqual([[1]]);
+  });
+
+  test('the last member of release c795b88 is upgraded', async () => {
+    const members = new OperatedMembers(['a', 'b', 'c']);
+    members.program = releaseWithGroups();
+    await members.begin();
+    for (const id of members.ids) await members.stop(id);
+    members.program = CLI;
+    for (const id of ['a', 'b']) await members.restart(id);
+    await expect.poll(() => members.notices(), SOON).toContain('until all of them are upgraded and running');
+    await members.restart('c');
+    await members.untilAllServe();
+    await expect.poll(() => members.notices(), SOON).toBe('');
+  });
+
+  test('a new voter becomes a standby', async () => {
+    const members = new OperatedMembers(['a', 'b']);
+    await members.begin();
+    await members.query('a', 'create table t as select 1');
+    await members.must('group', 'add', await withoutPostgres(members, () => members.run('c', 0)));
+    await expect
+      .poll(() => members.notices(), SOON)
+      .toMatch(/not applied the membership change .* do not stop another/);
+    await members.stop('c');
+    await members.restart('c');
+    await expect.poll(() => members.notices(), SOON).toBe('');
+    // Another member may now stop.
+    await members.stop('a');
+    await expect.poll(() => members.query('c', 'insert into t values (2)'), SOON).toEqual([]);
   });
 
   test('an unused replication slot is dropped', async () => {

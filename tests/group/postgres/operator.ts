@@ -1,4 +1,4 @@
-import { chmodSync, chownSync, mkdtempSync } from 'node:fs';
+import { chmodSync, chownSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { execa } from 'execa';
 import pg from 'pg';
@@ -69,6 +69,15 @@ export class OperatedMembers extends Members {
 
   tool(name, ...words) {
     return execa(installation.program(name), words, { ...installation.runsAs, cwd: '/' });
+  }
+
+  /** Puts a new database where member `id` adopts it. */
+  async initdb(id) {
+    const data = join(this.newFolder(), 'data');
+    await this.tool('initdb', '-D', data, '-U', 'postgres', '--auth=trust', '--no-sync');
+    rmSync(join(this.dataOf(id), '..'), { recursive: true, force: true });
+    mkdirSync(join(this.dataOf(id), '..'), { recursive: true });
+    renameSync(data, this.dataOf(id));
   }
 
   /** Starts a server on a member's data with `pg_ctl`, executes the statements, and stops it. */

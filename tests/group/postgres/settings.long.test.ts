@@ -84,6 +84,7 @@ test('a member whose PostgreSQL fails with a setting keeps its data, and returns
   await expect.poll(async () => (await state())?.postgres.problem, { timeout: 60_000 }).toContain('no_such_library');
   await members.query(primary, 'alter system reset shared_preload_libraries');
   await members.untilAllServe();
+  await expect.poll(async () => (await state()).postgres.problem, { timeout: 60_000 }).toBe(undefined);
   expect(said()).not.toContain('copied');
 });
 

@@ -3,6 +3,7 @@ import { textOf } from '../../base/byte-codec.js';
 import { kindOf, lagOf } from '../engine.js';
 import type { SitePage } from './commit-queue.js';
 import { isStorableJson } from './json.js';
+import { isSimpleJson } from './simple-json.js';
 
 /** An entry of a B-tree holds about 2,700 bytes, of which the site's name takes up to 256. */
 const KEY_BYTES_MAX = 2_000;
@@ -41,15 +42,15 @@ export function pageArraysOf(pages: readonly SitePage[]): readonly Buffer[] {
     for (const row of rows) {
       const { key, value, stamp, expires, state = null } = row;
       const [column, kind] = [keyColumnOf(key), kindOf(row)];
-      const text = value === null ? null : textOf(value);
-      const isText = text !== null && !text.includes('\0');
+      const form = value === null ? 'bytes' : formOf(value);
+      const isText = form !== 'bytes';
       (kind === 'value' ? values : others).add([
         site,
         column,
         column === key ? null : key,
         isText ? value : null,
         isText ? null : value,
-        kind === 'value' && isText && isStorableJson(text) ? 'json' : kind,
+        kind === 'value' && form === 'json' ? 'json' : kind,
         stamp,
         expires === null ? null : `${expires}`,
         state,
@@ -57,6 +58,13 @@ export function pageArraysOf(pages: readonly SitePage[]): readonly Buffer[] {
     }
   }
   return [...sites.arrays(), ...values.arrays([2, 4, 8]), ...others.arrays([2, 4, 8])];
+}
+
+function formOf(value: Uint8Array): 'json' | 'text' | 'bytes' {
+  if (isSimpleJson(value)) return 'json';
+  const text = textOf(value);
+  if (text === null || text.includes('\0')) return 'bytes';
+  return isStorableJson(text) ? 'json' : 'text';
 }
 
 /** Turns rows into columns. */

@@ -25,9 +25,15 @@ export const parameters = (first: number, last: number): string =>
 
 export const PAGE_PARAMETERS = parameters(1, PAGE_TYPES.length);
 
+/** The arrays from the parameter `first` on, as rows. In a FROM clause, `unnest` would first copy each to a tuple store. */
+const unnested = (first: number, columns: string): string => {
+  const each = columns.split(', ').map((column, i) => `unnest($${first + i}) as ${column}`);
+  return `(select ${each.join(', ')})`;
+};
+
 const rowsFrom = (first: number): string => `(
   select site, key, key_bytes, value, value_bytes, kind, stamp, to_timestamp(expires::float8 / 1000) as expires, state
-  from unnest(${parameters(first, first + 8)}) as row (site, key, key_bytes, value, value_bytes, kind, stamp, expires, state)
+  from ${unnested(first, 'site, key, key_bytes, value, value_bytes, kind, stamp, expires, state')} as row
 )`;
 const [VALUES, OTHERS] = [rowsFrom(9), rowsFrom(18)];
 
@@ -38,7 +44,7 @@ const ADVANCE = `
     report = coalesce(new.report, old.report),
     contact_at = case when new.report is null then contact_at else now() end,
     caught_up_at = case when new.is_caught_up = 'true' then now() else caught_up_at end
-  from unnest(${parameters(1, 8)}) as new (site, follows, page, cursor, copy, is_whole, report, is_caught_up)
+  from ${unnested(1, 'site, follows, page, cursor, copy, is_whole, report, is_caught_up')} as new
   where old.site = new.site and old.page = new.follows
     and exists (select from hub.sites where site = new.site for no key update skip locked)
   returning old.site, old.copy`;
@@ -71,26 +77,32 @@ const putOthers = (rows: string): string => `
       excluded.changed, now(), excluded.reason, false, false)
   where old.is_rejected or (${version('old')}) is distinct from (${version('excluded')})`;
 
+const WON = 'unnest(won_sites, copies) as won (site, copy)';
+
+/** Starting a statement costs as much as several rows, so those that most pages do not need are skipped. */
 const COMMIT_PAGES = `
 create or replace function hub.commit_pages(${PAGE_TYPES}) returns setof text ${SETTINGS} as $$
+declare won_sites text[]; copies integer[]; troubled text[];
 begin
-  return query with won as (${ADVANCE}
-  ), put as (${putValues(`${VALUES} as new join won using (site)`)}
-  ), accepted as (
+  with won as (${ADVANCE})
+  select array_agg(site), array_agg(copy),
+    array_agg(site) filter (where exists (select from hub.states where site = won.site and reason is not null offset 0))
+  into won_sites, copies, troubled from won;
+  if cardinality($18) > 0 then
+    with deleted as (
+      delete from hub.values as old
+      using (select site, key from ${unnested(18, 'site, key')} as gone join ${WON} using (site) offset 0) as gone
+      where old.site = gone.site and old.key = gone.key
+    ) ${putOthers(`${OTHERS} as new join ${WON} using (site)`)};
+  end if;
+  ${putValues(`${VALUES} as new join ${WON} using (site)`)};
+  if troubled is not null then
     update hub.states as old
     set (kind, value, value_bytes, state, reason, is_rejected, is_locked) = ('deleted', null, null, null, null, false, false)
-    from (
-      select site, key from unnest($9, $10) as new (site, key) join (
-        select site from won where exists (select from hub.states where site = won.site and reason is not null offset 0) offset 0
-      ) as troubled using (site) offset 0
-    ) as new
-    where old.site = new.site and old.key = new.key and old.reason is not null
-  ), deleted as (
-    delete from hub.values as old
-    using (select site, key from unnest($18, $19) as gone (site, key) join won using (site) offset 0) as gone
-    where old.site = gone.site and old.key = gone.key
-  ), noted as (${putOthers(`${OTHERS} as new join won using (site)`)}
-  ) select site::text from won;
+    from (select site, key from ${unnested(9, 'site, key')} as new where site = any (troubled) offset 0) as new
+    where old.site = new.site and old.key = new.key and old.reason is not null;
+  end if;
+  return query select unnest(won_sites);
 end $$;`;
 
 /**
@@ -183,6 +195,12 @@ begin
   return query select * from hub.sites where site = of_site;
 end $$;`;
 
+const SITE_NAMED = `
+create or replace function hub.site_named(of_site text) returns setof hub.sites stable ${SETTINGS} as $$
+begin
+  return query select * from hub.sites where site = of_site;
+end $$;`;
+
 /**
  * They record the changes that do not come from a worker of this revision, with the rights of the hub's owner.
  * A truncation resets every site, which would otherwise count as caught up without its rows.
@@ -223,6 +241,7 @@ export const FUNCTIONS = [
   COMMIT_PAGE,
   RETRY_ROWS,
   RECORD_CONTACT,
+  SITE_NAMED,
   TRIGGER_FUNCTIONS,
   NEXT_CHANGE,
 ].join('\n');

@@ -56,7 +56,6 @@ export const STATEMENTS = {
     insert into hub.sites (site, feeds, token_hash, authority, prefixes, page, registered_at) values ($1, $2, $3, $4, $5, $6, now())
     on conflict (site) do update set feeds = $2, token_hash = $3, authority = $4, prefixes = $5,
       registered_at = greatest(now(), sites.registered_at + interval '1 ms')`,
-  site: `select ${SITE} from hub.sites where site = $1`,
   sites: `select ${SITE} from hub.sites order by site`,
   sitesOf: `select ${SITE} from hub.sites where site = $1 or cluster = $1 or renamed_from = $1 order by site`,
   credentials: `select ${CREDENTIALS} from hub.sites where registered_at >= to_timestamp($1::float8 / 1000)`,

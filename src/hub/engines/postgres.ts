@@ -89,7 +89,7 @@ export class PostgresEngine implements Engine {
   }
 
   async site(site: string): Promise<Site | null> {
-    return (await this.#query<Site>('site', site))[0] ?? null;
+    return (await this.#pool.call<Site>(`select ${SITE} from hub.site_named($1)`, [site]))[0] ?? null;
   }
 
   sites(): Promise<readonly Site[]> {

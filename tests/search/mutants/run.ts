@@ -1,4 +1,4 @@
-import { mkdtempSync, rmSync } from 'node:fs';
+import { chmodSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -73,6 +73,8 @@ async function main(): Promise<boolean> {
 
   // What tests leave behind goes with it.
   process.env['TMPDIR'] = folder;
+  // A PostgreSQL server that root starts runs as another user, and must reach its data.
+  chmodSync(folder, 0o711);
   const lanes = Array.from({ length: LANES }, (_, lane) => {
     const tree = join(folder, `${lane}`);
     copyTree(ROOT, tree);

@@ -1420,6 +1420,19 @@ struct LinkStatus {
   7: optional OneWay oneWay
 }
 
+/** A user's permissions: for each role the key prefixes that it covers. The empty prefix covers all keys. */
+struct Grants {
+  1: required list<string> read
+  2: required list<string> write
+  3: required list<string> replicate
+  4: required list<string> admin
+  /** SQL databases and subtrees that are granted by their exact name. Absent: none. */
+  5: optional list<string> readDatabases
+  6: optional list<string> writeDatabases
+  7: optional list<string> readSubtrees
+  8: optional list<string> writeSubtrees
+}
+
 /** The status of a replica. */
 struct StatusReply {
   1: required Origin origin
@@ -1456,6 +1469,12 @@ struct StatusReply {
   16: optional string web
   /** The number of connected devices. Absent: it serves none. */
   17: optional i64 devices
+  /** The write requests that it has accepted from clients and devices since it started. Absent: an earlier version. */
+  18: optional i64 accepted
+  /** The user who made this call. Absent: the caller is not a user, or the replica runs an earlier version. */
+  19: optional string user
+  /** The permissions of that user at this replica. */
+  20: optional Grants grants
 }
 
 /** Pulls from several neighbours concurrently until nothing remains. */

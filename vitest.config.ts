@@ -11,6 +11,7 @@ const FILES = readdirSync('tests', { recursive: true, encoding: 'utf8' })
 /** Random searches, fault injection and size limits: too slow for `npm test`, but `.ci/run` runs them on each change. */
 const SLOW = [
   'tests/cli/escapes.test.ts',
+  'tests/console/browser/',
   'tests/client/query/property.test.ts',
   'tests/device/fuzz.test.ts',
   'tests/device/indexes.test.ts',

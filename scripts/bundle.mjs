@@ -16,9 +16,8 @@ const root = fileURLToPath(new URL('..', import.meta.url));
 // `../../../package.json`.
 const outdir = join(root, 'dist/src/bin');
 const made = changedAt(join(outdir, 'main-code.cache'));
-const isDue = ['src', 'master', 'package-lock.json', 'scripts/bundle.mjs', 'scripts/bundle-browser.mjs'].some(
-  (path) => lastChange(join(root, path)) > made,
-);
+const SCRIPTS = ['scripts/bundle.mjs', 'scripts/bundle-browser.mjs', 'scripts/bundle-console.mjs'];
+const isDue = ['src', 'master', 'package-lock.json', ...SCRIPTS].some((path) => lastChange(join(root, path)) > made);
 if (isDue) {
   const { build } = await import('esbuild');
   rmSync(outdir, { recursive: true, force: true });
@@ -85,7 +84,8 @@ if (isDue) {
     const file = readdirSync(folder).find((each) => each.startsWith('LICENSE'));
     return `${name}\n\n${readFileSync(join(folder, file), 'utf8')}`;
   });
-  writeFileSync(join(outdir, 'LICENSES.txt'), licenses.join('\n'));
+  const ofConsole = await (await import('./bundle-console.mjs')).bundleConsole(root, outdir);
+  writeFileSync(join(outdir, 'LICENSES.txt'), [...licenses, ...ofConsole].join('\n'));
   const loader = 'src/cli/cached.ts';
   await build({
     ...options,

@@ -11,6 +11,18 @@ export type Principal =
   /** An anonymous TLS caller: it presented neither a certificate nor a token. */
   | { readonly kind: 'nobody' };
 
+/** For each role the prefixes that it covers, and the exact grants that are not empty. The empty prefix covers all keys. */
+export interface Grants {
+  readonly read: readonly string[];
+  readonly write: readonly string[];
+  readonly replicate: readonly string[];
+  readonly admin: readonly string[];
+  readonly readDatabases?: readonly string[];
+  readonly writeDatabases?: readonly string[];
+  readonly readSubtrees?: readonly string[];
+  readonly writeSubtrees?: readonly string[];
+}
+
 export const ANYBODY: Principal = { kind: 'anybody' };
 
 /** The prefix of the keys that store permissions, followed by `KIND/NAME/VERSION`. */

@@ -17,7 +17,7 @@ Quick start:
 
 /** The sections of `barista --help`, in the order in which a new user needs them. */
 const SECTIONS: Readonly<Record<string, readonly string[]>> = {
-  'Run replicas:': ['cluster', 'server', 'status'],
+  'Run replicas:': ['cluster', 'server', 'status', 'console'],
   'Read and write keys (eventually consistent):': [
     'put',
     'get',

@@ -11,7 +11,7 @@ import type { CredentialFiles } from '../net/tls/credential-files.js';
 import { type GuardedGroup, guardedGroup } from './access/group-guard.js';
 import { guarded } from './access/guard.js';
 import { PermissionStore, type PermissionStoreParts } from './access/permission-store.js';
-import { isEmpty } from './access/record.js';
+import { isEmpty, NO_GRANTS } from './access/record.js';
 
 type Service = Answering<KvOperation, Uint8Array>;
 
@@ -45,6 +45,13 @@ export class AccessControl {
         if (user !== null) return done(succeed({ user }));
         done(fail(new BaristaError('ERR_DENIED', 'the token is invalid, expired or revoked')));
       },
+      status: (done, principal) =>
+        service.status((outcome) => {
+          if (!outcome.ok || principal?.kind !== 'user') return done(outcome);
+          done(
+            succeed({ user: principal.name, grants: permissions.grantsOf(principal) ?? NO_GRANTS, ...outcome.value }),
+          );
+        }, principal),
     });
     return guarded(answering, permissions);
   }

@@ -303,7 +303,7 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
         ...notices,
       ];
       const devices = web && { devices: web.counts().connected, ...(web.url !== null && { web: web.url }) };
-      done(succeed({ ...rest, notices: all, ...access(), ...devices }));
+      done(succeed({ ...rest, notices: all, accepted: driver.accepted, ...access(), ...devices }));
     });
   const local = withoutReserved(withAnswers<KvOperation, Uint8Array>(driver, attachments.calls));
   let isClosed = false;

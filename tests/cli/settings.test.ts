@@ -172,6 +172,7 @@ test('every option of a replica and of a cluster can be a setting', async () => 
     resqlite: false,
     baristaSql: false,
     web: [],
+    console: false,
     json: true,
   };
   expect(await run(withFile('cluster'), { config: 'base-port: 7001\ndata-dir: d\njson: true\n' })).toEqual(cluster);

@@ -12,6 +12,7 @@ const GROUP = ['group/raft', 'group/machine', 'group/host', 'group/postgres/fail
 const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   base: [],
   attachments: [],
+  console: [],
   disk: [],
   net: ['net/tls'],
   'net/tls': [],
@@ -100,6 +101,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   ],
   cli: [
     'attachments',
+    'console',
     'hub',
     'net',
     'net/tls',
@@ -140,12 +142,12 @@ const BANNED: readonly (readonly [RegExp, string])[] = [
 
 const sources = ['src', 'master'].flatMap((top) =>
   readdirSync(join(ROOT, top), { recursive: true, encoding: 'utf8' })
-    .filter((name) => name.endsWith('.ts'))
+    .filter((name) => /\.tsx?$/.test(name))
     .map((name) => {
       const path = join(top, name);
       const text = readFileSync(join(ROOT, path), 'utf8');
-      const imports = [...text.matchAll(/(?:from|import)\(?\s*'(\.[^']+)\.js'/g)].map(([, target]) =>
-        relative(ROOT, resolve(ROOT, dirname(path), `${target}.ts`)),
+      const imports = [...text.matchAll(/(?:from|import)\(?\s*'(\.[^']+)\.js(x?)'/g)].map(([, target, x]) =>
+        relative(ROOT, resolve(ROOT, dirname(path), `${target}.ts${x}`)),
       );
       return { path, text, imports };
     }),

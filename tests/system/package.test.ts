@@ -66,7 +66,8 @@ test('every shipped module is reachable from an entry point', () => {
     for (const next of [...named(file, /["'](\.\.?\/[\w./-]+\.c?js)["']/g), ...loaded])
       if (shipped.includes(next)) reached.add(next);
   }
-  expect([...reached, 'dist/src/bin/LICENSES.txt'].sort()).toEqual(shipped.toSorted());
+  const page = ['html', 'js', 'css', 'svg'].map((type) => `dist/src/bin/console.${type}`);
+  expect([...reached, ...page, 'dist/src/bin/LICENSES.txt'].sort()).toEqual(shipped.toSorted());
 });
 
 test('every module and declaration file that is imported is shipped', () => {

@@ -99,7 +99,7 @@ export function groupStatusJson(report: GroupReport): unknown {
   };
 }
 
-function isReplaced({ state, successorAt }: GroupReport): boolean {
+export function isReplaced({ state, successorAt }: GroupReport): boolean {
   return state.fencedBy !== undefined || successorAt !== undefined;
 }
 
@@ -120,7 +120,7 @@ function noticesOfFormer({ state, former = [] }: GroupReport): readonly string[]
   });
 }
 
-function summaryOf(report: GroupReport): GroupSummary {
+export function summaryOf(report: GroupReport): GroupSummary {
   const { state, answers } = report;
   const { leader, progress, applied } = state;
   const last = Math.max(applied, state.last ?? 0);

@@ -2,6 +2,7 @@ import { type Command, Option } from 'commander';
 import { OPERATION_FORMS } from '../../../master/operation-syntax.js';
 import { addBundleCommands } from '../admin/bundle-commands.js';
 import { addPermissionCommands } from '../admin/permission-commands.js';
+import { addConsoleCommand } from '../console/console-command.js';
 import { addGroupCommands } from '../group/group-commands.js';
 import { change, duration, id, type Peer, readsOption, singlePeer, ttl } from '../option-values.js';
 import { addSqlCommand } from '../sql/sql-command.js';
@@ -68,6 +69,7 @@ export function addClientCommands(program: Command, run: Run): void {
   addPermissionCommands(program, run);
   addGroupCommands(program, run);
   addSqlCommand(program, run);
+  addConsoleCommand(program, run);
 }
 
 /** Returns the source of a value: the word itself, or standard input for `-`. */

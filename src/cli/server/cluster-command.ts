@@ -36,6 +36,8 @@ export interface ClusterRequest {
   readonly baristaSql: boolean;
   /** The replicas' arguments for serving devices and the HTTP API; empty for none. */
   readonly web: readonly string[];
+  /** True to also serve the console, from which links can be cut and replicas stopped. */
+  readonly console: boolean;
   readonly json: boolean;
 }
 
@@ -51,10 +53,15 @@ With --json, prints one line instead:
 --group adds "leader", the ID of the leader. --metadr, --postgres,
 --postgres-direct, --barista-sql and --resqlite add the address for those
 clients to each replica, such as "metadr":"127.0.0.1:PORT". --web adds the URL
-for devices, as "web":"http://127.0.0.1:PORT".
+for devices, as "web":"http://127.0.0.1:PORT". --console adds "console", the URL
+of the console; see barista console --help.
+
+With --console and without --data-dir, data is kept in a temporary directory, so
+that a stopped replica keeps it. The directory is removed on exit.
 
 Examples:
   barista cluster 3
+  barista cluster 3 --console
   barista cluster 3 --group
   barista cluster 3 --data-dir ./data --base-port 7001
 `;
@@ -81,6 +88,7 @@ export function addClusterCommand(program: Command, run: (request: ClusterReques
     .option('--barista-sql', 'with --postgres, also serve Barista SQL clients, on a free port per replica')
     .option('--web', 'also serve devices and the HTTP API, on a free port per replica');
   addWebAccessOptions(cluster)
+    .option('--console', 'also serve the browser console, where you can cut links and stop replicas')
     .option('--json', 'print one line of JSON, for programs')
     .addHelpText('after', HELP)
     .action(async (replicas: number, options: Readonly<Record<string, unknown>>) => {
@@ -112,6 +120,7 @@ export function addClusterCommand(program: Command, run: (request: ClusterReques
         resqlite: options['resqlite'] === true,
         baristaSql: options['baristaSql'] === true,
         web: [...(options['web'] === true ? ['--web', '0'] : []), ...webArguments(cluster)],
+        console: options['console'] === true,
         json: options['json'] === true,
       });
     });

@@ -20,6 +20,12 @@ const CREATED_ON_DEMAND = new TextEncoder().encode('barista lock queue');
 /** Milliseconds between attempts after a temporary failure. */
 const RETRY_MS = 250;
 
+/** Returns the entries of a queue among the names of a node's children, holder first. */
+export function entriesAmong(names: readonly string[]): readonly string[] {
+  const sequence = (name: string): number => Number(name.slice(-SEQUENCE_DIGITS));
+  return names.filter((name) => ENTRY.test(name)).sort((a, b) => sequence(a) - sequence(b));
+}
+
 export class Queue {
   readonly group: Group;
   readonly path: string;
@@ -40,11 +46,7 @@ export class Queue {
 
   /** Resolves to the paths of the entries, holder first. */
   async entries(options: GroupCallOptions): Promise<readonly string[]> {
-    const sequence = (name: string): number => Number(name.slice(-SEQUENCE_DIGITS));
-    return (await this.tree.list(this.path, options))
-      .filter((name) => ENTRY.test(name))
-      .sort((a, b) => sequence(a) - sequence(b))
-      .map((name) => `${this.path}/${name}`);
+    return entriesAmong(await this.tree.list(this.path, options)).map((name) => `${this.path}/${name}`);
   }
 
   /** Appends an entry through the tree of a session, and creates missing parents. */

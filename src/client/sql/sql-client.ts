@@ -49,7 +49,7 @@ const HEARTBEAT_MS = 2_500;
 /** The default timeout for transferring a whole file, in milliseconds. */
 const FILE_MS = 3_600_000;
 /** SQLITE_READONLY, the low byte of the error code for a write on a read-only connection. */
-const READ_ONLY = 8;
+export const READ_ONLY = 8;
 /** The first words of statements that usually only read. One that turns out to write is resent to the leader. */
 const READING = ['SELECT', 'VALUES', 'EXPLAIN', 'WITH', 'PRAGMA'];
 
@@ -379,6 +379,11 @@ export class SqlClient extends SqlCaller<SqlReadOptions> implements SqlDatabase 
     });
     for (const rows of answer.slices ?? [answer.rows]) yield { ...answer, rows, bytes: 0 };
     return undefined;
+  }
+
+  /** Like `pieces`, but the member executes the statement on a read-only connection, whatever its text. */
+  readOnlyPieces(text: string, options: SqlReadOptions): AsyncGenerator<SqlResult, undefined> {
+    return this.chunksOf(this.#callerNow(), 0, { call: 'query', kind: 'read', text, options });
   }
 
   /** Executes a statement, and yields its result in chunks. All chunks come from the same member. */

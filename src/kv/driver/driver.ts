@@ -102,6 +102,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
   #members: readonly Origin[] = [];
   /** The times at which the replica gave up an incarnation recently. */
   #renewedAt: readonly number[] = [];
+  #accepted = 0;
 
   constructor(config: DriverConfig) {
     this.#config = config;
@@ -251,6 +252,11 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
   readonly missingAttachments: Calls['missingAttachments'] = withoutAttachments;
   readonly checkAttachments: Calls['checkAttachments'] = withoutAttachments;
 
+  /** The write requests that were accepted since the driver started, including retries. */
+  get accepted(): number {
+    return this.#accepted;
+  }
+
   /** The conflicts that are retained outside the log. */
   retainedConflicts(): readonly Conflict<KvOperation>[] {
     return this.#replica.retainedConflicts;
@@ -292,7 +298,10 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
     const reply = this.#replica.accept(request, this.#config.clock.now());
     this.#gate.changed('own writes');
     // Neighbours are notified before the flush, which may block this thread: their requests can arrive meanwhile.
-    if (reply.kind === 'accepted') this.#notifyNeighbours();
+    if (reply.kind === 'accepted') {
+      this.#accepted += 1;
+      this.#notifyNeighbours();
+    }
     return reply;
   }
 

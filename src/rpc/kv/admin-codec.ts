@@ -1,3 +1,4 @@
+import type { Grants } from '../../base/principal.js';
 import type {
   ClockRepair,
   LinkAsker,
@@ -36,6 +37,7 @@ import {
 import {
   acceptStamp,
   clientId,
+  clusterName,
   elementsMax,
   errorCode,
   host,
@@ -121,6 +123,17 @@ const linkStatus: Codec<LinkStatus> = structOf<LinkStatus>('LinkStatus')
     ...(oneWay === null ? {} : { oneWay }),
   }));
 
+const grants: Codec<Grants> = recordOf<Grants>('Grants', {
+  read: required(1, list(message)),
+  write: required(2, list(message)),
+  replicate: required(3, list(message)),
+  admin: required(4, list(message)),
+  readDatabases: optional(5, list(message)),
+  writeDatabases: optional(6, list(message)),
+  readSubtrees: optional(7, list(message)),
+  writeSubtrees: optional(8, list(message)),
+});
+
 export const statusReply: Codec<Status> = structOf<Status>('StatusReply')
   .required(1, 'origin', origin, (status) => status.origin)
   .required(2, 'terms', clusterTerms, (status) => status.terms)
@@ -141,6 +154,9 @@ export const statusReply: Codec<Status> = structOf<Status>('StatusReply')
       horizon: optional(15, horizon),
       web: optional(16, message),
       devices: optional(17, time),
+      accepted: optional(18, time),
+      user: optional(19, clusterName),
+      grants: optional(20, grants),
     },
     (origin, terms, seen, writes, base, stable, waitsFor, retired, links, lacks, unmet, notices) => ({
       origin,

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { textOf } from '../../base/byte-codec.js';
-import { PERMISSION_KEYS } from '../../base/principal.js';
+import { type Grants, PERMISSION_KEYS } from '../../base/principal.js';
 import { printable } from '../../base/printable.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 
@@ -23,8 +23,7 @@ export type Kind = 'user' | 'replica';
 export const EXACT_GRANTS = ['readDatabases', 'writeDatabases', 'readSubtrees', 'writeSubtrees'] as const;
 type ExactGrant = (typeof EXACT_GRANTS)[number];
 
-/** For each role the prefixes that it covers, and the exact grants that are not empty. The empty prefix covers all keys. */
-export type Grants = Readonly<Record<Role, readonly string[]> & Partial<Record<ExactGrant, readonly string[]>>>;
+export type { Grants };
 
 export interface AccessRecord {
   readonly cluster: string;

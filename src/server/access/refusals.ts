@@ -23,7 +23,11 @@ export interface Permissions {
 }
 
 /** Returns the error if a user lacks a required permission; otherwise null. */
-export function refusalOfUser(needs: readonly Need[], user: User, permissions: Permissions): BaristaError | null {
+export function refusalOfUser(
+  needs: readonly Need[],
+  user: User,
+  permissions: Pick<Permissions, 'grantsOf'>,
+): BaristaError | null {
   const grants = permissions.grantsOf(user);
   const refuse = (why: string): BaristaError => new BaristaError('ERR_DENIED', `user ${printable(user.name)} ${why}`);
   if (grants === null || isEmpty(grants)) return refuse('has no permissions');

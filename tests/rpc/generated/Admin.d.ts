@@ -141,6 +141,7 @@ import RetireRequest = ttypes.RetireRequest
 import Drift = ttypes.Drift
 import Progress = ttypes.Progress
 import LinkStatus = ttypes.LinkStatus
+import Grants = ttypes.Grants
 import StatusReply = ttypes.StatusReply
 import StabilizeRequest = ttypes.StabilizeRequest
 import PullOutcome = ttypes.PullOutcome

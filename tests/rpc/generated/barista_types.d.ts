@@ -1449,6 +1449,22 @@ declare class LinkStatus {
   }
 
 /**
+ * A user's permissions: for each role the key prefixes that it covers. The empty prefix covers all keys.
+ */
+declare class Grants {
+    public read: string[];
+    public write: string[];
+    public replicate: string[];
+    public admin: string[];
+    public readDatabases?: string[];
+    public writeDatabases?: string[];
+    public readSubtrees?: string[];
+    public writeSubtrees?: string[];
+
+      constructor(args?: { read: string[]; write: string[]; replicate: string[]; admin: string[]; readDatabases?: string[]; writeDatabases?: string[]; readSubtrees?: string[]; writeSubtrees?: string[]; });
+  }
+
+/**
  * The status of a replica.
  */
 declare class StatusReply {
@@ -1469,8 +1485,11 @@ declare class StatusReply {
     public horizon?: Horizon;
     public web?: string;
     public devices?: Int64;
+    public accepted?: Int64;
+    public user?: string;
+    public grants?: Grants;
 
-      constructor(args?: { origin: Origin; terms: ClusterTerms; seen: VectorEntry[]; writes: Int64; base: Int64; stable: Int64; waitsFor: Origin[]; retired: Origin[]; links: LinkStatus[]; lacks?: string[]; unmet?: string[]; notices?: string[]; open?: boolean; certificatesEnd?: Int64; horizon?: Horizon; web?: string; devices?: Int64; });
+      constructor(args?: { origin: Origin; terms: ClusterTerms; seen: VectorEntry[]; writes: Int64; base: Int64; stable: Int64; waitsFor: Origin[]; retired: Origin[]; links: LinkStatus[]; lacks?: string[]; unmet?: string[]; notices?: string[]; open?: boolean; certificatesEnd?: Int64; horizon?: Horizon; web?: string; devices?: Int64; accepted?: Int64; user?: string; grants?: Grants; });
   }
 
 /**

@@ -11529,6 +11529,295 @@ const LinkStatus = module.exports.LinkStatus = class {
   }
 
 };
+const Grants = module.exports.Grants = class {
+  constructor(args) {
+    this.read = null;
+    this.write = null;
+    this.replicate = null;
+    this.admin = null;
+    this.readDatabases = null;
+    this.writeDatabases = null;
+    this.readSubtrees = null;
+    this.writeSubtrees = null;
+    if (args) {
+      if (args.read !== undefined && args.read !== null) {
+        this.read = Thrift.copyList(args.read, [null]);
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field read is unset!');
+      }
+      if (args.write !== undefined && args.write !== null) {
+        this.write = Thrift.copyList(args.write, [null]);
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field write is unset!');
+      }
+      if (args.replicate !== undefined && args.replicate !== null) {
+        this.replicate = Thrift.copyList(args.replicate, [null]);
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field replicate is unset!');
+      }
+      if (args.admin !== undefined && args.admin !== null) {
+        this.admin = Thrift.copyList(args.admin, [null]);
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field admin is unset!');
+      }
+      if (args.readDatabases !== undefined && args.readDatabases !== null) {
+        this.readDatabases = Thrift.copyList(args.readDatabases, [null]);
+      }
+      if (args.writeDatabases !== undefined && args.writeDatabases !== null) {
+        this.writeDatabases = Thrift.copyList(args.writeDatabases, [null]);
+      }
+      if (args.readSubtrees !== undefined && args.readSubtrees !== null) {
+        this.readSubtrees = Thrift.copyList(args.readSubtrees, [null]);
+      }
+      if (args.writeSubtrees !== undefined && args.writeSubtrees !== null) {
+        this.writeSubtrees = Thrift.copyList(args.writeSubtrees, [null]);
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.LIST) {
+          this.read = [];
+          const _rtmp3286 = input.readListBegin();
+          const _size285 = _rtmp3286.size || 0;
+          for (let _i287 = 0; _i287 < _size285; ++_i287) {
+            let elem288 = null;
+            elem288 = input.readString();
+            this.read.push(elem288);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 2:
+        if (ftype == Thrift.Type.LIST) {
+          this.write = [];
+          const _rtmp3290 = input.readListBegin();
+          const _size289 = _rtmp3290.size || 0;
+          for (let _i291 = 0; _i291 < _size289; ++_i291) {
+            let elem292 = null;
+            elem292 = input.readString();
+            this.write.push(elem292);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 3:
+        if (ftype == Thrift.Type.LIST) {
+          this.replicate = [];
+          const _rtmp3294 = input.readListBegin();
+          const _size293 = _rtmp3294.size || 0;
+          for (let _i295 = 0; _i295 < _size293; ++_i295) {
+            let elem296 = null;
+            elem296 = input.readString();
+            this.replicate.push(elem296);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 4:
+        if (ftype == Thrift.Type.LIST) {
+          this.admin = [];
+          const _rtmp3298 = input.readListBegin();
+          const _size297 = _rtmp3298.size || 0;
+          for (let _i299 = 0; _i299 < _size297; ++_i299) {
+            let elem300 = null;
+            elem300 = input.readString();
+            this.admin.push(elem300);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 5:
+        if (ftype == Thrift.Type.LIST) {
+          this.readDatabases = [];
+          const _rtmp3302 = input.readListBegin();
+          const _size301 = _rtmp3302.size || 0;
+          for (let _i303 = 0; _i303 < _size301; ++_i303) {
+            let elem304 = null;
+            elem304 = input.readString();
+            this.readDatabases.push(elem304);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 6:
+        if (ftype == Thrift.Type.LIST) {
+          this.writeDatabases = [];
+          const _rtmp3306 = input.readListBegin();
+          const _size305 = _rtmp3306.size || 0;
+          for (let _i307 = 0; _i307 < _size305; ++_i307) {
+            let elem308 = null;
+            elem308 = input.readString();
+            this.writeDatabases.push(elem308);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 7:
+        if (ftype == Thrift.Type.LIST) {
+          this.readSubtrees = [];
+          const _rtmp3310 = input.readListBegin();
+          const _size309 = _rtmp3310.size || 0;
+          for (let _i311 = 0; _i311 < _size309; ++_i311) {
+            let elem312 = null;
+            elem312 = input.readString();
+            this.readSubtrees.push(elem312);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 8:
+        if (ftype == Thrift.Type.LIST) {
+          this.writeSubtrees = [];
+          const _rtmp3314 = input.readListBegin();
+          const _size313 = _rtmp3314.size || 0;
+          for (let _i315 = 0; _i315 < _size313; ++_i315) {
+            let elem316 = null;
+            elem316 = input.readString();
+            this.writeSubtrees.push(elem316);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('Grants');
+    if (this.read !== null && this.read !== undefined) {
+      output.writeFieldBegin('read', Thrift.Type.LIST, 1);
+      output.writeListBegin(Thrift.Type.STRING, this.read.length);
+      for (let iter317 in this.read) {
+        if (this.read.hasOwnProperty(iter317)) {
+          iter317 = this.read[iter317];
+          output.writeString(iter317);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    if (this.write !== null && this.write !== undefined) {
+      output.writeFieldBegin('write', Thrift.Type.LIST, 2);
+      output.writeListBegin(Thrift.Type.STRING, this.write.length);
+      for (let iter318 in this.write) {
+        if (this.write.hasOwnProperty(iter318)) {
+          iter318 = this.write[iter318];
+          output.writeString(iter318);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    if (this.replicate !== null && this.replicate !== undefined) {
+      output.writeFieldBegin('replicate', Thrift.Type.LIST, 3);
+      output.writeListBegin(Thrift.Type.STRING, this.replicate.length);
+      for (let iter319 in this.replicate) {
+        if (this.replicate.hasOwnProperty(iter319)) {
+          iter319 = this.replicate[iter319];
+          output.writeString(iter319);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    if (this.admin !== null && this.admin !== undefined) {
+      output.writeFieldBegin('admin', Thrift.Type.LIST, 4);
+      output.writeListBegin(Thrift.Type.STRING, this.admin.length);
+      for (let iter320 in this.admin) {
+        if (this.admin.hasOwnProperty(iter320)) {
+          iter320 = this.admin[iter320];
+          output.writeString(iter320);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    if (this.readDatabases !== null && this.readDatabases !== undefined) {
+      output.writeFieldBegin('readDatabases', Thrift.Type.LIST, 5);
+      output.writeListBegin(Thrift.Type.STRING, this.readDatabases.length);
+      for (let iter321 in this.readDatabases) {
+        if (this.readDatabases.hasOwnProperty(iter321)) {
+          iter321 = this.readDatabases[iter321];
+          output.writeString(iter321);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    if (this.writeDatabases !== null && this.writeDatabases !== undefined) {
+      output.writeFieldBegin('writeDatabases', Thrift.Type.LIST, 6);
+      output.writeListBegin(Thrift.Type.STRING, this.writeDatabases.length);
+      for (let iter322 in this.writeDatabases) {
+        if (this.writeDatabases.hasOwnProperty(iter322)) {
+          iter322 = this.writeDatabases[iter322];
+          output.writeString(iter322);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    if (this.readSubtrees !== null && this.readSubtrees !== undefined) {
+      output.writeFieldBegin('readSubtrees', Thrift.Type.LIST, 7);
+      output.writeListBegin(Thrift.Type.STRING, this.readSubtrees.length);
+      for (let iter323 in this.readSubtrees) {
+        if (this.readSubtrees.hasOwnProperty(iter323)) {
+          iter323 = this.readSubtrees[iter323];
+          output.writeString(iter323);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    if (this.writeSubtrees !== null && this.writeSubtrees !== undefined) {
+      output.writeFieldBegin('writeSubtrees', Thrift.Type.LIST, 8);
+      output.writeListBegin(Thrift.Type.STRING, this.writeSubtrees.length);
+      for (let iter324 in this.writeSubtrees) {
+        if (this.writeSubtrees.hasOwnProperty(iter324)) {
+          iter324 = this.writeSubtrees[iter324];
+          output.writeString(iter324);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
 const StatusReply = module.exports.StatusReply = class {
   constructor(args) {
     this.origin = null;
@@ -11548,6 +11837,9 @@ const StatusReply = module.exports.StatusReply = class {
     this.horizon = null;
     this.web = null;
     this.devices = null;
+    this.accepted = null;
+    this.user = null;
+    this.grants = null;
     if (args) {
       if (args.origin !== undefined && args.origin !== null) {
         this.origin = new ttypes.Origin(args.origin);
@@ -11618,6 +11910,15 @@ const StatusReply = module.exports.StatusReply = class {
       if (args.devices !== undefined && args.devices !== null) {
         this.devices = args.devices;
       }
+      if (args.accepted !== undefined && args.accepted !== null) {
+        this.accepted = args.accepted;
+      }
+      if (args.user !== undefined && args.user !== null) {
+        this.user = args.user;
+      }
+      if (args.grants !== undefined && args.grants !== null) {
+        this.grants = new ttypes.Grants(args.grants);
+      }
     }
   }
 
@@ -11650,13 +11951,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3286 = input.readListBegin();
-          const _size285 = _rtmp3286.size || 0;
-          for (let _i287 = 0; _i287 < _size285; ++_i287) {
-            let elem288 = null;
-            elem288 = new ttypes.VectorEntry();
-            elem288.read(input);
-            this.seen.push(elem288);
+          const _rtmp3326 = input.readListBegin();
+          const _size325 = _rtmp3326.size || 0;
+          for (let _i327 = 0; _i327 < _size325; ++_i327) {
+            let elem328 = null;
+            elem328 = new ttypes.VectorEntry();
+            elem328.read(input);
+            this.seen.push(elem328);
           }
           input.readListEnd();
         } else {
@@ -11687,13 +11988,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.waitsFor = [];
-          const _rtmp3290 = input.readListBegin();
-          const _size289 = _rtmp3290.size || 0;
-          for (let _i291 = 0; _i291 < _size289; ++_i291) {
-            let elem292 = null;
-            elem292 = new ttypes.Origin();
-            elem292.read(input);
-            this.waitsFor.push(elem292);
+          const _rtmp3330 = input.readListBegin();
+          const _size329 = _rtmp3330.size || 0;
+          for (let _i331 = 0; _i331 < _size329; ++_i331) {
+            let elem332 = null;
+            elem332 = new ttypes.Origin();
+            elem332.read(input);
+            this.waitsFor.push(elem332);
           }
           input.readListEnd();
         } else {
@@ -11703,13 +12004,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 8:
         if (ftype == Thrift.Type.LIST) {
           this.retired = [];
-          const _rtmp3294 = input.readListBegin();
-          const _size293 = _rtmp3294.size || 0;
-          for (let _i295 = 0; _i295 < _size293; ++_i295) {
-            let elem296 = null;
-            elem296 = new ttypes.Origin();
-            elem296.read(input);
-            this.retired.push(elem296);
+          const _rtmp3334 = input.readListBegin();
+          const _size333 = _rtmp3334.size || 0;
+          for (let _i335 = 0; _i335 < _size333; ++_i335) {
+            let elem336 = null;
+            elem336 = new ttypes.Origin();
+            elem336.read(input);
+            this.retired.push(elem336);
           }
           input.readListEnd();
         } else {
@@ -11719,13 +12020,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 9:
         if (ftype == Thrift.Type.LIST) {
           this.links = [];
-          const _rtmp3298 = input.readListBegin();
-          const _size297 = _rtmp3298.size || 0;
-          for (let _i299 = 0; _i299 < _size297; ++_i299) {
-            let elem300 = null;
-            elem300 = new ttypes.LinkStatus();
-            elem300.read(input);
-            this.links.push(elem300);
+          const _rtmp3338 = input.readListBegin();
+          const _size337 = _rtmp3338.size || 0;
+          for (let _i339 = 0; _i339 < _size337; ++_i339) {
+            let elem340 = null;
+            elem340 = new ttypes.LinkStatus();
+            elem340.read(input);
+            this.links.push(elem340);
           }
           input.readListEnd();
         } else {
@@ -11735,12 +12036,12 @@ const StatusReply = module.exports.StatusReply = class {
         case 10:
         if (ftype == Thrift.Type.LIST) {
           this.lacks = [];
-          const _rtmp3302 = input.readListBegin();
-          const _size301 = _rtmp3302.size || 0;
-          for (let _i303 = 0; _i303 < _size301; ++_i303) {
-            let elem304 = null;
-            elem304 = input.readString();
-            this.lacks.push(elem304);
+          const _rtmp3342 = input.readListBegin();
+          const _size341 = _rtmp3342.size || 0;
+          for (let _i343 = 0; _i343 < _size341; ++_i343) {
+            let elem344 = null;
+            elem344 = input.readString();
+            this.lacks.push(elem344);
           }
           input.readListEnd();
         } else {
@@ -11750,12 +12051,12 @@ const StatusReply = module.exports.StatusReply = class {
         case 11:
         if (ftype == Thrift.Type.LIST) {
           this.unmet = [];
-          const _rtmp3306 = input.readListBegin();
-          const _size305 = _rtmp3306.size || 0;
-          for (let _i307 = 0; _i307 < _size305; ++_i307) {
-            let elem308 = null;
-            elem308 = input.readString();
-            this.unmet.push(elem308);
+          const _rtmp3346 = input.readListBegin();
+          const _size345 = _rtmp3346.size || 0;
+          for (let _i347 = 0; _i347 < _size345; ++_i347) {
+            let elem348 = null;
+            elem348 = input.readString();
+            this.unmet.push(elem348);
           }
           input.readListEnd();
         } else {
@@ -11765,12 +12066,12 @@ const StatusReply = module.exports.StatusReply = class {
         case 12:
         if (ftype == Thrift.Type.LIST) {
           this.notices = [];
-          const _rtmp3310 = input.readListBegin();
-          const _size309 = _rtmp3310.size || 0;
-          for (let _i311 = 0; _i311 < _size309; ++_i311) {
-            let elem312 = null;
-            elem312 = input.readString();
-            this.notices.push(elem312);
+          const _rtmp3350 = input.readListBegin();
+          const _size349 = _rtmp3350.size || 0;
+          for (let _i351 = 0; _i351 < _size349; ++_i351) {
+            let elem352 = null;
+            elem352 = input.readString();
+            this.notices.push(elem352);
           }
           input.readListEnd();
         } else {
@@ -11813,6 +12114,28 @@ const StatusReply = module.exports.StatusReply = class {
           input.skip(ftype);
         }
         break;
+        case 18:
+        if (ftype == Thrift.Type.I64) {
+          this.accepted = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 19:
+        if (ftype == Thrift.Type.STRING) {
+          this.user = input.readString();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 20:
+        if (ftype == Thrift.Type.STRUCT) {
+          this.grants = new ttypes.Grants();
+          this.grants.read(input);
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -11837,10 +12160,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter313 in this.seen) {
-        if (this.seen.hasOwnProperty(iter313)) {
-          iter313 = this.seen[iter313];
-          iter313.write(output);
+      for (let iter353 in this.seen) {
+        if (this.seen.hasOwnProperty(iter353)) {
+          iter353 = this.seen[iter353];
+          iter353.write(output);
         }
       }
       output.writeListEnd();
@@ -11864,10 +12187,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.waitsFor !== null && this.waitsFor !== undefined) {
       output.writeFieldBegin('waitsFor', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.waitsFor.length);
-      for (let iter314 in this.waitsFor) {
-        if (this.waitsFor.hasOwnProperty(iter314)) {
-          iter314 = this.waitsFor[iter314];
-          iter314.write(output);
+      for (let iter354 in this.waitsFor) {
+        if (this.waitsFor.hasOwnProperty(iter354)) {
+          iter354 = this.waitsFor[iter354];
+          iter354.write(output);
         }
       }
       output.writeListEnd();
@@ -11876,10 +12199,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.retired !== null && this.retired !== undefined) {
       output.writeFieldBegin('retired', Thrift.Type.LIST, 8);
       output.writeListBegin(Thrift.Type.STRUCT, this.retired.length);
-      for (let iter315 in this.retired) {
-        if (this.retired.hasOwnProperty(iter315)) {
-          iter315 = this.retired[iter315];
-          iter315.write(output);
+      for (let iter355 in this.retired) {
+        if (this.retired.hasOwnProperty(iter355)) {
+          iter355 = this.retired[iter355];
+          iter355.write(output);
         }
       }
       output.writeListEnd();
@@ -11888,10 +12211,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.links !== null && this.links !== undefined) {
       output.writeFieldBegin('links', Thrift.Type.LIST, 9);
       output.writeListBegin(Thrift.Type.STRUCT, this.links.length);
-      for (let iter316 in this.links) {
-        if (this.links.hasOwnProperty(iter316)) {
-          iter316 = this.links[iter316];
-          iter316.write(output);
+      for (let iter356 in this.links) {
+        if (this.links.hasOwnProperty(iter356)) {
+          iter356 = this.links[iter356];
+          iter356.write(output);
         }
       }
       output.writeListEnd();
@@ -11900,10 +12223,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.lacks !== null && this.lacks !== undefined) {
       output.writeFieldBegin('lacks', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRING, this.lacks.length);
-      for (let iter317 in this.lacks) {
-        if (this.lacks.hasOwnProperty(iter317)) {
-          iter317 = this.lacks[iter317];
-          output.writeString(iter317);
+      for (let iter357 in this.lacks) {
+        if (this.lacks.hasOwnProperty(iter357)) {
+          iter357 = this.lacks[iter357];
+          output.writeString(iter357);
         }
       }
       output.writeListEnd();
@@ -11912,10 +12235,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.unmet !== null && this.unmet !== undefined) {
       output.writeFieldBegin('unmet', Thrift.Type.LIST, 11);
       output.writeListBegin(Thrift.Type.STRING, this.unmet.length);
-      for (let iter318 in this.unmet) {
-        if (this.unmet.hasOwnProperty(iter318)) {
-          iter318 = this.unmet[iter318];
-          output.writeString(iter318);
+      for (let iter358 in this.unmet) {
+        if (this.unmet.hasOwnProperty(iter358)) {
+          iter358 = this.unmet[iter358];
+          output.writeString(iter358);
         }
       }
       output.writeListEnd();
@@ -11924,10 +12247,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.notices !== null && this.notices !== undefined) {
       output.writeFieldBegin('notices', Thrift.Type.LIST, 12);
       output.writeListBegin(Thrift.Type.STRING, this.notices.length);
-      for (let iter319 in this.notices) {
-        if (this.notices.hasOwnProperty(iter319)) {
-          iter319 = this.notices[iter319];
-          output.writeString(iter319);
+      for (let iter359 in this.notices) {
+        if (this.notices.hasOwnProperty(iter359)) {
+          iter359 = this.notices[iter359];
+          output.writeString(iter359);
         }
       }
       output.writeListEnd();
@@ -11956,6 +12279,21 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.devices !== null && this.devices !== undefined) {
       output.writeFieldBegin('devices', Thrift.Type.I64, 17);
       output.writeI64(this.devices);
+      output.writeFieldEnd();
+    }
+    if (this.accepted !== null && this.accepted !== undefined) {
+      output.writeFieldBegin('accepted', Thrift.Type.I64, 18);
+      output.writeI64(this.accepted);
+      output.writeFieldEnd();
+    }
+    if (this.user !== null && this.user !== undefined) {
+      output.writeFieldBegin('user', Thrift.Type.STRING, 19);
+      output.writeString(this.user);
+      output.writeFieldEnd();
+    }
+    if (this.grants !== null && this.grants !== undefined) {
+      output.writeFieldBegin('grants', Thrift.Type.STRUCT, 20);
+      this.grants.write(output);
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -11999,12 +12337,12 @@ const StabilizeRequest = module.exports.StabilizeRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.peers = [];
-          const _rtmp3321 = input.readListBegin();
-          const _size320 = _rtmp3321.size || 0;
-          for (let _i322 = 0; _i322 < _size320; ++_i322) {
-            let elem323 = null;
-            elem323 = input.readString();
-            this.peers.push(elem323);
+          const _rtmp3361 = input.readListBegin();
+          const _size360 = _rtmp3361.size || 0;
+          for (let _i362 = 0; _i362 < _size360; ++_i362) {
+            let elem363 = null;
+            elem363 = input.readString();
+            this.peers.push(elem363);
           }
           input.readListEnd();
         } else {
@@ -12039,10 +12377,10 @@ const StabilizeRequest = module.exports.StabilizeRequest = class {
     if (this.peers !== null && this.peers !== undefined) {
       output.writeFieldBegin('peers', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRING, this.peers.length);
-      for (let iter324 in this.peers) {
-        if (this.peers.hasOwnProperty(iter324)) {
-          iter324 = this.peers[iter324];
-          output.writeString(iter324);
+      for (let iter364 in this.peers) {
+        if (this.peers.hasOwnProperty(iter364)) {
+          iter364 = this.peers[iter364];
+          output.writeString(iter364);
         }
       }
       output.writeListEnd();
@@ -12196,13 +12534,13 @@ const StabilizeReply = module.exports.StabilizeReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.outcomes = [];
-          const _rtmp3326 = input.readListBegin();
-          const _size325 = _rtmp3326.size || 0;
-          for (let _i327 = 0; _i327 < _size325; ++_i327) {
-            let elem328 = null;
-            elem328 = new ttypes.PullOutcome();
-            elem328.read(input);
-            this.outcomes.push(elem328);
+          const _rtmp3366 = input.readListBegin();
+          const _size365 = _rtmp3366.size || 0;
+          for (let _i367 = 0; _i367 < _size365; ++_i367) {
+            let elem368 = null;
+            elem368 = new ttypes.PullOutcome();
+            elem368.read(input);
+            this.outcomes.push(elem368);
           }
           input.readListEnd();
         } else {
@@ -12212,13 +12550,13 @@ const StabilizeReply = module.exports.StabilizeReply = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3330 = input.readListBegin();
-          const _size329 = _rtmp3330.size || 0;
-          for (let _i331 = 0; _i331 < _size329; ++_i331) {
-            let elem332 = null;
-            elem332 = new ttypes.VectorEntry();
-            elem332.read(input);
-            this.seen.push(elem332);
+          const _rtmp3370 = input.readListBegin();
+          const _size369 = _rtmp3370.size || 0;
+          for (let _i371 = 0; _i371 < _size369; ++_i371) {
+            let elem372 = null;
+            elem372 = new ttypes.VectorEntry();
+            elem372.read(input);
+            this.seen.push(elem372);
           }
           input.readListEnd();
         } else {
@@ -12239,10 +12577,10 @@ const StabilizeReply = module.exports.StabilizeReply = class {
     if (this.outcomes !== null && this.outcomes !== undefined) {
       output.writeFieldBegin('outcomes', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.outcomes.length);
-      for (let iter333 in this.outcomes) {
-        if (this.outcomes.hasOwnProperty(iter333)) {
-          iter333 = this.outcomes[iter333];
-          iter333.write(output);
+      for (let iter373 in this.outcomes) {
+        if (this.outcomes.hasOwnProperty(iter373)) {
+          iter373 = this.outcomes[iter373];
+          iter373.write(output);
         }
       }
       output.writeListEnd();
@@ -12251,10 +12589,10 @@ const StabilizeReply = module.exports.StabilizeReply = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter334 in this.seen) {
-        if (this.seen.hasOwnProperty(iter334)) {
-          iter334 = this.seen[iter334];
-          iter334.write(output);
+      for (let iter374 in this.seen) {
+        if (this.seen.hasOwnProperty(iter374)) {
+          iter374 = this.seen[iter374];
+          iter374.write(output);
         }
       }
       output.writeListEnd();
@@ -12433,13 +12771,13 @@ const StoreReply = module.exports.StoreReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.entries = [];
-          const _rtmp3336 = input.readListBegin();
-          const _size335 = _rtmp3336.size || 0;
-          for (let _i337 = 0; _i337 < _size335; ++_i337) {
-            let elem338 = null;
-            elem338 = new ttypes.StoreEntry();
-            elem338.read(input);
-            this.entries.push(elem338);
+          const _rtmp3376 = input.readListBegin();
+          const _size375 = _rtmp3376.size || 0;
+          for (let _i377 = 0; _i377 < _size375; ++_i377) {
+            let elem378 = null;
+            elem378 = new ttypes.StoreEntry();
+            elem378.read(input);
+            this.entries.push(elem378);
           }
           input.readListEnd();
         } else {
@@ -12467,10 +12805,10 @@ const StoreReply = module.exports.StoreReply = class {
     if (this.entries !== null && this.entries !== undefined) {
       output.writeFieldBegin('entries', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.entries.length);
-      for (let iter339 in this.entries) {
-        if (this.entries.hasOwnProperty(iter339)) {
-          iter339 = this.entries[iter339];
-          iter339.write(output);
+      for (let iter379 in this.entries) {
+        if (this.entries.hasOwnProperty(iter379)) {
+          iter379 = this.entries[iter379];
+          iter379.write(output);
         }
       }
       output.writeListEnd();
@@ -12759,13 +13097,13 @@ const LogReply = module.exports.LogReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.entries = [];
-          const _rtmp3341 = input.readListBegin();
-          const _size340 = _rtmp3341.size || 0;
-          for (let _i342 = 0; _i342 < _size340; ++_i342) {
-            let elem343 = null;
-            elem343 = new ttypes.LogEntry();
-            elem343.read(input);
-            this.entries.push(elem343);
+          const _rtmp3381 = input.readListBegin();
+          const _size380 = _rtmp3381.size || 0;
+          for (let _i382 = 0; _i382 < _size380; ++_i382) {
+            let elem383 = null;
+            elem383 = new ttypes.LogEntry();
+            elem383.read(input);
+            this.entries.push(elem383);
           }
           input.readListEnd();
         } else {
@@ -12793,10 +13131,10 @@ const LogReply = module.exports.LogReply = class {
     if (this.entries !== null && this.entries !== undefined) {
       output.writeFieldBegin('entries', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.entries.length);
-      for (let iter344 in this.entries) {
-        if (this.entries.hasOwnProperty(iter344)) {
-          iter344 = this.entries[iter344];
-          iter344.write(output);
+      for (let iter384 in this.entries) {
+        if (this.entries.hasOwnProperty(iter384)) {
+          iter384 = this.entries[iter384];
+          iter384.write(output);
         }
       }
       output.writeListEnd();
@@ -12862,13 +13200,13 @@ const ExportRequest = module.exports.ExportRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.since = [];
-          const _rtmp3346 = input.readListBegin();
-          const _size345 = _rtmp3346.size || 0;
-          for (let _i347 = 0; _i347 < _size345; ++_i347) {
-            let elem348 = null;
-            elem348 = new ttypes.VectorEntry();
-            elem348.read(input);
-            this.since.push(elem348);
+          const _rtmp3386 = input.readListBegin();
+          const _size385 = _rtmp3386.size || 0;
+          for (let _i387 = 0; _i387 < _size385; ++_i387) {
+            let elem388 = null;
+            elem388 = new ttypes.VectorEntry();
+            elem388.read(input);
+            this.since.push(elem388);
           }
           input.readListEnd();
         } else {
@@ -12926,10 +13264,10 @@ const ExportRequest = module.exports.ExportRequest = class {
     if (this.since !== null && this.since !== undefined) {
       output.writeFieldBegin('since', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.since.length);
-      for (let iter349 in this.since) {
-        if (this.since.hasOwnProperty(iter349)) {
-          iter349 = this.since[iter349];
-          iter349.write(output);
+      for (let iter389 in this.since) {
+        if (this.since.hasOwnProperty(iter389)) {
+          iter389 = this.since[iter389];
+          iter389.write(output);
         }
       }
       output.writeListEnd();
@@ -13100,13 +13438,13 @@ const ImportRequest = module.exports.ImportRequest = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.since = [];
-          const _rtmp3351 = input.readListBegin();
-          const _size350 = _rtmp3351.size || 0;
-          for (let _i352 = 0; _i352 < _size350; ++_i352) {
-            let elem353 = null;
-            elem353 = new ttypes.VectorEntry();
-            elem353.read(input);
-            this.since.push(elem353);
+          const _rtmp3391 = input.readListBegin();
+          const _size390 = _rtmp3391.size || 0;
+          for (let _i392 = 0; _i392 < _size390; ++_i392) {
+            let elem393 = null;
+            elem393 = new ttypes.VectorEntry();
+            elem393.read(input);
+            this.since.push(elem393);
           }
           input.readListEnd();
         } else {
@@ -13116,13 +13454,13 @@ const ImportRequest = module.exports.ImportRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3355 = input.readListBegin();
-          const _size354 = _rtmp3355.size || 0;
-          for (let _i356 = 0; _i356 < _size354; ++_i356) {
-            let elem357 = null;
-            elem357 = new ttypes.VectorEntry();
-            elem357.read(input);
-            this.seen.push(elem357);
+          const _rtmp3395 = input.readListBegin();
+          const _size394 = _rtmp3395.size || 0;
+          for (let _i396 = 0; _i396 < _size394; ++_i396) {
+            let elem397 = null;
+            elem397 = new ttypes.VectorEntry();
+            elem397.read(input);
+            this.seen.push(elem397);
           }
           input.readListEnd();
         } else {
@@ -13160,10 +13498,10 @@ const ImportRequest = module.exports.ImportRequest = class {
     if (this.since !== null && this.since !== undefined) {
       output.writeFieldBegin('since', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.since.length);
-      for (let iter358 in this.since) {
-        if (this.since.hasOwnProperty(iter358)) {
-          iter358 = this.since[iter358];
-          iter358.write(output);
+      for (let iter398 in this.since) {
+        if (this.since.hasOwnProperty(iter398)) {
+          iter398 = this.since[iter398];
+          iter398.write(output);
         }
       }
       output.writeListEnd();
@@ -13172,10 +13510,10 @@ const ImportRequest = module.exports.ImportRequest = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter359 in this.seen) {
-        if (this.seen.hasOwnProperty(iter359)) {
-          iter359 = this.seen[iter359];
-          iter359.write(output);
+      for (let iter399 in this.seen) {
+        if (this.seen.hasOwnProperty(iter399)) {
+          iter399 = this.seen[iter399];
+          iter399.write(output);
         }
       }
       output.writeListEnd();
@@ -13402,13 +13740,13 @@ const BundleHead = module.exports.BundleHead = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.since = [];
-          const _rtmp3361 = input.readListBegin();
-          const _size360 = _rtmp3361.size || 0;
-          for (let _i362 = 0; _i362 < _size360; ++_i362) {
-            let elem363 = null;
-            elem363 = new ttypes.VectorEntry();
-            elem363.read(input);
-            this.since.push(elem363);
+          const _rtmp3401 = input.readListBegin();
+          const _size400 = _rtmp3401.size || 0;
+          for (let _i402 = 0; _i402 < _size400; ++_i402) {
+            let elem403 = null;
+            elem403 = new ttypes.VectorEntry();
+            elem403.read(input);
+            this.since.push(elem403);
           }
           input.readListEnd();
         } else {
@@ -13439,10 +13777,10 @@ const BundleHead = module.exports.BundleHead = class {
     if (this.since !== null && this.since !== undefined) {
       output.writeFieldBegin('since', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.since.length);
-      for (let iter364 in this.since) {
-        if (this.since.hasOwnProperty(iter364)) {
-          iter364 = this.since[iter364];
-          iter364.write(output);
+      for (let iter404 in this.since) {
+        if (this.since.hasOwnProperty(iter404)) {
+          iter404 = this.since[iter404];
+          iter404.write(output);
         }
       }
       output.writeListEnd();
@@ -13485,12 +13823,12 @@ const BundleSignature = module.exports.BundleSignature = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.certificates = [];
-          const _rtmp3366 = input.readListBegin();
-          const _size365 = _rtmp3366.size || 0;
-          for (let _i367 = 0; _i367 < _size365; ++_i367) {
-            let elem368 = null;
-            elem368 = input.readBinary();
-            this.certificates.push(elem368);
+          const _rtmp3406 = input.readListBegin();
+          const _size405 = _rtmp3406.size || 0;
+          for (let _i407 = 0; _i407 < _size405; ++_i407) {
+            let elem408 = null;
+            elem408 = input.readBinary();
+            this.certificates.push(elem408);
           }
           input.readListEnd();
         } else {
@@ -13518,10 +13856,10 @@ const BundleSignature = module.exports.BundleSignature = class {
     if (this.certificates !== null && this.certificates !== undefined) {
       output.writeFieldBegin('certificates', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRING, this.certificates.length);
-      for (let iter369 in this.certificates) {
-        if (this.certificates.hasOwnProperty(iter369)) {
-          iter369 = this.certificates[iter369];
-          output.writeBinary(iter369);
+      for (let iter409 in this.certificates) {
+        if (this.certificates.hasOwnProperty(iter409)) {
+          iter409 = this.certificates[iter409];
+          output.writeBinary(iter409);
         }
       }
       output.writeListEnd();
@@ -13825,13 +14163,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3371 = input.readListBegin();
-          const _size370 = _rtmp3371.size || 0;
-          for (let _i372 = 0; _i372 < _size370; ++_i372) {
-            let elem373 = null;
-            elem373 = new ttypes.VectorEntry();
-            elem373.read(input);
-            this.seen.push(elem373);
+          const _rtmp3411 = input.readListBegin();
+          const _size410 = _rtmp3411.size || 0;
+          for (let _i412 = 0; _i412 < _size410; ++_i412) {
+            let elem413 = null;
+            elem413 = new ttypes.VectorEntry();
+            elem413.read(input);
+            this.seen.push(elem413);
           }
           input.readListEnd();
         } else {
@@ -13864,13 +14202,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.replaced = [];
-          const _rtmp3375 = input.readListBegin();
-          const _size374 = _rtmp3375.size || 0;
-          for (let _i376 = 0; _i376 < _size374; ++_i376) {
-            let elem377 = null;
-            elem377 = new ttypes.VectorEntry();
-            elem377.read(input);
-            this.replaced.push(elem377);
+          const _rtmp3415 = input.readListBegin();
+          const _size414 = _rtmp3415.size || 0;
+          for (let _i416 = 0; _i416 < _size414; ++_i416) {
+            let elem417 = null;
+            elem417 = new ttypes.VectorEntry();
+            elem417.read(input);
+            this.replaced.push(elem417);
           }
           input.readListEnd();
         } else {
@@ -13895,13 +14233,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 8:
         if (ftype == Thrift.Type.LIST) {
           this.corrections = [];
-          const _rtmp3379 = input.readListBegin();
-          const _size378 = _rtmp3379.size || 0;
-          for (let _i380 = 0; _i380 < _size378; ++_i380) {
-            let elem381 = null;
-            elem381 = new ttypes.Correction();
-            elem381.read(input);
-            this.corrections.push(elem381);
+          const _rtmp3419 = input.readListBegin();
+          const _size418 = _rtmp3419.size || 0;
+          for (let _i420 = 0; _i420 < _size418; ++_i420) {
+            let elem421 = null;
+            elem421 = new ttypes.Correction();
+            elem421.read(input);
+            this.corrections.push(elem421);
           }
           input.readListEnd();
         } else {
@@ -13911,13 +14249,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 9:
         if (ftype == Thrift.Type.LIST) {
           this.starts = [];
-          const _rtmp3383 = input.readListBegin();
-          const _size382 = _rtmp3383.size || 0;
-          for (let _i384 = 0; _i384 < _size382; ++_i384) {
-            let elem385 = null;
-            elem385 = new ttypes.OriginStarts();
-            elem385.read(input);
-            this.starts.push(elem385);
+          const _rtmp3423 = input.readListBegin();
+          const _size422 = _rtmp3423.size || 0;
+          for (let _i424 = 0; _i424 < _size422; ++_i424) {
+            let elem425 = null;
+            elem425 = new ttypes.OriginStarts();
+            elem425.read(input);
+            this.starts.push(elem425);
           }
           input.readListEnd();
         } else {
@@ -13927,13 +14265,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 10:
         if (ftype == Thrift.Type.LIST) {
           this.forks = [];
-          const _rtmp3387 = input.readListBegin();
-          const _size386 = _rtmp3387.size || 0;
-          for (let _i388 = 0; _i388 < _size386; ++_i388) {
-            let elem389 = null;
-            elem389 = new ttypes.Fork();
-            elem389.read(input);
-            this.forks.push(elem389);
+          const _rtmp3427 = input.readListBegin();
+          const _size426 = _rtmp3427.size || 0;
+          for (let _i428 = 0; _i428 < _size426; ++_i428) {
+            let elem429 = null;
+            elem429 = new ttypes.Fork();
+            elem429.read(input);
+            this.forks.push(elem429);
           }
           input.readListEnd();
         } else {
@@ -13943,13 +14281,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 11:
         if (ftype == Thrift.Type.LIST) {
           this.gaps = [];
-          const _rtmp3391 = input.readListBegin();
-          const _size390 = _rtmp3391.size || 0;
-          for (let _i392 = 0; _i392 < _size390; ++_i392) {
-            let elem393 = null;
-            elem393 = new ttypes.Gap();
-            elem393.read(input);
-            this.gaps.push(elem393);
+          const _rtmp3431 = input.readListBegin();
+          const _size430 = _rtmp3431.size || 0;
+          for (let _i432 = 0; _i432 < _size430; ++_i432) {
+            let elem433 = null;
+            elem433 = new ttypes.Gap();
+            elem433.read(input);
+            this.gaps.push(elem433);
           }
           input.readListEnd();
         } else {
@@ -13986,10 +14324,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter394 in this.seen) {
-        if (this.seen.hasOwnProperty(iter394)) {
-          iter394 = this.seen[iter394];
-          iter394.write(output);
+      for (let iter434 in this.seen) {
+        if (this.seen.hasOwnProperty(iter434)) {
+          iter434 = this.seen[iter434];
+          iter434.write(output);
         }
       }
       output.writeListEnd();
@@ -14013,10 +14351,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.replaced !== null && this.replaced !== undefined) {
       output.writeFieldBegin('replaced', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.replaced.length);
-      for (let iter395 in this.replaced) {
-        if (this.replaced.hasOwnProperty(iter395)) {
-          iter395 = this.replaced[iter395];
-          iter395.write(output);
+      for (let iter435 in this.replaced) {
+        if (this.replaced.hasOwnProperty(iter435)) {
+          iter435 = this.replaced[iter435];
+          iter435.write(output);
         }
       }
       output.writeListEnd();
@@ -14035,10 +14373,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.corrections !== null && this.corrections !== undefined) {
       output.writeFieldBegin('corrections', Thrift.Type.LIST, 8);
       output.writeListBegin(Thrift.Type.STRUCT, this.corrections.length);
-      for (let iter396 in this.corrections) {
-        if (this.corrections.hasOwnProperty(iter396)) {
-          iter396 = this.corrections[iter396];
-          iter396.write(output);
+      for (let iter436 in this.corrections) {
+        if (this.corrections.hasOwnProperty(iter436)) {
+          iter436 = this.corrections[iter436];
+          iter436.write(output);
         }
       }
       output.writeListEnd();
@@ -14047,10 +14385,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.starts !== null && this.starts !== undefined) {
       output.writeFieldBegin('starts', Thrift.Type.LIST, 9);
       output.writeListBegin(Thrift.Type.STRUCT, this.starts.length);
-      for (let iter397 in this.starts) {
-        if (this.starts.hasOwnProperty(iter397)) {
-          iter397 = this.starts[iter397];
-          iter397.write(output);
+      for (let iter437 in this.starts) {
+        if (this.starts.hasOwnProperty(iter437)) {
+          iter437 = this.starts[iter437];
+          iter437.write(output);
         }
       }
       output.writeListEnd();
@@ -14059,10 +14397,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.forks !== null && this.forks !== undefined) {
       output.writeFieldBegin('forks', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRUCT, this.forks.length);
-      for (let iter398 in this.forks) {
-        if (this.forks.hasOwnProperty(iter398)) {
-          iter398 = this.forks[iter398];
-          iter398.write(output);
+      for (let iter438 in this.forks) {
+        if (this.forks.hasOwnProperty(iter438)) {
+          iter438 = this.forks[iter438];
+          iter438.write(output);
         }
       }
       output.writeListEnd();
@@ -14071,10 +14409,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.gaps !== null && this.gaps !== undefined) {
       output.writeFieldBegin('gaps', Thrift.Type.LIST, 11);
       output.writeListBegin(Thrift.Type.STRUCT, this.gaps.length);
-      for (let iter399 in this.gaps) {
-        if (this.gaps.hasOwnProperty(iter399)) {
-          iter399 = this.gaps[iter399];
-          iter399.write(output);
+      for (let iter439 in this.gaps) {
+        if (this.gaps.hasOwnProperty(iter439)) {
+          iter439 = this.gaps[iter439];
+          iter439.write(output);
         }
       }
       output.writeListEnd();
@@ -14159,12 +14497,12 @@ const DigestRequest = module.exports.DigestRequest = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.ends = [];
-          const _rtmp3401 = input.readListBegin();
-          const _size400 = _rtmp3401.size || 0;
-          for (let _i402 = 0; _i402 < _size400; ++_i402) {
-            let elem403 = null;
-            elem403 = input.readString();
-            this.ends.push(elem403);
+          const _rtmp3441 = input.readListBegin();
+          const _size440 = _rtmp3441.size || 0;
+          for (let _i442 = 0; _i442 < _size440; ++_i442) {
+            let elem443 = null;
+            elem443 = input.readString();
+            this.ends.push(elem443);
           }
           input.readListEnd();
         } else {
@@ -14216,10 +14554,10 @@ const DigestRequest = module.exports.DigestRequest = class {
     if (this.ends !== null && this.ends !== undefined) {
       output.writeFieldBegin('ends', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRING, this.ends.length);
-      for (let iter404 in this.ends) {
-        if (this.ends.hasOwnProperty(iter404)) {
-          iter404 = this.ends[iter404];
-          output.writeString(iter404);
+      for (let iter444 in this.ends) {
+        if (this.ends.hasOwnProperty(iter444)) {
+          iter444 = this.ends[iter444];
+          output.writeString(iter444);
         }
       }
       output.writeListEnd();
@@ -14283,13 +14621,13 @@ const StoredKey = module.exports.StoredKey = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.writes = [];
-          const _rtmp3406 = input.readListBegin();
-          const _size405 = _rtmp3406.size || 0;
-          for (let _i407 = 0; _i407 < _size405; ++_i407) {
-            let elem408 = null;
-            elem408 = new ttypes.VectorEntry();
-            elem408.read(input);
-            this.writes.push(elem408);
+          const _rtmp3446 = input.readListBegin();
+          const _size445 = _rtmp3446.size || 0;
+          for (let _i447 = 0; _i447 < _size445; ++_i447) {
+            let elem448 = null;
+            elem448 = new ttypes.VectorEntry();
+            elem448.read(input);
+            this.writes.push(elem448);
           }
           input.readListEnd();
         } else {
@@ -14315,10 +14653,10 @@ const StoredKey = module.exports.StoredKey = class {
     if (this.writes !== null && this.writes !== undefined) {
       output.writeFieldBegin('writes', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.writes.length);
-      for (let iter409 in this.writes) {
-        if (this.writes.hasOwnProperty(iter409)) {
-          iter409 = this.writes[iter409];
-          iter409.write(output);
+      for (let iter449 in this.writes) {
+        if (this.writes.hasOwnProperty(iter449)) {
+          iter449 = this.writes[iter449];
+          iter449.write(output);
         }
       }
       output.writeListEnd();
@@ -14469,13 +14807,13 @@ const DigestReply = module.exports.DigestReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.ranges = [];
-          const _rtmp3411 = input.readListBegin();
-          const _size410 = _rtmp3411.size || 0;
-          for (let _i412 = 0; _i412 < _size410; ++_i412) {
-            let elem413 = null;
-            elem413 = new ttypes.RangeDigest();
-            elem413.read(input);
-            this.ranges.push(elem413);
+          const _rtmp3451 = input.readListBegin();
+          const _size450 = _rtmp3451.size || 0;
+          for (let _i452 = 0; _i452 < _size450; ++_i452) {
+            let elem453 = null;
+            elem453 = new ttypes.RangeDigest();
+            elem453.read(input);
+            this.ranges.push(elem453);
           }
           input.readListEnd();
         } else {
@@ -14485,13 +14823,13 @@ const DigestReply = module.exports.DigestReply = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3415 = input.readListBegin();
-          const _size414 = _rtmp3415.size || 0;
-          for (let _i416 = 0; _i416 < _size414; ++_i416) {
-            let elem417 = null;
-            elem417 = new ttypes.VectorEntry();
-            elem417.read(input);
-            this.seen.push(elem417);
+          const _rtmp3455 = input.readListBegin();
+          const _size454 = _rtmp3455.size || 0;
+          for (let _i456 = 0; _i456 < _size454; ++_i456) {
+            let elem457 = null;
+            elem457 = new ttypes.VectorEntry();
+            elem457.read(input);
+            this.seen.push(elem457);
           }
           input.readListEnd();
         } else {
@@ -14519,10 +14857,10 @@ const DigestReply = module.exports.DigestReply = class {
     if (this.ranges !== null && this.ranges !== undefined) {
       output.writeFieldBegin('ranges', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.ranges.length);
-      for (let iter418 in this.ranges) {
-        if (this.ranges.hasOwnProperty(iter418)) {
-          iter418 = this.ranges[iter418];
-          iter418.write(output);
+      for (let iter458 in this.ranges) {
+        if (this.ranges.hasOwnProperty(iter458)) {
+          iter458 = this.ranges[iter458];
+          iter458.write(output);
         }
       }
       output.writeListEnd();
@@ -14531,10 +14869,10 @@ const DigestReply = module.exports.DigestReply = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter419 in this.seen) {
-        if (this.seen.hasOwnProperty(iter419)) {
-          iter419 = this.seen[iter419];
-          iter419.write(output);
+      for (let iter459 in this.seen) {
+        if (this.seen.hasOwnProperty(iter459)) {
+          iter459 = this.seen[iter459];
+          iter459.write(output);
         }
       }
       output.writeListEnd();
@@ -15263,13 +15601,13 @@ const ChangeRequest = module.exports.ChangeRequest = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.changes = [];
-          const _rtmp3421 = input.readListBegin();
-          const _size420 = _rtmp3421.size || 0;
-          for (let _i422 = 0; _i422 < _size420; ++_i422) {
-            let elem423 = null;
-            elem423 = new ttypes.NodeChange();
-            elem423.read(input);
-            this.changes.push(elem423);
+          const _rtmp3461 = input.readListBegin();
+          const _size460 = _rtmp3461.size || 0;
+          for (let _i462 = 0; _i462 < _size460; ++_i462) {
+            let elem463 = null;
+            elem463 = new ttypes.NodeChange();
+            elem463.read(input);
+            this.changes.push(elem463);
           }
           input.readListEnd();
         } else {
@@ -15317,10 +15655,10 @@ const ChangeRequest = module.exports.ChangeRequest = class {
     if (this.changes !== null && this.changes !== undefined) {
       output.writeFieldBegin('changes', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.changes.length);
-      for (let iter424 in this.changes) {
-        if (this.changes.hasOwnProperty(iter424)) {
-          iter424 = this.changes[iter424];
-          iter424.write(output);
+      for (let iter464 in this.changes) {
+        if (this.changes.hasOwnProperty(iter464)) {
+          iter464 = this.changes[iter464];
+          iter464.write(output);
         }
       }
       output.writeListEnd();
@@ -15535,13 +15873,13 @@ const ChangeReply = module.exports.ChangeReply = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.nodes = [];
-          const _rtmp3426 = input.readListBegin();
-          const _size425 = _rtmp3426.size || 0;
-          for (let _i427 = 0; _i427 < _size425; ++_i427) {
-            let elem428 = null;
-            elem428 = new ttypes.ChangedNode();
-            elem428.read(input);
-            this.nodes.push(elem428);
+          const _rtmp3466 = input.readListBegin();
+          const _size465 = _rtmp3466.size || 0;
+          for (let _i467 = 0; _i467 < _size465; ++_i467) {
+            let elem468 = null;
+            elem468 = new ttypes.ChangedNode();
+            elem468.read(input);
+            this.nodes.push(elem468);
           }
           input.readListEnd();
         } else {
@@ -15575,10 +15913,10 @@ const ChangeReply = module.exports.ChangeReply = class {
     if (this.nodes !== null && this.nodes !== undefined) {
       output.writeFieldBegin('nodes', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.nodes.length);
-      for (let iter429 in this.nodes) {
-        if (this.nodes.hasOwnProperty(iter429)) {
-          iter429 = this.nodes[iter429];
-          iter429.write(output);
+      for (let iter469 in this.nodes) {
+        if (this.nodes.hasOwnProperty(iter469)) {
+          iter469 = this.nodes[iter469];
+          iter469.write(output);
         }
       }
       output.writeListEnd();
@@ -15626,13 +15964,13 @@ const ChangeManyRequest = module.exports.ChangeManyRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.requests = [];
-          const _rtmp3431 = input.readListBegin();
-          const _size430 = _rtmp3431.size || 0;
-          for (let _i432 = 0; _i432 < _size430; ++_i432) {
-            let elem433 = null;
-            elem433 = new ttypes.ChangeRequest();
-            elem433.read(input);
-            this.requests.push(elem433);
+          const _rtmp3471 = input.readListBegin();
+          const _size470 = _rtmp3471.size || 0;
+          for (let _i472 = 0; _i472 < _size470; ++_i472) {
+            let elem473 = null;
+            elem473 = new ttypes.ChangeRequest();
+            elem473.read(input);
+            this.requests.push(elem473);
           }
           input.readListEnd();
         } else {
@@ -15660,10 +15998,10 @@ const ChangeManyRequest = module.exports.ChangeManyRequest = class {
     if (this.requests !== null && this.requests !== undefined) {
       output.writeFieldBegin('requests', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.requests.length);
-      for (let iter434 in this.requests) {
-        if (this.requests.hasOwnProperty(iter434)) {
-          iter434 = this.requests[iter434];
-          iter434.write(output);
+      for (let iter474 in this.requests) {
+        if (this.requests.hasOwnProperty(iter474)) {
+          iter474 = this.requests[iter474];
+          iter474.write(output);
         }
       }
       output.writeListEnd();
@@ -15705,13 +16043,13 @@ const ChangeManyReply = module.exports.ChangeManyReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.replies = [];
-          const _rtmp3436 = input.readListBegin();
-          const _size435 = _rtmp3436.size || 0;
-          for (let _i437 = 0; _i437 < _size435; ++_i437) {
-            let elem438 = null;
-            elem438 = new ttypes.ChangeReply();
-            elem438.read(input);
-            this.replies.push(elem438);
+          const _rtmp3476 = input.readListBegin();
+          const _size475 = _rtmp3476.size || 0;
+          for (let _i477 = 0; _i477 < _size475; ++_i477) {
+            let elem478 = null;
+            elem478 = new ttypes.ChangeReply();
+            elem478.read(input);
+            this.replies.push(elem478);
           }
           input.readListEnd();
         } else {
@@ -15735,10 +16073,10 @@ const ChangeManyReply = module.exports.ChangeManyReply = class {
     if (this.replies !== null && this.replies !== undefined) {
       output.writeFieldBegin('replies', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.replies.length);
-      for (let iter439 in this.replies) {
-        if (this.replies.hasOwnProperty(iter439)) {
-          iter439 = this.replies[iter439];
-          iter439.write(output);
+      for (let iter479 in this.replies) {
+        if (this.replies.hasOwnProperty(iter479)) {
+          iter479 = this.replies[iter479];
+          iter479.write(output);
         }
       }
       output.writeListEnd();
@@ -16359,12 +16697,12 @@ const NodeReply = module.exports.NodeReply = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.children = [];
-          const _rtmp3441 = input.readListBegin();
-          const _size440 = _rtmp3441.size || 0;
-          for (let _i442 = 0; _i442 < _size440; ++_i442) {
-            let elem443 = null;
-            elem443 = input.readString();
-            this.children.push(elem443);
+          const _rtmp3481 = input.readListBegin();
+          const _size480 = _rtmp3481.size || 0;
+          for (let _i482 = 0; _i482 < _size480; ++_i482) {
+            let elem483 = null;
+            elem483 = input.readString();
+            this.children.push(elem483);
           }
           input.readListEnd();
         } else {
@@ -16388,13 +16726,13 @@ const NodeReply = module.exports.NodeReply = class {
         case 10:
         if (ftype == Thrift.Type.LIST) {
           this.nodes = [];
-          const _rtmp3445 = input.readListBegin();
-          const _size444 = _rtmp3445.size || 0;
-          for (let _i446 = 0; _i446 < _size444; ++_i446) {
-            let elem447 = null;
-            elem447 = new ttypes.ListedNode();
-            elem447.read(input);
-            this.nodes.push(elem447);
+          const _rtmp3485 = input.readListBegin();
+          const _size484 = _rtmp3485.size || 0;
+          for (let _i486 = 0; _i486 < _size484; ++_i486) {
+            let elem487 = null;
+            elem487 = new ttypes.ListedNode();
+            elem487.read(input);
+            this.nodes.push(elem487);
           }
           input.readListEnd();
         } else {
@@ -16445,10 +16783,10 @@ const NodeReply = module.exports.NodeReply = class {
     if (this.children !== null && this.children !== undefined) {
       output.writeFieldBegin('children', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRING, this.children.length);
-      for (let iter448 in this.children) {
-        if (this.children.hasOwnProperty(iter448)) {
-          iter448 = this.children[iter448];
-          output.writeString(iter448);
+      for (let iter488 in this.children) {
+        if (this.children.hasOwnProperty(iter488)) {
+          iter488 = this.children[iter488];
+          output.writeString(iter488);
         }
       }
       output.writeListEnd();
@@ -16467,10 +16805,10 @@ const NodeReply = module.exports.NodeReply = class {
     if (this.nodes !== null && this.nodes !== undefined) {
       output.writeFieldBegin('nodes', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRUCT, this.nodes.length);
-      for (let iter449 in this.nodes) {
-        if (this.nodes.hasOwnProperty(iter449)) {
-          iter449 = this.nodes[iter449];
-          iter449.write(output);
+      for (let iter489 in this.nodes) {
+        if (this.nodes.hasOwnProperty(iter489)) {
+          iter489 = this.nodes[iter489];
+          iter489.write(output);
         }
       }
       output.writeListEnd();
@@ -16749,13 +17087,13 @@ const WatchNodesReply = module.exports.WatchNodesReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.events = [];
-          const _rtmp3451 = input.readListBegin();
-          const _size450 = _rtmp3451.size || 0;
-          for (let _i452 = 0; _i452 < _size450; ++_i452) {
-            let elem453 = null;
-            elem453 = new ttypes.NodeEvent();
-            elem453.read(input);
-            this.events.push(elem453);
+          const _rtmp3491 = input.readListBegin();
+          const _size490 = _rtmp3491.size || 0;
+          for (let _i492 = 0; _i492 < _size490; ++_i492) {
+            let elem493 = null;
+            elem493 = new ttypes.NodeEvent();
+            elem493.read(input);
+            this.events.push(elem493);
           }
           input.readListEnd();
         } else {
@@ -16797,10 +17135,10 @@ const WatchNodesReply = module.exports.WatchNodesReply = class {
     if (this.events !== null && this.events !== undefined) {
       output.writeFieldBegin('events', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.events.length);
-      for (let iter454 in this.events) {
-        if (this.events.hasOwnProperty(iter454)) {
-          iter454 = this.events[iter454];
-          iter454.write(output);
+      for (let iter494 in this.events) {
+        if (this.events.hasOwnProperty(iter494)) {
+          iter494 = this.events[iter494];
+          iter494.write(output);
         }
       }
       output.writeListEnd();
@@ -17270,12 +17608,12 @@ const PostgresState = module.exports.PostgresState = class {
         case 13:
         if (ftype == Thrift.Type.LIST) {
           this.pendingRestart = [];
-          const _rtmp3456 = input.readListBegin();
-          const _size455 = _rtmp3456.size || 0;
-          for (let _i457 = 0; _i457 < _size455; ++_i457) {
-            let elem458 = null;
-            elem458 = input.readString();
-            this.pendingRestart.push(elem458);
+          const _rtmp3496 = input.readListBegin();
+          const _size495 = _rtmp3496.size || 0;
+          for (let _i497 = 0; _i497 < _size495; ++_i497) {
+            let elem498 = null;
+            elem498 = input.readString();
+            this.pendingRestart.push(elem498);
           }
           input.readListEnd();
         } else {
@@ -17292,12 +17630,12 @@ const PostgresState = module.exports.PostgresState = class {
         case 15:
         if (ftype == Thrift.Type.LIST) {
           this.voters = [];
-          const _rtmp3460 = input.readListBegin();
-          const _size459 = _rtmp3460.size || 0;
-          for (let _i461 = 0; _i461 < _size459; ++_i461) {
-            let elem462 = null;
-            elem462 = input.readI64();
-            this.voters.push(elem462);
+          const _rtmp3500 = input.readListBegin();
+          const _size499 = _rtmp3500.size || 0;
+          for (let _i501 = 0; _i501 < _size499; ++_i501) {
+            let elem502 = null;
+            elem502 = input.readI64();
+            this.voters.push(elem502);
           }
           input.readListEnd();
         } else {
@@ -17322,12 +17660,12 @@ const PostgresState = module.exports.PostgresState = class {
         case 18:
         if (ftype == Thrift.Type.LIST) {
           this.setAside = [];
-          const _rtmp3464 = input.readListBegin();
-          const _size463 = _rtmp3464.size || 0;
-          for (let _i465 = 0; _i465 < _size463; ++_i465) {
-            let elem466 = null;
-            elem466 = input.readString();
-            this.setAside.push(elem466);
+          const _rtmp3504 = input.readListBegin();
+          const _size503 = _rtmp3504.size || 0;
+          for (let _i505 = 0; _i505 < _size503; ++_i505) {
+            let elem506 = null;
+            elem506 = input.readString();
+            this.setAside.push(elem506);
           }
           input.readListEnd();
         } else {
@@ -17408,10 +17746,10 @@ const PostgresState = module.exports.PostgresState = class {
     if (this.pendingRestart !== null && this.pendingRestart !== undefined) {
       output.writeFieldBegin('pendingRestart', Thrift.Type.LIST, 13);
       output.writeListBegin(Thrift.Type.STRING, this.pendingRestart.length);
-      for (let iter467 in this.pendingRestart) {
-        if (this.pendingRestart.hasOwnProperty(iter467)) {
-          iter467 = this.pendingRestart[iter467];
-          output.writeString(iter467);
+      for (let iter507 in this.pendingRestart) {
+        if (this.pendingRestart.hasOwnProperty(iter507)) {
+          iter507 = this.pendingRestart[iter507];
+          output.writeString(iter507);
         }
       }
       output.writeListEnd();
@@ -17425,10 +17763,10 @@ const PostgresState = module.exports.PostgresState = class {
     if (this.voters !== null && this.voters !== undefined) {
       output.writeFieldBegin('voters', Thrift.Type.LIST, 15);
       output.writeListBegin(Thrift.Type.I64, this.voters.length);
-      for (let iter468 in this.voters) {
-        if (this.voters.hasOwnProperty(iter468)) {
-          iter468 = this.voters[iter468];
-          output.writeI64(iter468);
+      for (let iter508 in this.voters) {
+        if (this.voters.hasOwnProperty(iter508)) {
+          iter508 = this.voters[iter508];
+          output.writeI64(iter508);
         }
       }
       output.writeListEnd();
@@ -17447,10 +17785,10 @@ const PostgresState = module.exports.PostgresState = class {
     if (this.setAside !== null && this.setAside !== undefined) {
       output.writeFieldBegin('setAside', Thrift.Type.LIST, 18);
       output.writeListBegin(Thrift.Type.STRING, this.setAside.length);
-      for (let iter469 in this.setAside) {
-        if (this.setAside.hasOwnProperty(iter469)) {
-          iter469 = this.setAside[iter469];
-          output.writeString(iter469);
+      for (let iter509 in this.setAside) {
+        if (this.setAside.hasOwnProperty(iter509)) {
+          iter509 = this.setAside[iter509];
+          output.writeString(iter509);
         }
       }
       output.writeListEnd();
@@ -17611,13 +17949,13 @@ const DormantState = module.exports.DormantState = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3471 = input.readListBegin();
-          const _size470 = _rtmp3471.size || 0;
-          for (let _i472 = 0; _i472 < _size470; ++_i472) {
-            let elem473 = null;
-            elem473 = new ttypes.GroupMember();
-            elem473.read(input);
-            this.members.push(elem473);
+          const _rtmp3511 = input.readListBegin();
+          const _size510 = _rtmp3511.size || 0;
+          for (let _i512 = 0; _i512 < _size510; ++_i512) {
+            let elem513 = null;
+            elem513 = new ttypes.GroupMember();
+            elem513.read(input);
+            this.members.push(elem513);
           }
           input.readListEnd();
         } else {
@@ -17674,10 +18012,10 @@ const DormantState = module.exports.DormantState = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter474 in this.members) {
-        if (this.members.hasOwnProperty(iter474)) {
-          iter474 = this.members[iter474];
-          iter474.write(output);
+      for (let iter514 in this.members) {
+        if (this.members.hasOwnProperty(iter514)) {
+          iter514 = this.members[iter514];
+          iter514.write(output);
         }
       }
       output.writeListEnd();
@@ -17840,12 +18178,12 @@ const GroupLineage = module.exports.GroupLineage = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.ancestors = [];
-          const _rtmp3476 = input.readListBegin();
-          const _size475 = _rtmp3476.size || 0;
-          for (let _i477 = 0; _i477 < _size475; ++_i477) {
-            let elem478 = null;
-            elem478 = input.readString();
-            this.ancestors.push(elem478);
+          const _rtmp3516 = input.readListBegin();
+          const _size515 = _rtmp3516.size || 0;
+          for (let _i517 = 0; _i517 < _size515; ++_i517) {
+            let elem518 = null;
+            elem518 = input.readString();
+            this.ancestors.push(elem518);
           }
           input.readListEnd();
         } else {
@@ -17876,10 +18214,10 @@ const GroupLineage = module.exports.GroupLineage = class {
     if (this.ancestors !== null && this.ancestors !== undefined) {
       output.writeFieldBegin('ancestors', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRING, this.ancestors.length);
-      for (let iter479 in this.ancestors) {
-        if (this.ancestors.hasOwnProperty(iter479)) {
-          iter479 = this.ancestors[iter479];
-          output.writeString(iter479);
+      for (let iter519 in this.ancestors) {
+        if (this.ancestors.hasOwnProperty(iter519)) {
+          iter519 = this.ancestors[iter519];
+          output.writeString(iter519);
         }
       }
       output.writeListEnd();
@@ -18022,13 +18360,13 @@ const GroupState = module.exports.GroupState = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3481 = input.readListBegin();
-          const _size480 = _rtmp3481.size || 0;
-          for (let _i482 = 0; _i482 < _size480; ++_i482) {
-            let elem483 = null;
-            elem483 = new ttypes.GroupMember();
-            elem483.read(input);
-            this.members.push(elem483);
+          const _rtmp3521 = input.readListBegin();
+          const _size520 = _rtmp3521.size || 0;
+          for (let _i522 = 0; _i522 < _size520; ++_i522) {
+            let elem523 = null;
+            elem523 = new ttypes.GroupMember();
+            elem523.read(input);
+            this.members.push(elem523);
           }
           input.readListEnd();
         } else {
@@ -18045,13 +18383,13 @@ const GroupState = module.exports.GroupState = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.progress = [];
-          const _rtmp3485 = input.readListBegin();
-          const _size484 = _rtmp3485.size || 0;
-          for (let _i486 = 0; _i486 < _size484; ++_i486) {
-            let elem487 = null;
-            elem487 = new ttypes.MemberProgress();
-            elem487.read(input);
-            this.progress.push(elem487);
+          const _rtmp3525 = input.readListBegin();
+          const _size524 = _rtmp3525.size || 0;
+          for (let _i526 = 0; _i526 < _size524; ++_i526) {
+            let elem527 = null;
+            elem527 = new ttypes.MemberProgress();
+            elem527.read(input);
+            this.progress.push(elem527);
           }
           input.readListEnd();
         } else {
@@ -18097,12 +18435,12 @@ const GroupState = module.exports.GroupState = class {
         case 13:
         if (ftype == Thrift.Type.LIST) {
           this.copying = [];
-          const _rtmp3489 = input.readListBegin();
-          const _size488 = _rtmp3489.size || 0;
-          for (let _i490 = 0; _i490 < _size488; ++_i490) {
-            let elem491 = null;
-            elem491 = input.readString();
-            this.copying.push(elem491);
+          const _rtmp3529 = input.readListBegin();
+          const _size528 = _rtmp3529.size || 0;
+          for (let _i530 = 0; _i530 < _size528; ++_i530) {
+            let elem531 = null;
+            elem531 = input.readString();
+            this.copying.push(elem531);
           }
           input.readListEnd();
         } else {
@@ -18188,10 +18526,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter492 in this.members) {
-        if (this.members.hasOwnProperty(iter492)) {
-          iter492 = this.members[iter492];
-          iter492.write(output);
+      for (let iter532 in this.members) {
+        if (this.members.hasOwnProperty(iter532)) {
+          iter532 = this.members[iter532];
+          iter532.write(output);
         }
       }
       output.writeListEnd();
@@ -18205,10 +18543,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.progress !== null && this.progress !== undefined) {
       output.writeFieldBegin('progress', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.progress.length);
-      for (let iter493 in this.progress) {
-        if (this.progress.hasOwnProperty(iter493)) {
-          iter493 = this.progress[iter493];
-          iter493.write(output);
+      for (let iter533 in this.progress) {
+        if (this.progress.hasOwnProperty(iter533)) {
+          iter533 = this.progress[iter533];
+          iter533.write(output);
         }
       }
       output.writeListEnd();
@@ -18242,10 +18580,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.copying !== null && this.copying !== undefined) {
       output.writeFieldBegin('copying', Thrift.Type.LIST, 13);
       output.writeListBegin(Thrift.Type.STRING, this.copying.length);
-      for (let iter494 in this.copying) {
-        if (this.copying.hasOwnProperty(iter494)) {
-          iter494 = this.copying[iter494];
-          output.writeString(iter494);
+      for (let iter534 in this.copying) {
+        if (this.copying.hasOwnProperty(iter534)) {
+          iter534 = this.copying[iter534];
+          output.writeString(iter534);
         }
       }
       output.writeListEnd();
@@ -18355,13 +18693,13 @@ const FoundRequest = module.exports.FoundRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3496 = input.readListBegin();
-          const _size495 = _rtmp3496.size || 0;
-          for (let _i497 = 0; _i497 < _size495; ++_i497) {
-            let elem498 = null;
-            elem498 = new ttypes.GroupMember();
-            elem498.read(input);
-            this.members.push(elem498);
+          const _rtmp3536 = input.readListBegin();
+          const _size535 = _rtmp3536.size || 0;
+          for (let _i537 = 0; _i537 < _size535; ++_i537) {
+            let elem538 = null;
+            elem538 = new ttypes.GroupMember();
+            elem538.read(input);
+            this.members.push(elem538);
           }
           input.readListEnd();
         } else {
@@ -18404,10 +18742,10 @@ const FoundRequest = module.exports.FoundRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter499 in this.members) {
-        if (this.members.hasOwnProperty(iter499)) {
-          iter499 = this.members[iter499];
-          iter499.write(output);
+      for (let iter539 in this.members) {
+        if (this.members.hasOwnProperty(iter539)) {
+          iter539 = this.members[iter539];
+          iter539.write(output);
         }
       }
       output.writeListEnd();
@@ -18449,13 +18787,13 @@ const MembersRequest = module.exports.MembersRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3501 = input.readListBegin();
-          const _size500 = _rtmp3501.size || 0;
-          for (let _i502 = 0; _i502 < _size500; ++_i502) {
-            let elem503 = null;
-            elem503 = new ttypes.GroupMember();
-            elem503.read(input);
-            this.members.push(elem503);
+          const _rtmp3541 = input.readListBegin();
+          const _size540 = _rtmp3541.size || 0;
+          for (let _i542 = 0; _i542 < _size540; ++_i542) {
+            let elem543 = null;
+            elem543 = new ttypes.GroupMember();
+            elem543.read(input);
+            this.members.push(elem543);
           }
           input.readListEnd();
         } else {
@@ -18479,10 +18817,10 @@ const MembersRequest = module.exports.MembersRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter504 in this.members) {
-        if (this.members.hasOwnProperty(iter504)) {
-          iter504 = this.members[iter504];
-          iter504.write(output);
+      for (let iter544 in this.members) {
+        if (this.members.hasOwnProperty(iter544)) {
+          iter544 = this.members[iter544];
+          iter544.write(output);
         }
       }
       output.writeListEnd();
@@ -18882,13 +19220,13 @@ const MemberProbe = module.exports.MemberProbe = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.addresses = [];
-          const _rtmp3506 = input.readListBegin();
-          const _size505 = _rtmp3506.size || 0;
-          for (let _i507 = 0; _i507 < _size505; ++_i507) {
-            let elem508 = null;
-            elem508 = new ttypes.MemberAddress();
-            elem508.read(input);
-            this.addresses.push(elem508);
+          const _rtmp3546 = input.readListBegin();
+          const _size545 = _rtmp3546.size || 0;
+          for (let _i547 = 0; _i547 < _size545; ++_i547) {
+            let elem548 = null;
+            elem548 = new ttypes.MemberAddress();
+            elem548.read(input);
+            this.addresses.push(elem548);
           }
           input.readListEnd();
         } else {
@@ -18898,12 +19236,12 @@ const MemberProbe = module.exports.MemberProbe = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.unreachable = [];
-          const _rtmp3510 = input.readListBegin();
-          const _size509 = _rtmp3510.size || 0;
-          for (let _i511 = 0; _i511 < _size509; ++_i511) {
-            let elem512 = null;
-            elem512 = input.readI64();
-            this.unreachable.push(elem512);
+          const _rtmp3550 = input.readListBegin();
+          const _size549 = _rtmp3550.size || 0;
+          for (let _i551 = 0; _i551 < _size549; ++_i551) {
+            let elem552 = null;
+            elem552 = input.readI64();
+            this.unreachable.push(elem552);
           }
           input.readListEnd();
         } else {
@@ -18943,10 +19281,10 @@ const MemberProbe = module.exports.MemberProbe = class {
     if (this.addresses !== null && this.addresses !== undefined) {
       output.writeFieldBegin('addresses', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.addresses.length);
-      for (let iter513 in this.addresses) {
-        if (this.addresses.hasOwnProperty(iter513)) {
-          iter513 = this.addresses[iter513];
-          iter513.write(output);
+      for (let iter553 in this.addresses) {
+        if (this.addresses.hasOwnProperty(iter553)) {
+          iter553 = this.addresses[iter553];
+          iter553.write(output);
         }
       }
       output.writeListEnd();
@@ -18955,10 +19293,10 @@ const MemberProbe = module.exports.MemberProbe = class {
     if (this.unreachable !== null && this.unreachable !== undefined) {
       output.writeFieldBegin('unreachable', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.I64, this.unreachable.length);
-      for (let iter514 in this.unreachable) {
-        if (this.unreachable.hasOwnProperty(iter514)) {
-          iter514 = this.unreachable[iter514];
-          output.writeI64(iter514);
+      for (let iter554 in this.unreachable) {
+        if (this.unreachable.hasOwnProperty(iter554)) {
+          iter554 = this.unreachable[iter554];
+          output.writeI64(iter554);
         }
       }
       output.writeListEnd();
@@ -19078,12 +19416,12 @@ const TellRequest = module.exports.TellRequest = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.ancestors = [];
-          const _rtmp3516 = input.readListBegin();
-          const _size515 = _rtmp3516.size || 0;
-          for (let _i517 = 0; _i517 < _size515; ++_i517) {
-            let elem518 = null;
-            elem518 = input.readString();
-            this.ancestors.push(elem518);
+          const _rtmp3556 = input.readListBegin();
+          const _size555 = _rtmp3556.size || 0;
+          for (let _i557 = 0; _i557 < _size555; ++_i557) {
+            let elem558 = null;
+            elem558 = input.readString();
+            this.ancestors.push(elem558);
           }
           input.readListEnd();
         } else {
@@ -19134,10 +19472,10 @@ const TellRequest = module.exports.TellRequest = class {
     if (this.ancestors !== null && this.ancestors !== undefined) {
       output.writeFieldBegin('ancestors', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRING, this.ancestors.length);
-      for (let iter519 in this.ancestors) {
-        if (this.ancestors.hasOwnProperty(iter519)) {
-          iter519 = this.ancestors[iter519];
-          output.writeString(iter519);
+      for (let iter559 in this.ancestors) {
+        if (this.ancestors.hasOwnProperty(iter559)) {
+          iter559 = this.ancestors[iter559];
+          output.writeString(iter559);
         }
       }
       output.writeListEnd();
@@ -19302,13 +19640,13 @@ const ResumeRequest = module.exports.ResumeRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3521 = input.readListBegin();
-          const _size520 = _rtmp3521.size || 0;
-          for (let _i522 = 0; _i522 < _size520; ++_i522) {
-            let elem523 = null;
-            elem523 = new ttypes.GroupMember();
-            elem523.read(input);
-            this.members.push(elem523);
+          const _rtmp3561 = input.readListBegin();
+          const _size560 = _rtmp3561.size || 0;
+          for (let _i562 = 0; _i562 < _size560; ++_i562) {
+            let elem563 = null;
+            elem563 = new ttypes.GroupMember();
+            elem563.read(input);
+            this.members.push(elem563);
           }
           input.readListEnd();
         } else {
@@ -19351,10 +19689,10 @@ const ResumeRequest = module.exports.ResumeRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter524 in this.members) {
-        if (this.members.hasOwnProperty(iter524)) {
-          iter524 = this.members[iter524];
-          iter524.write(output);
+      for (let iter564 in this.members) {
+        if (this.members.hasOwnProperty(iter564)) {
+          iter564 = this.members[iter564];
+          iter564.write(output);
         }
       }
       output.writeListEnd();
@@ -20201,13 +20539,13 @@ const SqlAnswer = module.exports.SqlAnswer = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.columns = [];
-          const _rtmp3526 = input.readListBegin();
-          const _size525 = _rtmp3526.size || 0;
-          for (let _i527 = 0; _i527 < _size525; ++_i527) {
-            let elem528 = null;
-            elem528 = new ttypes.SqlColumn();
-            elem528.read(input);
-            this.columns.push(elem528);
+          const _rtmp3566 = input.readListBegin();
+          const _size565 = _rtmp3566.size || 0;
+          for (let _i567 = 0; _i567 < _size565; ++_i567) {
+            let elem568 = null;
+            elem568 = new ttypes.SqlColumn();
+            elem568.read(input);
+            this.columns.push(elem568);
           }
           input.readListEnd();
         } else {
@@ -20217,21 +20555,21 @@ const SqlAnswer = module.exports.SqlAnswer = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.rows = [];
-          const _rtmp3530 = input.readListBegin();
-          const _size529 = _rtmp3530.size || 0;
-          for (let _i531 = 0; _i531 < _size529; ++_i531) {
-            let elem532 = null;
-            elem532 = [];
-            const _rtmp3534 = input.readListBegin();
-            const _size533 = _rtmp3534.size || 0;
-            for (let _i535 = 0; _i535 < _size533; ++_i535) {
-              let elem536 = null;
-              elem536 = new ttypes.SqlValue();
-              elem536.read(input);
-              elem532.push(elem536);
+          const _rtmp3570 = input.readListBegin();
+          const _size569 = _rtmp3570.size || 0;
+          for (let _i571 = 0; _i571 < _size569; ++_i571) {
+            let elem572 = null;
+            elem572 = [];
+            const _rtmp3574 = input.readListBegin();
+            const _size573 = _rtmp3574.size || 0;
+            for (let _i575 = 0; _i575 < _size573; ++_i575) {
+              let elem576 = null;
+              elem576 = new ttypes.SqlValue();
+              elem576.read(input);
+              elem572.push(elem576);
             }
             input.readListEnd();
-            this.rows.push(elem532);
+            this.rows.push(elem572);
           }
           input.readListEnd();
         } else {
@@ -20282,10 +20620,10 @@ const SqlAnswer = module.exports.SqlAnswer = class {
     if (this.columns !== null && this.columns !== undefined) {
       output.writeFieldBegin('columns', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.columns.length);
-      for (let iter537 in this.columns) {
-        if (this.columns.hasOwnProperty(iter537)) {
-          iter537 = this.columns[iter537];
-          iter537.write(output);
+      for (let iter577 in this.columns) {
+        if (this.columns.hasOwnProperty(iter577)) {
+          iter577 = this.columns[iter577];
+          iter577.write(output);
         }
       }
       output.writeListEnd();
@@ -20294,14 +20632,14 @@ const SqlAnswer = module.exports.SqlAnswer = class {
     if (this.rows !== null && this.rows !== undefined) {
       output.writeFieldBegin('rows', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.LIST, this.rows.length);
-      for (let iter538 in this.rows) {
-        if (this.rows.hasOwnProperty(iter538)) {
-          iter538 = this.rows[iter538];
-          output.writeListBegin(Thrift.Type.STRUCT, iter538.length);
-          for (let iter539 in iter538) {
-            if (iter538.hasOwnProperty(iter539)) {
-              iter539 = iter538[iter539];
-              iter539.write(output);
+      for (let iter578 in this.rows) {
+        if (this.rows.hasOwnProperty(iter578)) {
+          iter578 = this.rows[iter578];
+          output.writeListBegin(Thrift.Type.STRUCT, iter578.length);
+          for (let iter579 in iter578) {
+            if (iter578.hasOwnProperty(iter579)) {
+              iter579 = iter578[iter579];
+              iter579.write(output);
             }
           }
           output.writeListEnd();
@@ -20456,13 +20794,13 @@ const SqlRequest = module.exports.SqlRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.parameters = [];
-          const _rtmp3541 = input.readListBegin();
-          const _size540 = _rtmp3541.size || 0;
-          for (let _i542 = 0; _i542 < _size540; ++_i542) {
-            let elem543 = null;
-            elem543 = new ttypes.SqlParameter();
-            elem543.read(input);
-            this.parameters.push(elem543);
+          const _rtmp3581 = input.readListBegin();
+          const _size580 = _rtmp3581.size || 0;
+          for (let _i582 = 0; _i582 < _size580; ++_i582) {
+            let elem583 = null;
+            elem583 = new ttypes.SqlParameter();
+            elem583.read(input);
+            this.parameters.push(elem583);
           }
           input.readListEnd();
         } else {
@@ -20583,10 +20921,10 @@ const SqlRequest = module.exports.SqlRequest = class {
     if (this.parameters !== null && this.parameters !== undefined) {
       output.writeFieldBegin('parameters', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.parameters.length);
-      for (let iter544 in this.parameters) {
-        if (this.parameters.hasOwnProperty(iter544)) {
-          iter544 = this.parameters[iter544];
-          iter544.write(output);
+      for (let iter584 in this.parameters) {
+        if (this.parameters.hasOwnProperty(iter584)) {
+          iter584 = this.parameters[iter584];
+          iter584.write(output);
         }
       }
       output.writeListEnd();
@@ -21115,13 +21453,13 @@ const SqlDatabases = module.exports.SqlDatabases = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.databases = [];
-          const _rtmp3546 = input.readListBegin();
-          const _size545 = _rtmp3546.size || 0;
-          for (let _i547 = 0; _i547 < _size545; ++_i547) {
-            let elem548 = null;
-            elem548 = new ttypes.SqlDatabaseState();
-            elem548.read(input);
-            this.databases.push(elem548);
+          const _rtmp3586 = input.readListBegin();
+          const _size585 = _rtmp3586.size || 0;
+          for (let _i587 = 0; _i587 < _size585; ++_i587) {
+            let elem588 = null;
+            elem588 = new ttypes.SqlDatabaseState();
+            elem588.read(input);
+            this.databases.push(elem588);
           }
           input.readListEnd();
         } else {
@@ -21145,10 +21483,10 @@ const SqlDatabases = module.exports.SqlDatabases = class {
     if (this.databases !== null && this.databases !== undefined) {
       output.writeFieldBegin('databases', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.databases.length);
-      for (let iter549 in this.databases) {
-        if (this.databases.hasOwnProperty(iter549)) {
-          iter549 = this.databases[iter549];
-          iter549.write(output);
+      for (let iter589 in this.databases) {
+        if (this.databases.hasOwnProperty(iter589)) {
+          iter589 = this.databases[iter589];
+          iter589.write(output);
         }
       }
       output.writeListEnd();

@@ -1,6 +1,7 @@
 import type { Address } from '../../../base/address.js';
 import type { ErrorCode } from '../../../base/errors.js';
 import type { Origin, ReplicaId } from '../../../base/ids.js';
+import type { Grants } from '../../../base/principal.js';
 import type { VersionVector } from '../version-vector.js';
 import type { AcceptStamp, Write } from '../write.js';
 import type { ClusterTerms, Drift, Horizon } from './messages.js';
@@ -93,6 +94,11 @@ export interface Status {
   readonly web?: string;
   /** The number of connected devices. Absent if it serves none. */
   readonly devices?: number;
+  /** The write requests that it has accepted since it started. Absent if the replica runs an earlier version. */
+  readonly accepted?: number;
+  /** The user who asked for the status, and that user's permissions. Absent if the caller is not a user. */
+  readonly user?: string;
+  readonly grants?: Grants;
 }
 
 /** The part of a status that says which replica responded. */

@@ -1,0 +1,48 @@
+import { BaristaError } from '../../base/errors.js';
+import type { CallName, ReplyOf, RequestOf } from '../../console/calls.js';
+
+/** The server side of the page's calls. `signal` fires when the page no longer waits for the reply. */
+export type Answers<Names extends CallName = CallName> = {
+  readonly [Name in Names]: (request: RequestOf<Name>, signal: AbortSignal) => Promise<ReplyOf<Name>>;
+};
+
+const IS = {
+  string: (value: unknown) => typeof value === 'string',
+  boolean: (value: unknown) => typeof value === 'boolean',
+  count: (value: unknown) => Number.isSafeInteger(value) && (value as number) >= 0,
+  list: (value: unknown) => Array.isArray(value) && value.every((one) => typeof one === 'string'),
+};
+
+const FIELDS: { readonly [Name in CallName]: Readonly<Record<keyof RequestOf<Name>, keyof typeof IS>> } = {
+  cluster: {},
+  keys: { at: 'string', prefix: 'string', from: 'string', folders: 'boolean' },
+  key: { at: 'string', key: 'string' },
+  history: { at: 'string', key: 'string', from: 'string' },
+  copies: { key: 'string' },
+  put: { at: 'string', key: 'string', text: 'string', over: 'string' },
+  delete: { at: 'string', key: 'string', over: 'string' },
+  conflicts: { at: 'string', prefix: 'string', from: 'string' },
+  restore: { at: 'string', key: 'string', stamp: 'string', over: 'string' },
+  dismiss: { at: 'string', key: 'string', stamp: 'string' },
+  tree: { path: 'string', from: 'string' },
+  groupKeys: { prefix: 'string', from: 'string' },
+  locks: { path: 'string' },
+  databases: {},
+  sqlRefusal: { database: 'string' },
+  sql: { database: 'string', text: 'string', mayWrite: 'boolean' },
+  sites: { filter: 'string', offset: 'count' },
+  setLinks: { id: 'string', peers: 'list', isCut: 'boolean' },
+  setRunning: { id: 'string', isRunning: 'boolean' },
+};
+
+export function isCallName(name: string): name is CallName {
+  return Object.hasOwn(FIELDS, name);
+}
+
+/** Checks the fields of a request, and answers it. */
+export function answer(answers: Answers, name: CallName, request: object, signal: AbortSignal): Promise<unknown> {
+  for (const [field, type] of Object.entries<keyof typeof IS>(FIELDS[name])) {
+    if (!IS[type](Reflect.get(request, field))) throw new BaristaError('ERR_OPTION', `${field} must be a ${type}`);
+  }
+  return answers[name](request as never, signal);
+}

@@ -1,0 +1,115 @@
+import { formatAddress } from '../../base/address.js';
+import { adviceOf } from '../../base/errors.js';
+import { compareIds, incarnationOf, replicaIdOf } from '../../base/ids.js';
+import type { ClusterView, LinkState, LinkView, ReplicaFacts, ReplicaView, UserView } from '../../console/calls.js';
+import { retiredPeers } from '../../kv/core/membership/retired-peers.js';
+import type { LinkStatus, Status } from '../../kv/core/messages/admin.js';
+import { formatProgress } from '../kv/client-format.js';
+import { groupView } from './group-view.js';
+import type { LagMeter } from './lag.js';
+import type { Probe, Reading } from './probe.js';
+import type { Sandbox } from './sandbox.js';
+import { failureOf } from './views.js';
+
+/** Of the two ends of a link, the state that comes later here is shown. */
+const SEVERITY: readonly LinkState[] = ['unknown', 'up', 'syncing', 'deferred', 'failing', 'cut'];
+
+const OPEN = 'the replica is exposed without authentication: anyone who can reach it may read and write';
+
+/** Combines the last readings of all replicas into one picture. */
+export async function clusterView(
+  probes: readonly Probe[],
+  lag: LagMeter,
+  sandbox: Sandbox | null,
+): Promise<Pick<ClusterView, 'replicas' | 'links' | 'group' | 'user'>> {
+  const group = await groupView(probes);
+  const up = probes.filter(({ state }) => state === 'up');
+  const awaited = new Set<string>(up.flatMap(({ reading }) => reading?.status.waitsFor.map(replicaIdOf) ?? []));
+  const replicas = probes.map((probe): ReplicaView => {
+    const { id, reading, error } = probe;
+    const state = sandbox?.isStopped(id) === true ? 'stopped' : probe.state;
+    const facts = reading && factsOf(reading, lag);
+    return {
+      id,
+      at: formatAddress(probe.address),
+      state,
+      failure: error === null || state === 'stopped' ? null : failureOf(error),
+      facts,
+      isLeader: state === 'up' && group?.leader === id,
+      isPrimary: state === 'up' && reading?.group?.postgres?.role === 'serves',
+      isAwaited: awaited.has(id) && (state !== 'up' || (facts?.lagMs ?? 0) > 0),
+      isLocal: sandbox?.has(id) === true,
+    };
+  });
+  return { replicas, links: linksOf(probes, sandbox), group, user: userOf(up[0] ?? probes[0]) };
+}
+
+/** The links of a replica, except those to retired peers. */
+export function liveLinks({ links, retired, seen }: Status): readonly LinkStatus[] {
+  if (retired.length === 0) return links;
+  const gone = retiredPeers(
+    retired,
+    seen.sorted().map(([member]) => member),
+  );
+  return links.filter(({ peer }) => !gone.has(peer));
+}
+
+function factsOf({ status, askedAt, answeredAt, clockAheadMs }: Reading, lag: LagMeter): ReplicaFacts {
+  const { origin, seen, writes, accepted = null, waitsFor, unmet, devices = null, notices = [], lacks, open } = status;
+  const missing = lacks.map((name) => `the merge procedure ${name} is missing: see barista server --procedures`);
+  return {
+    ageMs: Date.now() - answeredAt,
+    roundTripMs: answeredAt - askedAt,
+    incarnation: incarnationOf(origin),
+    lagMs: lag.lagMs(seen, askedAt),
+    logWrites: writes,
+    accepted,
+    waitsFor: [...new Set([...waitsFor.filter((other) => other !== origin).map(replicaIdOf), ...unmet])],
+    clockAheadMs,
+    devices,
+    notices: [...notices, ...missing, ...(open === true ? [OPEN] : [])],
+  };
+}
+
+function linksOf(probes: readonly Probe[], sandbox: Sandbox | null): readonly LinkView[] {
+  const ids = new Set(probes.map(({ id }) => id));
+  const links = new Map<string, LinkView>();
+  const add = (one: string, other: string, end: Pick<LinkView, 'state' | 'note'>): void => {
+    const [a, b] = compareIds(one, other) < 0 ? [one, other] : [other, one];
+    const known = links.get(`${a} ${b}`);
+    if (known === undefined || SEVERITY.indexOf(end.state) > SEVERITY.indexOf(known.state))
+      links.set(`${a} ${b}`, { a, b, ...end });
+  };
+  for (const { id, reading, state } of probes) {
+    for (const link of reading === null ? [] : liveLinks(reading.status)) {
+      if (!ids.has(link.peer)) continue;
+      // A peer notices a stopped replica only at its next pull.
+      if (sandbox?.isStopped(link.peer) === true)
+        add(id, link.peer, { state: 'failing', note: `${link.peer} is stopped` });
+      else add(id, link.peer, state === 'up' ? endOf(id, link) : { state: 'unknown' });
+    }
+    if (sandbox !== null) for (const peer of ids) if (sandbox.isCut(id, peer)) add(id, peer, { state: 'cut' });
+  }
+  return [...links.values()].sort((x, y) => compareIds(x.a, y.a) || compareIds(x.b, y.b));
+}
+
+function endOf(id: string, { peer, lastError, drift, progress }: LinkStatus): Pick<LinkView, 'state' | 'note'> {
+  if (drift !== null) {
+    const ahead = `${Math.ceil(drift.aheadMs / 1_000)} s ahead`;
+    return {
+      state: 'deferred',
+      note: `${id} defers the writes of ${replicaIdOf(drift.origin)}, whose clock is ${ahead}`,
+    };
+  }
+  if (lastError !== null) {
+    return { state: 'failing', note: `${id} cannot pull from ${peer}: ${lastError}. ${adviceOf(lastError)}` };
+  }
+  return progress === null ? { state: 'up' } : { state: 'syncing', note: `${id} has ${formatProgress(progress)}` };
+}
+
+function userOf(probe: Probe | undefined): UserView | null {
+  const { user, grants } = probe?.reading?.status ?? {};
+  if (probe === undefined || user === undefined || grants === undefined) return null;
+  const refusal = grants.write.length > 0 ? null : `user ${user} may not write any key: that requires the write role`;
+  return { name: user, readable: grants.read, refusal };
+}

@@ -1,0 +1,244 @@
+/*
+ * The calls that the console's page makes to its server, as JSON. The server applies every rule, and the page only
+ * draws the results. Times are Unix milliseconds. A `refusal` says why the user may not take an action; null: the user may.
+ */
+
+export interface Failure {
+  readonly code: string;
+  readonly message: string;
+  readonly advice: string;
+}
+
+/** `slow`: a request is overdue, but has not failed yet. `stopped`: `barista cluster` has no process for it. */
+export type ReplicaState = 'up' | 'slow' | 'down' | 'denied' | 'stopped' | 'connecting';
+
+/** The last status that a replica reported. It is stale unless the replica is `up`. */
+export interface ReplicaFacts {
+  readonly ageMs: number;
+  readonly roundTripMs: number;
+  readonly incarnation: number;
+  /** For how long it has been missing a write that another replica has; 0 if it has all. */
+  readonly lagMs: number;
+  readonly logWrites: number;
+  /** The write requests that it has accepted since it started; null for an earlier version. */
+  readonly accepted: number | null;
+  readonly waitsFor: readonly string[];
+  /** How far its clock is ahead of the console's; negative if behind. Null for a logical clock. */
+  readonly clockAheadMs: number | null;
+  readonly devices: number | null;
+  readonly notices: readonly string[];
+}
+
+export interface ReplicaView {
+  /** Its address, as long as the ID is unknown. */
+  readonly id: string;
+  readonly at: string;
+  readonly state: ReplicaState;
+  readonly failure: Failure | null;
+  readonly facts: ReplicaFacts | null;
+  readonly isLeader: boolean;
+  readonly isPrimary: boolean;
+  /** True if it is down or behind, and another replica keeps its log for it. */
+  readonly isAwaited: boolean;
+  /** True if the console can stop it and cut its links. */
+  readonly isLocal: boolean;
+}
+
+/** `unknown`: neither end responds. `deferred`: one end's clock is too far ahead. */
+export type LinkState = 'up' | 'syncing' | 'deferred' | 'failing' | 'cut' | 'unknown';
+
+export interface LinkView {
+  readonly a: string;
+  readonly b: string;
+  readonly state: LinkState;
+  readonly note?: string;
+}
+
+export interface MemberView {
+  readonly id: string;
+  readonly at: string;
+  readonly part: string;
+  readonly isLeader: boolean;
+  readonly matchIndex: number | null;
+  readonly behind: number | null;
+  readonly trouble: string | null;
+  readonly postgres: string | null;
+}
+
+export interface GroupView {
+  readonly name: string;
+  readonly leader: string | null;
+  readonly applied: number;
+  readonly members: readonly MemberView[];
+  readonly notices: readonly string[];
+}
+
+export interface UserView {
+  readonly name: string;
+  /** The key prefixes that the user may read. */
+  readonly readable: readonly string[];
+  /** Set if the user may write no key at all. */
+  readonly refusal: string | null;
+}
+
+export interface ClusterView {
+  /** Null until a replica has responded. */
+  readonly name: string | null;
+  readonly replicas: readonly ReplicaView[];
+  /** The number of further replicas that the console does not follow, because of its limit. */
+  readonly omitted: number;
+  readonly links: readonly LinkView[];
+  readonly group: GroupView | null;
+  readonly user: UserView | null;
+  readonly hasHub: boolean;
+}
+
+/** The store keeps bytes, so the kind is inferred from them. `text` is hexadecimal for `bytes`. */
+export interface ValueView {
+  readonly kind: 'json' | 'text' | 'bytes' | 'counter' | 'set' | 'attachment';
+  readonly text: string;
+  readonly bytes: number;
+  /** True if `text` has only the beginning of the value. */
+  readonly isCut: boolean;
+}
+
+export interface WriteView {
+  /** `TIME@ID#INCARNATION`. */
+  readonly stamp: string;
+  readonly replica: string;
+  /** Null for a logical clock. */
+  readonly time: number | null;
+}
+
+export interface Stored extends WriteView {
+  readonly value: ValueView;
+  readonly expires: number | null;
+}
+
+export interface Authored extends WriteView {
+  readonly client: string;
+  /** Such as `put` or `increment by 2`. Null if the replica no longer has the write. */
+  readonly operation: string | null;
+  readonly value: ValueView | null;
+}
+
+/** A key, or with `stored` null a folder: the common prefix of the keys up to their next `/`. */
+export interface KeyRow {
+  readonly key: string;
+  readonly stored: Stored | null;
+}
+
+export interface Page<Row> {
+  readonly rows: readonly Row[];
+  /** The `from` of the next page; null on the last one. */
+  readonly next: string | null;
+}
+
+export interface HistoryRow extends Authored {
+  readonly fate: string;
+  readonly stands: boolean;
+  readonly stage: string;
+}
+
+/** The replicas that have the same value, or the same failure. */
+export interface Copy {
+  readonly replicas: readonly string[];
+  readonly stored: Stored | null;
+  readonly failure: string | null;
+}
+
+export interface ConflictRow {
+  readonly key: string;
+  readonly rule: 'overwritten' | 'inapplicable' | 'late';
+  readonly loser: Authored;
+  readonly winner: Authored | null;
+  /** The value that a restore would replace. */
+  readonly current: Stored | null;
+  readonly refusal: string | null;
+}
+
+export interface NodeRow {
+  readonly path: string;
+  readonly value: ValueView;
+  readonly version: number;
+  readonly session: string | null;
+  readonly ttlMs: number | null;
+}
+
+export interface LockRow {
+  readonly path: string;
+  /** The session of the holder, and the value that it has announced, as an election does. */
+  readonly holder: string;
+  readonly value: ValueView;
+  readonly fencingToken: number;
+  readonly waiting: number;
+}
+
+/** A reply from a group. Without a leader, one member's copy is read, which may be stale. */
+export interface FromGroup {
+  readonly isStale: boolean;
+}
+
+export interface SqlCell {
+  readonly kind: 'null' | 'number' | 'text' | 'blob';
+  readonly text: string;
+}
+
+export interface SqlTable {
+  readonly columns: readonly string[];
+  readonly rows: readonly (readonly SqlCell[])[];
+  readonly isCut: boolean;
+  readonly changes: number;
+}
+
+export interface SiteRow {
+  readonly site: string;
+  readonly state: 'problem' | 'never' | 'behind' | 'ok' | 'revoked';
+  readonly contact: number | null;
+  readonly caughtUp: number | null;
+  readonly backlog: number | null;
+  readonly rejected: number;
+  readonly feedsBehind: readonly string[];
+  readonly problem: string | null;
+}
+
+export interface SitesView {
+  readonly rows: readonly SiteRow[];
+  /** The number of sites that match the filter. The other figures count all sites. */
+  readonly matching: number;
+  readonly states: Readonly<Record<SiteRow['state'], number>>;
+  readonly backlog: number;
+  readonly rejected: number;
+}
+
+/** The number of rows on a page of keys, nodes, writes or sites. */
+export const PAGE_ROWS = 50;
+
+/** The request and reply of each call. `at` is the ID of a replica, and an empty `from` asks for the first page. */
+export interface Calls {
+  cluster: [Record<never, never>, ClusterView];
+  keys: [{ at: string; prefix: string; from: string; folders: boolean }, Page<KeyRow>];
+  key: [{ at: string; key: string }, { stored: Stored | null; refusal: string | null; isWriteOnly: boolean }];
+  history: [{ at: string; key: string; from: string }, Page<HistoryRow>];
+  copies: [{ key: string }, readonly Copy[]];
+  /** `over` is the stamp of the value that the user has seen, or empty for none. The call fails if the key has another. */
+  put: [{ at: string; key: string; text: string; over: string }, null];
+  delete: [{ at: string; key: string; over: string }, null];
+  conflicts: [{ at: string; prefix: string; from: string }, Page<ConflictRow>];
+  /** Restores the write and dismisses its conflict. Returns the stamp of the key's value afterwards. */
+  restore: [{ at: string; key: string; stamp: string; over: string }, string];
+  dismiss: [{ at: string; key: string; stamp: string }, null];
+  tree: [{ path: string; from: string }, Page<NodeRow> & FromGroup & { node: NodeRow | null }];
+  groupKeys: [{ prefix: string; from: string }, Page<NodeRow> & FromGroup];
+  locks: [{ path: string }, FromGroup & { rows: readonly LockRow[]; isCut: boolean }];
+  databases: [Record<never, never>, readonly { name: string; bytes: number }[]];
+  sqlRefusal: [{ database: string }, string | null];
+  sql: [{ database: string; text: string; mayWrite: boolean }, SqlTable];
+  sites: [{ filter: string; offset: number }, SitesView];
+  setLinks: [{ id: string; peers: readonly string[]; isCut: boolean }, null];
+  setRunning: [{ id: string; isRunning: boolean }, null];
+}
+
+export type CallName = keyof Calls;
+export type RequestOf<Name extends CallName> = Readonly<Calls[Name][0]>;
+export type ReplyOf<Name extends CallName> = Readonly<Calls[Name][1]>;

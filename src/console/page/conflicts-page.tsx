@@ -1,0 +1,203 @@
+import type { VNode } from 'preact';
+import { useRef, useState } from 'preact/hooks';
+import type { Authored, ConflictRow, Failure, ValueView } from '../calls.js';
+import {
+  Badge,
+  Button,
+  Dialog,
+  Empty,
+  Loaded,
+  Pager,
+  ParamField,
+  Refusal,
+  ReplicaField,
+  Scrolling,
+  usePaging,
+  useReplica,
+} from './controls.jsx';
+import { moment, plural, visible } from './format.js';
+import { type PageProps, Readable } from './keys-page.jsx';
+import { linkTo } from './route.js';
+import { call, usePolled } from './server.js';
+import { Preview, Value } from './value.jsx';
+
+const RULES = {
+  overwritten: 'Overwritten by a concurrent write',
+  inapplicable: 'Did not apply to the value',
+  late: 'Arrived late, and was applied out of order',
+};
+
+interface Resolution {
+  readonly verb: 'Restore' | 'Dismiss';
+  readonly at: string;
+  readonly rows: readonly ConflictRow[];
+}
+
+/** The writes of a batch share a stamp. */
+const idOf = ({ key, loser }: ConflictRow): string => `${loser.stamp} ${key}`;
+
+export function ConflictsPage({ cluster, params }: PageProps): VNode {
+  const { prefix = '' } = params;
+  const at = useReplica(cluster.replicas, params['at']);
+  const paging = usePaging(`${at} ${prefix}`);
+  const page = usePolled('conflicts', { at, prefix, from: paging.from });
+  const [ids, setIds] = useState<readonly string[]>([]);
+  const [resolution, setResolution] = useState<Resolution | null>(null);
+  const allowed = page.reply?.rows.filter(({ refusal }) => refusal === null) ?? [];
+  const selected = allowed.filter((row) => ids.includes(idOf(row)));
+  const isAll = selected.length > 0 && selected.length === allowed.length;
+  const actions = (rows: readonly ConflictRow[], suffix: string, refusal: string | null): VNode => (
+    <div class="row">
+      <Button
+        refusal={refusal ?? (rows.some(({ rule }) => rule === 'late') ? 'a late write is already in effect' : null)}
+        onClick={() => setResolution({ verb: 'Restore', at, rows })}
+      >
+        Restore{suffix}
+      </Button>
+      <Button refusal={refusal} onClick={() => setResolution({ verb: 'Dismiss', at, rows })}>
+        Dismiss{suffix}
+      </Button>
+    </div>
+  );
+  return (
+    <>
+      <div class="row toolbar">
+        <ParamField label="Prefix" name="prefix" value={prefix} />
+        <ReplicaField replicas={cluster.replicas} at={at} />
+      </div>
+      <Readable cluster={cluster} page="conflicts" />
+      <Loaded from={page}>
+        {({ rows, next }) => (
+          <>
+            {rows.length === 0 && (
+              <section class="card">
+                <Empty title={paging.from === '' ? 'No conflicts' : 'No more conflicts'}>
+                  When two replicas accept writes to one key before they sync, the later write wins. The other appears
+                  here.
+                </Empty>
+              </section>
+            )}
+            {rows.length > 1 && (
+              <div class="row">
+                <label class="check grow">
+                  <input
+                    type="checkbox"
+                    checked={isAll}
+                    disabled={allowed.length === 0}
+                    onChange={() => setIds(isAll ? [] : allowed.map(idOf))}
+                  />
+                  Select all on this page
+                </label>
+                {actions(selected, ' selected', selected.length === 0 ? 'no conflict is selected' : null)}
+              </div>
+            )}
+            {rows.map((row) => {
+              const [id, { key, rule, loser, winner, current, refusal }] = [idOf(row), row];
+              const toggle = (): void => setIds(ids.includes(id) ? ids.filter((one) => one !== id) : [...ids, id]);
+              return (
+                <article key={id} class="card">
+                  <div class="row">
+                    <input
+                      type="checkbox"
+                      aria-label={`Select ${visible(key)}`}
+                      checked={ids.includes(id)}
+                      disabled={refusal !== null}
+                      onChange={toggle}
+                    />
+                    <div class="grow">
+                      <h2>
+                        <a class="name" href={linkTo('keys', { key, at })}>
+                          {visible(key)}
+                        </a>
+                      </h2>
+                      <p class="hint">{RULES[rule]}</p>
+                    </div>
+                    {actions([row], '', refusal)}
+                  </div>
+                  <Refusal reason={refusal} />
+                  <div class="sides">
+                    <Side write={loser} other={winner?.value} mark="del" />
+                    {winner && <Side write={winner} other={loser.value} mark="ins" />}
+                  </div>
+                  {current !== null && current.stamp !== winner?.stamp && (
+                    <p class="hint">
+                      The current value is from another write: <Preview value={current.value} />
+                    </p>
+                  )}
+                </article>
+              );
+            })}
+            <Pager paging={paging} next={next} />
+          </>
+        )}
+      </Loaded>
+      {resolution && <ResolveDialog {...resolution} onClose={() => setResolution(null)} />}
+    </>
+  );
+}
+
+function Side(props: {
+  readonly write: Authored;
+  readonly other: ValueView | null | undefined;
+  readonly mark: 'del' | 'ins';
+}): VNode {
+  const { replica, client, time, operation, value, stamp } = props.write;
+  return (
+    <div class="side">
+      <h3>
+        {props.mark === 'del' ? <Badge tone="bad">Lost</Badge> : <Badge tone="good">Won</Badge>} {operation ?? 'write'}{' '}
+        at replica {visible(replica)}
+      </h3>
+      <p class="hint" title={stamp}>
+        {moment(time)}, by client {visible(client)}
+      </p>
+      {value && <Value value={value} other={props.other} mark={props.mark} />}
+      {operation === null && <p class="hint">The replica no longer has its value.</p>}
+    </div>
+  );
+}
+
+function ResolveDialog({ verb, at, rows, onClose }: Resolution & { readonly onClose: () => void }): VNode {
+  // A retry continues after the conflicts that are done, since a restore is not idempotent.
+  const progress = useRef({ done: 0, stamps: new Map<string, string>() }).current;
+  const action = async (): Promise<void> => {
+    try {
+      for (const { key, loser, current } of rows.slice(progress.done)) {
+        const request = { at, key, stamp: loser.stamp };
+        const over = progress.stamps.get(key) ?? current?.stamp ?? '';
+        if (verb === 'Dismiss') await call('dismiss', request);
+        else progress.stamps.set(key, await call('restore', { over, ...request }));
+        progress.done += 1;
+      }
+    } catch (thrown) {
+      const failure = thrown as Failure;
+      throw rows.length === 1
+        ? failure
+        : { ...failure, message: `stopped after ${progress.done} of ${rows.length}: ${failure.message}` };
+    }
+  };
+  return (
+    <Dialog title={`${verb} ${plural(rows.length, 'lost write')}?`} verb={verb} action={action} onClose={onClose}>
+      <p>
+        {verb === 'Restore'
+          ? `Each is written again at replica ${visible(at)}, in this order, and its conflict is dismissed.`
+          : 'The keys keep their values. The lost writes leave this list at every replica.'}
+      </p>
+      <Scrolling name="Changes">
+        <ul class="changes">
+          {rows.map((row) => (
+            <li key={idOf(row)}>
+              <span class="name">{visible(row.key)}</span>
+              <span class="hint">
+                {verb === 'Restore' ? 'Apply' : 'Discard'} {row.loser.operation}
+              </span>
+              <span>{row.loser.value && <Preview value={row.loser.value} />}</span>
+              <span class="hint">{verb === 'Restore' ? 'Current value' : 'Keep'}</span>
+              {row.current ? <Preview value={row.current.value} /> : <span class="hint">absent</span>}
+            </li>
+          ))}
+        </ul>
+      </Scrolling>
+    </Dialog>
+  );
+}

@@ -1,0 +1,46 @@
+import type { LinkState, ReplicaView } from '../calls.js';
+import type { Tone } from './controls.jsx';
+import { duration } from './format.js';
+
+/** A clock that differs by less from the console's is not reported. */
+const DRIFT_MS_MIN = 1_000;
+
+const STATES = {
+  slow: ['warn', 'slow'],
+  down: ['bad', 'unreachable'],
+  denied: ['bad', 'access denied'],
+  stopped: ['off', 'stopped'],
+  connecting: ['off', 'connecting'],
+} as const;
+
+export const LINK_TONES: Readonly<Record<LinkState, Tone>> = {
+  up: 'good',
+  syncing: 'warn',
+  deferred: 'warn',
+  failing: 'bad',
+  cut: 'bad',
+  unknown: 'off',
+};
+
+/** Returns the most important fact about a replica. */
+export function healthOf(replica: ReplicaView): readonly [Tone, string] {
+  const { state, facts } = replica;
+  if (state !== 'up') return STATES[state];
+  if (facts !== null && facts.lagMs > 0) return ['warn', `${duration(facts.lagMs)} behind`];
+  const drift = driftOf(replica);
+  if (drift !== null) return ['warn', `clock ${drift}`];
+  return facts !== null && facts.notices.length > 0 ? ['warn', 'has notices'] : ['good', 'in sync'];
+}
+
+export function driftOf({ facts }: ReplicaView): string | null {
+  const ahead = facts?.clockAheadMs ?? 0;
+  return Math.abs(ahead) < DRIFT_MS_MIN ? null : `${duration(Math.abs(ahead))} ${ahead > 0 ? 'fast' : 'slow'}`;
+}
+
+export function rolesOf({ isLeader, isPrimary, isAwaited }: ReplicaView): readonly string[] {
+  return [...(isLeader ? ['leader'] : []), ...(isPrimary ? ['primary'] : []), ...(isAwaited ? ['waited for'] : [])];
+}
+
+export function lagOf(replicas: readonly ReplicaView[]): number {
+  return Math.max(0, ...replicas.map(({ state, facts }) => (state === 'up' ? (facts?.lagMs ?? 0) : 0)));
+}

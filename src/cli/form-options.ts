@@ -1,5 +1,5 @@
 import { InvalidArgumentError, Option } from 'commander';
-import type { EntryFormat } from '../formats/entry.js';
+import { type EntryFormat, isSeparator } from '../formats/entry.js';
 import type { EntryForm } from '../formats/entry-reader.js';
 import { oneOf } from './option-values.js';
 
@@ -38,7 +38,7 @@ export function separatorOption(otherwise: string): Option {
   return new Option('--separator <character>', `the CSV column separator, or "tab" (default: ${otherwise})`).argParser(
     (text) => {
       if (text === 'tab' || text === '\\t') return '\t';
-      if (text.length === 1 && !/["\r\n]/.test(text)) return text;
+      if (isSeparator(text)) return text;
       throw new InvalidArgumentError('Expected one character, such as ";", or the word tab.');
     },
   );

@@ -45,6 +45,16 @@ export function badLine(line: number, message: string, advice: string, cause?: u
 
 export type EntryFormat = 'jsonl' | 'csv';
 
+/** The default format of a dump to this file. */
+export function formatOfName(path: string): EntryFormat {
+  return /\.csv$/i.test(path) ? 'csv' : 'jsonl';
+}
+
+/** True if the text can separate the columns of CSV. */
+export function isSeparator(text: string): boolean {
+  return /^[^"\r\n]$/.test(text);
+}
+
 export interface TextLine {
   readonly number: number;
   readonly text: string;

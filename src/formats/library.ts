@@ -1,6 +1,7 @@
 import { BaristaError } from '../base/errors.js';
 import type { Client } from '../client/library.js';
 import { checkOptions } from '../client/session/arguments.js';
+import { formatOfName, isSeparator } from './entry.js';
 import type { Observer } from './observer.js';
 
 /* `barista dump` and `barista load` for programs. The parsers are loaded on first use. */
@@ -43,7 +44,7 @@ export async function dumpFile(
 ): Promise<{ readonly entries: number; readonly bytes: number }> {
   checkOptions(options, { ...COMMON, prefix: true }, 'dumpFile');
   const observer = observerOf(path, options);
-  const { format = /\.csv$/i.test(path) ? 'csv' : 'jsonl', separator = ',', prefix = '' } = options;
+  const { format = formatOfName(path), separator = ',', prefix = '' } = options;
   const { dumpTo } = await import('./dump.js');
   return dumpTo(client, path, { format, separator, prefix, after: null }, observer);
 }
@@ -71,7 +72,7 @@ function observerOf(path: string, { format, separator, onProgress, signal }: Fil
   if (format !== undefined && format !== 'csv' && format !== 'jsonl') {
     throw new BaristaError('ERR_OPTION', "format must be 'csv' or 'jsonl'");
   }
-  if (separator !== undefined && !/^[^"\r\n]$/.test(separator)) {
+  if (separator !== undefined && !isSeparator(separator)) {
     throw new BaristaError('ERR_OPTION', 'separator must be one character, and not a quote or a line break');
   }
   const checkSignal = (): void => {

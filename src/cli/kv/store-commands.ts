@@ -1,6 +1,6 @@
 import { type Command, Option } from 'commander';
 import { BaristaError } from '../../base/errors.js';
-import type { EntryFormat } from '../../formats/entry.js';
+import { type EntryFormat, formatOfName } from '../../formats/entry.js';
 import { formatOption, formOf, formOptions, separatorOption } from '../form-options.js';
 import { count } from '../option-values.js';
 import { addCommand, onAction, PRINTING_HELP, type Run } from './client-command.js';
@@ -106,7 +106,7 @@ Examples:
       path: fileOf(path),
       prefix: String(options['prefix']),
       after: (options['after'] as string | undefined) ?? null,
-      format: (options['format'] as EntryFormat | undefined) ?? (/\.csv$/i.test(path ?? '') ? 'csv' : 'jsonl'),
+      format: (options['format'] as EntryFormat | undefined) ?? formatOfName(path ?? ''),
       separator: (options['separator'] as string | undefined) ?? ',',
     }),
   );

@@ -2,7 +2,7 @@ import { formatAddress } from '../../base/address.js';
 import { adviceOf } from '../../base/errors.js';
 import { compareIds, incarnationOf, replicaIdOf } from '../../base/ids.js';
 import type { ClusterView, LinkState, LinkView, ReplicaFacts, ReplicaView, UserView } from '../../console/calls.js';
-import { retiredPeers } from '../../kv/core/membership/retired-peers.js';
+import { retiredPeersOf } from '../../kv/core/membership/retired-peers.js';
 import type { LinkStatus, Status } from '../../kv/core/messages/admin.js';
 import { formatProgress } from '../kv/client-format.js';
 import { groupView } from './group-view.js';
@@ -45,12 +45,10 @@ export async function clusterView(
 }
 
 /** The links of a replica, except those to retired peers. */
-export function liveLinks({ links, retired, seen }: Status): readonly LinkStatus[] {
+export function liveLinks(status: Status): readonly LinkStatus[] {
+  const { links, retired } = status;
   if (retired.length === 0) return links;
-  const gone = retiredPeers(
-    retired,
-    seen.sorted().map(([member]) => member),
-  );
+  const gone = retiredPeersOf(status);
   return links.filter(({ peer }) => !gone.has(peer));
 }
 

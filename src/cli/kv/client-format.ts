@@ -6,7 +6,7 @@ import { incarnationOf, type Origin, type ReplicaId, replicaIdOf } from '../../b
 import { formatCount, printable } from '../../base/printable.js';
 import type { Change, Stamp } from '../../client/library.js';
 import { exactFields } from '../../formats/entry-json.js';
-import { retiredPeers } from '../../kv/core/membership/retired-peers.js';
+import { retiredPeersOf } from '../../kv/core/membership/retired-peers.js';
 import type { Progress, Status } from '../../kv/core/messages/admin.js';
 import { printableLines } from '../printable-lines.js';
 
@@ -62,10 +62,7 @@ function formatHorizon(ms: number | null): string {
 export function formatStatusJson(status: Status): string {
   const { origin, terms, seen, writes, base, stable, waitsFor, unmet, retired, links, lacks, notices = [] } = status;
   const { open, certificatesEnd, horizon, web, devices } = status;
-  const gone = retiredPeers(
-    retired,
-    seen.sorted().map(([member]) => member),
-  );
+  const gone = retiredPeersOf(status);
   return JSON.stringify({
     id: replicaIdOf(origin),
     incarnation: incarnationOf(origin),

@@ -1,4 +1,5 @@
 import { compareOrigins, type Origin, type ReplicaId, replicaIdOf } from '../../../base/ids.js';
+import type { Status } from '../messages/admin.js';
 
 /**
  * The replicas that were retired and have not returned. A replica returns under a later incarnation, so it counts as
@@ -13,4 +14,10 @@ export function retiredPeers(retired: Iterable<Origin>, known: Iterable<Origin>)
     if (last.get(id) !== origin && isLatest(origin)) last.delete(id);
   }
   return new Set(last.keys());
+}
+
+/** The retired replicas according to one replica's status. */
+export function retiredPeersOf({ retired, seen }: Status): ReadonlySet<ReplicaId> {
+  const known = seen.sorted().map(([member]) => member);
+  return retiredPeers(retired, known);
 }

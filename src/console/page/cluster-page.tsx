@@ -1,8 +1,9 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
+import { formatCount } from '../../base/printable.js';
 import type { ClusterView, ReplicaView } from '../calls.js';
 import { Badge, Problem, Scrolling, Table, Tile, useReplica } from './controls.jsx';
-import { count, duration, plural, some, visible } from './format.js';
+import { duration, plural, some, visible } from './format.js';
 import { driftOf, healthOf, lagOf, rolesOf } from './health.js';
 import { Picture } from './picture.jsx';
 import { Plots, type Sample } from './plots.jsx';
@@ -59,7 +60,7 @@ function Summary({ cluster: { replicas, links, group } }: { readonly cluster: Cl
         {up.length} of {replicas.length} up
       </Tile>
       <Tile name="Links" tone={working === links.length ? 'good' : 'bad'}>
-        {count(working)} of {count(links.length)} up
+        {formatCount(working)} of {formatCount(links.length)} up
       </Tile>
       <Tile name="Replication" tone={up.length === 0 ? 'off' : lag === 0 ? 'good' : 'warn'}>
         {up.length === 0 ? 'unknown' : lag === 0 ? 'in sync' : `${duration(lag)} behind`}
@@ -74,7 +75,7 @@ function Summary({ cluster: { replicas, links, group } }: { readonly cluster: Cl
           {visible(primary?.id ?? 'none')}
         </Tile>
       )}
-      {devices.length > 0 && <Tile name="Devices">{count(devices.reduce((a, b) => a + b))}</Tile>}
+      {devices.length > 0 && <Tile name="Devices">{formatCount(devices.reduce((a, b) => a + b))}</Tile>}
     </dl>
   );
 }
@@ -157,7 +158,7 @@ function Replicas({ replicas }: { readonly replicas: readonly ReplicaView[] }): 
                 </td>
                 <td>{rolesOf(replica).join(', ') || '–'}</td>
                 <td>{visible(at)}</td>
-                <td class="number">{facts ? count(facts.logWrites) : '–'}</td>
+                <td class="number">{facts ? formatCount(facts.logWrites) : '–'}</td>
                 <td>{facts?.clockAheadMs == null ? '–' : (driftOf(replica) ?? 'none')}</td>
                 <td class="number">{facts?.devices ?? '–'}</td>
                 <td class="number">{facts ? duration(facts.roundTripMs) : '–'}</td>

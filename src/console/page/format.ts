@@ -1,4 +1,4 @@
-import { printable } from '../../base/printable.js';
+import { formatCount, printable } from '../../base/printable.js';
 import type { ValueView } from '../calls.js';
 
 /** Characters that are invisible, or that reorder the text around them. */
@@ -12,12 +12,8 @@ export function visible(text: string): string {
   return printable(text).replace(DECEPTIVE, (one) => `\\u${one.charCodeAt(0).toString(16)}`);
 }
 
-export function count(number: number): string {
-  return number.toLocaleString('en-US');
-}
-
 export function plural(number: number, noun: string): string {
-  return `${count(number)} ${noun}${number === 1 ? '' : 's'}`;
+  return `${formatCount(number)} ${noun}${number === 1 ? '' : 's'}`;
 }
 
 export function duration(ms: number): string {

@@ -1,7 +1,8 @@
 import type { VNode } from 'preact';
+import { formatCount } from '../../base/printable.js';
 import type { FromGroup, GroupView, NodeRow } from '../calls.js';
 import { Badge, Empty, Loaded, Pager, ParamField, Table, usePaging } from './controls.jsx';
-import { count, duration, visible } from './format.js';
+import { duration, visible } from './format.js';
 import { Crumbs, type PageProps } from './keys-page.jsx';
 import { linkTo } from './route.js';
 import { usePolled } from './server.js';
@@ -49,7 +50,7 @@ function Members({ group: { name, leader, applied, members, notices } }: { reado
     <section class="card">
       <div class="row">
         <h2 class="grow">Members of {visible(name)}</h2>
-        <span class="hint">Applied index {count(applied)}</span>
+        <span class="hint">Applied index {formatCount(applied)}</span>
         {leader === null ? <Badge tone="bad">No leader</Badge> : <Badge tone="good">{visible(leader)} leads</Badge>}
       </div>
       {notices.map((notice) => (
@@ -78,8 +79,8 @@ function Members({ group: { name, leader, applied, members, notices } }: { reado
               </td>
               <td>{isLeader ? <b>leader</b> : part}</td>
               <td>{visible(at)}</td>
-              <td class="number">{matchIndex === null ? '–' : count(matchIndex)}</td>
-              <td class="number">{behind === null ? '–' : count(behind)}</td>
+              <td class="number">{matchIndex === null ? '–' : formatCount(matchIndex)}</td>
+              <td class="number">{behind === null ? '–' : formatCount(behind)}</td>
               {hasPostgres && <td>{postgres}</td>}
             </tr>
           ))}
@@ -174,7 +175,7 @@ function Nodes({
           <td class="wide">
             <Preview value={value} />
           </td>
-          <td class="number">{count(version)}</td>
+          <td class="number">{formatCount(version)}</td>
           <td class="hint">
             {session !== null
               ? `session ${visible(session)}`
@@ -216,7 +217,7 @@ function Locks({ path }: { readonly path: string }): VNode {
                       <Preview value={value} />
                     </td>
                     <td class="number">{fencingToken}</td>
-                    <td class="number">{count(waiting)}</td>
+                    <td class="number">{formatCount(waiting)}</td>
                   </tr>
                 ))}
               </Table>

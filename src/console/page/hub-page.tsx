@@ -1,7 +1,8 @@
 import { Fragment, type VNode } from 'preact';
+import { formatCount } from '../../base/printable.js';
 import { PAGE_ROWS, type SiteRow } from '../calls.js';
 import { Badge, Empty, Loaded, Pager, ParamField, Table, Tile, type Tone, usePaging } from './controls.jsx';
-import { count, duration, some, visible } from './format.js';
+import { duration, some, visible } from './format.js';
 import type { PageProps } from './keys-page.jsx';
 import { usePolled } from './server.js';
 
@@ -28,19 +29,19 @@ export function HubPage({ params: { filter = '' } }: PageProps): VNode {
         {({ rows, matching, states, backlog, rejected }) => (
           <>
             <dl class="tiles">
-              <Tile name="Caught up">{count(states.ok)}</Tile>
+              <Tile name="Caught up">{formatCount(states.ok)}</Tile>
               <Tile name="With a problem" tone={states.problem > 0 ? 'bad' : undefined}>
-                {count(states.problem)}
+                {formatCount(states.problem)}
               </Tile>
               <Tile name="Behind" tone={states.behind > 0 ? 'warn' : undefined}>
-                {count(states.behind)}
+                {formatCount(states.behind)}
               </Tile>
-              <Tile name="Never connected">{count(states.never)}</Tile>
-              <Tile name="Backlog">{count(backlog)}</Tile>
-              <Tile name="Rejected rows">{count(rejected)}</Tile>
+              <Tile name="Never connected">{formatCount(states.never)}</Tile>
+              <Tile name="Backlog">{formatCount(backlog)}</Tile>
+              <Tile name="Rejected rows">{formatCount(rejected)}</Tile>
             </dl>
             <section class="card">
-              <h2>Sites, worst first ({count(matching)})</h2>
+              <h2>Sites, worst first ({formatCount(matching)})</h2>
               {rows.length === 0 ? (
                 <Empty title="No sites">
                   {filter === '' ? 'Register one with barista hub add.' : 'No name contains this text.'}
@@ -59,8 +60,8 @@ export function HubPage({ params: { filter = '' } }: PageProps): VNode {
                         </td>
                         <td>{ago(contact)}</td>
                         <td>{ago(caughtUp)}</td>
-                        <td class="number">{backlog === null ? '–' : count(backlog)}</td>
-                        <td class="number">{count(rejected)}</td>
+                        <td class="number">{backlog === null ? '–' : formatCount(backlog)}</td>
+                        <td class="number">{formatCount(rejected)}</td>
                         <td>{some(feedsBehind)}</td>
                       </tr>
                       {problem !== null && (

@@ -1,8 +1,9 @@
 import type { VNode } from 'preact';
 import { useMemo } from 'preact/hooks';
+import { formatCount } from '../../base/printable.js';
 import type { ClusterView, LinkView } from '../calls.js';
 import { Icon, useWidth } from './controls.jsx';
-import { count, visible } from './format.js';
+import { visible } from './format.js';
 import { healthOf, rolesOf } from './health.js';
 import { layoutOf, type Point } from './layout.js';
 
@@ -111,7 +112,8 @@ export function Picture(props: {
         {isCompact && <span>L leader, P primary, W waited for</span>}
         {isDense && (
           <span>
-            {count(drawn.length)} of {count(links.length)} links are drawn. Select a replica to see its links.
+            {formatCount(drawn.length)} of {formatCount(links.length)} links are drawn. Select a replica to see its
+            links.
           </span>
         )}
       </p>

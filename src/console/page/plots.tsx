@@ -1,9 +1,10 @@
 import type { VNode } from 'preact';
 import { useEffect, useMemo, useRef } from 'preact/hooks';
 import uPlot from 'uplot';
+import { formatCount } from '../../base/printable.js';
 import type { ClusterView } from '../calls.js';
 import { useWidth } from './controls.jsx';
-import { count, duration } from './format.js';
+import { duration } from './format.js';
 import { lagOf } from './health.js';
 
 /** Beyond this many samples, pairs in the older half are merged into their maximum. */
@@ -58,10 +59,9 @@ function thinned(samples: readonly Sample[]): readonly Sample[] {
 }
 
 export function Plots({ samples }: { readonly samples: readonly Sample[] }): VNode {
-  const rounded = (value: number): string => count(Math.round(value));
   return (
     <div class="plots">
-      <Plot name="Writes per second" samples={samples} field="writes" least={4} format={rounded} />
+      <Plot name="Writes per second" samples={samples} field="writes" least={4} format={formatCount} />
       <Plot
         name="Largest lag"
         samples={samples}
@@ -69,7 +69,7 @@ export function Plots({ samples }: { readonly samples: readonly Sample[] }): VNo
         least={4_000}
         format={(ms) => (ms === 0 ? '0' : duration(ms))}
       />
-      <Plot name="Writes in the largest log" samples={samples} field="log" least={4} format={rounded} />
+      <Plot name="Writes in the largest log" samples={samples} field="log" least={4} format={formatCount} />
     </div>
   );
 }

@@ -15,7 +15,7 @@ import type { Observer } from './observer.js';
 
 export interface DumpForm extends WrittenForm {
   readonly prefix: string;
-  /** Limits the dump to keys after this one; null starts at the first. */
+  /** The exclusive lower bound of the dumped keys; null for no bound. */
   readonly after: string | null;
 }
 

@@ -27,7 +27,7 @@ test.each([
     () => [...cluster(), ...commandsOf('backup', 'Back up', 'Verify a backup', 'Restore a cluster')],
   ],
   ['running a group', () => commandsOf('groups')],
-  ['backing up a group', () => [...group(), ...commandsOf('backup', 'Back up a group', 'Restore a group')]],
+  ['backing up a group', () => [...group(), ...commandsOf('group-backup', 'Back up a group', 'Restore a group')]],
 ])('the procedures for %s work as printed', async (_, blocks) => {
   const { status, errors } = await runAsPrinted(blocks().join('\n'));
   expect(status, errors).toBe(0);

@@ -1,12 +1,12 @@
-import { readdirSync, readFileSync } from 'node:fs';
-import { availableParallelism } from 'node:os';
-import { dirname, join, relative, resolve } from 'node:path';
+import { readdirSync, readFileSync, realpathSync } from 'node:fs';
+import { availableParallelism, tmpdir } from 'node:os';
+import { dirname, join, relative, resolve, sep } from 'node:path';
 import { defineConfig, type Plugin } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 
 const FILES = readdirSync('tests', { recursive: true, encoding: 'utf8' })
   .filter((name) => name.endsWith('.test.ts'))
-  .map((name) => `tests/${name}`);
+  .map((name) => `tests/${name.replaceAll(sep, '/')}`);
 
 /** Random searches, fault injection and size limits: too slow for `npm test`, but `.ci/run` runs them on each change. */
 const SLOW = [
@@ -158,6 +158,9 @@ const ORMS_FOLDER = process.env['BARISTA_ORMS'];
 // Node parses these certificates in each new process, which nearly doubles its start-up time. Only npm needs them.
 const certificates = process.env['NODE_EXTRA_CA_CERTS'] ?? '';
 delete process.env['NODE_EXTRA_CA_CERTS'];
+
+// On macOS the temporary directory is behind a symbolic link, so a path that a child process reports would differ from the test's.
+process.env['TMPDIR'] = realpathSync(tmpdir());
 
 export default defineConfig(({ mode }) => ({
   plugins:

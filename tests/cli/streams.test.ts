@@ -73,7 +73,8 @@ describe.skipIf(process.platform === 'win32').concurrent('in place of a file', (
   });
 
   test('a stream that is cut, endless or full fails the command', async () => {
-    expect((await shell('barista backup all; head -c -9 all | barista restore - --data-dir new')).exitCode).toBe(1);
+    const cut = 'barista backup all; head -c $(($(wc -c < all) - 9)) all';
+    expect((await shell(`${cut} | barista restore - --data-dir new`)).exitCode).toBe(1);
     expect((await shell('yes | barista import -')).stderr).toContain('not a bundle');
     expect((await shell(`yes | barista sql other -c '.restore -'`)).stderr).toContain('SQLite database');
     if (process.platform !== 'linux') return;

@@ -11,6 +11,9 @@ import { dial } from '../../src/net/dial.js';
 const SERVER =
   "const s = require('node:net').createServer().listen({ port: 0, host: '127.0.0.1', backlog: 1 }, () => console.log(s.address().port))";
 
+/** For tests that use 127.0.0.2, which macOS does not route to this machine. */
+const onLinux = test.runIf(process.platform === 'linux');
+
 afterEach(() => void vi.restoreAllMocks());
 
 /** From now on every name resolves to these. */
@@ -51,13 +54,13 @@ async function slowServer({ isHung = false } = {}): Promise<number> {
   return port;
 }
 
-test('a slow address is not abandoned for the next', async () => {
+onLinux('a slow address is not abandoned for the next', async () => {
   const port = await slowServer();
   named('127.0.0.1', '127.0.0.2', '127.0.0.3');
   expect(await connected(port)).toBe('127.0.0.1');
 });
 
-test('an unresponsive address does not keep others from being tried', async () => {
+onLinux('an unresponsive address does not keep others from being tried', async () => {
   const port = await slowServer({ isHung: true });
   const other = createServer((socket) => socket.resume()).listen(port, '127.0.0.2');
   onTestFinished(() => void other.close());
@@ -66,7 +69,7 @@ test('an unresponsive address does not keep others from being tried', async () =
   expect(await connected(port)).toBe('127.0.0.2');
 });
 
-test('a host that refuses at every address names the reasons', async () => {
+onLinux('a host that refuses at every address names the reasons', async () => {
   const port = await freePort();
   named('127.0.0.1', '127.0.0.2');
   await expect(connected(port)).rejects.toMatchObject({

@@ -1,0 +1,83 @@
+#!/usr/bin/env bash
+# Installs the packed package for other platforms and runtimes, and runs it there: scripts/try-platforms.sh [PLATFORM...]
+# Needs a built package, Linux on x64, and the Debian packages that .ci/nightly installs for the suite `platforms`.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+source scripts/step.sh
+
+all_platforms=(arm64 windows bun deno)
+platforms=("${@:-${all_platforms[@]}}")
+for platform in "${platforms[@]}"; do
+  [[ " ${all_platforms[*]} " == *" $platform "* ]] ||
+    { echo "usage: scripts/try-platforms.sh [PLATFORM...], of: ${all_platforms[*]}" >&2 && exit 2; }
+done
+
+node_version=20.19.5
+root=$PWD
+folder=$(mktemp -d)
+trap 'rm -rf "$folder"' EXIT
+tarball=$folder/$(npm pack --silent --ignore-scripts --pack-destination "$folder" | tail -n 1)
+main=node_modules/barista/dist/src/bin/main.cjs
+
+# Installs Barista in the current directory, with further arguments for npm.
+install() {
+  echo '{}' >package.json
+  npm install --silent --no-audit --no-fund "$tarball" "$@"
+  cp "$root"/scripts/platforms/* .
+}
+
+# npm refuses to install a Node.js for another platform.
+unpack_node() {
+  tar -xzf "$(npm pack --silent "node-$1@$node_version")"
+}
+
+# Runs a command, and compares its output with a file.
+prints() {
+  timeout 300 "${@:2}" </dev/null | diff "$1" -
+}
+
+on_arm64() {
+  install --cpu=arm64 --ignore-scripts
+  unpack_node linux-arm64
+  local node=(qemu-aarch64-static -L /usr/aarch64-linux-gnu package/bin/node)
+  "${node[@]}" -p 'process.arch + " " + process.version'
+  prints replicas.out "${node[@]}" replicas.mjs data
+}
+
+on_windows() {
+  install --os=win32 --ignore-scripts
+  unpack_node win-x64
+  export WINEPREFIX=$PWD/wine WINEDEBUG=-all
+  # Stops only the processes of this prefix.
+  trap 'wineserver --kill || true' EXIT
+  timeout 300 wine winecfg -v win10
+  # Under Wine, Node.js can write to a file but not to a Unix pipe.
+  local node='package\bin\node.exe'
+  timeout 300 wine cmd /c "$node replicas.mjs <NUL >replicas.printed 2>&1" || true
+  diff replicas.out replicas.printed
+  timeout 300 wine cmd /c "$node $main master partition.txt <NUL >partition.printed 2>&1" || true
+  diff partition.out partition.printed
+}
+
+on_bun() {
+  install bun
+  node_modules/.bin/bun --version
+  prints replicas.out node_modules/.bin/bun replicas.mjs data
+  prints partition.out node_modules/.bin/bun "$main" master partition.txt
+}
+
+on_deno() {
+  install deno
+  export DENO_DIR=$PWD/cache DENO_NO_UPDATE_CHECK=1
+  node_modules/.bin/deno --version
+  prints replicas.out node_modules/.bin/deno run --allow-all replicas.mjs data
+}
+
+failed=()
+for platform in "${platforms[@]}"; do
+  mkdir "$folder/$platform"
+  # Bash ignores `set -e` inside a condition, so the platform runs as a job.
+  (cd "$folder/$platform" && step "$platform" "on_$platform") &
+  wait $! || failed+=("$platform")
+done
+[ ${#failed[@]} -eq 0 ] || { echo "failed: ${failed[*]}" >&2 && exit 1; }

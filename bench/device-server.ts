@@ -107,7 +107,7 @@ async function idleCost(child: ChildProcess, port: number, devices: number): Pro
 
 function idleDevice(port: number, number: number): Promise<WebSocket> {
   const socket = new WebSocket(`ws://127.0.0.1:${port}/device`);
-  const [user, device] = [`user-${number}`, `${number}`.padStart(24, '0')];
+  const [user, device] = [`user-${number}`, `${number}`.padStart(12, '0').repeat(2)];
   const sync = { follow: [`user/${user}/`, 'menu/'], loaded: [], cursor: null };
   return new Promise((resolve, reject) => {
     socket.on('error', reject);

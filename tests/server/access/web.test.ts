@@ -33,7 +33,9 @@ let devices = 0;
 /** Connects as a new device. Returns null if the hello is refused. */
 async function admitted(url, [user, token], more) {
   const socket = await socketTo(url);
-  const reply = await socket.ask(hello({ user, token, device: `${++devices}`.padStart(24, '0'), ...more }));
+  // IDs that begin alike are writers of one device, which gets a state for each of their writes. Nothing here acknowledges those.
+  const device = `${++devices}`.padStart(12, '0').repeat(2);
+  const reply = await socket.ask(hello({ user, token, device, ...more }));
   return reply.type === 'welcome' ? socket : null;
 }
 

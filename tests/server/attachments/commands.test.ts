@@ -6,7 +6,19 @@ import { expect, onTestFinished, test } from 'vitest';
 import { CLI } from '../../support/barista.js';
 import { releaseWithGroups } from '../../system/releases/released.js';
 import { codeOf } from '../access/shop.js';
-import { at, client, contentsIn, expectBytes, folder, MIB, noise, photos, replica, until } from './support.js';
+import {
+  at,
+  client,
+  contentsIn,
+  expectBytes,
+  failureOf,
+  folder,
+  MIB,
+  noise,
+  photos,
+  replica,
+  until,
+} from './support.js';
 
 const barista = (words, options = {}) => execa(process.execPath, [CLI, ...words], { reject: false, ...options });
 
@@ -61,7 +73,7 @@ test('a backup restores the content, and reports what the replica did not have',
   const restored = photos(await replica('a', { dataDir: join(cwd, 'restored') }));
   for (const key of ['big', 'same']) expectBytes(await (await restored.get(key)).bytes(), noise(3 * MIB + 1));
   expect((await restored.get('empty')).size).toBe(0);
-  expect(await codeOf((await restored.get('absent')).bytes({ timeoutMs: 200 }))).toBe('ERR_NO_CONTENT');
+  expect(await failureOf(await restored.get('absent'))).toMatchObject({ code: 'ERR_NO_CONTENT' });
 });
 
 test('a bundle carries the reference, and the content follows over a link', async () => {
@@ -71,7 +83,7 @@ test('a bundle carries the reference, and the content follows over a link', asyn
   await a.exportBundle(path);
   const b = await replica('b', { dataDir });
   await b.importBundle(path);
-  expect(await codeOf((await photos(b).get('1')).bytes({ timeoutMs: 200 }))).toBe('ERR_NO_CONTENT');
+  expect(await failureOf(await photos(b).get('1'))).toMatchObject({ code: 'ERR_NO_CONTENT' });
   expect((await barista(['link', `a=${at(a)}`, '--at', at(b)])).exitCode).toBe(0);
   await until(() => contentsIn(dataDir).length === 1);
 });

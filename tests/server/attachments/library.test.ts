@@ -7,7 +7,19 @@ import { SILENT_LOG } from '../../../src/base/log.js';
 import { ContentStore } from '../../../src/server/attachments/content-store.js';
 import { DiskFiles } from '../../../src/server/attachments/files.js';
 import { codeOf, Shop } from '../access/shop.js';
-import { client, contentsIn, expectBytes, folder, MIB, noise, photos, replica, sharedLink, until } from './support.js';
+import {
+  client,
+  contentsIn,
+  expectBytes,
+  failureOf,
+  folder,
+  MIB,
+  noise,
+  photos,
+  replica,
+  sharedLink,
+  until,
+} from './support.js';
 
 test.each([0, 1, 256 * 1024, MIB + 1])('every kind of source stores the same %i bytes, once', async (size) => {
   const dataDir = folder();
@@ -145,7 +157,7 @@ test('a hash gives no access: content is read only through a key that it was upl
     const session = (await shop.client([target], 'user', 'eve')).session();
     const own = session.attachments('eve/');
     await (await own.references.put('copy', secret)).replicated(2);
-    expect(await codeOf((await own.get('copy')).bytes({ timeoutMs: 700 }))).toBe('ERR_NO_CONTENT');
+    expect(await failureOf(await own.get('copy'))).toMatchObject({ code: 'ERR_NO_CONTENT' });
     expect(await codeOf(session.attachments('photo/').open('secret', secret).bytes())).toBe('ERR_DENIED');
     expect(await codeOf(session.attachments('photo/').put('secret', noise(1)))).toBe('ERR_DENIED');
   }

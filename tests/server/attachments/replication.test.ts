@@ -1,12 +1,12 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { codeOf } from '../access/shop.js';
 import {
   at,
   client,
   contentsIn,
   expectBytes,
+  failureOf,
   folder,
   MIB,
   noise,
@@ -87,7 +87,7 @@ test('a fetch resumes after a restart, and a read says how much has arrived', as
   await until(() => link.carried > 2_000_000);
   link.isDown = true;
   link.cut();
-  const failure = await (await photos(first).get('1')).bytes({ timeoutMs: 1_000 }).catch((error) => error);
+  const failure = await failureOf(await photos(first).get('1'));
   expect(failure).toMatchObject({ code: 'ERR_NO_CONTENT', message: expect.stringMatching(/\d{7} of 5000000 bytes/) });
   await first.close();
   Object.assign(link, { isDown: false, bytesPerMs: Number.POSITIVE_INFINITY });
@@ -109,7 +109,7 @@ test('corrupt content is never served, and is fetched again', async () => {
   }
   await b.close();
   writeFileSync(path, 'rot', { flag: 'r+' });
-  expect(await codeOf((await photos(a).get('1')).bytes({ timeoutMs: 300 }))).toBe('ERR_NO_CONTENT');
+  expect(await failureOf(await photos(a).get('1'))).toMatchObject({ code: 'ERR_NO_CONTENT' });
 });
 
 test('the loser of a conflict can be restored after it has left the log', async () => {

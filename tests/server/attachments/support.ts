@@ -55,6 +55,14 @@ export const photos = (store) => store.session({ timeoutMs: 60_000 }).attachment
 
 export const until = (look) => vi.waitUntil(look, { timeout: 120_000, interval: 20 });
 
+/**
+ * The error of reading an attachment whose content does not arrive; its bytes if it does. The short timeout also limits
+ * each request, so a read whose request was too slow is repeated.
+ */
+export function failureOf(attachment) {
+  return until(() => attachment.bytes({ timeoutMs: 300 }).catch((error) => error.code !== 'ERR_TIMEOUT' && error));
+}
+
 /** The names of the complete contents in a data directory. */
 export function contentsIn(dataDir) {
   if (!readdirSync(dataDir).includes('attachments')) return [];

@@ -207,6 +207,13 @@ export class Download {
     yield* store.update(() => ({ meta: { partial: [] } }));
   }
 
+  /** True if the device has written keys that were under the prefixes `before`, and that it no longer has loaded. */
+  hasLeft(before: readonly string[]): boolean {
+    const { loaded } = this.#store.meta;
+    if (before.every((prefix) => isUnder(loaded, prefix))) return false;
+    return this.#wroteOutside(loaded).some((key) => isUnder(before, key) && !isUnder(loaded, key));
+  }
+
   /** The keys of the latest writes that are not under the prefixes, and then those of the first pending writes. */
   #wroteOutside(prefixes: readonly string[]): readonly string[] {
     const { meta, outbox } = this.#store;

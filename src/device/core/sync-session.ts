@@ -260,11 +260,13 @@ export class SyncSession implements Session {
     const offset = this.#context.offset ?? 0;
     const isCurrent = (): boolean => this.#terms === this.#currentTerms && this.#coversWriters(end);
     const more = () => (isCurrent() ? { version: randomHex(random, 16), offset } : null);
+    const { loaded } = store.meta;
     const isStored = yield* download.finish(welcome, end, more);
     if (this.#hasEnded) return;
     // The server sends another state when it hears of the new writer. That one continues these pages.
     if (!isStored && download.isCurrent && !this.#coversWriters(end)) return link.send({ type: 'ack' });
-    if (!isStored) return link.restart();
+    // The server searches unfollowed keys for conflicts only if a hello names them.
+    if (!isStored || download.hasLeft(loaded)) return link.restart();
     link.send({ type: 'ack' });
     link.worked();
     this.isCaughtUp = true;

@@ -257,9 +257,11 @@ export class Replica<Op, Value> {
     const revoked = this.revoked(replicaIdOf(request.from));
     if (revoked !== null) return revoked;
     // Not ERR_COPIED, which would make the peer fence itself.
-    if (this.copied !== null) return refused('ERR_FORGED_STAMPS', `${this.origin} is refused: ${this.copied}`);
-    const refusal = checkRequest(request, this.origin, this.terms, this.#log.seen, this.membership);
-    // The peer may still name the stamps that were moved.
+    const refusal =
+      this.copied === null
+        ? checkRequest(request, this.origin, this.terms, this.#log.seen, this.membership)
+        : refused('ERR_FORGED_STAMPS', `${this.origin} is refused: ${this.copied}`);
+    // The peer may still name the stamps that were moved. And `leave` may fence a replica whose disk is sound.
     if (refusal?.code !== 'ERR_FORGED_STAMPS' || this.#acceptor.movedTo === null) return refusal;
     return refused('ERR_BEHIND', `replica ${this.id} is about to take a new incarnation`);
   }

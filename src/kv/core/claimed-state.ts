@@ -58,9 +58,10 @@ export class ClaimedState<Op, Value> {
     return this.#parts.log.claims;
   }
 
-  /** False during a snapshot transfer, whose bases cannot be told from the claimed ones. */
+  /** False during a snapshot transfer, whose bases cannot be told from the claimed ones, and while a correction arrives. */
   get isReadable(): boolean {
-    return this.#parts.integration.awaited === null;
+    const { integration } = this.#parts;
+    return integration.awaited === null && !integration.awaitsRestamped;
   }
 
   /** Returns a follower's cursor in terms of the present origins. See `Lineage.rebased`. */

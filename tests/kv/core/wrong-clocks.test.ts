@@ -103,6 +103,28 @@ describe('a shop whose machines share a wrong clock', () => {
       expect(['voucher', 'tea', 'soup', 'sold'].map((key) => site.get(key))).toEqual(['20.00', '36', '36', '1']);
   });
 
+  test.each([
+    ['they arrive', ({ a, b }) => b.pull(a), 'absent'],
+    ['it has waited for them', ({ b, sites }) => sites.run([b], MINUTE), 'old'],
+  ])('shows followers no state without the restamped writes until %s', (_, end, value) => {
+    const sites = new Sites();
+    const [a, b] = sites.cluster('a', 'b');
+    b.write('k', put('old'));
+    sites.run([a, b]);
+    for (const site of [a, b]) boot(site, 10 * YEAR);
+    a.write('k', DELETE);
+    sites.run([a, b], 0);
+    boot(a, 0);
+    for (let round = 0; round < 4; round++) {
+      sites.now += MINUTE;
+      a.pull(b);
+    }
+    b.pullSome(a, 1);
+    expect([b.get('k'), b.replica.reader.claimed.isReadable]).toEqual(['old', false]);
+    end({ a, b, sites });
+    expect([b.get('k'), b.replica.reader.claimed.isReadable]).toEqual([value, true]);
+  });
+
   test('from its first day is repaired by one command, without harm to the values of head office', () => {
     const sites = new Sites();
     const [office] = sites.cluster('office');

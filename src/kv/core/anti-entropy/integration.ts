@@ -25,7 +25,7 @@ import {
 import type { CoreParts } from '../parts.js';
 import type { AwaitedSnapshot, CompactionState, SnapshotProgress, StagedSnapshot } from '../ports.js';
 import { VersionVector } from '../version-vector.js';
-import type { Write } from '../write.js';
+import type { AcceptStamp, Write } from '../write.js';
 import { dropCompacted, dropForgotten, joinPage } from './snapshot-transfer.js';
 import { Staging } from './staging.js';
 import { admitted, partOf, type ReplicaRestrictions } from './trust.js';
@@ -34,6 +34,9 @@ import { checkBatch, firstAhead } from './validation.js';
 
 /** How long an empty replica refuses writes after a peer's clock was last seen far ahead of its own. */
 const BEHIND_MS = 10 * 60_000;
+
+/** The uptime for which the restamped copies of dropped writes are awaited. */
+const RESTAMPED_MS = 30_000;
 
 const NOTHING_MORE: Integrated = { kind: 'integrated', more: false, fresh: false };
 
@@ -53,6 +56,8 @@ export class Integration<Op, Value> {
   readonly #correction: ClockCorrection<Op, Value>;
   /** The peer whose wall clock was far ahead at the last pull, its time, and the local one; null if there is none. */
   #ahead: { readonly peer: ReplicaId; readonly theirs: number; readonly at: number } | null = null;
+  /** The last restamped write of each correction that dropped writes here, and the uptime until which it is awaited. */
+  #restamped: readonly { readonly last: AcceptStamp; readonly until: number }[] = [];
 
   constructor(
     parts: CoreParts<Op, Value>,
@@ -120,6 +125,17 @@ export class Integration<Op, Value> {
   /** True while the replica cannot serve sessions: it is new, or has dropped keys and awaits the log. */
   get isBehind(): boolean {
     return this.awaited?.isBehind === true;
+  }
+
+  /**
+   * True between a correction and the arrival of the writes that it restamped. Their keys then show older values, even
+   * older than the writes that the dropped ones had pruned.
+   */
+  get awaitsRestamped(): boolean {
+    if (this.#restamped.length === 0) return false;
+    const { log, retention } = this.#parts;
+    this.#restamped = this.#restamped.filter(({ last, until }) => retention.uptime < until && !log.seen.includes(last));
+    return this.#restamped.length > 0;
   }
 
   get #isNew(): boolean {
@@ -241,7 +257,7 @@ export class Integration<Op, Value> {
 
   /** Drops the writes that their replica has restamped. True if there was a new correction. */
   #correct(received: readonly Correction[], limits: ReplicaRestrictions | null, now: number): boolean {
-    const { log, clock, self, transfers, corrections, save } = this.#parts;
+    const { log, clock, self, transfers, corrections, retention, save } = this.#parts;
     const fresh = received.filter(
       (it) => !corrections.has(it) && it.origin !== self && limits?.isTrustedFor(it.origin) !== false,
     );
@@ -255,7 +271,10 @@ export class Integration<Op, Value> {
       const isMoved = ({ id }: Start): boolean => id === UNKNOWN || moved?.runs.some((run) => run.id === id) !== false;
       const unmoved = starts.find((it) => it.first > after && !isMoved(it));
       if (unmoved !== undefined) this.forks.resolve({ origin, ...unmoved });
-      dropWrites(log, origin, Math.max(after, log.baseVector.get(origin)));
+      const dropped = dropWrites(log, origin, Math.max(after, log.baseVector.get(origin)));
+      if (dropped.length === 0 || moved === undefined) continue;
+      const last = { origin: moved.origin, acceptTime: moved.runs.at(-1)?.upTo ?? 0 };
+      this.#restamped = [...this.#restamped, { last, until: retention.uptime + RESTAMPED_MS }];
     }
     corrections.add(...fresh);
     transfers.reset();

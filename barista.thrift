@@ -2166,6 +2166,8 @@ struct GroupState {
   18: optional GroupLineage lineage
   /** Set if the replica is no longer a member, because this group has superseded its own. */
   19: optional GroupLineage fencedBy
+  /** True while the group is idle and its heartbeats are rare. `leader` and `progress` are then up to 8 seconds old. */
+  20: optional bool isQuiet
 }
 
 /** Makes the replica a member of a new group, or of one that has added it. */
@@ -2225,6 +2227,8 @@ struct MemberProbe {
   /** In a request: the address that the sender dialed. */
   4: optional string dialedHost
   5: optional i32 dialedPort
+  /** True if the sender agrees that the group may go quiet. */
+  6: optional bool mayQuiesce
 }
 
 /**

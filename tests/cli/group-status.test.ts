@@ -38,6 +38,11 @@ test('a healthy group is shown with one line per member', () => {
   ]);
 });
 
+test('a leader that does not respond is not called alive while the group is quiet', () => {
+  const lines = groupStatusLines(report(stateOf(2, { isQuiet: true }), stateOf(3, { isQuiet: true })));
+  expect(lines.at(-1)).toBe('notice  a does not respond at h:1: start it, or check the address and the firewall');
+});
+
 test.each([
   [
     'that is away',

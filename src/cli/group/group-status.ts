@@ -76,6 +76,7 @@ export function groupStatusJson(report: GroupReport): unknown {
     applied,
     ...(report.state.dormant === undefined ? {} : { dormant: report.state.dormant.isBackup ? 'backup' : 'copy' }),
     ...(isReplaced(report) ? { fenced: report.state.fencedBy !== undefined } : {}),
+    ...(report.state.isQuiet === true ? { quiet: true } : {}),
     waitsFor,
     members: members.map(({ replica, number, part, address, holds, behind, silentMs, trouble, copying }) => {
       const own = report.answers.get(number);
@@ -159,7 +160,7 @@ export function summaryOf(report: GroupReport): GroupSummary {
       ...noticeOfLeader(report, members, waitsFor),
       ...members.flatMap((member) => noticesOfConfiguration(report, member)),
       ...members.flatMap((member) =>
-        answers.get(member.number)?.fencedBy === undefined ? noticeOf(member, leader !== null) : [],
+        answers.get(member.number)?.fencedBy === undefined ? noticeOf(member, state) : [],
       ),
       ...postgresNotices(report),
     ],
@@ -206,7 +207,7 @@ function noticesOfConfiguration(
     notices.push(`${replica} ${cause}: upgrade it, or replace it`);
   }
   const asker = state.members.find((member) => member.number === state.number);
-  const isLost = state.leader === null || (silentMs ?? 0) >= LOST_MS;
+  const isLost = state.leader === null || (state.isQuiet !== true && (silentMs ?? 0) >= LOST_MS);
   if (elsewhere?.has(number) === true && isLost && asker !== undefined && asker.number !== number) {
     const at = formatAddress(elsewhere.get(asker.number) ?? asker.address);
     const link = `barista link ${replica}=${formatAddress(address)} --at ${at}`;
@@ -218,8 +219,9 @@ function noticesOfConfiguration(
 /** Returns advice for an unhealthy member. Replacing it requires a leader. */
 function noticeOf(
   { replica, address, part, isLeader, trouble, behind, silentMs, copying }: MemberReport,
-  hasLeader: boolean,
+  { leader, isQuiet }: GroupStatus,
 ): readonly string[] {
+  const hasLeader = leader !== null;
   const since = silentMs === null ? '' : `, last seen ${Math.round(silentMs / 1_000)} s ago`;
   const replace = (by: string): string => `barista group replace ${replica} --by ${by}`;
   const orReplace = hasLeader ? `, or if it is permanently lost: ${replace('HOST:PORT')}` : '';
@@ -230,6 +232,12 @@ function noticeOf(
         `${replica} is not a voter yet: barista group add ${formatAddress(address)} promotes it when it has caught up`,
       ];
     case 'no answer':
+      // The heartbeats of a quiet group are too rare to tell a dead member from a blocked port.
+      if (isQuiet === true) {
+        return [
+          `${replica} does not respond at ${formatAddress(address)}: start it, or check the address and the firewall`,
+        ];
+      }
       if (isLeader || (silentMs ?? ALIVE_MS) < ALIVE_MS) {
         return [
           `${replica} does not respond at ${formatAddress(address)}, but its peers receive its messages: check the address and the firewall`,

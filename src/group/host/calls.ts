@@ -135,6 +135,8 @@ export interface GroupStatus {
   readonly lineage?: Lineage;
   /** Set if the replica is no member any more, because this group has superseded its own. */
   readonly fencedBy?: Lineage;
+  /** True while the group is quiet. `leader` and `progress` are then up to 8 seconds old. */
+  readonly isQuiet?: boolean;
 }
 
 /** Describes group data that was copied, or restored from a backup. It serves no requests until it resumes. */
@@ -224,6 +226,8 @@ export interface Probe {
   readonly unreachable: readonly MemberNumber[];
   /** In a request: the address that the sender dialed. */
   readonly dialed?: Address;
+  /** True if the sender agrees that the group may go quiet. Absent: it does not, or its release cannot. */
+  readonly mayQuiesce?: boolean;
 }
 
 /** Raft messages from one member to another. */

@@ -189,6 +189,11 @@ export class GroupHost {
     return this.#member.hasCommittedInEpoch;
   }
 
+  /** True while the group is idle, and its heartbeats are rare. */
+  get isQuiet(): boolean {
+    return this.#member.isQuiet;
+  }
+
   /** False once the member has stopped. */
   get isRunning(): boolean {
     return this.#stopped === null;
@@ -444,6 +449,7 @@ export class GroupHost {
     const until = clock.now() + timeoutMs;
     const tryOnce = (): void => {
       if (this.#stopped !== null) return done(fail(this.#stopped));
+      this.#wake();
       let isAnswered = false;
       attempt(Math.max(Math.ceil(until - clock.now()), 1), (outcome) => {
         if (isAnswered) return;
@@ -455,6 +461,11 @@ export class GroupHost {
       });
     };
     tryOnce();
+  }
+
+  #wake(): void {
+    if (this.#member.isQuiet) this.#step(() => this.#member.wake());
+    else this.#member.wake();
   }
 
   /** Completes once `index` is applied locally. On a removed or partitioned member that may never happen. */
@@ -471,6 +482,9 @@ export class GroupHost {
     if (this.#stopped !== null) return;
     this.#cancelTick = this.#parts.timers.after(this.#limits.heartbeatMs / 2, () => this.#tick());
     this.#step((now) => {
+      // Only a leader ends sessions and expires keys, so their timeouts need the fast failover.
+      const hasTimeouts = this.#state.sessions().size > 0 || this.nodes('keys').nextExpiry !== undefined;
+      this.#member.mayQuiesce = !hasTimeouts && this.#parts.peers.mayQuiesce === true;
       this.#member.tick(now);
       this.#proposeTimeouts(now);
     });

@@ -31,7 +31,10 @@ import { Prober, type ProberParts } from './prober.js';
 export const RAFT_CALL_MS = 2_000;
 
 export interface MemberNetworkParts
-  extends Pick<ProberParts, 'isJoining' | 'electionMs' | 'timers' | 'log' | 'linkedAt' | 'locate' | 'save'> {
+  extends Pick<
+    ProberParts,
+    'isJoining' | 'staysAwake' | 'electionMs' | 'timers' | 'log' | 'linkedAt' | 'locate' | 'save'
+  > {
   readonly identity: Identity;
   readonly reach: (replica: string, address: Address) => GroupConnection;
   readonly needsLinks: boolean;
@@ -77,6 +80,10 @@ export class MemberNetwork implements GroupPeers {
 
   get addresses(): AddressBook {
     return this.#prober.addresses;
+  }
+
+  get mayQuiesce(): boolean {
+    return this.#prober.mayQuiesce;
   }
 
   start(host: GroupHost): void {

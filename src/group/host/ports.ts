@@ -163,6 +163,8 @@ export interface GroupPeers {
   send(number: MemberNumber, member: MemberEntry | null, messages: readonly Message[], version?: number): void;
   /** The group version that a member has last reported; undefined if it has never been reached. */
   versionOf(number: MemberNumber): number | undefined;
+  /** True if every member has agreed that the group may go quiet. Absent: it never does. */
+  readonly mayQuiesce?: boolean;
   /** Forwards a command to the leader. */
   propose(leader: MemberEntry, command: Uint8Array, timeoutMs: number, done: Done<Answer>): void;
   /** Asks the leader for the read index: the index that a linearizable read must wait for. */

@@ -11,12 +11,16 @@ import type { Contacts, Locate } from './ports.js';
 import { Reachability } from './reachability.js';
 
 const ANY_HOST: readonly string[] = ['0.0.0.0', '::'];
+/** A quiet group probes in one of this many rounds. */
+const QUIET_ROUNDS = 30;
 
 export interface ProberParts {
   readonly self: MemberNumber;
   readonly stored: Contacts | undefined;
   /** True if the member was initialized or added by this process, not opened from disk. */
   readonly isJoining: boolean;
+  /** True if this member never lets the group go quiet. */
+  readonly staysAwake: boolean;
   readonly electionMs: number;
   readonly timers: Timers;
   readonly log: Log;
@@ -39,7 +43,8 @@ export interface ProberParts {
 
 /**
  * Probes every other member once per two election timeouts. Probes spread the addresses of members that have moved,
- * the version that each member reads, and which members cannot be reached. They do not need a leader.
+ * the version that each member reads, which members cannot be reached, and whether the group may go quiet. They do not
+ * need a leader.
  */
 export class Prober {
   readonly addresses: AddressBook;
@@ -48,6 +53,9 @@ export class Prober {
   readonly #versions: Map<MemberNumber, number>;
   /** The probes in flight, by member and address. True if the gossip changed after the probe was sent. */
   readonly #inFlight = new Map<string, boolean>();
+  /** The peers whose last probe agreed that the group may go quiet. */
+  readonly #agreeing = new Set<MemberNumber>();
+  #quietRounds = 0;
   #host: GroupHost | null = null;
   #cancelRound: Cancel = () => undefined;
   #isDirty = false;
@@ -76,6 +84,18 @@ export class Prober {
     return number === this.#parts.self ? GROUP_VERSION : this.#versions.get(number);
   }
 
+  /** True if every member agrees that the group may go quiet. */
+  get mayQuiesce(): boolean {
+    const members = [...(this.#host?.members.keys() ?? [])];
+    return this.#agrees && members.every((number) => number === this.#parts.self || this.#agreeing.has(number));
+  }
+
+  /** A member that has just started knows no leader, so its first probe wakes the group before it would campaign. */
+  get #agrees(): boolean {
+    const hasLeader = this.#host !== null && this.#host.leader !== null;
+    return hasLeader && !this.#parts.staysAwake && this.reachability.unreachable.length === 0;
+  }
+
   /** Handles a peer's probe, and returns the reply. */
   answer(from: MemberNumber, probe: Probe): Probe {
     const self = this.#host?.members.get(this.#parts.self);
@@ -95,7 +115,8 @@ export class Prober {
     this.#cancelRound = timers.after(2 * electionMs, () => this.#round(host));
     this.reachability.nextRound(host.members);
     this.#locate();
-    for (const number of host.members.keys()) this.#probe(number, false);
+    this.#quietRounds = host.isQuiet ? (this.#quietRounds + 1) % QUIET_ROUNDS : 0;
+    if (this.#quietRounds === 0) for (const number of host.members.keys()) this.#probe(number, false);
     this.#save();
     if (!host.isLeader) return;
     const { idleTimes: silences, members } = host;
@@ -143,6 +164,7 @@ export class Prober {
         this.#parts.log.info({ peer: replica }, `member ${replica} is now reached at ${formatAddress(address)}`);
       }
       this.reachability.probed(number, true);
+      this.#agreeing.delete(number);
       if (outcome.value === null) this.#setVersion(number, 1);
       else this.#receive(number, outcome.value);
       // The announced address stays in use if the link that led there is removed.
@@ -154,15 +176,17 @@ export class Prober {
 
   #ownProbe(): Probe {
     const addresses = this.#host === null ? [] : this.addresses.gossip(this.#host.members);
-    return { version: GROUP_VERSION, addresses, unreachable: this.reachability.unreachable };
+    return { version: GROUP_VERSION, addresses, unreachable: this.reachability.unreachable, mayQuiesce: this.#agrees };
   }
 
-  #receive(from: MemberNumber, { version, addresses, unreachable }: Probe): void {
+  #receive(from: MemberNumber, { version, addresses, unreachable, mayQuiesce }: Probe): void {
     const members = this.#host?.members;
     if (members === undefined) return;
     if (this.addresses.merge(addresses, members, members.get(this.#parts.self))) this.#spread();
     if (!members.has(from)) return;
     this.#setVersion(from, version);
+    if (mayQuiesce === true) this.#agreeing.add(from);
+    else this.#agreeing.delete(from);
     this.reachability.reported(from, unreachable);
     if (this.reachability.isHiddenFrom(from)) this.#parts.onHiddenFrom(from);
   }

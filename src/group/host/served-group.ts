@@ -319,6 +319,8 @@ export class ServedGroup implements GroupService {
       identity,
       isJoining,
       locate,
+      // The failover of PostgreSQL needs a leader, and its clients' queries would not wake the group.
+      staysAwake: this.#parts.controlPostgres !== undefined,
       electionMs: limits.electionMs,
       save: (contacts, done) => {
         this.#identity = { ...(this.#identity ?? identity), contacts };
@@ -669,6 +671,7 @@ export class ServedGroup implements GroupService {
         ...(lineage === null || lineage.ancestors.length === 0 ? {} : { lineage }),
         ...(this.#fenced === null ? {} : { fencedBy: this.#fenced.fencedBy }),
         ...(host === null || host.requiredVersion === 1 ? {} : { requiredVersion: host.requiredVersion }),
+        ...(host?.isQuiet === true ? { isQuiet: true } : {}),
       }),
     );
   }

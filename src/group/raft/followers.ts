@@ -67,6 +67,11 @@ export class Followers {
     return (this.#followers.get(number)?.lastHeardAt ?? Number.NEGATIVE_INFINITY) > since;
   }
 
+  /** True if every follower has the log up to `index`, and has been active after `since`. */
+  areUpToDate(index: number, since: number): boolean {
+    return [...this.#followers.values()].every(({ match, lastHeardAt }) => match === index && lastHeardAt > since);
+  }
+
   /** Records that a follower is alive. */
   markActive(number: MemberNumber, now: number): void {
     const follower = this.#followers.get(number);

@@ -53,6 +53,8 @@ export interface MemberLimits {
    */
   readonly electionMs: number;
   readonly heartbeatMs: number;
+  /** A leader quiesces its group after this long without a request. */
+  readonly idleMs: number;
   /** The approximate limit on the command bytes in one message. */
   readonly messageBytes: number;
   /** The most messages with entries in flight to one follower. */
@@ -62,6 +64,7 @@ export interface MemberLimits {
 export const MEMBER_LIMITS: MemberLimits = {
   electionMs: 500,
   heartbeatMs: 50,
+  idleMs: 15_000,
   messageBytes: 1024 * 1024,
   messagesMax: 32,
 };
@@ -71,6 +74,11 @@ const TIMEOUT_FACTOR_MAX = 16;
 
 /** A flush that takes this many election timeouts means a stalled disk. A large write may take more than one. */
 const DISK_STALL_TIMEOUTS = 3;
+
+/** The heartbeat interval of a quiet group, in election timeouts. */
+const QUIET_TIMEOUTS = 10;
+/** The election timeouts that a quiet member allows for a late message. A link may be slow after a pause. */
+const GRACE_TIMEOUTS = 2;
 
 export interface MemberParts {
   readonly self: MemberNumber;
@@ -150,6 +158,12 @@ export class Member {
    * next tick.
    */
   isWaiting = false;
+  /** True while the group may go quiet. The caller must know that every member reads `quiesce` and `wake`. */
+  mayQuiesce = false;
+  /** True while heartbeats are rare. This changes only timers, on which no safety rule depends. */
+  #isQuiet = false;
+  /** The time of the last request, or of another reason to stay awake. */
+  #activeAt = 0;
   #state: MemberState;
   /** The time of the last step. */
   #now: number;
@@ -160,7 +174,7 @@ export class Member {
   #applied: number;
   /** The last index on disk. */
   #durable: number;
-  /** When the election timer fires; for a leader, when it next checks its quorum. */
+  /** When the election timer fires, or a quiet follower wakes; for a leader, when it next checks its followers. */
   #deadline: number;
   #heartbeatAt = 0;
   /** True if the commit index is due at all followers, including those that do not wait for it. */
@@ -220,6 +234,10 @@ export class Member {
 
   get isLeader(): boolean {
     return this.#role === 'leader';
+  }
+
+  get isQuiet(): boolean {
+    return this.#isQuiet;
   }
 
   /** The leader, as far as this member knows. */
@@ -304,8 +322,30 @@ export class Member {
    */
   read(read: number): boolean {
     if (!this.isLeader) return false;
+    this.wake();
     this.#newReads.push(read);
     return true;
+  }
+
+  /**
+   * Reports a request, and wakes a quiet group. All members restart their timers together, so a dead leader is replaced
+   * as if it had failed just now.
+   */
+  wake(): void {
+    this.#activeAt = this.#now;
+    if (!this.#isQuiet) return;
+    this.#isQuiet = false;
+    for (const to of this.members.keys()) {
+      if (to !== this.self) this.#send.push({ to, message: { kind: 'wake', epoch: this.epoch } });
+    }
+    if (this.isLeader) {
+      this.#heartbeatAt = this.#now;
+      this.#deadline = this.#now + GRACE_TIMEOUTS * this.#timeoutFactor * this.#limits.electionMs;
+    } else {
+      // The leader gets a whole timeout to respond before this member votes for another.
+      this.#leaderHeardAt = this.#now;
+      this.#resetElectionTimer();
+    }
   }
 
   /** Asks the leader to send the commit index without delay. */
@@ -317,6 +357,7 @@ export class Member {
   /** Transfers leadership to a voter. Proposals are rejected until the transfer completes or times out. */
   transferLeadership(to: MemberNumber): boolean {
     if (!this.isLeader || to === this.self || roleOf(this.members, to) !== 'voter') return false;
+    this.wake();
     // Repeated calls must not postpone the quorum check.
     if (this.#transferee === null) this.#deadline = this.#now + this.#limits.electionMs;
     this.#transferee = to;
@@ -339,8 +380,10 @@ export class Member {
     this.#now = now;
     // A leader with a stalled disk would block the whole group.
     if (this.isLeader && this.#isDiskStalled) return this.#becomeFollower(this.epoch, null);
-    if (this.isLeader) return this.#tickLeader();
+    if (!this.mayQuiesce) this.wake();
+    if (this.isLeader) return this.#isQuiet ? this.#tickQuietLeader() : this.#tickLeader();
     if (now < this.#deadline) return;
+    if (this.#isQuiet) return this.wake();
     this.#leader = null;
     this.#timeouts += 1;
     this.#resetElectionTimer();
@@ -365,7 +408,35 @@ export class Member {
     this.#isCommitBroadcastDue = true;
     if (this.#now < this.#heartbeatAt) return;
     this.#heartbeatAt = this.#now + this.#limits.heartbeatMs;
+    if (this.#isIdle) return this.#sendQuietHeartbeats();
     for (const number of followers.numbers()) this.#sendAppend(number, true);
+  }
+
+  /** True if no request has come for a while, and every follower is alive and has the whole log. */
+  get #isIdle(): boolean {
+    const { electionMs, idleMs } = this.#limits;
+    if (this.#now - this.#activeAt < idleMs || this.#commitIndex < this.last.index) return false;
+    return (this.#followers as Followers).areUpToDate(this.last.index, this.#now - electionMs);
+  }
+
+  /** Wakes the group unless every follower has responded to the last heartbeat. */
+  #tickQuietLeader(): void {
+    if (this.#now >= this.#deadline) {
+      const since = this.#heartbeatAt - (QUIET_TIMEOUTS + 1) * this.#limits.electionMs;
+      if (!(this.#followers as Followers).areUpToDate(this.last.index, since)) return this.wake();
+      this.#deadline = Number.POSITIVE_INFINITY;
+    }
+    if (this.#now >= this.#heartbeatAt) this.#sendQuietHeartbeats();
+  }
+
+  #sendQuietHeartbeats(): void {
+    this.#isQuiet = true;
+    this.#deadline = this.#now + GRACE_TIMEOUTS * this.#limits.electionMs;
+    this.#heartbeatAt = this.#now + QUIET_TIMEOUTS * this.#limits.electionMs;
+    for (const to of (this.#followers as Followers).numbers()) {
+      this.#sendAppend(to, true);
+      this.#send.push({ to, message: { kind: 'quiesce', epoch: this.epoch } });
+    }
   }
 
   receive(from: MemberNumber, message: Message, now: number): void {
@@ -406,6 +477,13 @@ export class Member {
       case 'wait':
         this.#followers?.markWaiting(from);
         return;
+      case 'quiesce':
+        if (this.#leader !== from) return;
+        this.#isQuiet = true;
+        this.#deadline = this.#now + (QUIET_TIMEOUTS + GRACE_TIMEOUTS) * this.#limits.electionMs;
+        return;
+      case 'wake':
+        return this.wake();
       case 'handOver':
         if (this.#leader === from) this.#startCampaign(false, true);
     }
@@ -460,6 +538,7 @@ export class Member {
   // The log.
 
   #append(command: Uint8Array | null, members: Members | null): Position {
+    this.wake();
     const { epoch } = this;
     const index = this.#log.last.index + 1;
     this.#extend([{ index, epoch, command, members }]);
@@ -501,6 +580,9 @@ export class Member {
   // Elections.
 
   #becomeFollower(epoch: number, leader: MemberNumber | null): void {
+    // Without a leader, the others must not wait for the next quiet heartbeat.
+    if (leader === null) this.wake();
+    this.#isQuiet = false;
     if (epoch > this.epoch) this.#setState({ epoch, votedFor: null });
     if (this.isLeader) {
       this.#lostReads = [...this.#lostReads, ...this.#newReads, ...this.#waitingReads.flatMap(({ reads }) => reads)];
@@ -541,6 +623,7 @@ export class Member {
     if (voters === null) return;
     const epoch = isTransfer ? this.epoch + 1 : this.#policy.epochFor(this.self, this.epoch, this.#timeouts, voters);
     if (epoch === null) return;
+    this.wake();
     if (!isPreVote) this.#setState({ epoch, votedFor: this.self });
     this.#role = 'candidate';
     this.#leader = null;
@@ -560,8 +643,9 @@ export class Member {
   }
 
   #handleVoteRequest(from: MemberNumber, { epoch, isPreVote, isTransfer, last }: VoteRequest): void {
-    const hasLeader =
-      this.isLeader || (this.#leader !== null && this.#now - this.#leaderHeardAt < this.#limits.electionMs);
+    if (this.members.has(from)) this.wake();
+    const isLeaderHeard = this.#isQuiet || this.#now - this.#leaderHeardAt < this.#limits.electionMs;
+    const hasLeader = this.isLeader || (this.#leader !== null && isLeaderHeard);
     // A partitioned or removed member must not disrupt a working leader.
     const mayDisrupt = !hasLeader || isTransfer;
     if (!isPreVote && mayDisrupt && epoch > this.epoch) this.#becomeFollower(epoch, null);

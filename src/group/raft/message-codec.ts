@@ -17,6 +17,8 @@ const KINDS = [
   'agreed',
   'wait',
   'alive',
+  'quiesce',
+  'wake',
 ] as const satisfies readonly Message['kind'][];
 
 /** Starts a header. A member of version 1 reads it as one message of an unknown kind, and rejects the whole call. */
@@ -109,6 +111,8 @@ function writeRest(writer: ByteWriter, message: Message): void {
     case 'handOver':
     case 'wait':
     case 'alive':
+    case 'quiesce':
+    case 'wake':
       return;
     case 'agreed':
       return writePosition(writer, message.position);
@@ -149,6 +153,8 @@ function readRest(reader: ByteReader, kind: Message['kind'], epoch: number): Mes
     case 'handOver':
     case 'wait':
     case 'alive':
+    case 'quiesce':
+    case 'wake':
       return { kind, epoch };
     case 'agreed':
       return { kind, epoch, position: readPosition(reader) };

@@ -13,7 +13,9 @@ export type Message =
   | SnapshotChunkResponse
   | TimeoutNow
   | CommitRequest
-  | Alive;
+  | Alive
+  | Quiesce
+  | Wake;
 
 /** Raft's RequestVote. */
 export interface VoteRequest {
@@ -117,6 +119,18 @@ export interface TimeoutNow {
 /** Shows the leader that a follower is alive while its response waits for the disk. */
 export interface Alive {
   readonly kind: 'alive';
+  readonly epoch: number;
+}
+
+/** Follows a heartbeat of an idle leader, and announces that the next one comes after the quiet interval. */
+export interface Quiesce {
+  readonly kind: 'quiesce';
+  readonly epoch: number;
+}
+
+/** Returns a quiet member to the usual heartbeats and election timeout. */
+export interface Wake {
+  readonly kind: 'wake';
   readonly epoch: number;
 }
 

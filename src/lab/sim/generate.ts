@@ -11,6 +11,7 @@ import {
   THINK_MS,
   UNDETECTED_FAULTS,
 } from './faults.js';
+import { withLulls } from './group/lulls.js';
 import { drawGroupWorkload } from './group/workload.js';
 import type { MergeSamples } from './merging.js';
 import type { Plan, PlannedAction, PlannedClient } from './plan.js';
@@ -60,6 +61,7 @@ const ACROSS = 0xac055;
 const APART = 0xa9a27;
 const OPERATING = 0x09e2a7;
 const UNDETECTED = 0x07de7ec7;
+const LULLS = 0x1d1e_77a3;
 const GROUPING = 0x6409;
 const DEVICES = 0xde71c;
 const TRANSACTING = 0x50c1;
@@ -164,6 +166,9 @@ export function generatePlan(seed: number, options: GenerateOptions, samples: re
     world.sql === 'off'
       ? []
       : drawSqlWorkload({ random: seededRandom(seed ^ TRANSACTING), clients: names, durationMs, thinkMs });
+  const requests = isGroup
+    ? withLulls([...ofGroup, ...transactions], names, durationMs, seededRandom(seed ^ LULLS))
+    : [];
   const apart = draw(
     seededRandom(seed ^ APART),
     FAULT_NAMES.filter((name) => DRAWN_SEPARATELY.has(name)),
@@ -184,7 +189,7 @@ export function generatePlan(seed: number, options: GenerateOptions, samples: re
     ...(links === null ? {} : { links }),
     ...world,
     actions: inOrder(
-      [...ofGroup, ...transactions, ...workload, ...faults, ...apart, ...ofStore, ...undetected, ...ofDevices],
+      [...requests, ...workload, ...faults, ...apart, ...ofStore, ...undetected, ...ofDevices],
       durationMs,
     ),
   };

@@ -360,6 +360,7 @@ export const groupState: Codec<GroupStatus> = recordOf<GroupStatus>('GroupState'
   dormant: optional(17, dormantState),
   lineage: optional(18, lineage),
   fencedBy: optional(19, lineage),
+  isQuiet: optional(20, bool),
 });
 
 export const foundRequest: Codec<InitRequest> = structOf<InitRequest>('FoundRequest')
@@ -412,11 +413,13 @@ const probe: Codec<Probe> = structOf<Probe>('MemberProbe')
   .required(3, 'unreachable', list(time), (probe) => probe.unreachable)
   .optional(4, 'dialedHost', host, (probe) => probe.dialed?.host ?? null)
   .optional(5, 'dialedPort', port, (probe) => probe.dialed?.port ?? null)
-  .build((version, addresses, unreachable, host, port) => ({
+  .optional(6, 'mayQuiesce', bool, (probe) => probe.mayQuiesce ?? null)
+  .build((version, addresses, unreachable, host, port, mayQuiesce) => ({
     version,
     addresses,
     unreachable,
     ...(host === null || port === null ? {} : { dialed: { host, port } }),
+    ...(mayQuiesce === null ? {} : { mayQuiesce }),
   }));
 
 export const tellRequest: Codec<RaftRequest> = structOf<RaftRequest>('TellRequest')

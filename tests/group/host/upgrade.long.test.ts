@@ -52,3 +52,24 @@ test('a released replica cannot join a group with an election policy other than 
   expect((await site.run(['group', 'add', site.at('d')], ['a'])).error).toContain('ERR_GROUP');
   expect(JSON.parse(await site.must(['group', 'status', '--json'], ['a'])).members).toHaveLength(3);
 }, 600_000);
+
+test('a group goes quiet only after the last member is upgraded, and then survives the loss of its leader', async () => {
+  const site = await new Site().begin({ program: releaseWithGroups() });
+  const status = async () => JSON.parse(await site.must(['group', 'status', '--json'], IDS));
+  const upgrade = async (id) => {
+    await site.stop([id]);
+    await site.start([id]);
+  };
+  await upgrade('a');
+  await upgrade('b');
+  await site.must(['group', 'lead', 'a'], IDS);
+  for (const until = Date.now() + 25_000; Date.now() < until; ) expect(await status()).not.toHaveProperty('quiet');
+
+  await upgrade('c');
+  await expect.poll(status, { timeout: 120_000, interval: 1_000 }).toMatchObject({ quiet: true });
+  const { leader } = await status();
+  await site.lose([leader]);
+  const others = IDS.filter((id) => id !== leader);
+  const put = await site.withClient(others, ({ group }) => group.keys.put('k', 'v', SLOW));
+  expect(put.version).toBe(1);
+}, 600_000);

@@ -2069,8 +2069,9 @@ declare class GroupState {
     public dormant?: DormantState;
     public lineage?: GroupLineage;
     public fencedBy?: GroupLineage;
+    public isQuiet?: boolean;
 
-      constructor(args?: { group: string; id?: string; number?: Int64; leader?: Int64; members: GroupMember[]; applied: Int64; progress: MemberProgress[]; last?: Int64; fault?: string; flushMs?: number; postgres?: PostgresState; lastEpoch?: Int64; copying?: string[]; order?: GroupOrder; version?: number; requiredVersion?: number; dormant?: DormantState; lineage?: GroupLineage; fencedBy?: GroupLineage; });
+      constructor(args?: { group: string; id?: string; number?: Int64; leader?: Int64; members: GroupMember[]; applied: Int64; progress: MemberProgress[]; last?: Int64; fault?: string; flushMs?: number; postgres?: PostgresState; lastEpoch?: Int64; copying?: string[]; order?: GroupOrder; version?: number; requiredVersion?: number; dormant?: DormantState; lineage?: GroupLineage; fencedBy?: GroupLineage; isQuiet?: boolean; });
   }
 
 /**
@@ -2144,8 +2145,9 @@ declare class MemberProbe {
     public unreachable: Int64[];
     public dialedHost?: string;
     public dialedPort?: number;
+    public mayQuiesce?: boolean;
 
-      constructor(args?: { version: number; addresses: MemberAddress[]; unreachable: Int64[]; dialedHost?: string; dialedPort?: number; });
+      constructor(args?: { version: number; addresses: MemberAddress[]; unreachable: Int64[]; dialedHost?: string; dialedPort?: number; mayQuiesce?: boolean; });
   }
 
 /**

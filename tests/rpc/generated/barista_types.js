@@ -18250,6 +18250,7 @@ const GroupState = module.exports.GroupState = class {
     this.dormant = null;
     this.lineage = null;
     this.fencedBy = null;
+    this.isQuiet = null;
     if (args) {
       if (args.group !== undefined && args.group !== null) {
         this.group = args.group;
@@ -18315,6 +18316,9 @@ const GroupState = module.exports.GroupState = class {
       }
       if (args.fencedBy !== undefined && args.fencedBy !== null) {
         this.fencedBy = new ttypes.GroupLineage(args.fencedBy);
+      }
+      if (args.isQuiet !== undefined && args.isQuiet !== null) {
+        this.isQuiet = args.isQuiet;
       }
     }
   }
@@ -18492,6 +18496,13 @@ const GroupState = module.exports.GroupState = class {
           input.skip(ftype);
         }
         break;
+        case 20:
+        if (ftype == Thrift.Type.BOOL) {
+          this.isQuiet = input.readBool();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -18617,6 +18628,11 @@ const GroupState = module.exports.GroupState = class {
     if (this.fencedBy !== null && this.fencedBy !== undefined) {
       output.writeFieldBegin('fencedBy', Thrift.Type.STRUCT, 19);
       this.fencedBy.write(output);
+      output.writeFieldEnd();
+    }
+    if (this.isQuiet !== null && this.isQuiet !== undefined) {
+      output.writeFieldBegin('isQuiet', Thrift.Type.BOOL, 20);
+      output.writeBool(this.isQuiet);
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -19175,6 +19191,7 @@ const MemberProbe = module.exports.MemberProbe = class {
     this.unreachable = null;
     this.dialedHost = null;
     this.dialedPort = null;
+    this.mayQuiesce = null;
     if (args) {
       if (args.version !== undefined && args.version !== null) {
         this.version = args.version;
@@ -19196,6 +19213,9 @@ const MemberProbe = module.exports.MemberProbe = class {
       }
       if (args.dialedPort !== undefined && args.dialedPort !== null) {
         this.dialedPort = args.dialedPort;
+      }
+      if (args.mayQuiesce !== undefined && args.mayQuiesce !== null) {
+        this.mayQuiesce = args.mayQuiesce;
       }
     }
   }
@@ -19262,6 +19282,13 @@ const MemberProbe = module.exports.MemberProbe = class {
           input.skip(ftype);
         }
         break;
+        case 6:
+        if (ftype == Thrift.Type.BOOL) {
+          this.mayQuiesce = input.readBool();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -19310,6 +19337,11 @@ const MemberProbe = module.exports.MemberProbe = class {
     if (this.dialedPort !== null && this.dialedPort !== undefined) {
       output.writeFieldBegin('dialedPort', Thrift.Type.I32, 5);
       output.writeI32(this.dialedPort);
+      output.writeFieldEnd();
+    }
+    if (this.mayQuiesce !== null && this.mayQuiesce !== undefined) {
+      output.writeFieldBegin('mayQuiesce', Thrift.Type.BOOL, 6);
+      output.writeBool(this.mayQuiesce);
       output.writeFieldEnd();
     }
     output.writeFieldStop();

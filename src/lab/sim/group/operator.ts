@@ -18,6 +18,7 @@ export function drawLimits(random: Random): GroupLimits {
     ...GROUP_LIMITS,
     electionMs,
     heartbeatMs: electionMs / 10,
+    idleMs: electionMs,
     messageBytes: pick([200, 5_000, 1024 * 1024]),
     messagesMax: pick([1, 4, 32]),
     entriesKept: pick([10, 100, 10_000]),
@@ -47,6 +48,7 @@ export class GroupOperator {
   #leader: string | null = null;
   /** The log index of the last membership change. */
   #changedAt = 0;
+  #wasQuiet = false;
 
   constructor(parts: GroupOperatorParts) {
     this.#parts = parts;
@@ -113,6 +115,9 @@ export class GroupOperator {
   }
 
   #poll(): void {
+    const isQuiet = this.#parts.machines().some(({ group }) => group?.host?.isQuiet === true);
+    if (isQuiet && !this.#wasQuiet) this.#parts.recorder.fault('group-quiet');
+    this.#wasQuiet = isQuiet;
     this.#reconcile();
     this.#parts.scheduler.after(POLL_MS, () => this.#poll());
   }

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { releaseWithGroups } from '../../system/releases/released.js';
+import { releaseWithFormat3, releaseWithGroups } from '../../system/releases/released.js';
 import { IDS, Site } from '../../system/runbooks/site.js';
 
 /* Version 2 of a group beside members of the first release with groups. */
@@ -53,23 +53,30 @@ test('a released replica cannot join a group with an election policy other than 
   expect(JSON.parse(await site.must(['group', 'status', '--json'], ['a'])).members).toHaveLength(3);
 }, 600_000);
 
-test('a group goes quiet only after the last member is upgraded, and then survives the loss of its leader', async () => {
-  const site = await new Site().begin({ program: releaseWithGroups() });
-  const status = async () => JSON.parse(await site.must(['group', 'status', '--json'], IDS));
-  const upgrade = async (id) => {
-    await site.stop([id]);
-    await site.start([id]);
-  };
-  await upgrade('a');
-  await upgrade('b');
-  await site.must(['group', 'lead', 'a'], IDS);
-  for (const until = Date.now() + 25_000; Date.now() < until; ) expect(await status()).not.toHaveProperty('quiet');
+test.each([
+  ['0.1.0', releaseWithGroups],
+  ['0.2.0', releaseWithFormat3],
+])(
+  'a group goes quiet only after its last member of %s is upgraded, and then survives the loss of its leader',
+  async (_, release) => {
+    const site = await new Site().begin({ program: release() });
+    const status = async () => JSON.parse(await site.must(['group', 'status', '--json'], IDS));
+    const upgrade = async (id) => {
+      await site.stop([id]);
+      await site.start([id]);
+    };
+    await upgrade('a');
+    await upgrade('b');
+    await site.must(['group', 'lead', 'a'], IDS);
+    for (const until = Date.now() + 25_000; Date.now() < until; ) expect(await status()).not.toHaveProperty('quiet');
 
-  await upgrade('c');
-  await expect.poll(status, { timeout: 120_000, interval: 1_000 }).toMatchObject({ quiet: true });
-  const { leader } = await status();
-  await site.lose([leader]);
-  const others = IDS.filter((id) => id !== leader);
-  const put = await site.withClient(others, ({ group }) => group.keys.put('k', 'v', SLOW));
-  expect(put.version).toBe(1);
-}, 600_000);
+    await upgrade('c');
+    await expect.poll(status, { timeout: 120_000, interval: 1_000 }).toMatchObject({ quiet: true });
+    const { leader } = await status();
+    await site.lose([leader]);
+    const others = IDS.filter((id) => id !== leader);
+    const put = await site.withClient(others, ({ group }) => group.keys.put('k', 'v', SLOW));
+    expect(put.version).toBe(1);
+  },
+  600_000,
+);

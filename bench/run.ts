@@ -36,7 +36,7 @@ const BENCHES = [
 ];
 
 /** Run only when named, because they take many minutes and gigabytes, or measure nothing. */
-const BY_NAME = ['idle', 'large', 'sql-large', 'document'];
+const BY_NAME = ['idle', 'large', 'limited', 'sql-large', 'document'];
 
 const USAGE = `Usage: npm run bench -- [--quick] [NAME...] [document]
 

@@ -41,7 +41,9 @@ export async function killed(child: ChildProcess, signal: NodeJS.Signals = 'SIGK
 
 /** The disk usage of the files below `path`, excluding holes. */
 export function bytesOnDisk(path: string): number {
-  const stat = statSync(path);
+  // A running server may have just removed the file.
+  const stat = statSync(path, { throwIfNoEntry: false });
+  if (stat === undefined) return 0;
   if (!stat.isDirectory()) return stat.blocks * 512;
   return readdirSync(path).reduce((sum, name) => sum + bytesOnDisk(join(path, name)), 0);
 }

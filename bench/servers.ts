@@ -40,6 +40,8 @@ export interface ServerSpec {
   readonly nodeFlags?: readonly string[];
   /** True to run the installed command as it is, with its code cache. `memory` is then unavailable. */
   readonly isInstalled?: boolean;
+  /** The words of a command that executes Node in its own process, such as under a limit. */
+  readonly launcher?: readonly string[];
   /** The command line to run; by default that of this checkout. */
   readonly program?: string;
 }
@@ -70,8 +72,9 @@ export async function startServer(spec: ServerSpec): Promise<Server> {
   if (dataDir !== null) options.push('--data-dir', dataDir);
   const tls = certificates === undefined ? null : optionsOfReplica({ cert: certificates }, id);
   if (tls?.cert !== undefined) options.push('--tls-cert', tls.cert);
+  const [command, ...words] = [...(spec.launcher ?? []), process.execPath];
   const child = minded(
-    spawn(process.execPath, [...program, 'server', ...options, '--lifeline'], {
+    spawn(command, [...words, ...program, 'server', ...options, '--lifeline'], {
       stdio: ['pipe', 'pipe', 'pipe', 'ipc'],
     }),
   );

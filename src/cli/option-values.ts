@@ -7,6 +7,7 @@ import { didYouMean } from '../base/nearest.js';
 import { quoted } from '../base/printable.js';
 import { readStamp } from '../client/session/stamp.js';
 import type { AcceptStamp } from '../kv/core/write.js';
+import { BUDGET_BYTES_MIN } from '../server/memory-budget.js';
 
 /** Parsers for option values. For an invalid value, each throws a message that says what is valid. */
 
@@ -17,6 +18,13 @@ const UNITS_MS: ReadonlyMap<string, number> = new Map([
   ['h', 3_600_000],
   ['d', 24 * 3_600_000],
   ['w', 7 * 24 * 3_600_000],
+]);
+
+const UNITS_BYTES: ReadonlyMap<string, number> = new Map([
+  ['MB', 1e6],
+  ['GB', 1e9],
+  ['MiB', 2 ** 20],
+  ['GiB', 2 ** 30],
 ]);
 
 const DURATION_MS_MAX = 3_600_000;
@@ -71,6 +79,16 @@ export function horizon(text: string): number | 'never' {
   const ms = /^\d/.test(text) ? milliseconds(text) : 0;
   if (ms < 1 || ms > HORIZON_MS_MAX) throw new InvalidArgumentError('Expected 1ms to 3650d, such as 30d, or "never".');
   return ms;
+}
+
+/** Parses a memory budget like `256MB` or `1.5GiB`, and returns bytes. */
+export function memory(text: string): number {
+  const [, number, unit = ''] = /^(\d{1,6}(?:\.\d+)?) ?([A-Za-z]+)$/.exec(text) ?? [];
+  const bytes = Math.round(Number(number) * (UNITS_BYTES.get(unit) ?? 0));
+  if (bytes >= BUDGET_BYTES_MIN) return bytes;
+  throw new InvalidArgumentError(
+    `Expected a size of at least ${BUDGET_BYTES_MIN / 1e6}MB, such as 256MB. The units are MB, GB, MiB and GiB.`,
+  );
 }
 
 /** Shared by `barista server` and `barista master`. */

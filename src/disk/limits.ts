@@ -7,6 +7,8 @@ import { CHUNK_LENGTH_MAX, SLOTS_MIN } from '../base/maps.js';
 export interface StorageLimits {
   /** The log growth that triggers a checkpoint. It bounds the startup time and the memory of the layers. */
   readonly checkpointLogBytes: number;
+  /** The log growth during a checkpoint at which flushes start to wait for the checkpoint. */
+  readonly checkpointLagBytes: number;
   /**
    * The number of changed keys, or of decoded writes in their entries, that also triggers a checkpoint. Entries copied
    * from the table count towards the log size.
@@ -36,6 +38,7 @@ export interface StorageLimits {
 /** The default limits. */
 export const STORAGE_LIMITS: StorageLimits = {
   checkpointLogBytes: 16 * 1024 * 1024,
+  checkpointLagBytes: 64 * 1024 * 1024,
   layerKeysMax: 65_536,
   commitWrites: 16_384,
   commitKeys: 8_192,

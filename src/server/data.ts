@@ -11,6 +11,7 @@ import type { TieBreak } from '../kv/core/write.js';
 import { type KvOperation, kvOperationCodec } from '../kv/machine/kv.js';
 import { MemoryStorage } from '../kv/storage/memory.js';
 import { systemClock } from '../net/system.js';
+import { storageLimitsOf } from './memory-budget.js';
 
 /** The marker file in a data directory while a backup is being restored to it. */
 export const RESTORING_FILE = 'restoring';
@@ -35,6 +36,8 @@ export interface DataOptions {
   readonly dataDir: string | null;
   /** True to open a directory that a backup is being restored to. */
   readonly isRestoring?: true;
+  /** The memory budget in bytes, which sizes the buffers of a data directory; absent: none. */
+  readonly memoryBytes?: number | undefined;
 }
 
 /** The data of a replica in this process: writes, links, incarnation and run number. */
@@ -108,6 +111,7 @@ async function dataOnDisk(
     (error) => log.warn({ code: error.code }, error.message),
     options.newIncarnation,
     metrics,
+    storageLimitsOf(options.memoryBytes),
   );
   // The caller that created the directory may not know of incarnations that the replica has switched to since.
   const known = [directory.incarnation, directory.founded];

@@ -1,4 +1,5 @@
-import { getHeapStatistics, setFlagsFromString } from 'node:v8';
+import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
+import { scaled } from './memory-budget.js';
 
 /** Flags for V8 in a replica, which allocates many writes and keeps few. */
 const FLAGS = [
@@ -20,21 +21,47 @@ const SMALL_BYTES = 256 * 1024 * 1024;
 const GARBAGE_BYTES = 64 * 1024 * 1024;
 const GROWTH_PERCENT_MIN = 50;
 const GROWTH_PERCENT_MAX = 300;
+/** The size to which V8 lets each half of the young generation grow. */
+const SEMI_SPACE_BYTES = 16 * 1024 * 1024;
 const POLL_MS = 1_000;
 
 /**
- * Tunes V8 for a replica. `hasMaster` means that other replicas start at the same time. All code must be loaded first,
- * since V8 rejects cached code that was compiled with other flags.
+ * Tunes V8 for a replica. `hasMaster` means that other replicas start at the same time, and `budget` is the memory budget
+ * in bytes. All code must be loaded first, since V8 rejects cached code that was compiled with other flags.
  */
-export function tuneEngine(hasMaster: boolean): void {
+export function tuneEngine(hasMaster: boolean, budget: number | undefined): void {
   for (const flag of hasMaster ? [...FLAGS, ...MASTERED_FLAGS] : FLAGS) setFlagsFromString(flag);
-  let current = 0;
+  const setGrowth = flagSetter('--heap-growing-percent', 0);
   setInterval(() => {
     const { used_heap_size: objects, external_memory: buffers } = getHeapStatistics();
-    const percent = growthPercent(objects + buffers);
-    if (percent !== current) setFlagsFromString(`--heap-growing-percent=${percent}`);
-    current = percent;
+    setGrowth(growthPercent(objects + buffers, budget));
   }, POLL_MS).unref();
+  const semiSpaceBytes = scaled(SEMI_SPACE_BYTES, budget);
+  if (semiSpaceBytes < SEMI_SPACE_BYTES) limitYoungGeneration(semiSpaceBytes);
+}
+
+/** Returns a function that sets a numeric flag, unless the flag has that value already. */
+function flagSetter(flag: string, initial: number): (value: number) => void {
+  let current = initial;
+  return (value) => {
+    if (value !== current) setFlagsFromString(`${flag}=${value}`);
+    current = value;
+  };
+}
+
+/**
+ * Stops the growth of the young generation at about `semiSpaceBytes` for each half. V8 reads `--max-semi-space-size` only
+ * at startup, but the growth factor each time it grows. It also shrinks the generation when the process is idle, so the
+ * factor is chosen again after each collection.
+ */
+function limitYoungGeneration(semiSpaceBytes: number): void {
+  const setFactor = flagSetter('--semi-space-growth-factor', 2);
+  new PerformanceObserver(() => {
+    const young = getHeapSpaceStatistics().find((space) => space.space_name === 'new_space');
+    const bytes = young === undefined ? 0 : young.space_used_size + young.space_available_size;
+    // Doubling must bring the size closer to the target.
+    setFactor(1.5 * bytes < semiSpaceBytes ? 2 : 1);
+  }).observe({ entryTypes: ['gc'] });
 }
 
 /**
@@ -42,8 +69,10 @@ export function tuneEngine(hasMaster: boolean): void {
  * 16 MB while clients send large values, which pauses every call several times a second. At other times it lets the
  * heap grow fourfold.
  */
-function growthPercent(bytes: number): number {
-  if (bytes > SMALL_BYTES) return 0;
-  const percent = GROWTH_PERCENT_MIN * Math.round((100 * GARBAGE_BYTES) / bytes / GROWTH_PERCENT_MIN);
+function growthPercent(bytes: number, budget: number | undefined): number {
+  // A large heap is left to V8 only if the budget has ample room for a fourfold growth.
+  if (bytes > SMALL_BYTES && bytes < (budget ?? Number.POSITIVE_INFINITY) / 8) return 0;
+  const garbage = scaled(GARBAGE_BYTES, budget);
+  const percent = GROWTH_PERCENT_MIN * Math.round((100 * garbage) / bytes / GROWTH_PERCENT_MIN);
   return Math.min(Math.max(percent, GROWTH_PERCENT_MIN), GROWTH_PERCENT_MAX);
 }

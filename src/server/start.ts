@@ -12,6 +12,7 @@ import { greeting } from './greeting.js';
 import { Hangups } from './hangups.js';
 import { exitWithParent } from './lifeline.js';
 import { openLog } from './log.js';
+import { budgetOf } from './memory-budget.js';
 import type { MonitoringServer } from './metrics/monitoring-server.js';
 import type { ServerOptions } from './options.js';
 import { type RunningReplica, startReplica } from './replica.js';
@@ -28,7 +29,8 @@ const BLOCKING_ANSWERS_MAX = 16;
  * announces the reason and rejects: `{"event":"failed","code":"ERR_PORT_IN_USE","message":"...","advice":"..."}`. In a
  * terminal it prints sentences. Its log goes to standard error.
  */
-export async function startServer(options: ServerOptions): Promise<void> {
+export async function startServer(given: ServerOptions): Promise<void> {
+  const options = { ...given, memoryBytes: budgetOf(given.memoryBytes, process.constrainedMemory()) };
   if (options.lifeline) exitWithParent(() => undefined);
   const isInteractive = !options.lifeline && options.json !== true && process.stdout.isTTY === true;
   const log = openLog(options.id, {
@@ -76,7 +78,7 @@ export async function startServer(options: ServerOptions): Promise<void> {
       );
     else announce({ event: 'listening', ...address, pid: process.pid, ...(isOpen ? { open: true } : {}), ...others });
     // Node's own modules are cached code too, so let the startup finish first.
-    setImmediate(() => tuneEngine(options.runId !== null));
+    setImmediate(() => tuneEngine(options.runId !== null, options.memoryBytes));
   } catch (error) {
     monitoring?.close();
     if (error instanceof BaristaError && !isInteractive) {
@@ -145,7 +147,8 @@ async function run(
     );
   }
   // Scripts wait for this log message.
-  if (!isGreeted) log.info({ origin: replica.origin(), port: listener.address.port }, 'replica listens');
+  const budget = options.memoryBytes === undefined ? {} : { memoryBytes: options.memoryBytes };
+  if (!isGreeted) log.info({ origin: replica.origin(), port: listener.address.port, ...budget }, 'replica listens');
   return { listener, metadr, postgres, resqlite, baristaSql, web };
 }
 

@@ -82,6 +82,14 @@ test('the horizon is a duration or never, and is not set unless it is given', as
     expect(await server('--horizon', wrong)).toMatchObject({ status: 2 });
 });
 
+test('a memory budget needs a unit and has a minimum', async () => {
+  const server = (size) => run(['server', '--id', 'a', '--memory', size]);
+  expect(await server('256MB')).toMatchObject({ memoryBytes: 256e6 });
+  expect(await server('1.5GiB')).toMatchObject({ memoryBytes: 1.5 * 2 ** 30 });
+  for (const wrong of ['256', '256m', '127MB', '-1GB', 'GB', '1e9MB', ''])
+    expect(await server(wrong)).toMatchObject({ status: 2, said: expect.stringContaining('at least 128MB') });
+});
+
 test('every option of a replica and of a cluster can be a setting', async () => {
   const texts = {
     id: 'till',
@@ -101,6 +109,7 @@ test('every option of a replica and of a cluster can be a setting', async () => 
     history: 'whole',
     horizon: '90d',
     'data-dir': 'd',
+    memory: '256MB',
     procedures: 'p.js',
     'tls-cert': 'till.crt',
     'tls-key': 'till.key',

@@ -15,6 +15,7 @@ import {
   host,
   id,
   incarnation,
+  memory,
   oneOf,
   type Peer,
   peer,
@@ -49,6 +50,7 @@ interface Options extends TlsFlags, SiteFlags {
   readonly heartbeat?: number;
   readonly attachmentGrace?: number;
   readonly dataDir?: string;
+  readonly memory?: number;
   readonly procedures: readonly string[];
   readonly metricsPort?: number;
   readonly metricsHost: string;
@@ -152,6 +154,11 @@ export function addServerCommand(program: Command, run: (options: ServerOptions)
         horizon,
       )
       .option('--data-dir <dir>', 'the data directory; without it, data is kept in memory and lost on exit')
+      .option(
+        '--memory <size>',
+        "the memory budget, such as 256MB, which sizes the heap and the store's buffers (default: the cgroup's limit)",
+        memory,
+      )
       .option('--group <name>', 'also join this Raft group; `barista group init` initializes it', id)
       .addOption(orderOption())
       .option('--sql', 'with --group, also host SQL databases')
@@ -257,6 +264,7 @@ export function addServerCommand(program: Command, run: (options: ServerOptions)
           heartbeatMs: options.heartbeat,
           attachmentGraceMs: options.attachmentGrace,
           dataDir: options.dataDir ?? null,
+          memoryBytes: options.memory,
           hub: await hubOf(options),
           procedureFiles: options.procedures,
           tls: tlsOf(options),

@@ -27,8 +27,6 @@ import {
 import { readRun } from './run-reader.js';
 import type { Table } from './table.js';
 
-/** The log growth during a checkpoint at which flushes start to wait for the checkpoint. */
-const CHECKPOINT_LAG_BYTES_MAX = 64 * 1024 * 1024;
 /**
  * The minimum log size at which a clean shutdown writes a checkpoint, to free the log's space and speed up the next
  * start.
@@ -495,10 +493,8 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
   /** True if checkpoints are failing and the layers have reached their size limit. */
   #isOverfull(): boolean {
     if (this.#checkpointFailure === null) return false;
-    const { live } = this.#layers;
-    return (
-      this.#leftBytes + this.#logBytes >= CHECKPOINT_LAG_BYTES_MAX || live.entries.size >= 4 * this.#limits.layerKeysMax
-    );
+    const { checkpointLagBytes, layerKeysMax } = this.#limits;
+    return this.#leftBytes + this.#logBytes >= checkpointLagBytes || this.#layers.live.entries.size >= 4 * layerKeysMax;
   }
 
   #keysMax(): number {
@@ -508,7 +504,7 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
 
   /** Delays the callback while a checkpoint lags too far behind, so that the layers stay bounded. */
   #completeWithBackpressure(done: Done<void>, outcome: Outcome<void>): void {
-    if (this.#layers.frozen !== null && this.#exceeds(CHECKPOINT_LAG_BYTES_MAX, 2 * this.#limits.layerKeysMax))
+    if (this.#layers.frozen !== null && this.#exceeds(this.#limits.checkpointLagBytes, 2 * this.#limits.layerKeysMax))
       this.#checkpointWaiters.push(() => done(outcome));
     else done(outcome);
   }

@@ -5,11 +5,12 @@ import { BaristaError, type ErrorCode, toBaristaError } from '../../../base/erro
 import type { ReplicaId } from '../../../base/ids.js';
 import type { Metrics } from '../../../base/metrics.js';
 import { assert, type Done, fail, succeed } from '../../../base/outcome.js';
+import type { StorageLimits } from '../../../disk/limits.js';
 import { makeDirectory, restrictToOwner, syncDirectory } from '../../../disk/node/directory.js';
 import { type DirectoryLock, lockDirectory } from '../../../disk/node/directory-lock.js';
 import { fileFailure } from '../../../disk/node/file-failure.js';
 import { FileLogDirectory } from '../../../disk/node/file-log-directory.js';
-import { DurableStorage } from '../durable.js';
+import { type DurableConfig, DurableStorage } from '../durable.js';
 import type { OperationCodec } from '../record-format.js';
 import {
   createIdentity,
@@ -76,6 +77,7 @@ export class DataDirectory<Op> {
     onCheckpointFailure: (error: BaristaError) => void = () => undefined,
     takeNewIncarnation = false,
     metrics?: Metrics,
+    limits: Partial<StorageLimits> = {},
   ): DataDirectory<Op> {
     // An empty path would mean the working directory.
     if (path === '') throw new BaristaError('ERR_OPTION', 'the path of the data directory is empty');
@@ -89,7 +91,7 @@ export class DataDirectory<Op> {
       for (const name of attempt('list', path, () => readdirSync(path))) {
         if (DATA_FOLDER.test(name)) restrictToOwner(join(path, name));
       }
-      const storage = openStorage(path, codec, onCheckpointFailure, metrics);
+      const storage = openStorage(path, { codec, onCheckpointFailure, metrics, limits });
       return new DataDirectory(path, stored, storage, lock);
     } catch (thrown) {
       lock.release();
@@ -195,14 +197,12 @@ function checkIdentity(path: string, there: Identity, asked: Identity): void {
 
 function openStorage<Op>(
   path: string,
-  codec: OperationCodec<Op>,
-  onCheckpointFailure: (error: BaristaError) => void,
-  metrics: Metrics | undefined,
+  config: Omit<DurableConfig<Op>, 'directory' | 'table' | 'checksum'>,
 ): DurableStorage<Op> {
   const directory = new FileLogDirectory(join(path, LOG_FOLDER));
   const table = openTable(join(path, TABLE_FOLDER));
   try {
-    const storage = new DurableStorage<Op>({ directory, table, codec, checksum: crc32, onCheckpointFailure, metrics });
+    const storage = new DurableStorage<Op>({ ...config, directory, table, checksum: crc32 });
     table.reclaimSpace();
     return storage;
   } catch (thrown) {

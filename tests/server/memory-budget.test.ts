@@ -1,0 +1,47 @@
+import { execa } from 'execa';
+import { expect, test } from 'vitest';
+import { STORAGE_LIMITS } from '../../src/disk/limits.js';
+import { budgetOf, storageLimitsOf } from '../../src/server/memory-budget.js';
+
+const MIB = 2 ** 20;
+
+test('the budget is the configured one, or else the limit of the cgroup', () => {
+  expect(budgetOf(300e6, 256e6)).toBe(300e6);
+  expect(budgetOf(undefined, 256e6)).toBe(256e6);
+  expect(budgetOf(undefined, 64e6)).toBe(128e6);
+});
+
+test.each([undefined, 0, 2 ** 63 - 4096, 2 ** 64])('a cgroup that reports %s has no limit', (reported) => {
+  expect(budgetOf(undefined, reported)).toBeUndefined();
+});
+
+test('a budget shrinks the buffers of the store, and never enlarges them', () => {
+  expect(storageLimitsOf(256 * MIB)).toMatchObject({ layerKeysMax: 16_384, checkpointLogBytes: 4 * MIB });
+  expect(STORAGE_LIMITS).toMatchObject(storageLimitsOf(undefined));
+  expect(STORAGE_LIMITS).toMatchObject(storageLimitsOf(64_000 * MIB));
+});
+
+/** The size of the young generation, in MiB, after many objects have survived in it. */
+async function youngMib(budget) {
+  const engine = new URL('../../dist/src/server/engine.js', import.meta.url);
+  const program = `
+    import { getHeapSpaceStatistics } from 'node:v8';
+    import { setImmediate } from 'node:timers/promises';
+    import { tuneEngine } from ${JSON.stringify(engine.href)};
+    tuneEngine(false, ${budget});
+    const kept = [];
+    for (let i = 0; i < 600_000; i++) {
+      kept[i % 200_000] = { i, list: [i] };
+      if (i % 2_000 === 0) await setImmediate();
+    }
+    console.log(getHeapSpaceStatistics().find((space) => space.space_name === 'new_space').space_size);`;
+  // The flag makes the result independent of the machine's memory.
+  const flags = ['--max-semi-space-size=16', '--input-type=module'];
+  return Number((await execa(process.execPath, [...flags, '-e', program])).stdout) / MIB;
+}
+
+test('a budget stops the growth of the young generation', async () => {
+  const [limited, free] = await Promise.all([youngMib(256e6), youngMib(undefined)]);
+  expect(limited).toBeLessThanOrEqual(8);
+  expect(free).toBeGreaterThan(8);
+});

@@ -88,7 +88,7 @@ async function measure(server: Server, dataDir: string, peer: Server, isEnforced
   console.error(`the peer caught up in ${(await seconds(() => sync(peer, server))).toFixed(0)} s`);
   const values = new Map<number, number>();
   const latencies = await overwrite([server, peer], values);
-  await sync(server, peer);
+  const lag = await seconds(() => sync(server, peer));
   await checkValues(server, values);
   if (peak.memory > LIMIT_MB * 1e6) throw new Error(`the server used ${megabytes(peak.memory)}`);
   const { writes } = await statusOf(server);
@@ -117,6 +117,7 @@ async function measure(server: Server, dataDir: string, peer: Server, isEnforced
       ratio: ((2 * rate) / RATE).toFixed(2),
     },
     alone('their latency: median, 99th percentile, maximum', [0.5, 0.99, 1].map(ms).join(', ')),
+    alone("pulling the peer's last writes", `${lag.toFixed(1)} s`),
     alone('writes not yet compacted at the end', writes.toLocaleString('en')),
   ]);
 }

@@ -11,7 +11,7 @@ import type { TieBreak } from '../kv/core/write.js';
 import { type KvOperation, kvOperationCodec } from '../kv/machine/kv.js';
 import { MemoryStorage } from '../kv/storage/memory.js';
 import { systemClock } from '../net/system.js';
-import { storageLimitsOf } from './memory-budget.js';
+import { storageTuningOf } from './memory-budget.js';
 
 /** The marker file in a data directory while a backup is being restored to it. */
 export const RESTORING_FILE = 'restoring';
@@ -111,7 +111,7 @@ async function dataOnDisk(
     (error) => log.warn({ code: error.code }, error.message),
     options.newIncarnation,
     metrics,
-    storageLimitsOf(options.memoryBytes),
+    storageTuningOf(options.memoryBytes),
   );
   // The caller that created the directory may not know of incarnations that the replica has switched to since.
   const known = [directory.incarnation, directory.founded];

@@ -1,4 +1,5 @@
-import { STORAGE_LIMITS, type StorageLimits } from '../disk/limits.js';
+import { STORAGE_LIMITS } from '../disk/limits.js';
+import type { StorageTuning } from '../kv/storage/node/data-directory.js';
 
 /*
  * A server's memory budget. It is no limit: it sizes the buffers and the garbage, so that the process stays well below
@@ -27,8 +28,8 @@ export function scaled(full: number, budget: number | undefined): number {
   return Math.round(full * Math.min(1, (budget ?? FULL_BYTES) / FULL_BYTES));
 }
 
-/** The limits that bound the memory of the layers, of a commit's dirty pages and of the cache. */
-export function storageLimitsOf(budget: number | undefined): Partial<StorageLimits> {
+/** Scales the limits that bound the memory of the layers, of a commit's dirty pages and of the cache. */
+export function storageTuningOf(budget: number | undefined): StorageTuning {
   const names = [
     'checkpointLogBytes',
     'checkpointLagBytes',
@@ -37,5 +38,8 @@ export function storageLimitsOf(budget: number | undefined): Partial<StorageLimi
     'commitKeys',
     'cachedKeysMax',
   ] as const;
-  return Object.fromEntries(names.map((name) => [name, scaled(STORAGE_LIMITS[name], budget)]));
+  return {
+    limits: Object.fromEntries(names.map((name) => [name, scaled(STORAGE_LIMITS[name], budget)])),
+    noReadAhead: budget !== undefined && budget < FULL_BYTES,
+  };
 }

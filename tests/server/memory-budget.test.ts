@@ -1,7 +1,7 @@
 import { execa } from 'execa';
 import { expect, test } from 'vitest';
 import { STORAGE_LIMITS } from '../../src/disk/limits.js';
-import { budgetOf, storageLimitsOf } from '../../src/server/memory-budget.js';
+import { budgetOf, storageTuningOf } from '../../src/server/memory-budget.js';
 
 const MIB = 2 ** 20;
 
@@ -16,9 +16,12 @@ test.each([undefined, 0, 2 ** 63 - 4096, 2 ** 64])('a cgroup that reports %s has
 });
 
 test('a budget shrinks the buffers of the store, and never enlarges them', () => {
-  expect(storageLimitsOf(256 * MIB)).toMatchObject({ layerKeysMax: 16_384, checkpointLogBytes: 4 * MIB });
-  expect(STORAGE_LIMITS).toMatchObject(storageLimitsOf(undefined));
-  expect(STORAGE_LIMITS).toMatchObject(storageLimitsOf(64_000 * MIB));
+  expect(storageTuningOf(256 * MIB)).toMatchObject({
+    limits: { layerKeysMax: 16_384, checkpointLogBytes: 4 * MIB },
+    noReadAhead: true,
+  });
+  for (const ample of [undefined, 64_000 * MIB])
+    expect({ limits: STORAGE_LIMITS, noReadAhead: false }).toMatchObject(storageTuningOf(ample));
 });
 
 /** The size of the young generation, in MiB, after many objects have survived in it. */
@@ -30,8 +33,8 @@ async function youngMib(budget) {
     import { tuneEngine } from ${JSON.stringify(engine.href)};
     tuneEngine(false, ${budget});
     const kept = [];
-    for (let i = 0; i < 600_000; i++) {
-      kept[i % 200_000] = { i, list: [i] };
+    for (let i = 0; i < 300_000; i++) {
+      kept.push({ i, list: [i] });
       if (i % 2_000 === 0) await setImmediate();
     }
     console.log(getHeapSpaceStatistics().find((space) => space.space_name === 'new_space').space_size);`;

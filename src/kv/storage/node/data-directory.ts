@@ -23,6 +23,7 @@ import {
   writeIdentity,
   writeRunNumber,
 } from './identity-file.js';
+import { REPACKED_BYTES_MIN } from './lmdb-repacking.js';
 import { LmdbTable } from './lmdb-table.js';
 import { tableFileFault } from './table-file.js';
 
@@ -42,6 +43,13 @@ const MISMATCHES: Readonly<Record<keyof Identity, ErrorCode>> = {
   retryWindowMs: 'ERR_RETRY_WINDOW_MISMATCH',
   history: 'ERR_HISTORY_MISMATCH',
 };
+
+/** Adapts the storage to the available memory. It affects neither results nor the format. */
+export interface StorageTuning {
+  readonly limits: Partial<StorageLimits>;
+  /** See `EnvironmentOptions`. */
+  readonly noReadAhead: boolean;
+}
 
 /**
  * A replica's data on disk, used by one process at a time. `replica.json` identifies the replica, `mark` detects
@@ -77,7 +85,7 @@ export class DataDirectory<Op> {
     onCheckpointFailure: (error: BaristaError) => void = () => undefined,
     takeNewIncarnation = false,
     metrics?: Metrics,
-    limits: Partial<StorageLimits> = {},
+    { limits, noReadAhead }: StorageTuning = { limits: {}, noReadAhead: false },
   ): DataDirectory<Op> {
     // An empty path would mean the working directory.
     if (path === '') throw new BaristaError('ERR_OPTION', 'the path of the data directory is empty');
@@ -91,7 +99,7 @@ export class DataDirectory<Op> {
       for (const name of attempt('list', path, () => readdirSync(path))) {
         if (DATA_FOLDER.test(name)) restrictToOwner(join(path, name));
       }
-      const storage = openStorage(path, { codec, onCheckpointFailure, metrics, limits });
+      const storage = openStorage(path, noReadAhead, { codec, onCheckpointFailure, metrics, limits });
       return new DataDirectory(path, stored, storage, lock);
     } catch (thrown) {
       lock.release();
@@ -197,10 +205,11 @@ function checkIdentity(path: string, there: Identity, asked: Identity): void {
 
 function openStorage<Op>(
   path: string,
+  noReadAhead: boolean,
   config: Omit<DurableConfig<Op>, 'directory' | 'table' | 'checksum'>,
 ): DurableStorage<Op> {
   const directory = new FileLogDirectory(join(path, LOG_FOLDER));
-  const table = openTable(join(path, TABLE_FOLDER));
+  const table = openTable(join(path, TABLE_FOLDER), noReadAhead);
   try {
     const storage = new DurableStorage<Op>({ ...config, directory, table, checksum: crc32 });
     table.reclaimSpace();
@@ -212,11 +221,11 @@ function openStorage<Op>(
 }
 
 /** Opens the table and makes its file durable, before any log is dropped in its favour. */
-function openTable(path: string): LmdbTable {
+function openTable(path: string, noReadAhead: boolean): LmdbTable {
   return attempt('open', path, () => {
     const fault = tableFileFault(path);
     if (fault !== null) throw new BaristaError('ERR_CORRUPT', `${path}/${fault}`);
-    const table = new LmdbTable(path);
+    const table = new LmdbTable(path, REPACKED_BYTES_MIN, noReadAhead);
     syncDirectory(path);
     return table;
   });

@@ -74,13 +74,23 @@ export interface LmdbEnvironment {
 const REQUIRED = ['entries', 'runs', 'meta'] as const;
 const NAMES = [...REQUIRED, 'tails'] as const;
 
+export interface EnvironmentOptions {
+  /** True to complete a commit before it is on disk. */
+  readonly noSync?: boolean;
+  /**
+   * True to read only the page that is needed. If the file exceeds the page cache, the pages that the kernel reads ahead
+   * for a random lookup evict those in use.
+   */
+  readonly noReadAhead?: boolean;
+}
+
 /**
- * Opens or creates the table in the directory `path`. A commit completes when it is on disk, unless `noSync` is set.
- * Throws ERR_CORRUPT, without changing anything, if the file has lost a database.
+ * Opens or creates the table in the directory `path`. Throws ERR_CORRUPT, without changing anything, if the file has
+ * lost a database.
  */
-export function openEnvironment(path: string, noSync = false): LmdbEnvironment {
+export function openEnvironment(path: string, options: EnvironmentOptions = {}): LmdbEnvironment {
   tryFiles(path);
-  return databasesOf(openRoot(path, { noSync }));
+  return databasesOf(openRoot(path, options));
 }
 
 /**

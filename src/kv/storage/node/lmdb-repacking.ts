@@ -5,6 +5,7 @@ import type { Database } from 'lmdb';
 import { removeLeftover } from '../../../disk/node/remove-leftover.js';
 import {
   DATA_FILE,
+  type EnvironmentOptions,
   LEAST_KEY,
   type LmdbEnvironment,
   openEnvironment,
@@ -99,8 +100,8 @@ export class Repacking {
   }
 
   /** Returns the new file, synced and open, but not yet renamed; null if the repacking was abandoned. */
-  async copy(from: LmdbEnvironment): Promise<LmdbEnvironment | null> {
-    const to = openEnvironment(this.#folder, true);
+  async copy(from: LmdbEnvironment, options: EnvironmentOptions): Promise<LmdbEnvironment | null> {
+    const to = openEnvironment(this.#folder, { noSync: true });
     try {
       if (from.tails !== null) await this.#copyAll(to, from.tails, openTails(to.root));
       await this.#copyAll(to, from.entries, to.entries);
@@ -117,7 +118,7 @@ export class Repacking {
     await to.root.close();
     const file = await open(join(this.#folder, DATA_FILE), 'r+');
     await file.sync().finally(() => file.close());
-    return openEnvironment(this.#folder);
+    return openEnvironment(this.#folder, options);
   }
 
   /**

@@ -15,6 +15,7 @@ import {
   closeSynchronously,
   DATA_FILE,
   DIRECT_KEY_BYTES_MAX,
+  type EnvironmentOptions,
   LEAST_KEY,
   type LmdbEnvironment,
   openEnvironment,
@@ -64,6 +65,7 @@ const REPACKED = 'repacked-';
 export class LmdbTable implements Table {
   readonly #path: string;
   readonly #repackedBytesMin: number;
+  readonly #options: EnvironmentOptions;
   /** The open file; null if it was closed after a failed commit and could not be opened again yet. */
   #opened: LmdbEnvironment | null;
   #runs: LmdbRuns;
@@ -90,10 +92,11 @@ export class LmdbTable implements Table {
    * repacked. With `toRead`, a read-only environment opened from `path`, nothing is modified. Throws ERR_CORRUPT
    * without changing anything.
    */
-  constructor(path: string, repackedBytesMin = REPACKED_BYTES_MIN, toRead?: LmdbEnvironment) {
+  constructor(path: string, repackedBytesMin = REPACKED_BYTES_MIN, noReadAhead = false, toRead?: LmdbEnvironment) {
+    this.#options = { noReadAhead };
     this.#path = path;
     this.#repackedBytesMin = repackedBytesMin;
-    this.#opened = toRead ?? openFile(path);
+    this.#opened = toRead ?? openFile(path, this.#options);
     this.#runs = new LmdbRuns(this.#opened.runs);
     const [last = ''] = this.#opened.entries.getKeys({ reverse: true, end: LEAST_KEY, inclusiveEnd: true, limit: 1 });
     this.#greatest = typeof last === 'string' ? last : null;
@@ -106,7 +109,7 @@ export class LmdbTable implements Table {
   /** Opens the table read-only. Nothing may be committed. Throws ERR_CORRUPT. */
   static toRead(path: string): Table {
     const environment = openToRead(path);
-    return environment === null ? EMPTY_TABLE : new LmdbTable(path, REPACKED_BYTES_MIN, environment);
+    return environment === null ? EMPTY_TABLE : new LmdbTable(path, REPACKED_BYTES_MIN, false, environment);
   }
 
   /** Returns the space of free pages to the file system, from now on and in the background. */
@@ -122,7 +125,7 @@ export class LmdbTable implements Table {
   /** Throws ERR_STORAGE if the table cannot be opened. */
   #open(): LmdbEnvironment {
     if (this.#isClosed) throw new BaristaError('ERR_CLOSED', 'the table is closed');
-    return this.#take(openFile(this.#path));
+    return this.#take(openFile(this.#path, this.#options));
   }
 
   #take(environment: LmdbEnvironment): LmdbEnvironment {
@@ -308,7 +311,7 @@ export class LmdbTable implements Table {
     const { file, free } = spaceIn(old);
     // The copy must not use up the disk space that the log needs.
     if (freeBytes(this.#path) < file - free + Math.min(file - free, RESERVED_BYTES)) return;
-    const repacked = await work.copy(old);
+    const repacked = await work.copy(old, this.#options);
     if (repacked === null) return;
     // Nothing is awaited until the file is replaced, so no commit can interleave.
     try {
@@ -467,9 +470,9 @@ function spaceFor(
 }
 
 /** Throws ERR_CORRUPT, or ERR_STORAGE if the file cannot be opened. */
-function openFile(path: string): LmdbEnvironment {
+function openFile(path: string, options: EnvironmentOptions): LmdbEnvironment {
   try {
-    return openEnvironment(path);
+    return openEnvironment(path, options);
   } catch (thrown) {
     throw fileFailure(thrown, 'open', join(path, DATA_FILE));
   }

@@ -24,7 +24,7 @@ test('a budget shrinks the buffers of the store, and never enlarges them', () =>
     expect({ limits: STORAGE_LIMITS, noReadAhead: false }).toMatchObject(storageTuningOf(ample));
 });
 
-/** The size of the young generation, in MiB, after many objects have survived in it. */
+/** The peak size of the young generation, in MiB, while many objects survive in it. */
 async function youngMib(budget) {
   const engine = new URL('../../dist/src/server/engine.js', import.meta.url);
   const program = `
@@ -33,11 +33,14 @@ async function youngMib(budget) {
     import { tuneEngine } from ${JSON.stringify(engine.href)};
     tuneEngine(false, ${budget});
     const kept = [];
+    let peak = 0;
     for (let i = 0; i < 300_000; i++) {
       kept.push({ i, list: [i] });
-      if (i % 2_000 === 0) await setImmediate();
+      if (i % 2_000 > 0) continue;
+      await setImmediate();
+      peak = Math.max(peak, getHeapSpaceStatistics().find((space) => space.space_name === 'new_space').space_size);
     }
-    console.log(getHeapSpaceStatistics().find((space) => space.space_name === 'new_space').space_size);`;
+    console.log(peak);`;
   // The flag makes the result independent of the machine's memory.
   const flags = ['--max-semi-space-size=16', '--input-type=module'];
   return Number((await execa(process.execPath, [...flags, '-e', program])).stdout) / MIB;

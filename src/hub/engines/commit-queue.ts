@@ -33,6 +33,7 @@ export class CommitQueue {
   readonly #statements: Statements;
   #waiting: Waiting[] = [];
   #running = 0;
+  #soon: NodeJS.Immediate | null = null;
   /** The sites whose last page had a row that failed, or failed alone. They must not delay the others again. */
   readonly #suspects = new Set<string>();
 
@@ -44,8 +45,15 @@ export class CommitQueue {
     if (this.#suspects.has(site)) return this.#runAlone({ site, page });
     return new Promise((resolve, reject) => {
       this.#waiting.push({ site, page, resolve, reject });
-      if (this.#running < STATEMENTS_MAX) void this.#drain();
+      if (this.#running === 0) void this.#drain();
+      // The database has work, so the pages that arrive in this turn of the event loop can wait for each other.
+      else this.#soon ??= setImmediate(() => this.#start());
     });
+  }
+
+  #start(): void {
+    this.#soon = null;
+    while (this.#waiting.length > 0 && this.#running < STATEMENTS_MAX) void this.#drain();
   }
 
   async #drain(): Promise<void> {

@@ -139,7 +139,12 @@ export class Contents {
   /** Records new content durably: with the stage `storing` before its first block, and `stored` after its last. */
   *queue(held: Held): Task<void> {
     yield* this.#put(UPLOADS + held.id, encoded(held), true);
-    if (held.stage !== 'storing') yield* this.#put(entryOf(held), encoded(held), true);
+    if (held.stage !== 'storing') {
+      yield* this.#put(entryOf(held), encoded(held), true);
+      // An erased storage accepts the remaining blocks. The caller still has the content, and must learn of the loss.
+      if (held.size > 0 && (yield* this.ledger.block(held, 0)) === undefined)
+        throw new BaristaError('ERR_STORAGE', 'the storage was erased while it received the content');
+    }
     this.ledger.announce({ kind: 'entry', id: held.id, entry: { ...held, isQueued: true } });
   }
 

@@ -126,20 +126,19 @@ export class SimAttachments {
         : [],
     );
     if (contents === undefined || all.length === 0) return tab.write(planned);
+    const stored = (held: Held): void => this.#note('stored', held);
     function* store(to: Contents): Task<void> {
       for (const held of all) {
         yield* to.queue({ ...held, stage: 'storing' });
         for (const index of [0, 1]) yield* to.putBlock(held, index, new Uint8Array(BLOCK_BYTES), true);
         yield* to.queue({ ...held, stage: 'stored' });
+        stored(held);
       }
     }
     runTask(store(contents), (outcome) => {
       tab.checked(outcome);
-      for (const held of all) {
-        if (outcome.ok) this.#note('stored', held);
-        else contents.ledger.remove(held);
-      }
       if (outcome.ok) tab.write(planned);
+      else for (const held of all) contents.ledger.remove(held);
     });
   }
 

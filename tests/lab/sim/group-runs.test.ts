@@ -6,8 +6,8 @@ import { checkPlan } from '../../../src/lab/sim/verdict.js';
 import { isLong, onlyLong, searchLength } from '../../support/length.js';
 
 const SEEDS = searchLength('BARISTA_GROUP_SEEDS', 1, 20);
-/** This one also sees a planted bug. */
-const FIRST_SEED = Number(process.env['BARISTA_FIRST_SEED'] ?? 2);
+/** The seed of the short run also sees a planted bug, and the long run includes it. */
+const FIRST_SEED = Number(process.env['BARISTA_FIRST_SEED'] ?? (isLong ? 2 : 12));
 
 test.each(isLong ? GROUP_ORDERS : ['raft'])(
   'a group that changes its leader by %s keeps its guarantees beside the stores, whatever fails',

@@ -10,10 +10,12 @@ import { FlushGate } from '../src/kv/driver/loop/flush-gate.js';
 import { DEFAULT_SETTINGS } from '../src/kv/driver/settings.js';
 import { type KvOperation, kvMachine, kvOperationCodec } from '../src/kv/machine/kv.js';
 import { DataDirectory } from '../src/kv/storage/node/data-directory.js';
-import { median, type Row, rateRow, report, seconds } from './measure.js';
+import { type Round, roundOf } from './cpu.js';
+import { median, type Row, rateRow, report, roundsRow, seconds } from './measure.js';
 import { notInstalled, peerPackage } from './peers.js';
+import { IS_QUICK } from './quick.js';
 
-const RUNS = 5;
+const RUNS = IS_QUICK ? 3 : 5;
 /** Not measured: they let the JIT compile the code. */
 const WARM_UPS = 1;
 const PUTS = 100_000;
@@ -123,33 +125,33 @@ function openSqlite(Database: Sqlite, name: string) {
 }
 
 async function puts(count: number, total: number): Promise<Row[]> {
-  const ours: number[] = [];
-  const bare: number[] = [];
-  const lmdb: number[] = [];
-  const sqlite: number[] = [];
-  const Database = peerPackage<Sqlite>('better-sqlite3');
+  const [ours, bare, lmdb, sqlite]: [Round[], Round[], Round[], Round[]] = [[], [], [], []];
+  const Database = IS_QUICK ? null : peerPackage<Sqlite>('better-sqlite3');
+  const measure = (put: (i: number) => Promise<unknown>): Promise<Round> =>
+    roundOf(() => inFlight(count, total, put).then(() => total));
   for (let run = 0; run < WARM_UPS + RUNS; run++) {
     const library = openLibrary(`puts-${count}-${run}`);
-    ours.push(total / (await seconds(() => inFlight(count, total, (i) => library.put(i)))));
+    ours.push(await measure((i) => library.put(i)));
     await library.close();
     const appender = openBare(`bare-${count}-${run}`);
-    bare.push(total / (await seconds(() => inFlight(count, total, () => appender.put()))));
+    bare.push(await measure(() => appender.put()));
     appender.close();
     const table = open({ path: join(folder, `lmdb-${count}-${run}`), encoding: 'binary', overlappingSync: false });
-    lmdb.push(total / (await seconds(() => inFlight(count, total, (i) => table.put(keyOf(i), Buffer.from(VALUE))))));
+    lmdb.push(await measure((i) => table.put(keyOf(i), Buffer.from(VALUE))));
     await table.close();
     if (Database === null) continue;
     const database = openSqlite(Database, `sqlite-${count}-${run}`);
-    sqlite.push(total / (await seconds(() => inFlight(count, total, (i) => database.put(i)))));
+    sqlite.push(await measure((i) => database.put(i)));
     database.close();
   }
   for (const rates of [ours, bare, lmdb, sqlite]) rates.splice(0, WARM_UPS);
   const what = `durable puts, ${count} in flight (16 B key, 100 B value)`;
+  if (IS_QUICK) return [roundsRow(what, ours, 'lmdb', lmdb)];
   const beside =
     Database === null
       ? { measure: what, barista: '', beside: notInstalled('better-sqlite3'), ratio: '' }
-      : rateRow(what, ours, 'sqlite', sqlite);
-  return [rateRow(what, ours, 'append + fdatasync', bare), rateRow(what, ours, 'lmdb', lmdb), beside];
+      : roundsRow(what, ours, 'sqlite', sqlite);
+  return [roundsRow(what, ours, 'append + fdatasync', bare), roundsRow(what, ours, 'lmdb', lmdb), beside];
 }
 
 async function gets(): Promise<Row[]> {
@@ -197,4 +199,7 @@ async function gets(): Promise<Row[]> {
   ];
 }
 
-report('durable', [...(await puts(64, PUTS)), ...(await puts(1, SINGLE_PUTS)), ...(await gets())]);
+report('durable', [
+  ...(await puts(64, PUTS)),
+  ...(IS_QUICK ? [] : [...(await puts(1, SINGLE_PUTS)), ...(await gets())]),
+]);

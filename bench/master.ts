@@ -8,8 +8,9 @@ import { openCluster } from '../master/open-cluster.js';
 import { Runner, runScript } from '../master/runner.js';
 import { seededRandom } from '../src/base/random.js';
 import { ScriptBytes } from '../src/formats/script-bytes.js';
+import { type Round, roundOf } from './cpu.js';
 import { pingPong, startEcho } from './echo.js';
-import { median, type Row, report, seconds } from './measure.js';
+import { median, type Row, report, roundsRow, seconds } from './measure.js';
 import { IS_QUICK } from './quick.js';
 
 const RUNS = IS_QUICK ? 3 : 5;
@@ -94,8 +95,8 @@ async function operations(): Promise<Row[]> {
     ['operations', 0],
     [`operations, a stabilize every ${STABILIZE_EVERY}`, STABILIZE_EVERY],
   ] as const) {
-    const [fresh, warm, compiled]: [number[], number[], number[]] = [[], [], []];
-    const raw: number[] = [];
+    const [fresh, warm, compiled]: [Round[], Round[], Round[]] = [[], [], []];
+    const raw: Round[] = [];
     for (let run = 0; run < RUNS; run++) {
       await withCluster(async (cluster) => {
         await runLines(cluster, joins());
@@ -104,23 +105,17 @@ async function operations(): Promise<Row[]> {
           if (rates === compiled) {
             for (let before = 0; before < COMPILED_AFTER; before += OPERATIONS) await runLines(cluster, lines);
           }
-          rates.push(OPERATIONS / (await seconds(() => runLines(cluster, lines))));
+          rates.push(await roundOf(() => runLines(cluster, lines).then(() => OPERATIONS)));
         }
       });
-      raw.push(OPERATIONS / (await seconds(() => pingPong(echo, message, OPERATIONS))));
+      raw.push(await roundOf(() => pingPong(echo, message, OPERATIONS).then(() => OPERATIONS)));
     }
     for (const [when, rates] of [
       ['the first 20,000', fresh],
       ['20,000 more', warm],
       ['20,000 after 240,000', compiled],
     ] as const) {
-      if (rates.length === 0) continue;
-      rows.push({
-        measure: `${name}, ${when}`,
-        barista: perSecond(median(rates)),
-        beside: `raw ping-pong ${perSecond(median(raw))}`,
-        ratio: median(rates.map((rate, i) => rate / (raw[i] as number))).toFixed(2),
-      });
+      if (rates.length > 0) rows.push(roundsRow(`${name}, ${when}`, rates, 'raw ping-pong', raw));
     }
   }
   echo.close();
@@ -204,10 +199,6 @@ async function merges(): Promise<Row[]> {
     });
   }
   return rows;
-}
-
-function perSecond(rate: number): string {
-  return `${Math.round(rate).toLocaleString('en')}/s`;
 }
 
 function milliseconds(time: number): string {

@@ -1,6 +1,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { cpus, release, type } from 'node:os';
 import { fileURLToPath } from 'node:url';
+import type { Round } from './cpu.js';
 import { IS_QUICK } from './quick.js';
 
 /** One result row: a figure, its baseline, and their ratio. */
@@ -9,6 +10,8 @@ export interface Row {
   readonly barista: string;
   readonly beside: string;
   readonly ratio: string;
+  /** The CPU time of an operation in all processes: Barista's, then the baseline's. */
+  readonly cpu?: string;
 }
 
 export function median(values: readonly number[]): number {
@@ -30,23 +33,30 @@ export function rateRow(
   return { measure, barista: rate(ours, unit), beside: `${name} ${rate(theirs, unit)}`, ratio };
 }
 
+/** Like `rateRow`, with the CPU times if the system reports them. */
+export function roundsRow(measure: string, ours: readonly Round[], name: string, theirs: readonly Round[]): Row {
+  const row = rateRow(measure, ratesOf(ours), name, ratesOf(theirs));
+  const times = [ours, theirs].map((rounds) => median(rounds.map(({ cpuUs }) => cpuUs)));
+  return times.includes(0) ? row : { ...row, cpu: times.map((us) => `${us.toFixed(us < 100 ? 1 : 0)} µs`).join(' / ') };
+}
+
+function ratesOf(rounds: readonly Round[]): readonly number[] {
+  return rounds.map((round) => round.rate);
+}
+
 function rate(values: readonly number[], unit: string): string {
   return `${Math.round(median(values)).toLocaleString('en')}/${unit}`;
 }
 
 /** The rate of `barista` beside a peer that is missing. */
-export function loneRow(measure: string, measured: ReadonlyMap<string, readonly number[]>, missing: string): Row {
-  return { measure, barista: rate(measured.get('barista') ?? [], 's'), beside: missing, ratio: '' };
+export function loneRow(measure: string, measured: ReadonlyMap<string, readonly Round[]>, missing: string): Row {
+  return { measure, barista: rate(ratesOf(measured.get('barista') ?? []), 's'), beside: missing, ratio: '' };
 }
 
 /** Compares the rates of `barista` with those of every other side. */
-export function rateRows(
-  measure: string,
-  measured: ReadonlyMap<string, readonly number[]>,
-  unit?: string,
-): readonly Row[] {
+export function rateRows(measure: string, measured: ReadonlyMap<string, readonly Round[]>): readonly Row[] {
   const { barista: ours = [], ...others } = Object.fromEntries(measured);
-  return Object.entries(others).map(([name, theirs]) => rateRow(measure, ours, name, theirs, unit));
+  return Object.entries(others).map(([name, theirs]) => roundsRow(measure, ours, name, theirs));
 }
 
 export async function seconds(work: () => Promise<void>): Promise<number> {
@@ -57,16 +67,17 @@ export async function seconds(work: () => Promise<void>): Promise<number> {
 
 export function printRows(rows: readonly Row[]): void {
   const head: Row = { measure: 'measure', barista: 'barista', beside: 'beside', ratio: 'ratio' };
-  const width = (column: keyof Row): number => Math.max(...[head, ...rows].map((row) => row[column].length));
-  for (const row of [head, ...rows]) {
-    const { measure, barista, beside, ratio } = row;
+  const all = [rows.some(({ cpu }) => cpu !== undefined) ? { ...head, cpu: 'CPU time' } : head, ...rows];
+  const width = (column: keyof Row): number => Math.max(...all.map((row) => row[column]?.length ?? 0));
+  for (const { measure, barista, beside, ratio, cpu = '' } of all) {
     const cells = [
       measure.padEnd(width('measure')),
       barista.padStart(width('barista')),
       beside.padStart(width('beside')),
       ratio.padStart(width('ratio')),
+      cpu.padStart(width('cpu')),
     ];
-    console.log(cells.join('  '));
+    console.log(cells.join('  ').trimEnd());
   }
 }
 

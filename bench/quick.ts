@@ -1,8 +1,8 @@
-/** `npm run bench -- --quick` measures only the rows that have a target, each beside one baseline, in shorter rounds. */
+/** `npm run bench -- --quick` measures only the rows of docs/PERFORMANCE.md, each beside one baseline, in shorter rounds. */
 export const IS_QUICK = process.argv.includes('--quick');
 
 /** The benchmarks that `--quick` runs by default. */
-export const QUICK_RATES = ['master', 'network', 'group', 'sql'];
+export const QUICK_RATES = ['master', 'durable', 'network', 'group', 'sql'];
 
 /** All benchmarks that have such rows. The last two take a minute each to write their data. */
 export const QUICK_BENCHES = [...QUICK_RATES, 'opening', 'growth'];

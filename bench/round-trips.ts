@@ -1,4 +1,5 @@
 import type { Socket } from 'node:net';
+import { type Round, roundOf } from './cpu.js';
 import { IS_QUICK } from './quick.js';
 
 /** Makes one round trip. */
@@ -15,8 +16,8 @@ export function eachFrame(pending: Buffer, chunk: Buffer, use: (frame: Buffer) =
   return rest;
 }
 
-/** Round trips per second with `inFlight` calls in flight. */
-export function roundTripRate(call: Call, inFlight: number, durationMs: number): Promise<number> {
+/** Makes round trips for some time, with `inFlight` calls in flight, and returns their number. */
+function roundTripsFor(call: Call, inFlight: number, durationMs: number): Promise<number> {
   return new Promise((resolve) => {
     const startedAt = performance.now();
     let answered = 0;
@@ -27,10 +28,15 @@ export function roundTripRate(call: Call, inFlight: number, durationMs: number):
       // Read the clock only occasionally, so that it does not affect the result.
       if ((answered & 63) === 0 && performance.now() - startedAt >= durationMs) over = true;
       if (!over) call(next);
-      else if (--open === 0) resolve((answered / (performance.now() - startedAt)) * 1000);
+      else if (--open === 0) resolve(answered);
     };
     for (let i = 0; i < inFlight; i++) call(next);
   });
+}
+
+/** Round trips per second with `inFlight` calls in flight. */
+export async function roundTripRate(call: Call, inFlight: number, durationMs: number): Promise<number> {
+  return (await roundOf(() => roundTripsFor(call, inFlight, durationMs))).rate;
 }
 
 const ROUNDS = 5;
@@ -41,12 +47,13 @@ export async function roundTripRates(
   sides: ReadonlyMap<string, Call>,
   inFlight: number,
   warmUpMs: number,
-): Promise<ReadonlyMap<string, readonly number[]>> {
-  const measured = new Map<string, number[]>([...sides.keys()].map((name) => [name, []]));
+): Promise<ReadonlyMap<string, readonly Round[]>> {
+  const measured = new Map<string, Round[]>([...sides.keys()].map((name) => [name, []]));
   for (const call of sides.values()) await roundTripRate(call, inFlight, warmUpMs);
   // Sides alternate in rounds, so that background load affects all equally.
   for (let round = 0; round < ROUNDS; round++) {
-    for (const [name, call] of sides) measured.get(name)?.push(await roundTripRate(call, inFlight, ROUND_MS));
+    for (const [name, call] of sides)
+      measured.get(name)?.push(await roundOf(() => roundTripsFor(call, inFlight, ROUND_MS)));
   }
   return measured;
 }

@@ -3,4 +3,5 @@
 set -eu
 cd "$(dirname "$0")"
 node gen-errors.mjs "$@"
+node ../dist/bench/document.js "$@"
 sh gen-thrift.sh "$@"

@@ -86,6 +86,11 @@ export class Outbox {
     return write;
   }
 
+  /** The shown write with this tag; undefined once it was added or withdrawn. */
+  unstored(tag: number): UnstoredWrite | undefined {
+    return this.#unstored.get(tag);
+  }
+
   /** Stops showing a write, unless it was added. */
   withdraw(write: UnstoredWrite, changed: Set<string>): void {
     if (this.#unstored.get(write.tag) !== write) return;

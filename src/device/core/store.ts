@@ -172,6 +172,12 @@ export class Store {
     } else if (number > this.outbox.highest || number <= before || outbox !== this.outbox) {
       // Another tab has appended, or the storage was erased. The write is durable even if it cannot be loaded now.
       yield* until<void>((done) => this.#refreshShared(done));
+      const missing = meta.store === this.meta.store ? undefined : this.outbox.unstored(record.tag);
+      if (missing !== undefined) {
+        // The storage was erased just after it had taken the write, which no refresh will load.
+        this.withdraw(missing);
+        yield* this.update(() => ({ meta: {}, problems: [erased({ ...record, number, length: text.length })] }));
+      }
     }
     this.#events.stored();
     return number;

@@ -27,6 +27,8 @@ export interface Recovered {
   /** The site has the rows with writes up to this accept time, unless more forks were found since. */
   readonly upTo: number;
   readonly forks: number;
+  /** What the replica claimed at that time of each origin that it lacked. */
+  readonly claimed?: readonly (readonly [origin: Origin, acceptTime: number])[];
 }
 
 export function recoveredKeyOf(origin: Origin): string {
@@ -80,8 +82,13 @@ export class HubView {
     return this.cursor.news?.find(([other]) => other === origin)?.[1] ?? `${this.cursor.reached.get(origin)}`;
   }
 
+  /** Null if the origin's writes must be recovered from the beginning. */
   recoveredOf(origin: Origin): Recovered | null {
-    return JSON.parse(this.#store.text(recoveredKeyOf(origin)) ?? 'null');
+    const recovered: Recovered | null = JSON.parse(this.#store.text(recoveredKeyOf(origin)) ?? 'null');
+    const { seen, forgotten } = this.#store.core.reader.claimed;
+    // Without the tombstone of a recovered delete, an older write of a returning replica has recreated its key.
+    const hasReturned = recovered?.claimed?.some(([other, time]) => seen.get(other) > time) === true;
+    return hasReturned && forgotten.get(origin) > seen.get(origin) ? null : recovered;
   }
 
   /** The origins of which the hub may have writes that the replica lacks. Call `align` first. */
@@ -114,8 +121,8 @@ export class HubView {
     return writers.length > 0 && writers.every(([origin]) => !seen.has(origin) && this.recoveredOf(origin) === null);
   }
 
-  timelineOf(origin: Origin): Timeline {
-    const reach = this.cursor.reached.get(origin);
+  /** A later `reach` is valid as long as the hub has the same history. */
+  timelineOf(origin: Origin, reach = this.cursor.reached.get(origin)): Timeline {
     return { starts: (this.history.starts.get(origin) ?? []).filter(({ first }) => first <= reach), reach };
   }
 

@@ -4,7 +4,8 @@ import type { Origin } from '../../base/ids.js';
 import { isReservedKey } from '../../base/reserved-keys.js';
 import { latestTimeOf } from '../../kv/core/anti-entropy/key-exchange.js';
 import { stampsOf } from '../../kv/core/compaction/summary.js';
-import type { Timeline } from '../../kv/core/membership/starts.js';
+import { divergence, type Timeline } from '../../kv/core/membership/starts.js';
+import { VersionVector } from '../../kv/core/version-vector.js';
 import type { Core } from '../../kv/driver/watch-handler.js';
 import type { Position, Row } from '../engine.js';
 import { EXPIRED_KEPT_MS } from '../limits.js';
@@ -29,6 +30,7 @@ export class Recovery {
   readonly #lacking: ReadonlySet<Origin>;
   readonly #timelines: ReadonlyMap<Origin, Timeline>;
   readonly #forks: number;
+  readonly #claimed: NonNullable<Recovered['claimed']>;
 
   /** The view must be aligned. */
   constructor(store: LocalStore, view: HubView) {
@@ -40,6 +42,7 @@ export class Recovery {
     this.#timelines = new Map([...this.#lacking].map((origin) => [origin, view.timelineOf(origin)]));
     store.driver.exchange(({ exchange }) => exchange.expect(this.#timelines));
     this.#forks = core.forks.length;
+    this.#claimed = [...this.#lacking].map((origin) => [origin, core.reader.claimed.seen.get(origin)]);
     this.since = [...this.#lacking].reduce((since, origin) => {
       const recovered = view.recoveredOf(origin);
       const held = Math.max(core.seen().get(origin), recovered?.forks === this.#forks ? recovered.upTo : 0);
@@ -60,33 +63,53 @@ export class Recovery {
     return isCurrent && isOpen && isSameHistory && hasAll && copy === this.#view.position.copy;
   }
 
-  /** Merges rows into the replica. Throws ERR_CLOCK_DRIFT if one is too far ahead of the wall clock. */
-  take(rows: readonly Row[]): void {
+  /**
+   * Merges rows into the replica. False if they show a fork, which only a new view can resolve. Throws ERR_CLOCK_DRIFT if
+   * one is too far ahead of the wall clock.
+   */
+  take(rows: readonly Row[]): boolean {
     const [view, store] = [this.#view, this.#store];
     const states = rows.flatMap((row) => this.#neededOf(row) ?? []);
-    if (states.length === 0) return;
+    if (states.length === 0) return true;
     const ahead = states.find((state) => this.#core.exchange.isAhead(latestTimeOf(state), store.now()));
     if (ahead !== undefined) {
       const message = `the hub has a write of ${ahead.origin} that is ahead of the clock of replica ${this.#core.id}`;
       throw new BaristaError('ERR_CLOCK_DRIFT', message);
     }
+    const [later, { lineage }] = [this.#laterTimelines(states), this.#core.exchange];
+    if ([...later].some(([origin, hubs]) => divergence(lineage.timelineOf(origin), hubs) !== null)) return false;
     // The hub may have a feed's marker without all the entries before it.
     const isPartial = view.prefixes !== null || !view.seen.dominates(view.cursor.reached);
     const markers = states.map(({ key }) => key).filter((key) => key.startsWith(FEED_KEYS));
     const before = markersAmong(store, markers);
-    store.driver.exchange(({ exchange }) => exchange.merge(states, view.cursor.reached));
+    store.driver.exchange(({ exchange }) => {
+      // A write without its timeline could be mistaken for one of a later branch.
+      exchange.expect(later);
+      exchange.merge(states, view.cursor.reached);
+    });
     if (isPartial && markers.length > 0) requireRecheck(store, before);
+    return true;
   }
 
   /** Records that all rows were taken, and passes them on to the replica's peers. */
   finish(): void {
     const [view, store] = [this.#view, this.#store];
     store.driver.exchange(({ exchange }) => exchange.publish(this.#timelines, store.now()));
+    const [forks, claimed] = [this.#forks, this.#claimed];
     for (const origin of this.#lacking) {
-      const recovered: Recovered = { news: view.newsOf(origin), upTo: view.seen.get(origin), forks: this.#forks };
+      const recovered: Recovered = { news: view.newsOf(origin), upTo: view.seen.get(origin), forks, claimed };
       const value = bytesOf(JSON.stringify(recovered));
       store.write([{ key: recoveredKeyOf(origin), operation: { kind: 'put', value } }]);
     }
+  }
+
+  /** The timelines of the writes in these states that have reached the hub since the view. */
+  #laterTimelines(states: readonly State[]): ReadonlyMap<Origin, Timeline> {
+    const [view, later] = [this.#view, new VersionVector()];
+    for (const stamp of states.flatMap(stampsOf)) {
+      if (!view.cursor.reached.includes(stamp)) later.raise(stamp.origin, stamp.acceptTime);
+    }
+    return new Map(Array.from(later.entries(), ([origin, reach]) => [origin, view.timelineOf(origin, reach)]));
   }
 
   #neededOf(row: Row): State | null {

@@ -1,4 +1,5 @@
 import { type Origin, replicaIdOf } from '../../base/ids.js';
+import { assert } from '../../base/outcome.js';
 import { stampsOf } from '../../kv/core/compaction/summary.js';
 import { VersionVector } from '../../kv/core/version-vector.js';
 import { type Engine, kindOf, type Row, type Site } from '../engine.js';
@@ -32,7 +33,7 @@ export async function restoreRows(engine: Engine, site: Site, store: LocalStore)
   const recovery = new Recovery(store, view);
   let keys = 0;
   await eachPage(async (rows) => {
-    recovery.take(rows);
+    assert(recovery.take(rows), 'an empty replica has no fork with the hub');
     keys += rows.filter((row) => kindOf(row) === 'value' && (row.expires === null || row.expires > store.now())).length;
     await store.settle();
   });

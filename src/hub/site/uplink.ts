@@ -349,8 +349,7 @@ export class Uplink {
     this.#standBy();
     const { head, rows } = await this.#downloads.scan(recovery.after, recovery.since);
     this.#recovery = null;
-    if (!recovery.accepts(head.position)) return this.#refreshSoon();
-    recovery.take(rows);
+    if (!recovery.accepts(head.position) || !recovery.take(rows)) return this.#refreshSoon();
     if (head.next === null) {
       recovery.finish();
       adoptMarkers(this.#store, this.#appliedEarlier);

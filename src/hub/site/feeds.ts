@@ -3,6 +3,7 @@ import { checkKey, checkValue } from '../../base/checks.js';
 import { BaristaError } from '../../base/errors.js';
 import { BATCH_BYTES_MAX, BATCH_PARTS_MAX } from '../../base/limits.js';
 import { isReservedKey } from '../../base/reserved-keys.js';
+import { stampsOf } from '../../kv/core/compaction/summary.js';
 import type { Entry, Report } from '../engine.js';
 import { LIST_BYTES_MAX, LIST_ENTRIES_MAX } from '../limits.js';
 import { malformed } from '../protocol.js';
@@ -103,7 +104,7 @@ interface Reading {
   /** The entries up to this number were applied before, and are only compared. */
   readonly comparedUpTo: number;
   /** The site has the writes of the entries up to this number, if it has applied them. */
-  readonly heldUpTo: number;
+  heldUpTo: number;
   /** The markers of single replicas, and those of their numbers that are yet to be checked with the hub. */
   readonly own: ReadonlyMap<string, number>;
   readonly unchecked: number[];
@@ -172,6 +173,9 @@ export class FeedUpdate {
     reading.unchecked.shift();
     // The engine was restored, and has lost entries that this site has applied and others have not.
     if (head.isLost) reading.after = 0;
+    // The write of a lost entry may still arrive from a peer, and win against a value that equals the feed's now.
+    if (head.isLost && [markerOf(reading.feed), ...reading.own.keys()].some((key) => this.#isRecovered(key)))
+      reading.heldUpTo = 0;
     if (head.isLost || unchecked !== undefined) return;
     for (const [i, { key, value }] of rows.entries()) {
       const seq = head.seqs[i] ?? 0;
@@ -185,6 +189,13 @@ export class FeedUpdate {
       reading.after = seq;
     }
     reading.isDone = head.isLast;
+  }
+
+  /** True if the key has a write that the replica knows only from the hub, perhaps without those that came with it. */
+  #isRecovered(key: string): boolean {
+    const { exchange } = this.#store.core;
+    const base = exchange.baseOf(key);
+    return base !== null && !stampsOf(base).every((stamp) => exchange.holds(stamp));
   }
 
   #apply(isLast: boolean): void {

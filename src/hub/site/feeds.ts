@@ -171,11 +171,11 @@ export class FeedUpdate {
     const [unchecked] = reading.unchecked;
     const { head, rows } = await downloads.feed(reading.feed, unchecked ?? reading.after);
     reading.unchecked.shift();
-    // The engine was restored, and has lost entries that this site has applied and others have not.
-    if (head.isLost) reading.after = 0;
     // The write of a lost entry may still arrive from a peer, and win against a value that equals the feed's now.
     if (head.isLost && [markerOf(reading.feed), ...reading.own.keys()].some((key) => this.#isRecovered(key)))
       reading.heldUpTo = 0;
+    // The engine was restored, and has lost entries that this site has applied and others have not.
+    if (head.isLost) reading.after = 0;
     if (head.isLost || unchecked !== undefined) return;
     for (const [i, { key, value }] of rows.entries()) {
       const seq = head.seqs[i] ?? 0;

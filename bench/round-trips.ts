@@ -36,7 +36,9 @@ function roundTripsFor(call: Call, inFlight: number, durationMs: number): Promis
 
 /** Round trips per second with `inFlight` calls in flight. */
 export async function roundTripRate(call: Call, inFlight: number, durationMs: number): Promise<number> {
-  return (await roundOf(() => roundTripsFor(call, inFlight, durationMs))).rate;
+  const startedAt = performance.now();
+  const count = await roundTripsFor(call, inFlight, durationMs);
+  return (count / (performance.now() - startedAt)) * 1000;
 }
 
 const ROUNDS = 5;

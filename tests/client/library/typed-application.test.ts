@@ -1,7 +1,8 @@
 import { execFile } from 'node:child_process';
-import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { promisify } from 'node:util';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
+import { folderInPackage } from '../../support/package-folder.js';
 
 const APPLICATION = `
   import { type } from 'arktype';
@@ -43,10 +44,7 @@ const APPLICATION = `
 `;
 
 test('schemas, hooks, stores and problems have types that a strict application can use', async () => {
-  // Within the package, so that it is imported under its own name.
-  const folder = 'dist/typed-application';
-  mkdirSync(folder, { recursive: true });
-  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const folder = folderInPackage('typed-application');
   writeFileSync(`${folder}/main.ts`, APPLICATION);
   const options = '--ignoreConfig --strict --noEmit --skipLibCheck --module nodenext --target es2023'.split(' ');
   const run = promisify(execFile)(process.execPath, [

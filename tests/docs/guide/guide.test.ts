@@ -6,13 +6,13 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { transformWithEsbuild } from 'vite';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { SCRATCH } from '../../support/package-folder.js';
 import { PAGES } from './page.js';
 
 /* The code of the guide is run, as it stands there, against the package as it is built; and it is what strict types allow. */
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
-/** Within the package, so that it is imported under its own name. */
-const PROGRAMS = join(ROOT, 'dist', 'guide');
+const PROGRAMS = join(SCRATCH, 'guide');
 const run = promisify(execFile);
 let folder: string;
 

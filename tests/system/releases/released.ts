@@ -1,8 +1,7 @@
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { onTestFinished } from 'vitest';
+import { folderInPackage } from '../../support/package-folder.js';
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 
@@ -11,10 +10,8 @@ const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
  * The archive has that release's `main.cjs` and `main-code.cjs` of `dist/src/bin`, and for c795b88 `sql-process.js`.
  */
 function unpacked(commit: string, archive = 'barista', file = 'dist/src/bin/main.cjs'): string {
-  mkdirSync(join(ROOT, 'dist/earlier'), { recursive: true });
-  const folder = mkdtempSync(join(ROOT, `dist/earlier/${commit}-`));
+  const folder = folderInPackage(commit);
   execFileSync('tar', ['-xzf', join(ROOT, `tests/system/releases/release-${commit}/${archive}.tar.gz`), '-C', folder]);
-  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
   return join(folder, file);
 }
 

@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -12,6 +12,7 @@ import { connect } from '../../../src/client/library.js';
 import { initFolder } from '../../../src/net/tls/authority.js';
 import { runHere } from '../../cli/here.js';
 import { CLI } from '../../support/barista.js';
+import { folderInPackage } from '../../support/package-folder.js';
 import { freePort } from '../../support/ports.js';
 import { releaseWithFormat3, releaseWithGroups } from './released.js';
 
@@ -26,11 +27,8 @@ const PATIENCE_MS = 120_000;
 
 /** The program of the release. It is put where it finds its dependencies. */
 function releasedProgram() {
-  const folder = join(ROOT, 'dist/earlier');
-  mkdirSync(folder, { recursive: true });
-  const program = join(folder, `${process.pid}.mjs`);
+  const program = join(folderInPackage('7de097f'), 'barista.mjs');
   writeFileSync(program, gunzipSync(readFileSync(join(ROOT, 'tests/system/releases/release-0.1.0/barista.mjs.gz'))));
-  onTestFinished(() => rmSync(program));
   return program;
 }
 

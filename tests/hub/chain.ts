@@ -26,6 +26,8 @@ const PACE = { reportMs: 100, takeoverMs: 400, lingerMs: 5, intervalMs: 20, retr
 /** A hub, its worker and its sites in this process. They end with the test. */
 export class Chain {
   #ends = [];
+  /** The running replicas that have a hub, with their sites. */
+  #linked = new Map();
   tokens = new Map();
   folder = mkdtempSync(join(tmpdir(), 'barista-chain-'));
 
@@ -91,7 +93,9 @@ export class Chain {
     });
     const route = new LocalRoute(site, running.service);
     let stopped = null;
+    if (hub !== null) this.#linked.set(running, site);
     const stop = () => {
+      this.#linked.delete(running);
       stopped ??= new Promise((resolve) => running.close(resolve));
       return stopped;
     };
@@ -137,9 +141,13 @@ export class Chain {
     return until('the status is as expected', async () => expect(await this.status(site)).toMatchObject(expected));
   }
 
-  /** Waits until the status says that the site has been caught up since now. */
+  /**
+   * Waits until the site's replicas have sent everything, and the status says that it has been caught up since now. The
+   * status alone is no barrier, because a report that is in flight counts from its arrival.
+   */
   untilCaughtUp(site, since = Date.now()) {
     return until('the site is caught up', async () => {
+      for (const [{ uplink }, name] of this.#linked) if (name === site) expect(uplink.state.backlog).toBe(0);
       const status = await this.status(site);
       expect(isBehind(status, since), JSON.stringify(status)).toBe(false);
     });

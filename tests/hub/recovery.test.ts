@@ -138,6 +138,7 @@ describe.skipIf(MISSING !== null)('a site whose replicas diverge from its hub', 
     const back = await start('a', [b]);
     await back.session.increment('sold', 100);
     await untilHas(b, { sale: 'tea', sold: '111' });
+    await chain.untilHubHas('shop', { sale: 'tea', sold: '111' });
     await chain.untilCaughtUp('shop');
     expect([await back.content(), await chain.content('shop')]).toEqual(Array(2).fill({ sale: 'tea', sold: '111' }));
   });

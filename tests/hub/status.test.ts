@@ -121,6 +121,7 @@ describe.skipIf(MISSING !== null)('operating a hub', () => {
     await chain.add('shop', { prefixes: ['sale/'] });
     const till = await chain.replica('shop', 'till');
     for (const key of ['sale/1', 'stock/tea', 'staff/ana']) await till.session.put(key, '1');
+    await chain.untilHubHas('shop', { 'sale/1': '1' });
     await chain.untilCaughtUp('shop');
     expect(await chain.content('shop')).toEqual({ 'sale/1': '1' });
     await chain.add('shop', { prefixes: ['stock/'] });

@@ -47,21 +47,17 @@ export function markerPart(feed: string, from: number, to: number): Part {
   return { key: markerOf(feed), operation: { kind: 'merge', procedure: 'lowest@1', value: bytesOf(`${to}`), expects } };
 }
 
-/** The prefix of the keys in which replicas record the last entry that they have applied themselves. */
-const ownMarkersOf = (feed: string): string => `${FEED_KEYS}-by/${JSON.stringify(feed)}/`;
+const reachedKeyOf = (feed: string): string => `${FEED_KEYS}-reached/${feed}`;
 
 /**
- * By key, the numbers that replicas have reached. They differ from the feed's marker after concurrent updates. The engine
- * may have lost one of them, which that marker no longer shows.
+ * The last number that the site has applied, or after concurrent updates that of each, kept by `keep-both@1`. The engine
+ * may have lost one of them, which the marker no longer shows.
  */
-function ownMarkers(store: LocalStore, feed: string): ReadonlyMap<string, number> {
-  const markers = new Map<string, number>();
-  store.core.reader.claimed.walk(ownMarkersOf(feed), null, (key) => {
-    const text = store.text(key);
-    if (text !== null) markers.set(key, Number(text));
-    return true;
-  });
-  return markers;
+function reachedOf(store: LocalStore, feed: string): readonly number[] {
+  const reached: number | { readonly kept: readonly string[] } = JSON.parse(
+    store.text(reachedKeyOf(feed)) ?? '{"kept":[]}',
+  );
+  return typeof reached === 'number' ? [reached] : reached.kept.map(Number);
 }
 
 /** The present numbers of those keys that are markers of feeds. */
@@ -91,7 +87,7 @@ export function needsUpdate(store: LocalStore, heads: Heads): boolean {
   const isChanged = feeds === null ? [...heads.values()].some((head) => head > 0) : !isSameList(feeds, heads);
   const isOpen = ([feed, head]: readonly [string, number]): boolean => {
     const applied = appliedOf(store, feed);
-    return applied < head || (applied === head && [...ownMarkers(store, feed).values()].some((seq) => seq !== head));
+    return applied < head || (applied === head && reachedOf(store, feed).some((seq) => seq !== head));
   };
   return mustRecheck || isChanged || [...heads].some(isOpen);
 }
@@ -105,8 +101,8 @@ interface Reading {
   readonly comparedUpTo: number;
   /** The site has the writes of the entries up to this number, if it has applied them. */
   heldUpTo: number;
-  /** The markers of single replicas, and those of their numbers that are yet to be checked with the hub. */
-  readonly own: ReadonlyMap<string, number>;
+  /** The reached numbers that this update accounts for, and those of them that are yet to be checked with the hub. */
+  readonly known: Set<number>;
   readonly unchecked: number[];
   after: number;
   isDone: boolean;
@@ -141,11 +137,11 @@ export class FeedUpdate {
       const isAdded = feeds !== null && !feeds.includes(feed);
       const after = isRechecked ? 0 : applied;
       // While the site is ahead of a restored engine, it keeps its values, and the status reports that.
-      const own = applied > head ? new Map<string, number>() : ownMarkers(store, feed);
-      const unchecked = after === 0 ? [] : [...new Set(own.values())].filter((seq) => seq !== applied);
+      const known = new Set(applied > head ? [] : reachedOf(store, feed));
+      const unchecked = after === 0 ? [] : [...known].filter((seq) => seq !== applied);
       const isDone = after >= head && unchecked.length === 0;
       const heldUpTo = new Map(before).get(markerOf(feed)) ?? applied;
-      return { feed, applied, comparedUpTo: isAdded ? 0 : applied, heldUpTo, own, unchecked, after, isDone };
+      return { feed, applied, comparedUpTo: isAdded ? 0 : applied, heldUpTo, known, unchecked, after, isDone };
     });
   }
 
@@ -172,7 +168,7 @@ export class FeedUpdate {
     const { head, rows } = await downloads.feed(reading.feed, unchecked ?? reading.after);
     reading.unchecked.shift();
     // The write of a lost entry may still arrive from a peer, and win against a value that equals the feed's now.
-    if (head.isLost && [markerOf(reading.feed), ...reading.own.keys()].some((key) => this.#isRecovered(key)))
+    if (head.isLost && [markerOf(reading.feed), reachedKeyOf(reading.feed)].some((key) => this.#isRecovered(key)))
       reading.heldUpTo = 0;
     // The engine was restored, and has lost entries that this site has applied and others have not.
     if (head.isLost) reading.after = 0;
@@ -210,17 +206,19 @@ export class FeedUpdate {
     for (const batch of batchesOf(due)) store.write(batch);
     this.#changes.clear();
     this.#bytes = 0;
-    for (const reading of this.#readings)
-      for (const part of this.#ownParts(reading, moved.includes(reading))) store.write([part]);
+    for (const reading of this.#readings) this.#recordReached(reading, moved.includes(reading));
     for (const reading of moved) reading.applied = reading.after;
   }
 
-  /** Replaces the markers of single replicas, once they are checked. */
-  #ownParts({ feed, own, after, isDone }: Reading, hasMoved: boolean): readonly Part[] {
-    const key = ownMarkersOf(feed) + this.#store.core.id;
-    const checked = [...own].filter(([other, seq]) => isDone && (hasMoved ? other !== key : seq !== after));
-    const deletes = checked.map(([other]): Part => ({ key: other, operation: { kind: 'delete' } }));
-    return hasMoved ? [...deletes, { key, operation: { kind: 'put', value: bytesOf(`${after}`) } }] : deletes;
+  /** Records the number that was reached. It replaces the others once they are checked, unless more arrive meanwhile. */
+  #recordReached({ feed, known, after, isDone }: Reading, hasMoved: boolean): void {
+    const [store, key] = [this.#store, reachedKeyOf(feed)];
+    const reached = reachedOf(store, feed);
+    const isChecked = isDone && reached.every((seq) => known.has(seq));
+    if (!hasMoved && !(isChecked && reached.some((seq) => seq !== after))) return;
+    const expects = (isChecked ? store.value(key) : null) ?? 'absent';
+    store.write([{ key, operation: { kind: 'merge', procedure: 'keep-both@1', value: bytesOf(`${after}`), expects } }]);
+    known.add(after);
   }
 
   /** True if the key differs from an entry that was applied before, and not because the site has changed it. */

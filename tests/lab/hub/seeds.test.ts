@@ -9,7 +9,7 @@ const SEEDS = searchLength('BARISTA_HUB_SEEDS', 60, 2_000);
 /** Seeds that have found a bug, or that find a planted one. */
 const KEPT = [
   3, 18, 34, 41, 249, 365, 367, 1278, 1446, 2009, 2947, 4850, 106217716, 458451698, 562712166, 562714685, 731005085,
-  731007605, 842007377,
+  731007605, 842007377, 853000663,
 ];
 
 const run = (seed) =>

@@ -72,6 +72,8 @@ export interface FlushedStorage<Op> extends ReplicaStorage<Op> {
    * while that state is unreadable, and the caller retries.
    */
   recover(done: Done<void>): void;
+  /** Calls `next` once background work may make more changes without stalling the flushes of clients. */
+  throttle?(next: () => void): void;
 }
 
 /** The writes under a key. Callers neither keep nor change it. */

@@ -5,6 +5,8 @@ import type { DriverContext } from './context.js';
 interface CompactorParts extends DriverContext {
   /** Compacts some of the stable writes, and calls `done` once that is durable, with true if more are left. */
   compact(done: (more: boolean) => void): void;
+  /** See `FlushedStorage.throttle`. */
+  throttle(next: () => void): void;
   neighbours(): readonly ReplicaId[];
   hasToCompact(): boolean;
 }
@@ -62,7 +64,7 @@ export class Compactor {
   #step(): void {
     this.#parts.compact((more) => {
       if (more && !this.#closed) {
-        this.#parts.timers.soon(() => this.#step());
+        this.#parts.throttle(() => this.#parts.timers.soon(() => this.#step()));
         return;
       }
       this.#running = false;

@@ -144,10 +144,12 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
         // Compaction may have claimed writes of replicas that are gone.
         if (!claimed.dominates(this.#replica.seen())) this.#notifyNeighbours();
         this.#answers.changed();
-        // Without anti-entropy, unreplicated writes are expected, and no reason for a warning.
-        if (config.settings.antiEntropyMs !== null) this.#notices.check();
+        // Without anti-entropy, unreplicated writes are expected, and no reason for a warning. Nor are those that
+        // were in flight between two steps.
+        if (config.settings.antiEntropyMs !== null && !more) this.#notices.check();
         this.#gate.answer((outcome) => done(more && outcome.ok), succeed(undefined));
       },
+      throttle: (next) => (config.storage.throttle === undefined ? next() : config.storage.throttle(next)),
       neighbours: () => awaitedLinks(this.#replica, this.#links.values()).map(({ peer }) => peer),
       hasToCompact: () => this.#replica.hasToCompact(config.clock.now()),
     });

@@ -87,7 +87,7 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
    */
   #leftBytes = 0;
   #leftKeys = 0;
-  /** Completed flushes whose callbacks wait for the lagging checkpoint to finish. */
+  /** The callbacks that wait for the checkpoint to finish, such as those of completed flushes while it lags. */
   #checkpointWaiters: (() => void)[] = [];
 
   /** Throws ERR_CORRUPT if the files are corrupt. */
@@ -256,6 +256,14 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
         done(succeed(undefined));
       }),
     );
+  }
+
+  /** Waits for a checkpoint if the next one is due already. That leaves the rest of the live layer to clients. */
+  throttle(next: () => void): void {
+    const { checkpointLogBytes, layerKeysMax } = this.#limits;
+    if (this.#layers.frozen !== null && this.#exceeds(checkpointLogBytes, layerKeysMax))
+      this.#checkpointWaiters.push(next);
+    else next();
   }
 
   /** Makes everything durable as far as possible, and closes the files. */
@@ -480,6 +488,7 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
         this.#failed = true;
         this.#layers.unfreeze();
         done(rotated);
+        this.#endCheckpoint();
       }
     });
   }
@@ -541,7 +550,11 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
         this.#leftKeys = this.#layers.live.entries.size;
         this.#config.onCheckpointFailure?.(failure.error);
       }
-      for (const next of this.#checkpointWaiters.splice(0)) next();
+      this.#endCheckpoint();
     });
+  }
+
+  #endCheckpoint(): void {
+    for (const next of this.#checkpointWaiters.splice(0)) next();
   }
 }

@@ -115,7 +115,7 @@ class CausalCheck {
       if (last === undefined || last.change !== null) continue;
       this.#findings.looked('causal');
       if (!this.#isOlder(read, last)) continue;
-      const excuse = this.#excuses.ofStale(last.stampedWrites, read.seen);
+      const excuse = this.#excuses.ofStale(last.stampedWrites, read);
       this.#findings.judge('causal', excuse, () => `${describeRead(read)}: in its past is ${describeOperation(last)}`);
     }
   }

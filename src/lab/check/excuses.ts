@@ -1,4 +1,4 @@
-import type { Claims, Operation, StampedWrite } from './operation.js';
+import type { Claims, Operation, ReadStep, StampedWrite } from './operation.js';
 import type { Excuse } from './report.js';
 
 /**
@@ -21,7 +21,9 @@ export interface Excuses {
   /** For a replica with the vector `seen` that serves a session, but does not cover the write that it depends on. */
   ofUncovered(needed: StampedWrite, seen: Claims | null): Excuse | null;
   /** For a read that shows a value which is ordered before the write that its session depends on. */
-  ofStale(needed: readonly StampedWrite[], seen: Claims | null): Excuse | null;
+  ofStale(needed: readonly StampedWrite[], read: ReadStep): Excuse | null;
+  /** For a put or delete whose writer had seen `needed`, and which a correction has left with the lower stamp. */
+  ofNewer(found: StampedWrite, needed: StampedWrite): Excuse | null;
   /** For a write `next` that is not ordered after `known`, which its session had read or written. */
   ofUnordered(known: StampedWrite, next: StampedWrite): Excuse | null;
 }

@@ -17,6 +17,8 @@ export class Origins {
   readonly #issued: Set<number>[] = [];
   /** For the name that replicas gave to a branch, the origin that it came from. */
   readonly #renamed = new Map<string, Origin>();
+  /** By origin, the first accept time of its renamed branches. */
+  readonly #firstRenamed = new Map<Origin, number>();
   /** Caches the last result of `claims`, since successive events often have the same vector. */
   #last: Claims = [];
   #lastVector: Vector = [];
@@ -68,8 +70,15 @@ export class Origins {
   }
 
   /** Records that replicas have renamed a branch. Its writes keep their accept times, so both names denote one origin. */
-  rename([, replica, incarnation]: Stamp, [, newReplica, newIncarnation]: Stamp): void {
-    this.#renamed.set(`${newReplica}#${newIncarnation}`, this.#trunkOf(replica, incarnation));
+  rename([first, replica, incarnation]: Stamp, [, newReplica, newIncarnation]: Stamp): void {
+    const trunk = this.#trunkOf(replica, incarnation);
+    this.#renamed.set(`${newReplica}#${newIncarnation}`, trunk);
+    this.#firstRenamed.set(trunk, Math.min(first, this.#firstRenamed.get(trunk) ?? first));
+  }
+
+  /** True if the write precedes all renamed branches of its origin. `claims` takes their entries to cover it too. */
+  precedesRenamed({ origin, time }: Position): boolean {
+    return time < (this.#firstRenamed.get(this.at(origin.replica, origin.incarnation)) ?? 0);
   }
 
   /** Returns the other branches of the write's origin, if it is not on all of them. */

@@ -74,6 +74,10 @@ export class PresumedExcuses implements Excuses {
     return null;
   }
 
+  ofNewer(): null {
+    return null;
+  }
+
   ofUnordered(known: StampedWrite, next: StampedWrite): Excuse | null {
     return presumed(this.#stamps.mayBeCorrected(known, next));
   }

@@ -99,9 +99,10 @@ class SessionCheck {
     needs.changes = [];
   }
 
-  /** Returns the later, in total order, of two writes that were read. */
+  /** Returns the later of two writes that were read. */
   #later(before: StampedWrite | null, now: StampedWrite): StampedWrite {
-    return before !== null && this.#stamps.isBeforeWrite(now, before) ? before : now;
+    if (before === null || !this.#stamps.isBeforeWrite(now, before)) return now;
+    return this.#excuses.ofNewer(now, before) === null ? before : now;
   }
 
   #check(read: ReadStep): void {
@@ -112,7 +113,7 @@ class SessionCheck {
       this.#findings.looked('read-your-writes');
       if (this.#isOlderThan(read, own)) {
         const wrote = `its client had written ${describeOperation(own)}`;
-        const excuse = this.#excuses.ofStale(own.stampedWrites, read.seen);
+        const excuse = this.#excuses.ofStale(own.stampedWrites, read);
         this.#findings.judge('read-your-writes', excuse, () => `${describeRead(read)}: ${wrote}`);
       }
       if (!isOwnReplaced) this.#checkHeld(read, own);
@@ -121,7 +122,7 @@ class SessionCheck {
     this.#findings.looked('monotonic-reads');
     // A read-modify-write operation may lose its effect when a write arrives that is ordered before it.
     if (sure !== null && !isChange(sure) && this.#isOlderThanRead(read, sure)) {
-      this.#findings.judge('monotonic-reads', this.#excuses.ofStale(stampsOf(sure), read.seen), () => {
+      this.#findings.judge('monotonic-reads', this.#excuses.ofStale(stampsOf(sure), read), () => {
         return `${describeRead(read)}: its client had read ${describeWrite(sure)}`;
       });
     }

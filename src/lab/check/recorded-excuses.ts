@@ -2,7 +2,16 @@ import { type Excuses, lacksReplacement, leavesTombstone, TOMBSTONES_MAX } from 
 import { effective, readsOf } from './fold.js';
 import type { Compaction } from './incidents.js';
 import { carriedByMerge } from './merge.js';
-import { type Claims, CORRECTION_MIN, covers, type Operation, type Origin, type StampedWrite } from './operation.js';
+import {
+  type Claims,
+  CORRECTION_MIN,
+  covers,
+  isRestamped,
+  type Operation,
+  type Origin,
+  type ReadStep,
+  type StampedWrite,
+} from './operation.js';
 import type { Recording } from './recording.js';
 import type { Excuse } from './report.js';
 
@@ -95,8 +104,13 @@ export class RecordedExcuses implements Excuses {
     return this.#recording.incidents.isMoved(needed) ? 'moved' : this.#ofForked(needed, seen);
   }
 
-  ofStale(needed: readonly StampedWrite[], seen: Claims | null): Excuse | null {
-    return firstOf(needed, (stamped) => this.ofUncovered(stamped, seen));
+  ofStale(needed: readonly StampedWrite[], { seen, found }: ReadStep): Excuse | null {
+    return firstOf(needed, (stamped) => this.ofUncovered(stamped, seen) ?? (found && this.ofNewer(found, stamped)));
+  }
+
+  ofNewer(found: StampedWrite, needed: StampedWrite): Excuse | null {
+    if (found.operation?.change !== null || !hadSeen(found.operation, needed)) return null;
+    return isRestamped(found) ? 'moved' : this.ofUnordered(needed, found);
   }
 
   ofUnordered(known: StampedWrite, next: StampedWrite): Excuse | null {
@@ -124,7 +138,9 @@ export class RecordedExcuses implements Excuses {
 
   /** A put or delete may be missing in a recorded gap, or while the write that replaced it is being moved. */
   #ofSkipped(stamped: StampedWrite, isCovered: Holds, at: number): Excuse | null {
-    const { incidents, keys, order } = this.#recording;
+    const { incidents, keys, order, origins } = this.#recording;
+    // The replica claims only a renamed branch after the write, which has left its origin.
+    if (incidents.isMoved(stamped) && origins.precedesRenamed(stamped)) return 'moved';
     const isInGap = incidents.isInGap(stamped, at);
     if (!isInGap && !incidents.hasMoves) return null;
     const operations = keys.get(stamped.key)?.operations ?? [];
@@ -179,6 +195,15 @@ export class RecordedExcuses implements Excuses {
   #on(key: string): readonly StampedWrite[] {
     return this.#recording.keys.get(key)?.stampedWrites ?? [];
   }
+}
+
+/** True if the client had read or made the write before it first sent the operation. */
+function hadSeen(operation: Operation, write: StampedWrite): boolean {
+  for (const step of operation.client.steps) {
+    if (step.kind === 'write' && step.operation === operation) break;
+    if (step.kind === 'read' ? step.found === write : step.operation === write.operation) return true;
+  }
+  return false;
 }
 
 /** True for an operation that a base can replay even after it is stable. */

@@ -79,7 +79,8 @@ export class Acceptor<Op, Value> {
     // A session may have observed this clock while it is ahead of the wall clock.
     if (after <= clock.limit(now) || after <= clock.reading(now)) return after;
     // The session saw a stamp that was corrected since. Following it would set this clock wrong again.
-    if (corrections.covers(after) && clock.isWrong(after, now)) return 0;
+    const isWrong = (time: number): boolean => clock.isWrong(time, now);
+    if (isWrong(after) && corrections.covers(after, isWrong)) return 0;
     const ahead = clock.aheadMs(after, now);
     return refused(
       'ERR_CLOCK_DRIFT',

@@ -121,6 +121,11 @@ export class Site {
     this.restart();
   }
 
+  /** Restores a backup, which takes a new incarnation. */
+  restore({ storage }): void {
+    this.revert({ storage, incarnation: this.#incarnation + 1 });
+  }
+
   /** Corrects its clock if that is due, and compacts, as a driver does periodically. */
   compact(): void {
     if (this.replica.renewalDue(this.now) !== null) this.#renew();

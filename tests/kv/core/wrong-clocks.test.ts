@@ -353,6 +353,48 @@ describe.each([
   });
 });
 
+describe.each(['restore', 'revert'])('a %s to the middle of a run with a wrong clock', (how) => {
+  test('loses no write that only a peer has, when the replica corrects the others', () => {
+    const sites = new Sites({}, {}, 500 * DAY);
+    const [till, office] = sites.cluster('till', 'office');
+    for (const site of [till, office]) boot(site, 400 * DAY);
+    till.write('sold', increment(1));
+    sites.run([till, office]);
+    const image = till.snapshot();
+    till.write('sold', increment(10));
+    till.write('sale', put('tea'));
+    sites.run([till, office]);
+    till.skewMs = 0;
+    till[how](image);
+    settle(sites, [till]);
+    expect(till.replica.corrections).not.toEqual([]);
+    boot(office, 0);
+    settle(sites, [till, office]);
+    office.replica.repairClock(office.now);
+    settle(sites, [till, office]);
+    for (const site of [till, office]) expect([site.get('sold'), site.get('sale')]).toEqual(['11', 'tea']);
+  });
+});
+
+test('a session may drop its time only once the clock that issued it is right', () => {
+  const sites = new Sites({}, {}, 500 * DAY);
+  const [till, office] = sites.cluster('till', 'office');
+  const writeAfter = ({ acceptTime: after }) =>
+    office.replica.accept(
+      { client: 'c', clientTime: 1, key: 'k', operation: put('1'), after, needs: null },
+      office.now,
+    );
+  boot(till, 400 * DAY);
+  const first = till.write('price', put('old'));
+  boot(till, 398 * DAY);
+  settle(sites, [till, office]);
+  expect(office.replica.corrections).toHaveLength(1);
+  expect(writeAfter(till.write('price', put('new')))).toMatchObject({ code: 'ERR_CLOCK_DRIFT' });
+  boot(till, 0);
+  settle(sites, [till, office]);
+  expect(writeAfter(first)).toMatchObject({ kind: 'accepted' });
+});
+
 test('a replica without a clock does not confirm the jump of the peer whose time it took', () => {
   const sites = new Sites({}, {}, 500 * DAY);
   const [office, till] = sites.cluster('office', 'till');

@@ -10,7 +10,6 @@ import { ForkResolver } from '../membership/forks.js';
 import { branchOf } from '../membership/lineage.js';
 import { dropWrites } from '../membership/restamp.js';
 import { postponing, rewriteBase } from '../membership/rewrite.js';
-import { type Start, UNKNOWN } from '../membership/starts.js';
 import {
   ASK_AGAIN,
   type Correction,
@@ -257,20 +256,14 @@ export class Integration<Op, Value> {
 
   /** Drops the writes that their replica has restamped. True if there was a new correction. */
   #correct(received: readonly Correction[], limits: ReplicaRestrictions | null, now: number): boolean {
-    const { log, clock, self, transfers, corrections, retention, save } = this.#parts;
+    const { log, self, transfers, corrections, retention, save } = this.#parts;
     const fresh = received.filter(
       (it) => !corrections.has(it) && it.origin !== self && limits?.isTrustedFor(it.origin) !== false,
     );
     if (fresh.length === 0 || corrections.all.length + fresh.length > ORIGINS_MAX) return false;
-    for (const { origin, after, least = 0, moved } of fresh) {
-      const { starts, reach } = log.lineage.timelineOf(origin);
-      const start = starts.find(({ first }) => first > after);
-      // These writes are neither wrong nor known to the correcting replica: its disk went back to before the correction.
-      if (start !== undefined && reach < least && !clock.isWrong(reach, now)) this.forks.resolve({ origin, ...start });
-      // Nor did it move a run that it does not list, so that must not be dropped either.
-      const isMoved = ({ id }: Start): boolean => id === UNKNOWN || moved?.runs.some((run) => run.id === id) !== false;
-      const unmoved = starts.find((it) => it.first > after && !isMoved(it));
-      if (unmoved !== undefined) this.forks.resolve({ origin, ...unmoved });
+    for (const correction of fresh) {
+      const { origin, after, moved } = correction;
+      this.forks.keepUnmoved(correction, [...corrections.all, ...fresh], now);
       const dropped = dropWrites(log, origin, Math.max(after, log.baseVector.get(origin)));
       if (dropped.length === 0 || moved === undefined) continue;
       const last = { origin: moved.origin, acceptTime: moved.runs.at(-1)?.upTo ?? 0 };

@@ -23,9 +23,21 @@ export class Corrections {
     this.add(...stored);
   }
 
-  /** True if the accept time came from a clock that was corrected since. */
-  covers(acceptTime: number): boolean {
-    return this.all.some(({ least = 0, upTo }) => least <= acceptTime && acceptTime <= upTo);
+  /**
+   * True if the accept time came from a clock that was set right since. A clock that was corrected to another wrong time
+   * goes on to issue stamps in the same range, and those are still valid.
+   */
+  covers(acceptTime: number, isWrong: (acceptTime: number) => boolean): boolean {
+    const covering = (time: number): readonly Correction[] =>
+      this.all.filter(({ least = 0, upTo }) => least <= time && time <= upTo);
+    const times = new Set([acceptTime]);
+    for (const time of times) {
+      for (const { by = 0, moved } of covering(time)) {
+        if (by === 0 || !isWrong(Math.min(time - by, moved?.at ?? time))) return true;
+        if (times.size <= this.all.length) times.add(time - by);
+      }
+    }
+    return false;
   }
 
   has({ origin, after, moved }: Correction): boolean {

@@ -13,7 +13,17 @@ import type { Fork, OriginStarts, PullRequest, RecoveredRuns } from '../messages
 import type { LineageState } from '../ports.js';
 import { VersionVector } from '../version-vector.js';
 import type { AcceptStamp } from '../write.js';
-import { decodeStarts, encodeStarts, extended, indexAt, runAt, type Start, skipping, type Timeline } from './starts.js';
+import {
+  decodeStarts,
+  encodeStarts,
+  extended,
+  indexAt,
+  runAt,
+  type Start,
+  skipping,
+  type Timeline,
+  UNKNOWN,
+} from './starts.js';
 
 /** The most starts in one batch. */
 const SENT_MAX = 65_536;
@@ -23,6 +33,10 @@ const NONE: readonly Start[] = [];
 /** The origin that the writes of a renamed branch have. No replica runs under it. */
 export function branchOf({ origin, first, id }: Fork): Origin {
   return originOf(quarantineIdOf(replicaIdOf(origin)), hashText(`${first} ${id}`) || 1);
+}
+
+function startIdOf(runId: number, first: number): number {
+  return hashText(`${runId} ${first}`) % 2 ** 35 || 1;
 }
 
 /** The starts of each origin whose writes this replica holds, and the forks that were found among them. */
@@ -76,7 +90,16 @@ export class Lineage<Op> {
     const after = this.#seen.get(origin);
     assert(after < first, 'invariant 4: the stamps of an origin increase');
     const starts = this.startsOf(origin).filter((start) => start.first <= after);
-    this.#set(origin, [...starts, { after, first, id: hashText(`${runId} ${first}`) % 2 ** 35 || 1 }]);
+    this.#set(origin, [...starts, { after, first, id: startIdOf(runId, first) }]);
+  }
+
+  /** Makes the rest of a run after this accept time a run of its own. Every replica derives the same start. */
+  split(origin: Origin, after: number): Start {
+    const starts = this.startsOf(origin);
+    const at = indexAt(starts, after);
+    const start = { after, first: after + 1, id: startIdOf(starts[at]?.id ?? UNKNOWN, after + 1) };
+    this.#set(origin, starts.toSpliced(at + 1, 0, start));
+    return start;
   }
 
   /** Adds the timeline of a peer, which must agree with the local one, before any of its writes is applied. */

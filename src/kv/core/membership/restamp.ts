@@ -112,7 +112,8 @@ export function recordingRuns<Op, Value>(
       return { id, first: Math.max(first, after + 1), last, upTo: moved[count - 1] ?? 0 };
     })
     .filter(({ first, last }) => first <= last);
-  const isComplete = runs.every(({ id }) => id !== UNKNOWN) && (before[0] ?? claimed) >= (runs[0]?.first ?? TIME_MAX);
+  const isListed = claimed <= after || (before[0] ?? claimed) >= (runs[0]?.first ?? TIME_MAX);
+  const isComplete = isListed && runs.every(({ id }) => id !== UNKNOWN);
   return isComplete && runs.length <= RUNS_MAX ? { moved: { origin: to, at, runs } } : {};
 }
 

@@ -127,6 +127,7 @@ function compactKey<Op, Value>(
   const isAwaited = anyNeedsReplay(before, staying, rules) || staying.some(({ acceptTime }) => acceptTime <= upTo);
   let base = nextBase(explicit, { blind, operations, retries, settled: isAwaited ? 0 : settled }, rules);
   if (base === explicit) base = before;
+  if (base !== null && blind !== undefined) log.ledger.passing(staying, due, before, base);
 
   const isPrefix = history[due.length - 1] === due.at(-1);
   for (const write of repeats) log.drop(write);

@@ -155,6 +155,21 @@ export class Ledger<Op, Value> {
     }
   }
 
+  /**
+   * Records the writes of an unfinished transfer that lose to the `due` writes, which become the `base`. They stay in the
+   * log, where the base hides that.
+   */
+  passing(staying: readonly Write<Op>[], due: readonly Write<Op>[], before: Write<Op> | null, base: Write<Op>): void {
+    const { machine, order } = this.#log.rules;
+    for (const write of staying) {
+      if (order(write, base) > 0) return;
+      const isNew = before === null || order(before, write) < 0;
+      const next = due.find((it) => order(write, it) < 0 && machine.isBlind(it.operation));
+      if (isNew && next !== undefined && !knows(next, write))
+        this.arrived(write, base, { isClaimed: true, isKnown: true });
+    }
+  }
+
   /** A full trail may have folded later operations while these waited in the log, where they had no conflict. */
   #listOvertaken(base: Write<Op>, due: readonly Write<Op>[]): void {
     const { rules } = this.#log;

@@ -1,7 +1,7 @@
 import { expiryOf } from './expiry.js';
 import type { ChangeName, Reading } from './history.js';
 import { carriedByMerge, type Merges } from './merge.js';
-import { isRestamped, type StampedWrite } from './operation.js';
+import { areRestampedCopies, type StampedWrite } from './operation.js';
 
 /** The size limit of a value in bytes. An operation whose result would exceed it has no effect. */
 const VALUE_BYTES_MAX = 1024 * 1024;
@@ -169,8 +169,8 @@ export function readsOf({ change, value }: Change): readonly string[] {
 
 /**
  * Returns the writes on one key that take effect, in order. Within the retry window, a write has no effect after a
- * duplicate of itself, and a put or delete has none after a later put or delete of its client. Of two
- * restamped copies only the first takes effect, at any distance.
+ * duplicate of itself, and a put or delete has none after a later put or delete of its client. If a copy
+ * was restamped, only the first takes effect, at any distance.
  */
 export function effective(writes: readonly StampedWrite[], retryWindow: number): StampedWrite[] {
   const taken: StampedWrite[] = [];
@@ -178,7 +178,7 @@ export function effective(writes: readonly StampedWrite[], retryWindow: number):
     const isChange = write.change !== null && write.change !== 'total';
     const yields = (earlier: StampedWrite): boolean => {
       const [a, b] = [earlier.operation, write.operation];
-      if (a !== null && a === b && isRestamped(earlier) && isRestamped(write)) return true;
+      if (areRestampedCopies(earlier, write)) return true;
       if (a === null || b === null || Math.abs(earlier.time - write.time) >= retryWindow) return false;
       return a === b || (!isChange && earlier.change === null && a.client === b.client && a.clientTime > b.clientTime);
     };

@@ -173,3 +173,8 @@ export function nameStamp(stamped: Position): string {
 export function isRestamped({ origin }: StampedWrite): boolean {
   return isQuarantineId(origin.replica as ReplicaId);
 }
+
+/** True for two stamps of one operation, if a correction may have moved one any distance from the other. It counts once. */
+export function areRestampedCopies(a: StampedWrite, b: StampedWrite): boolean {
+  return a.operation !== null && a.operation === b.operation && (isRestamped(a) || isRestamped(b));
+}

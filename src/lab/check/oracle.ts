@@ -126,7 +126,9 @@ class Oracle {
       const { operation } = stamped;
       if (operation === null || !this.#stamps.isSure(operation) || !this.#stamps.isBefore(shown, operation)) continue;
       const outliving = this.#mayHaveEnded(shown) ? this.#excuses.ofOutliving(shown, operation) : null;
-      const excuse = outliving ?? this.#excuses.ofMissing(stamped, seen, when.by);
+      // The client's later put may have pruned this one before it was restamped.
+      const pruned = shown.operation?.client === operation.client ? this.#excuses.ofNewer(shown, stamped) : null;
+      const excuse = outliving ?? pruned ?? this.#excuses.ofMissing(stamped, seen, when.by);
       if (excuse !== null) wrong.excuse = excuse;
       else if (operation.value !== null) wrong.put ??= stamped;
       else wrong.deleted ??= stamped;

@@ -1,7 +1,7 @@
 import { countBefore } from '../../base/maps.js';
 import { describeWrite } from './describe.js';
 import type { Excuses } from './excuses.js';
-import { covers, isRestamped, type Origin, type StampedWrite } from './operation.js';
+import { areRestampedCopies, covers, isRestamped, type Origin, type StampedWrite } from './operation.js';
 import type { PossibleStamps } from './possible-stamps.js';
 import type { Recording } from './recording.js';
 import type { Findings } from './report.js';
@@ -115,8 +115,10 @@ class StateCheck {
 
   /** True if the write may be a duplicate that left the log because the write it yields to was compacted. */
   #mayHaveYielded(stamped: StampedWrite): boolean {
-    const { base } = this.#state;
+    const { base, seen } = this.#state;
     const { operation } = stamped;
+    const isCompacted = (it: StampedWrite): boolean => it.time <= base && covers(seen, it);
+    if (operation?.stampedWrites.some((it) => isCompacted(it) && areRestampedCopies(it, stamped)) === true) return true;
     if (base === 0 || stamped.time - this.#recording.header.retryWindow >= base) return false;
     return (
       operation === null || operation.repeated || operation.accepted !== stamped || operation.stampedWrites.length > 1

@@ -2,7 +2,7 @@ import { describeWrite, quoted } from './describe.js';
 import { expiryOf } from './expiry.js';
 import { effective, fold, isUnknown, mayShow, readsOf } from './fold.js';
 import type { Merges } from './merge.js';
-import { isRestamped, type StampedWrite } from './operation.js';
+import { areRestampedCopies, type StampedWrite } from './operation.js';
 import type { Recording } from './recording.js';
 import type { Excuse, Findings } from './report.js';
 import { describeState, type State } from './state.js';
@@ -117,8 +117,7 @@ function lastEffective(writes: readonly StampedWrite[], retryWindow: number): St
 function mayYield(later: StampedWrite, earlier: StampedWrite, retryWindow: number): boolean {
   const [a, b] = [earlier.operation, later.operation];
   if (a === null || b === null || a.client !== b.client) return false;
-  // A correction may move one copy of a retried write any distance from the other, and it must still count once.
-  if (a === b && (isRestamped(earlier) || isRestamped(later))) return true;
+  if (areRestampedCopies(earlier, later)) return true;
   if (later.time - earlier.time >= retryWindow) return false;
   return a === b || a.clientTime > b.clientTime;
 }

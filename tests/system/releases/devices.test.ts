@@ -6,6 +6,8 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import * as current from '../../../src/device/node/library.js';
 import { openReplica } from '../../../src/server/library.js';
+import { CLI } from '../../support/barista.js';
+import { freePort } from '../../support/ports.js';
 import { releasedDeviceLibrary, releaseWithFormat3 } from './released.js';
 
 const SLOW = { timeout: 60_000 };
@@ -15,7 +17,9 @@ async function setUp() {
   onTestFinished(() => rmSync(dataDir, { recursive: true, force: true }));
   const libraries = { old: await import(releasedDeviceLibrary('node')), now: current };
   return async (release, servers) => {
-    const device = await libraries[release].openDevice({ name: 'pad', user: 'ana', dataDir, follow: ['n/'], servers });
+    const { openDevice, withAttachments } = libraries[release];
+    const options = { name: 'pad', user: 'ana', dataDir, follow: ['n/'], attachments: withAttachments() };
+    const device = await openDevice({ ...options, servers });
     onTestFinished(() => device.close());
     return device;
   };
@@ -27,11 +31,23 @@ async function replica(options) {
   return opened;
 }
 
+async function serve(program, ...options) {
+  const child = spawn(process.execPath, [program, 'server', '--id', 'a', '--port', '0', ...options]);
+  const stop = () => child.kill() && once(child, 'exit');
+  onTestFinished(stop);
+  let output = '';
+  for (const stream of [child.stdout, child.stderr]) stream.on('data', (text) => (output += text));
+  const [url] = await vi.waitUntil(() => /http:\/\/127\.0\.0\.1:\d+/.exec(output), SLOW);
+  return { url, stop };
+}
+
 test('a storage of 63b92299 opens with its keys, problems and pending writes, and each counts once', async () => {
   const open = await setUp();
   const server = await replica({ authorize: () => ({ user: 'ana', read: ['n/'], write: ['n/'] }) });
   const old = await open('old', [server.web]);
-  await Promise.all(Array.from({ length: 3_000 }, (_, i) => old.collection('n/row/').put(`${i}`, 'x')));
+  // That release takes minutes for as many concurrent puts.
+  for (let from = 0; from < 3_000; from += 100)
+    await old.batch(Array.from({ length: 100 }, (_, i) => ({ kind: 'put', key: `n/row/${from + i}`, value: 'x' })));
   for (let i = 0; i < 300; i++) await old.collection('secret/').put(`${i}`, `refused ${i}`);
   await old.counters('n/').increment('sold');
   await old.synced();
@@ -63,11 +79,7 @@ test('a storage of 63b92299 opens with its keys, problems and pending writes, an
 
 test('a device keeps its writes from a server of 63b92299, says why, and sends them to a newer one', async () => {
   const open = await setUp();
-  const earlier = spawn(process.execPath, [releaseWithFormat3(), 'server', '--id', 'a', '--port', '0', '--web', '0']);
-  onTestFinished(() => earlier.kill() && once(earlier, 'exit'));
-  let output = '';
-  for (const stream of [earlier.stdout, earlier.stderr]) stream.on('data', (text) => (output += text));
-  const [url] = await vi.waitUntil(() => /http:\/\/127\.0\.0\.1:\d+/.exec(output), SLOW);
+  const { url } = await serve(releaseWithFormat3(), '--web', '0');
   const device = await open('now', [url]);
   await device.synced();
   await device.counters('n/').increment('sold');
@@ -77,4 +89,41 @@ test('a device keeps its writes from a server of 63b92299, says why, and sends t
   const server = await replica();
   await (await open('now', [server.web])).synced();
   expect(await server.session().counters('n/').get('sold')).toBe(1);
+});
+
+test('a server of 63b92299 is upgraded under its device, and keeps its keys and attachments', async () => {
+  const dataDir = mkdtempSync(join(tmpdir(), 'barista-upgraded-'));
+  onTestFinished(() => rmSync(dataDir, { recursive: true, force: true }));
+  const [open, openOther] = [await setUp(), await setUp()];
+  const options = ['--data-dir', dataDir, '--web', `${await freePort()}`];
+  const photo = (byte) => new Uint8Array(300_000).fill(byte);
+  const sell = async (device, count) => {
+    await device.counters('n/').increment('sold', count);
+    await device.attachments('n/photo/').put(`${count}`, photo(count));
+  };
+  const untilSent = async (device) => {
+    await device.synced();
+    await vi.waitUntil(() => device.status.uploads === 0, SLOW);
+  };
+
+  const earlier = await serve(releaseWithFormat3(), ...options);
+  const old = await open('old', [earlier.url]);
+  await sell(old, 1);
+  await untilSent(old);
+  await earlier.stop();
+  await sell(old, 10);
+  const { url } = await serve(CLI, ...options);
+  await untilSent(old);
+  await old.close();
+  const upgraded = await open('now', [url]);
+  await sell(upgraded, 100);
+  await untilSent(upgraded);
+
+  const other = await openOther('now', [url]);
+  await other.synced();
+  expect([await other.counters('n/').get('sold'), upgraded.problems]).toEqual([111, []]);
+  for (const count of [1, 10, 100]) {
+    const bytes = await (await other.attachments('n/photo/').get(`${count}`)).bytes();
+    expect(Buffer.compare(bytes, photo(count))).toBe(0);
+  }
 });

@@ -22,6 +22,8 @@ import { sql } from './postgres-server.js';
 import { until } from './until.js';
 
 const PACE = { reportMs: 100, takeoverMs: 400, lingerMs: 5, intervalMs: 20, retryMsMax: 100 };
+/** The options of a replica that must not take a peer for gone when a busy machine delays its reports. */
+export const PATIENT = { hub: { pace: { ...PACE, takeoverMs: 4_000 } } };
 
 /** A hub, its worker and its sites in this process. They end with the test. */
 export class Chain {

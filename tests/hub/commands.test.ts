@@ -130,6 +130,9 @@ describe.skipIf(MISSING !== null)('barista hub', () => {
     );
     expect(Number(/^barista_hub_rows_total (\d+)$/m.exec(await metrics())[1])).toBeGreaterThanOrEqual(3);
     expect((await run('get shop notice')).stdout).toBe('closed\non Monday');
+    await until('the site is caught up', async () =>
+      expect(await run('status --behind 1h')).toMatchObject({ exitCode: 0, stdout: '' }),
+    );
     expect(JSON.parse((await run('status --json')).stdout)).toMatchObject({
       site: 'shop',
       replica: 'till',
@@ -138,7 +141,6 @@ describe.skipIf(MISSING !== null)('barista hub', () => {
       problem: null,
       replicas: [{ replica: 'till', backlog: 0 }],
     });
-    expect(await run('status --behind 1h')).toMatchObject({ exitCode: 0, stdout: '' });
     await till.close();
 
     const { stdout } = await run('restore shop --id new-till --data-dir data');

@@ -9,7 +9,7 @@ import { Procedures } from '../../src/kv/machine/procedures.js';
 import { restoreSite } from '../../src/server/backup/restore-site.js';
 import { MISSING } from '../group/postgres/installed.js';
 import { freePort } from '../support/ports.js';
-import { Chain, compactAll, lowerLimits, untilHas, writeMany } from './chain.js';
+import { Chain, compactAll, lowerLimits, PATIENT, untilHas, writeMany } from './chain.js';
 import { serverForAll } from './postgres-server.js';
 import { until } from './until.js';
 
@@ -46,7 +46,7 @@ describe.skipIf(MISSING !== null)('a site whose replicas diverge from its hub', 
 
   test('the hub merges the writes of both sides of a partition, and the status reports it', async () => {
     const chain = await newChain();
-    const { start, a, b } = await splitShop(chain);
+    const { start, a, b } = await splitShop(chain, PATIENT);
     await a.session.put('table', 'taken');
     await pause(2);
     await b.session.delete('table');
@@ -288,7 +288,7 @@ describe.skipIf(MISSING !== null)('a site whose replicas diverge from its hub', 
     const first = await chain.replica('shop', 'till');
     await first.session.put('sale/1', 'tea');
     await chain.untilSent(first);
-    const second = await chain.replica('shop', 'register');
+    const second = await chain.replica('shop', 'register', PATIENT);
     await second.session.put('sale/2', 'soup');
     await until('the replica says so', () => second.uplink.notices.join().includes('two clusters use the name shop'));
     await chain.untilStatus('shop', { problem: expect.stringContaining('two clusters'), replicas: [{}, {}] });

@@ -71,7 +71,7 @@ describe.skipIf(MISSING !== null)('sites and their hub', () => {
       async () => expect(digestsOf(await allRows(chain.engine, 'shop'))).toEqual(expected),
       { everyMs: 500 },
     );
-    await untilReported(chain, 'shop', { backlog: 0 });
+    await chain.untilCaughtUp('shop');
     await till.stop();
     const dataDir = join(chain.folder, 'restored');
     await restoreSite(chain.engine, await chain.engine.site('shop'), 'till', dataDir);
@@ -284,7 +284,7 @@ describe.skipIf(MISSING !== null)('sites and their hub', () => {
     await lost.session.increment('sold', 4);
     await lost.session.put('hold', 'x', { ttlMs: 3_600_000 });
     const rows = await chain.untilSent(lost);
-    await untilReported(chain, 'shop', { backlog: 0 });
+    await chain.untilCaughtUp('shop');
     await lost.stop();
     const dataDir = join(chain.folder, 'restored');
     const restored = await restoreSite(chain.engine, await chain.engine.site('shop'), 'new-till', dataDir);
@@ -316,7 +316,7 @@ describe.skipIf(MISSING !== null)('sites and their hub', () => {
     try {
       await (await device.counters('sold/').increment('tea')).accepted();
       await until('the hub has the sale', async () => (await chain.content('shop'))['sold/tea'] === '1');
-      await untilReported(chain, 'shop', { backlog: 0 });
+      await chain.untilCaughtUp('shop');
       await lost.stop();
       const dataDir = join(chain.folder, 'restored');
       await restoreSite(chain.engine, await chain.engine.site('shop'), id, dataDir);

@@ -343,6 +343,16 @@ describe.each([
       expect(['sold', 'price', 'card'].map((key) => site.get(key))).toEqual(['15', 'new', 'absent']);
   });
 
+  test('keeps the second copies until all of the first have arrived', () => {
+    const { sites, office, till, image } = reverted();
+    sites.exchange(office, till);
+    till.revert(image);
+    settle(sites, [till]);
+    for (let i = 0; i < 3; i++) till.pullSome(office, 1);
+    expect(till.replica.corrections).toHaveLength(2);
+    expect(['sold', 'price', 'card'].map((key) => till.get(key))).toEqual(['5', 'old', 'valid']);
+  });
+
   test('keeps the second copies if the first never left it', () => {
     const { sites, office, till, image } = reverted();
     office.pullSome(till, 1);

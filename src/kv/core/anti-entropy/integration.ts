@@ -173,7 +173,7 @@ export class Integration<Op, Value> {
     if (this.#correct(whole.corrections ?? [], limits, now)) return ASK_AGAIN;
     const compacted = (origin: Origin): number =>
       Math.max(log.baseVector.get(origin), this.awaited?.vector.get(origin) ?? 0);
-    const batch = this.#inClusterTime(this.#parts.corrections.filter(this.#dropRepeated(whole, limits), compacted));
+    const batch = this.#inClusterTime(this.#parts.corrections.filter(this.#withoutRepeated(whole, limits), compacted));
     if (batch.writes.length === 0 && whole.writes.length > 0) {
       // The transfer must pass the restamped writes, or the sender would repeat them forever.
       base = base.clone();
@@ -275,16 +275,21 @@ export class Integration<Op, Value> {
     return true;
   }
 
-  /** Drops the writes that were restamped a second time, from the log and from the batch. */
-  #dropRepeated(batch: PullBatch<Op>, limits: ReplicaRestrictions | null): PullBatch<Op> {
+  /** Omits the writes that were restamped a second time, if their first copies are here or come with the batch. */
+  #withoutRepeated(batch: PullBatch<Op>, limits: ReplicaRestrictions | null): PullBatch<Op> {
     const { log, corrections } = this.#parts;
-    const runs = corrections.repeated(
-      (stamp) => log.seen.includes(stamp) || (limits === null && batch.seen.includes(stamp)),
-    );
-    for (const { origin, after, upTo } of runs) {
+    const isHeld = (stamp: AcceptStamp): boolean =>
+      log.seen.includes(stamp) || (limits === null && batch.seen.includes(stamp));
+    return withoutRepeated(batch, corrections.repeated(isHeld));
+  }
+
+  /** Drops such writes from the log, but only once their first copies have arrived. Their source may be lost before. */
+  #dropRepeated(): void {
+    const { log, corrections } = this.#parts;
+    const isHeld = (stamp: AcceptStamp): boolean => log.seen.includes(stamp) || this.snapshot?.includes(stamp) === true;
+    for (const { origin, after, upTo } of corrections.repeated(isHeld)) {
       for (const write of [...iterable(log.storage.run(origin, after, upTo))]) log.drop(write);
     }
-    return withoutRepeated(batch, runs);
   }
 
   /** Applies the writes that a restricted peer may relay. */
@@ -371,6 +376,7 @@ export class Integration<Op, Value> {
     if (!gaps.isEmpty || batch.gaps !== undefined)
       isChanged = gaps.claiming(log.seen, batch.seen, batch.gaps ?? [], formerStamps(batch)) || isChanged;
     const fresh = this.claim(batch.seen);
+    this.#dropRepeated();
     transfers.finish(peer, log.seen);
     if (this.pages !== null && log.seen.dominates(this.pages.vector)) [this.pages, this.#pagesPeer] = [null, null];
     if (report !== null) isChanged = members.adopt(report) || isChanged;
@@ -425,6 +431,7 @@ export class Integration<Op, Value> {
     if (page.upTo === null) {
       this.snapshot = vector.join(this.snapshot);
       this.staging.install();
+      this.#dropRepeated();
       transfers.advance(peer, { received: base.join(vector), target }, false);
     }
     save();

@@ -364,10 +364,14 @@ describe.each([
 });
 
 describe.each(['restore', 'revert'])('a %s to the middle of a run with a wrong clock', (how) => {
-  test('loses no write that only a peer has, when the replica corrects the others', () => {
+  test.each([0, 40])('loses no write that only a peer has, after %i restarts', (restarts) => {
     const sites = new Sites({}, {}, 500 * DAY);
     const [till, office] = sites.cluster('till', 'office');
     for (const site of [till, office]) boot(site, 400 * DAY);
+    for (let i = 0; i < restarts; i++) {
+      till.write('boots', increment(1));
+      till.restart();
+    }
     till.write('sold', increment(1));
     sites.run([till, office]);
     const image = till.snapshot();
@@ -382,7 +386,8 @@ describe.each(['restore', 'revert'])('a %s to the middle of a run with a wrong c
     settle(sites, [till, office]);
     office.replica.repairClock(office.now);
     settle(sites, [till, office]);
-    for (const site of [till, office]) expect([site.get('sold'), site.get('sale')]).toEqual(['11', 'tea']);
+    for (const site of [till, office])
+      expect(['sold', 'sale', 'boots'].map((key) => site.get(key))).toEqual(['11', 'tea', `${restarts || 'absent'}`]);
   });
 });
 

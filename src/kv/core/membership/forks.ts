@@ -140,10 +140,12 @@ export class ForkResolver<Op, Value> {
     if (moved === undefined) return;
     const own = log.lineage.timelineOf(origin);
     const runs = all.flatMap((it) => (it.origin === origin ? (it.moved?.runs ?? []) : []));
+    // A long list omits its first runs. They were moved if they lead up to a listed one.
+    const from = own.starts.findIndex(({ id }) => id === moved.runs[0]?.id);
     for (const [i, start] of own.starts.entries()) {
       const end = own.starts[i + 1]?.after ?? own.reach;
       const last = Math.max(after, ...runs.filter(({ id }) => id === start.id).map((run) => run.last));
-      if (start.id === UNKNOWN || end <= last) continue;
+      if (i < from || start.id === UNKNOWN || end <= last) continue;
       this.resolve({ origin, ...(last < start.first ? start : log.lineage.split(origin, last)) });
       return;
     }

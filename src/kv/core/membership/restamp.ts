@@ -17,7 +17,7 @@ import { skipping, UNKNOWN } from './starts.js';
  * versions applies one.
  */
 
-/** The most runs that a correction lists. Every batch has all corrections. */
+/** A correction lists at most this many of its last runs. Every batch has all corrections. */
 const RUNS_MAX = 32;
 
 /** How far a wrong clock is ahead at the accept time `now`, and the conversion of milliseconds to accept time. */
@@ -114,7 +114,7 @@ export function recordingRuns<Op, Value>(
     .filter(({ first, last }) => first <= last);
   const isListed = claimed <= after || (before[0] ?? claimed) >= (runs[0]?.first ?? TIME_MAX);
   const isComplete = isListed && runs.every(({ id }) => id !== UNKNOWN);
-  return isComplete && runs.length <= RUNS_MAX ? { moved: { origin: to, at, runs } } : {};
+  return isComplete ? { moved: { origin: to, at, runs: runs.slice(-RUNS_MAX) } } : {};
 }
 
 /**

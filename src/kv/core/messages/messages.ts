@@ -250,7 +250,7 @@ export interface Correction {
   readonly least?: number;
   /** How far the writes were moved back. Absent if an earlier edition made the correction. */
   readonly by?: number;
-  /** Absent if an earlier edition made or relayed the correction, or it spans too many runs. */
+  /** Absent if an earlier edition made or relayed the correction, or some of its writes. */
   readonly moved?: Restamping;
 }
 

@@ -73,9 +73,12 @@ export class Judge {
     if (late !== undefined && !mayFoldEarly && !copies.some(({ isMoved }) => isMoved))
       return `${nameOf(late.write)} was not waited for by a trail`;
     const exact = this.#replay(all.map((write) => write.copies.toSorted(order).slice(0, 1)));
-    // A full trail drops overwritten patches, and those decide where a field stands in the text.
+    // A trail drops overwritten patches. Once it is full, or after a late delete, those decide where a field stands in the text.
+    const mayBeLate = world.horizonMs !== null && all.some(({ operation }) => operation.kind === 'delete');
     const isReordered =
-      world.trailBytesMax && useOf(key) === 'document' && isDeepStrictEqual(JSON.parse(exact), JSON.parse(shown));
+      (world.trailBytesMax || mayBeLate) &&
+      useOf(key) === 'document' &&
+      isDeepStrictEqual(JSON.parse(exact), JSON.parse(shown));
     if (exact === shown || isReordered) return this.#listed(all, conflicts);
     const wrong = `${key} is ${shown}, and its writes come to ${exact}`;
     const choices = all.map(choicesOf);

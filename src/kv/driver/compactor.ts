@@ -63,13 +63,14 @@ export class Compactor {
 
   #step(): void {
     this.#parts.compact((more) => {
-      if (more && !this.#closed) {
-        this.#parts.throttle(() => this.#parts.timers.soon(() => this.#step()));
-        return;
-      }
-      this.#running = false;
-      for (const done of this.#waiting.splice(0)) done();
+      if (!more || this.#closed) return this.#end();
+      this.#parts.throttle(() => this.#parts.timers.soon(() => (this.#closed ? this.#end() : this.#step())));
     });
+  }
+
+  #end(): void {
+    this.#running = false;
+    for (const done of this.#waiting.splice(0)) done();
   }
 
   #wait(): void {

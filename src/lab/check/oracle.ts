@@ -126,7 +126,7 @@ class Oracle {
       const { operation } = stamped;
       if (operation === null || !this.#stamps.isSure(operation) || !this.#stamps.isBefore(shown, operation)) continue;
       const outliving = this.#mayHaveEnded(shown) ? this.#excuses.ofOutliving(shown, operation) : null;
-      // The client's later put may have pruned this one before it was restamped.
+      // The same client overwrote this write, which removed it from the log. A correction then lowered the newer stamp.
       const pruned = shown.operation?.client === operation.client ? this.#excuses.ofNewer(shown, stamped) : null;
       const excuse = outliving ?? pruned ?? this.#excuses.ofMissing(stamped, seen, when.by);
       if (excuse !== null) wrong.excuse = excuse;

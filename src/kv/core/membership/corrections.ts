@@ -24,8 +24,8 @@ export class Corrections {
   }
 
   /**
-   * True if the accept time came from a clock that was set right since. A clock that was corrected to another wrong time
-   * goes on to issue stamps in the same range, and those are still valid.
+   * True if the accept time was corrected to a plausible one. A correction that leaves the clock wrong does not count,
+   * because the replica continues to issue valid stamps in the same range.
    */
   covers(acceptTime: number, isWrong: (acceptTime: number) => boolean): boolean {
     const covering = (time: number): readonly Correction[] =>

@@ -64,17 +64,91 @@ const SLOW = [
   'tests/system/runbooks/procedures.test.ts',
 ];
 
+/**
+ * Files that take over 5 s, many of them with real processes or PostgreSQL. `npm run test:slow` runs them too, but the
+ * long run repeats only those that have more cases there.
+ */
+const HEAVY = [
+  'tests/cli/backup-group.test.ts',
+  'tests/cli/client.test.ts',
+  'tests/cli/cluster.test.ts',
+  'tests/cli/dump-load.test.ts',
+  'tests/cli/old-names.test.ts',
+  'tests/cli/permissions.test.ts',
+  'tests/cli/streams.test.ts',
+  'tests/cli/verify.test.ts',
+  'tests/client/bundle/sealed.test.ts',
+  'tests/client/bundle/signed.test.ts',
+  'tests/client/library/both-worlds.test.ts',
+  'tests/client/library/identities.test.ts',
+  'tests/client/library/operators.test.ts',
+  'tests/client/library/roaming-watch.test.ts',
+  'tests/client/orm/kysely.test.ts',
+  'tests/client/session/guarantees.test.ts',
+  'tests/device/backlog.test.ts',
+  'tests/device/following.test.ts',
+  'tests/device/writers.test.ts',
+  'tests/docs/guide/guide.test.ts',
+  'tests/gateways/barista-sql/calls.test.ts',
+  'tests/gateways/metadr/server.test.ts',
+  'tests/gateways/resqlite/shell.test.ts',
+  'tests/group/host/fencing.test.ts',
+  'tests/group/host/library.test.ts',
+  'tests/group/host/locks.test.ts',
+  'tests/group/host/servers.test.ts',
+  'tests/group/postgres/certificates.test.ts',
+  'tests/group/postgres/cluster.test.ts',
+  'tests/group/sqlite/absent-databases.test.ts',
+  'tests/group/sqlite/group.test.ts',
+  'tests/group/sqlite/large-results.test.ts',
+  'tests/group/sqlite/open-transactions.test.ts',
+  'tests/group/sqlite/out-of-reach.test.ts',
+  'tests/group/sqlite/shell-sessions.test.ts',
+  'tests/hub/postgres.test.ts',
+  'tests/kv/core/changed-source.test.ts',
+  'tests/kv/core/outcomes.test.ts',
+  'tests/kv/core/version-vector.test.ts',
+  'tests/kv/driver/compaction.test.ts',
+  'tests/kv/driver/link-keeper.test.ts',
+  'tests/kv/storage/lmdb-table.test.ts',
+  'tests/kv/storage/node-data-directory.test.ts',
+  'tests/lab/check/naive.test.ts',
+  'tests/lab/report/report.test.ts',
+  'tests/lab/sim/cli.test.ts',
+  'tests/lab/sim/device/devices.test.ts',
+  'tests/lab/sim/run.test.ts',
+  'tests/lab/sim/sql-runs.test.ts',
+  'tests/master/golden.test.ts',
+  'tests/master/group-scripts.test.ts',
+  'tests/net/tls/chains.test.ts',
+  'tests/rpc/deltas.test.ts',
+  'tests/rpc/packed-writes.test.ts',
+  'tests/server/access/group.test.ts',
+  'tests/server/access/matrix.test.ts',
+  'tests/server/access/rotation.test.ts',
+  'tests/system/languages/barista-sql.test.ts',
+  'tests/system/languages/python.test.ts',
+  'tests/system/processes/cleanup-ports.test.ts',
+  'tests/system/processes/data-directory.test.ts',
+  'tests/system/releases/devices.test.ts',
+];
+
 const isLong = (path: string): boolean => path.endsWith('.long.test.ts');
 const isSlow = (path: string): boolean => SLOW.some((prefix) => path.startsWith(prefix));
 /** Whether a file has more tests or cases in the long run. */
 const hasMore = (path: string): boolean => readFileSync(path, 'utf8').includes("/length.js'");
 
-/** Whether a mode runs a file. Without `--mode`, Vitest runs the short and the slow tests. */
+/**
+ * Whether a mode runs a file. Without `--mode`, Vitest runs the short and the slow tests. The mode `portable` is for
+ * macOS: it runs the short and the heavy tests.
+ */
 function runs(mode: string, path: string): boolean {
   if (mode === 'long') return isLong(path) || isSlow(path) || hasMore(path);
   if (isLong(path)) return false;
-  if (mode === 'short') return !isSlow(path);
-  return mode !== 'slow' || isSlow(path);
+  if (mode === 'portable') return !isSlow(path);
+  const isShort = !isSlow(path) && !HEAVY.includes(path);
+  if (mode === 'short') return isShort;
+  return mode !== 'slow' || !isShort;
 }
 
 /** The files that take longest, in descending order for each mode: long, then slow, then short. */
@@ -99,6 +173,9 @@ const LONGEST = [
   'master/golden',
   'lab/sim/group-small-worlds',
   'system/hostile/fuzz.long',
+  'console/browser/console',
+  'hub/upgrade',
+  'system/releases/devices',
   'system/runbooks/procedures',
   'search/property/seeds',
   'rpc/slow-links',
@@ -114,6 +191,9 @@ const LONGEST = [
   'system/e2e',
   'system/processes/data-directory',
   'server/access/rotation',
+  'client/orm/drizzle',
+  'disk/write-ahead-log',
+  'kv/storage/durable',
 ].map((name) => `/tests/${name}.test.ts`);
 
 /** Starts the longest files first, so that no core is idle at the end. */
@@ -144,6 +224,8 @@ const compiledModules: Plugin = {
   },
 };
 
+const COMPILED_MODES = ['short', 'slow', 'portable'];
+
 /** Resolves the ORMs in the folder into which scripts/try-orms.sh has installed other versions of them. */
 const otherOrms = (folder: string): Plugin => ({
   name: 'other-orms',
@@ -163,8 +245,11 @@ delete process.env['NODE_EXTRA_CA_CERTS'];
 process.env['TMPDIR'] = realpathSync(tmpdir());
 
 export default defineConfig(({ mode }) => ({
-  plugins:
-    mode === 'short' || mode === 'slow' ? [compiledModules] : ORMS_FOLDER === undefined ? [] : [otherOrms(ORMS_FOLDER)],
+  plugins: COMPILED_MODES.includes(mode)
+    ? [compiledModules]
+    : ORMS_FOLDER === undefined
+      ? []
+      : [otherOrms(ORMS_FOLDER)],
   test: {
     include: FILES.filter((path) => runs(mode, path)),
     server: { deps: { external: [/\/dist\/(?:src|master)\//] } },

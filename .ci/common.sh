@@ -5,7 +5,7 @@ source scripts/step.sh
 # With CI set, a test whose tool is missing fails instead of being skipped (tests/support/tools.ts).
 export CI=${CI:-true}
 
-# Debian packages that `npm test` and `npm run gen` need.
+# Debian packages that the tests and `npm run gen` need.
 test_packages=(postgresql pgbouncer thrift-compiler python3-thrift gcc libc6-dev rsync openssl systemd bsdutils util-linux
   chromium fonts-dejavu-core fonts-liberation)
 

@@ -54,7 +54,7 @@ jobs:
       - run: npm ci
       - run: node scripts/platforms/replicas.mjs "$RUNNER_TEMP/replicas"
       # Without CI, a test whose tool is missing is skipped, as on a developer's machine.
-      - run: env -u CI npm test
+      - run: env -u CI npx vitest run --mode portable
 
   windows:
     runs-on: windows-latest

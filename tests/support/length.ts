@@ -1,8 +1,8 @@
 import { describe, test } from 'vitest';
 
 /*
- * The long run (`npm run test:long`) runs the `*.long.test.ts` files and the files that import this module. The short run
- * (`npm test`) must still show every feature once.
+ * The long run (`npm run test:long`) runs the `*.long.test.ts` files and the files that import this module. The short run,
+ * which here means `npm test` and `npm run test:slow`, must still show every feature once.
  */
 
 /** Whether this is the long run. */

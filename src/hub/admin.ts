@@ -71,10 +71,17 @@ export async function renameSite(engine: Engine, from: string, to: string): Prom
   while (await engine.move(from, to));
 }
 
-/** Removes a site with all its rows. If that is interrupted, the site stays revoked. */
+/**
+ * Removes a site with all its rows. If that is interrupted, the site stays revoked. For a refused cluster without a site,
+ * it removes the line in the status.
+ */
 export async function removeSite(engine: Engine, name: string): Promise<void> {
-  await siteNamed(engine, name);
+  if ((await engine.unknown()).includes(name) && (await engine.sitesOf(name)).length === 0)
+    return engine.noteUnknown(name, true);
+  const { cluster } = await siteNamed(engine, name);
   await requireNoRename(engine, name);
+  // Its replicas may keep connecting.
+  for (const former of new Set([name, cluster])) await engine.noteUnknown(former, true);
   await revokeSite(engine, name);
   // An open connection must ask for the new position, and its credentials are then checked.
   await resetSite(engine, name);

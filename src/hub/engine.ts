@@ -133,6 +133,10 @@ export interface Engine {
   sitesOf(cluster: string): Promise<readonly Site[]>;
   /** The credentials of the sites that were registered at this time or later. */
   credentials(since: number): Promise<readonly Credentials[]>;
+  /** Records a cluster that has no site. Once it is dismissed, it stays so. Of the others, the oldest may be dropped. */
+  noteUnknown(cluster: string, isDismissed: boolean): Promise<void>;
+  /** The recorded clusters that are not dismissed. They may have a site by now. */
+  unknown(): Promise<readonly string[]>;
   /** Renames a site, and sets `renamedFrom`. Its rows stay under the former name. False if the name is taken. */
   rename(site: string, to: string): Promise<boolean>;
   /**
@@ -173,6 +177,8 @@ export interface Engine {
   send(feed: string, entries: readonly Entry[], expected?: number): Promise<boolean>;
   /** Returns a page of the entries with numbers above `after`, in order. */
   feed(feed: string, after: number): Promise<readonly FeedEntry[]>;
+  /** Returns the entries of the first of these keys, and of as many more as fit. Keys without an entry give null. */
+  entriesOf(feed: string, keys: readonly string[]): Promise<readonly (FeedEntry | null)[]>;
   /** True if the feed never issued this number, as far as the engine knows. It was then restored from a backup. */
   hasLost(feed: string, seq: number): Promise<boolean>;
   /** The highest number in each feed; 0 for an empty one. */

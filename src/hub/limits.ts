@@ -36,6 +36,10 @@ export const EXPIRED_KEPT_MS = 30 * 86_400_000;
 /** The number of replicas of one site that the status lists. The one with the oldest contact is dropped first. */
 export const REPLICAS_PER_SITE_MAX = 64;
 
+/** The number of refused clusters without a site that the status lists, and how often a worker records each. */
+export const UNKNOWN_SITES_MAX = 100;
+export const UNKNOWN_SITE_NOTED_MS = 60_000;
+
 /** The length of the problem that a site reports. */
 export const PROBLEM_LENGTH_MAX = 1_000;
 

@@ -34,7 +34,14 @@ export type Request =
   | { readonly call: 'fetch'; readonly bytesMax: number }
   /** Asks for the next stored rows that have a write after the accept time `since`. */
   | { readonly call: 'scan'; readonly after: string; readonly since: number; readonly bytesMax: number }
-  | { readonly call: 'feed'; readonly feed: string; readonly after: number; readonly bytesMax: number };
+  | {
+      readonly call: 'feed';
+      readonly feed: string;
+      /** All feeds of the site in their order, if it has several. Release 63b92299 does not send them. */
+      readonly feeds?: readonly string[];
+      readonly after: number;
+      readonly bytesMax: number;
+    };
 
 /** Another replica of the site, as of its last report. */
 export interface Peer {
@@ -67,6 +74,10 @@ export interface Replies {
     readonly isLast: boolean;
     /** True if the engine has lost the entry `after`. */
     readonly isLost: boolean;
+    /** The highest number of each other feed among its entries with these keys. */
+    readonly needs?: readonly (readonly [feed: string, seq: number])[];
+    /** The indexes of the rows that have the value of another feed. */
+    readonly overridden?: readonly number[];
   };
 }
 
@@ -160,14 +171,18 @@ export function decodeMessage(bytes: Uint8Array): Message<unknown> & { readonly 
 
 /** Validates a message from a site, and drops unknown fields. Throws ERR_PROTOCOL. */
 export function requestOf({ head, rows }: Message<unknown>): Request {
-  const { call, report, wantsPeers, follows, position, after, since, feed, bytesMax: asked } = fieldsOf(head);
+  const { call, report, wantsPeers, follows, position, after, since, feed, feeds, bytesMax: asked } = fieldsOf(head);
   const isAfterKey = typeof after === 'string' && (after === '' || checkKey(after) === null);
   const bytesMax = isCount(asked) ? Math.min(asked, PAGE_BYTES_MAX) : PAGE_BYTES_MAX;
   if (call === 'state') return { call, report: report === null ? null : reportOf(report), wantsPeers: !!wantsPeers };
   if (call === 'sweep' && isAfterKey) return { call, after };
   if (call === 'scan' && isAfterKey && isCount(since)) return { call, after, since, bytesMax };
   if (call === 'fetch' && rows.length > 0 && rows.every(({ key }) => checkKey(key) === null)) return { call, bytesMax };
-  if (call === 'feed' && isId(feed) && isCount(after)) return { call, feed, after, bytesMax };
+  if (call === 'feed' && isId(feed) && isCount(after)) {
+    if (feeds === undefined) return { call, feed, after, bytesMax };
+    const isList = Array.isArray(feeds) && feeds.length <= FEEDS_PER_SITE_MAX && feeds.every(isId);
+    if (isList && feeds.includes(feed)) return { call, feed, feeds, after, bytesMax };
+  }
   if (call !== 'commit' || !isId(follows)) throw malformed('unknown call, or invalid arguments');
   for (const { key, value, stamp, expires, state } of rows) {
     if ((state?.length ?? 0) > STATE_BYTES_MAX) throw malformed('oversized state');

@@ -36,17 +36,21 @@ export interface SiteStatus {
   readonly replicas: readonly ReplicaStatus[];
 }
 
-/** Reads the status of all sites. */
+/** Reads the status of all sites, and of the clusters that were refused because they have none. */
 export async function readStatus(
-  engine: Pick<Engine, 'sites' | 'contacts' | 'rejections' | 'heads'>,
+  engine: Pick<Engine, 'sites' | 'contacts' | 'rejections' | 'unknown' | 'heads'>,
 ): Promise<readonly SiteStatus[]> {
   // The heads are read last, so that no report is ahead of them unless the engine has lost entries.
   const [contacts, sites, rejections] = [await engine.contacts(null), await engine.sites(), await engine.rejections()];
-  const heads = await engine.heads();
+  const [unknown, heads] = [await engine.unknown(), await engine.heads()];
   const bySite = new Map(sites.map(({ name }) => [name, [] as Contact[]]));
   for (const contact of contacts) bySite.get(contact.site)?.push(contact);
   const rejected = new Map(rejections.map((one) => [one.site, one]));
-  return sites.map((site) => statusOf(site, bySite.get(site.name) ?? [], heads, rejected.get(site.name)));
+  const names = new Set(sites.flatMap(({ name, cluster }) => [name, cluster]));
+  return [
+    ...sites.map((site) => statusOf(site, bySite.get(site.name) ?? [], heads, rejected.get(site.name))),
+    ...unknown.filter((cluster) => !names.has(cluster)).map(unknownStatusOf),
+  ];
 }
 
 /** True if the site has a problem, or has not caught up since that time. A revoked site is not expected to. */
@@ -98,6 +102,14 @@ function statusOf(
     prefixes,
     replicas: of(lines).sort((a, b) => compareKeys(a.replica, b.replica)),
   };
+}
+
+function unknownStatusOf(site: string): SiteStatus {
+  const problem =
+    'a replica was refused, because the hub has no site of this name. If a restore of the database has lost the site, ' +
+    'run `barista hub add` again, and install the new token. Otherwise dismiss this with `barista hub remove`.';
+  const unheard = { replica: null, contact: null, caughtUp: null, backlog: null };
+  return { site, ...unheard, feeds: {}, problem, revoked: false, rejected: 0, prefixes: null, replicas: [] };
 }
 
 /** The report in a page is stored with the site, and may be newer than the contact of its replica. */

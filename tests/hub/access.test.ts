@@ -114,6 +114,9 @@ describe.skipIf(MISSING !== null)('access to a hub', () => {
     await expect(link.call({ call: 'feed', feed: 'north', after: 0 })).rejects.toThrow(
       'does not follow the feed north',
     );
+    await expect(link.call({ call: 'feed', feed: 'all', feeds: ['all', 'north'], after: 0 })).rejects.toThrow(
+      'does not follow the feed north',
+    );
   });
 
   test("a site proves its name with a replica's certificate from its own CA", async () => {

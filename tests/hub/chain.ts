@@ -161,7 +161,7 @@ export class Chain {
 
   /** Saves the tables of the hub. Returns the function that restores them. */
   async backUp() {
-    const tables = ['sites', 'values', 'states', 'replicas', 'feeds', 'feed_entries', 'feed_gaps'];
+    const tables = ['sites', 'values', 'states', 'replicas', 'feeds', 'feed_entries', 'feed_gaps', 'unknown_sites'];
     const snapshot = tables.map((table) => `create table saved_${table} as table hub.${table}`);
     await sql(this.url, `begin isolation level repeatable read; ${snapshot.join(';')}; commit`);
     const restore = tables.map((table) => `delete from hub.${table}; insert into hub.${table} table saved_${table}`);

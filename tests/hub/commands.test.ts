@@ -114,6 +114,11 @@ describe.skipIf(MISSING !== null)('barista hub', () => {
       ]),
     );
     expect((await run('load prices.csv')).stdout).toBe('sent 0 entries to the feed all, 2 unchanged');
+    writeFileSync(join(folder, 'doubtful.csv'), 'key,value\nprice/tea,2\nprice/jam,\nprice/tea,9\nprice/ham,\n');
+    expect((await run('load doubtful.csv --dry-run')).stderr.trim().split('\n')).toEqual([
+      'barista: line 3: the key "price/jam" has an empty value (2 such entries)',
+      'barista: line 4: the key "price/tea" occurs again, and its last value counts',
+    ]);
     writeFileSync(join(folder, 'empty.csv'), 'key,value\n');
     await fails('load empty.csv --replace', 2, 'would delete all keys');
     await Promise.all([run('delete price/milk'), run('put --feed north notice -', { input: 'closed\non Monday' })]);

@@ -2,7 +2,7 @@ import { createHash, randomBytes } from 'node:crypto';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { removeSite, renameSite, retryRows } from '../../src/hub/admin.js';
 import { MISSED_REASON, newPageId } from '../../src/hub/engine.js';
-import { JSON_DEPTH_MAX, PAGE_ROWS_MAX, SWEEP_ROWS_MAX } from '../../src/hub/limits.js';
+import { JSON_DEPTH_MAX, PAGE_ROWS_MAX, SWEEP_ROWS_MAX, UNKNOWN_SITES_MAX } from '../../src/hub/limits.js';
 import { loadList } from '../../src/hub/lists.js';
 import { openEngine } from '../../src/hub/open-engine.js';
 import { until } from './until.js';
@@ -459,6 +459,36 @@ export function runEngineConformance(database) {
     const shown = ({ key, value }) => [key, digest(value)];
     expect((await allEntries('odd')).map(shown)).toEqual(entries.map(shown));
     expect((await engine.feed('odd', 0)).length).toBeLessThan(entries.length);
+    const [keys, found] = [entries.map(({ key }) => key), []];
+    while (found.length < keys.length) found.push(...(await engine.entriesOf('odd', keys.slice(found.length))));
+    expect(found.map(shown)).toEqual(entries.map(shown));
+  });
+
+  test('the entries of some keys come in their order, and in pages', async () => {
+    await newSite(['asked']);
+    const large = Array.from({ length: 600 }, (_, i) => row(`large/${i}`, 'x'.repeat(1_000)));
+    await engine.send('asked', [row('tea', '2'), row('milk', null), ...large]);
+    const [tea, milk] = await engine.feed('asked', 0);
+    expect(await engine.entriesOf('asked', ['milk', 'none', 'tea'])).toEqual([milk, null, tea]);
+    expect(await engine.entriesOf('all', ['large/1'])).toEqual([null]);
+    const keys = large.map(({ key }) => key);
+    const found = await engine.entriesOf('asked', keys);
+    expect([found.length > 0, found.length < keys.length]).toEqual([true, true]);
+    expect(found.map(({ key }) => key)).toEqual(keys.slice(0, found.length));
+  });
+
+  test('the latest unknown clusters are kept, and a dismissed one stays so', async () => {
+    await engine.noteUnknown('dismissed', true);
+    await engine.noteUnknown('oldest', false);
+    expect(await engine.unknown()).toEqual(['oldest']);
+    for (let i = 0; i < 2 * UNKNOWN_SITES_MAX; i++) await engine.noteUnknown(`unknown-${i}`, false);
+    await engine.noteUnknown('dismissed', false);
+    const names = await engine.unknown();
+    expect(names.filter((name) => !name.startsWith('unknown-'))).toEqual([]);
+    expect(names).toContain(`unknown-${2 * UNKNOWN_SITES_MAX - 1}`);
+    expect(names.length).toBeLessThanOrEqual(UNKNOWN_SITES_MAX);
+    for (const name of names) await removeSite(engine, name);
+    expect(await engine.unknown()).toEqual([]);
   });
 
   test('a reader of a feed misses nothing that concurrent writers send', async () => {

@@ -89,6 +89,58 @@ describe.skipIf(MISSING !== null)('the feeds of a site', () => {
     await chain.untilCaughtUp('shop');
   });
 
+  test('a key that has moved to an earlier feed keeps its value at a new site, and when the feeds change', async () => {
+    const chain = await newChain();
+    await chain.add('new', { feeds: ['all', 'north'] });
+    await chain.add('shop');
+    await chain.send('north', { soup: 'north', stock: '5', gone: 'north' });
+    await chain.send('north', { soup: null, stock: null, gone: null });
+    await chain.send('all', { soup: 'usual', stock: '100' });
+    await untilHas(await chain.replica('new', 'till'), { soup: 'usual', stock: '100' });
+    const till = await chain.replica('shop', 'till');
+    await untilHas(till, { soup: 'usual', stock: '100' });
+    await till.session.increment('stock', -30);
+    await chain.send('north', { tea: 'north' });
+    await chain.add('shop', { feeds: ['all', 'north'] });
+    await untilHas(till, { soup: 'usual', stock: '70', tea: 'north' });
+    await chain.untilCaughtUp('shop');
+  });
+
+  test('the last feed that has a key decides its value, whatever the order of the changes', async () => {
+    const chain = await newChain();
+    await chain.add('shop', { feeds: ['all', 'north'] });
+    const till = await chain.replica('shop', 'till');
+    await chain.send('north', { tea: 'north' });
+    await untilHas(till, { tea: 'north' });
+    await chain.send('all', { tea: 'usual', step: '1' });
+    await untilHas(till, { tea: 'north', step: '1' });
+    await chain.send('north', { tea: null });
+    await untilHas(till, { tea: 'usual', step: '1' });
+    await chain.send('north', { tea: 'dear' });
+    await chain.add('shop', { feeds: ['north', 'all'] });
+    await chain.send('north', { step: '2', last: '1' });
+    await untilHas(till, { tea: 'usual', step: '1', last: '1' });
+    await chain.send('all', { tea: null, step: null });
+    await untilHas(till, { tea: 'dear', step: '2', last: '1' });
+    await chain.send('north', { tea: null });
+    await untilHas(till, { step: '2', last: '1' });
+  });
+
+  test('lists of several pages overlay each other, also where one has far larger values', async () => {
+    const chain = await newChain();
+    await chain.add('shop', { feeds: ['all', 'north'] });
+    const [usual, north] = [listOf(2_500, (i) => `${i}`), listOf(1_200, (i) => `${i}`.padEnd(900, '.'))];
+    await chain.send('north', north);
+    await chain.send('all', usual);
+    const till = await chain.replica('shop', 'till');
+    await untilHas(till, { ...usual, ...north });
+    await chain.send(
+      'north',
+      listOf(1_200, () => null),
+    );
+    await untilHas(till, usual);
+  });
+
   test('entries that a restored engine has lost are reported, and the next one makes all sites equal', async () => {
     const chain = await newChain();
     await chain.add('b');

@@ -1,6 +1,7 @@
+import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { renameSite, retryRows, revokeSite } from '../../src/hub/admin.js';
-import { isBehind } from '../../src/hub/status.js';
+import { removeSite, renameSite, retryRows, revokeSite } from '../../src/hub/admin.js';
+import { isBehind, readStatus } from '../../src/hub/status.js';
 import { MISSING } from '../group/postgres/installed.js';
 import { Chain, untilHas, writeMany } from './chain.js';
 import { serverForAll, sql } from './postgres-server.js';
@@ -75,6 +76,39 @@ describe.skipIf(MISSING !== null)('operating a hub', () => {
     await restore();
     await chain.untilStatus('shop', { revoked: true });
     expect(await chain.content('shop')).toEqual({});
+  });
+
+  test('a site that a restore has lost is listed until it is added again, and then sends everything', async () => {
+    const chain = await newChain();
+    const restore = await chain.backUp();
+    const dataDir = join(chain.folder, 'till');
+    const till = await chain.replica('shop', 'till', { dataDir });
+    await till.session.put('sale', 'tea');
+    await chain.untilSent(till);
+    await restore();
+    await chain.untilStatus('shop', { problem: expect.stringContaining('the hub has no site of this name') });
+    expect(isBehind(await chain.status('shop'), 0)).toBe(true);
+    await till.stop();
+    await chain.add('shop');
+    await chain.replica('shop', 'till', { dataDir });
+    await chain.untilHubHas('shop', { sale: 'tea' });
+    await chain.untilCaughtUp('shop');
+    expect(await readStatus(chain.engine)).toHaveLength(1);
+  });
+
+  test('a removed site, and a dismissed one, are not listed although their replicas keep connecting', async () => {
+    const chain = await newChain();
+    const removed = await chain.replica('shop', 'till');
+    await chain.untilCaughtUp('shop');
+    await renameSite(chain.engine, 'shop', 'oslo');
+    await removeSite(chain.engine, 'oslo');
+    chain.tokens.set('typo', 'site_unknown');
+    await chain.replica('typo', 'till');
+    await chain.untilStatus('typo', { contact: null, problem: expect.any(String) });
+    await removeSite(chain.engine, 'typo');
+    await until('the replica is refused', () => removed.uplink.state.error?.code === 'ERR_DENIED');
+    for (const cluster of ['shop', 'typo']) await chain.engine.noteUnknown(cluster, false);
+    expect(await readStatus(chain.engine)).toEqual([]);
   });
 
   test('after the table is truncated, the sites send their rows again', async () => {

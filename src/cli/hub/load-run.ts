@@ -13,7 +13,7 @@ import type { HubRequest } from './hub-command.js';
 
 /** Reads and validates a whole file, and then sends its differences to a feed, or prints them. */
 export async function load(engine: Engine, path: string, { feed, form, replace, dryRun }: HubRequest): Promise<void> {
-  const list = await readList(path, form).catch((thrown) => {
+  const { list, warnings } = await readList(path, form).catch((thrown) => {
     const error = thrown instanceof BaristaError ? thrown : fileError('ERR_OPTION', thrown, 'read', path);
     throw withExtraAdvice(error, 'Nothing was sent.');
   });
@@ -36,14 +36,24 @@ export async function load(engine: Engine, path: string, { feed, form, replace, 
   ];
   const lines = [...(dryRun === true ? differences.map(describe) : []), summary.join(', ')];
   process.stdout.write(lines.map((line) => `${printable(line)}\n`).join(''));
+  for (const warning of warnings) process.stderr.write(`barista: ${printable(warning)}\n`);
   if (steps === 1) return;
   const limit = `${formatCount(LIST_ENTRIES_MAX)} entries or ${LIST_BYTES_MAX / 2 ** 20} MiB`;
   process.stderr.write(`barista: the changes exceed ${limit}, so sites switch to them in several steps\n`);
 }
 
-/** Of two entries with one key, the later counts. */
-async function readList(path: string, form: EntryForm): Promise<ReadonlyMap<string, Uint8Array>> {
+/** Of two entries with one key, the later counts. That and an empty value are valid, but often mistakes in a spreadsheet. */
+async function readList(
+  path: string,
+  form: EntryForm,
+): Promise<{ readonly list: ReadonlyMap<string, Uint8Array>; readonly warnings: readonly string[] }> {
   const list = new Map<string, Uint8Array>();
+  const doubts = new Map<string, { readonly first: string; count: number }>();
+  const note = (doubt: string, line: number, key: string): void => {
+    const noted = doubts.get(doubt) ?? { first: `line ${line}: the key ${quoted(key)} ${doubt}`, count: 0 };
+    noted.count += 1;
+    doubts.set(doubt, noted);
+  };
   let bytes = 0;
   for await (const entries of readEntries(readStream(inputPath(path), 'ERR_OPTION'), form)) {
     for (const { line, key, value, untilMs } of entries) {
@@ -53,6 +63,8 @@ async function readList(path: string, form: EntryForm): Promise<ReadonlyMap<stri
         });
       const wrong = checkEntry({ key, value });
       if (wrong !== null) throw wrong.told(`line ${line}: ${wrong.message}`);
+      if (list.has(key)) note('occurs again, and its last value counts', line, key);
+      if (value.length === 0) note('has an empty value', line, key);
       list.set(key, value);
       bytes += key.length + value.length;
       if (bytes <= LOAD_BYTES_MAX && list.size <= LOAD_ENTRIES_MAX) continue;
@@ -60,7 +72,10 @@ async function readList(path: string, form: EntryForm): Promise<ReadonlyMap<stri
       throw new BaristaError('ERR_OPTION', `line ${line}: the list exceeds ${limit}`, { advice: 'Split the file.' });
     }
   }
-  return list;
+  const warnings = [...doubts.values()].map(({ first, count }) =>
+    count === 1 ? first : `${first} (${formatCount(count)} such entries)`,
+  );
+  return { list, warnings };
 }
 
 function describe({ key, before, value }: Difference): string {

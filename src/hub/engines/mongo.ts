@@ -30,6 +30,7 @@ import {
   REPLICAS_PER_SITE_MAX,
   STATEMENT_MS_MAX,
   SWEEP_ROWS_MAX,
+  UNKNOWN_SITES_MAX,
 } from '../limits.js';
 import {
   type Collection,
@@ -76,6 +77,7 @@ export class MongoEngine implements Engine {
   readonly #feeds: Collection;
   readonly #entries: Collection;
   readonly #gaps: Collection;
+  readonly #unknown: Collection;
   readonly #versions: Collection;
 
   constructor(driver: typeof Driver, url: string) {
@@ -99,6 +101,7 @@ export class MongoEngine implements Engine {
     this.#feeds = db.collection('feeds');
     this.#entries = db.collection('feed_entries');
     this.#gaps = db.collection('feed_gaps');
+    this.#unknown = db.collection('unknown_sites');
     this.#versions = db.collection('schema_version');
   }
 
@@ -146,6 +149,18 @@ export class MongoEngine implements Engine {
 
   credentials(since: number): Promise<readonly Credentials[]> {
     return this.#sitesWhere({ registeredAt: { $gte: new Date(since) } });
+  }
+
+  async noteUnknown(cluster: string, isDismissed: boolean): Promise<void> {
+    const update = { $max: { isDismissed }, $currentDate: { refusedAt: true } } as const;
+    await this.#unknown.updateOne({ _id: cluster }, update, { upsert: true, ...LIMITED });
+    const oldest = this.#unknown.find({ isDismissed: false }, LIMITED).sort({ refusedAt: -1 }).skip(UNKNOWN_SITES_MAX);
+    for await (const { _id } of oldest) await this.#unknown.deleteOne({ _id, isDismissed: false }, LIMITED);
+  }
+
+  async unknown(): Promise<readonly string[]> {
+    const found = this.#unknown.find<{ _id: string }>({ isDismissed: false }, LIMITED).sort({ _id: 1 });
+    return (await found.toArray()).map(({ _id }) => _id);
   }
 
   rename(site: string, to: string): Promise<boolean> {
@@ -354,10 +369,15 @@ export class MongoEngine implements Engine {
   }
 
   async feed(feed: string, after: number): Promise<readonly FeedEntry[]> {
-    // Outside a snapshot, a scan could pass the place of an entry and then see a later one.
-    const options = { readConcern: { level: 'snapshot' }, ...LIMITED } as const;
-    const next = this.#entries.find<StoredEntry & { seq: number }>({ feed, seq: { $gt: after } }, options);
-    return (await pageOf(next.sort({ seq: 1 }))).page.map((stored) => ({ ...entryOf(stored), seq: stored.seq }));
+    return (await this.#entriesWhere({ feed, seq: { $gt: after } }, { seq: 1 })).page;
+  }
+
+  async entriesOf(feed: string, keys: readonly string[]): Promise<readonly (FeedEntry | null)[]> {
+    for (let asked = keys; ; asked = asked.slice(0, Math.ceil(asked.length / 4))) {
+      const { page, isFull } = await this.#entriesWhere({ feed, key: { $in: asked } }, { key: 1 });
+      const found = new Map(page.map((entry) => [entry.key, entry]));
+      if (!isFull || found.size === asked.length) return asked.map((key) => found.get(key) ?? null);
+    }
   }
 
   async hasLost(feed: string, seq: number): Promise<boolean> {
@@ -377,6 +397,18 @@ export class MongoEngine implements Engine {
 
   async #addFeed(feed: string): Promise<void> {
     await this.#feeds.updateOne({ _id: feed }, { $setOnInsert: { head: 0 } }, { upsert: true, ...LIMITED });
+  }
+
+  async #entriesWhere(
+    filter: Driver.Document,
+    order: Driver.Sort,
+  ): Promise<{ readonly page: readonly FeedEntry[]; readonly isFull: boolean }> {
+    // Outside a snapshot, a scan could pass the place of an entry and then see a later one.
+    const options = { readConcern: { level: 'snapshot' }, ...LIMITED } as const;
+    const { page, isFull } = await pageOf(
+      this.#entries.find<StoredEntry & { seq: number }>(filter, options).sort(order),
+    );
+    return { page: page.map((stored) => ({ ...entryOf(stored), seq: stored.seq })), isFull };
   }
 
   async #sitesWhere(filter: Driver.Document): Promise<readonly Site[]> {

@@ -54,7 +54,7 @@ const GRANTS = `do $$ declare granted record; begin
     from pg_class, aclexplode(relacl) where oid = 'hub.sites'::regclass and grantee not in (0, relowner)
     group by grantee having bool_or(privilege_type = 'UPDATE')
   loop
-    execute format('grant %s on hub.states, hub.replicas, hub.feed_gaps, hub.schema_revision to %s',
+    execute format('grant %s on hub.states, hub.replicas, hub.feed_gaps, hub.unknown_sites, hub.schema_revision to %s',
       granted.privileges, granted.role);
   end loop;
 end $$;`;
@@ -112,6 +112,11 @@ create table if not exists hub.feed_gaps (
   after bigint not null,
   up_to bigint not null,
   primary key (feed, up_to)
+);
+create table if not exists hub.unknown_sites (
+  cluster text collate "C" primary key,
+  refused_at timestamptz not null default now(),
+  is_dismissed boolean not null
 );
 create table if not exists hub.schema_revision (revision integer primary key, probed_at timestamptz);
 ${GRANTS}

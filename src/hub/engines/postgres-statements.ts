@@ -1,4 +1,4 @@
-import { PAGE_BYTES_MAX, PAGE_ROWS_MAX, SWEEP_ROWS_MAX } from '../limits.js';
+import { PAGE_BYTES_MAX, PAGE_ROWS_MAX, SWEEP_ROWS_MAX, UNKNOWN_SITES_MAX } from '../limits.js';
 import { CHANGE } from './postgres-functions.js';
 
 /** A gap in the numbers of a feed is remembered for a year. */
@@ -16,6 +16,7 @@ const CONTACT = `site, report::json, ${milliseconds('first_at')} as "firstAt", $
   ${milliseconds('caught_up_at')} as "caughtUpAt"`;
 const ROW = `key, key_bytes, value, value_bytes, stamp, ${milliseconds('expires')} as expires`;
 const VALUE_SIZE = 'octet_length(key) + coalesce(octet_length(value), octet_length(value_bytes), 0)';
+const ENTRY_SIZE = 'coalesce(octet_length(key), 0) + coalesce(octet_length(value_bytes), 0)';
 const STATE_SIZE = `coalesce(${VALUE_SIZE}, 0) + coalesce(octet_length(state), 0)`;
 
 /** Limits a query's rows to PAGE_BYTES_MAX, plus one row. */
@@ -59,6 +60,13 @@ export const STATEMENTS = {
   sites: `select ${SITE} from hub.sites order by site`,
   sitesOf: `select ${SITE} from hub.sites where site = $1 or cluster = $1 or renamed_from = $1 order by site`,
   credentials: `select ${CREDENTIALS} from hub.sites where registered_at >= to_timestamp($1::float8 / 1000)`,
+  noteUnknown: `with dropped as (
+      delete from hub.unknown_sites where not $2 and cluster in (
+        select cluster from hub.unknown_sites where not is_dismissed and cluster <> $1
+        order by refused_at desc offset ${UNKNOWN_SITES_MAX - 1})
+    ) insert into hub.unknown_sites (cluster, is_dismissed) values ($1, $2)
+    on conflict (cluster) do update set refused_at = now(), is_dismissed = unknown_sites.is_dismissed or $2`,
+  unknown: 'select cluster from hub.unknown_sites where not is_dismissed order by cluster',
   rename: `with renamed as (
       update hub.sites set site = $2, renamed_from = $1, cluster = coalesce(cluster, $1), registered_at = now()
       where site = $1 and not exists (select from hub.sites where site = $2) returning site
@@ -137,7 +145,14 @@ export const STATEMENTS = {
   feed: paged(
     'select key, key_bytes, value_bytes, seq from hub.feed_entries where feed = $1 and seq > $2',
     'seq',
-    'octet_length(key) + coalesce(octet_length(value_bytes), 0)',
+    ENTRY_SIZE,
+  ),
+  entriesOf: paged(
+    `select number, entry.* from unnest($2::text[]) with ordinality as wanted (key, number) left join lateral (
+      select key, key_bytes, value_bytes, seq from hub.feed_entries where feed = $1 and key = wanted.key limit 1
+    ) as entry on true`,
+    'number',
+    ENTRY_SIZE,
   ),
   hasLost: `select from hub.feeds where feed = $1 and (head < $2 or
     (select after from hub.feed_gaps where feed = $1 and up_to >= $2 order by up_to limit 1) < $2)`,

@@ -38,6 +38,8 @@ interface StoredEntry {
   readonly value_bytes: Buffer | null;
 }
 
+type StoredFeedEntry = StoredEntry & { readonly seq: string };
+
 type StoredRow = StoredEntry & Pick<Row, 'stamp' | 'expires'> & { readonly state?: Buffer | null };
 
 /** A hub in the schema `hub` of a PostgreSQL database. */
@@ -102,6 +104,14 @@ export class PostgresEngine implements Engine {
 
   credentials(since: number): Promise<readonly Credentials[]> {
     return this.#query<Credentials>('credentials', since);
+  }
+
+  async noteUnknown(cluster: string, isDismissed: boolean): Promise<void> {
+    await this.#query('noteUnknown', cluster, isDismissed);
+  }
+
+  async unknown(): Promise<readonly string[]> {
+    return (await this.#query<{ cluster: string }>('unknown')).map(({ cluster }) => cluster);
   }
 
   async rename(site: string, to: string): Promise<boolean> {
@@ -179,8 +189,13 @@ export class PostgresEngine implements Engine {
   }
 
   async feed(feed: string, after: number): Promise<readonly FeedEntry[]> {
-    const stored = await this.#query<StoredEntry & { seq: string }>('feed', feed, after);
-    return stored.map((entry) => ({ ...entryOf(entry), seq: Number(entry.seq) }));
+    return (await this.#query<StoredFeedEntry>('feed', feed, after)).map(feedEntryOf);
+  }
+
+  async entriesOf(feed: string, keys: readonly string[]): Promise<readonly (FeedEntry | null)[]> {
+    const columns = arrayOf(TEXT, keys.map(keyColumnOf));
+    const stored = await this.#query<StoredFeedEntry | { key: null }>('entriesOf', feed, columns);
+    return stored.map((one) => (one.key === null ? null : feedEntryOf(one)));
   }
 
   async hasLost(feed: string, seq: number): Promise<boolean> {
@@ -218,6 +233,10 @@ export class PostgresEngine implements Engine {
 
 function entryOf({ key, key_bytes, value, value_bytes }: StoredEntry): Entry {
   return { key: key_bytes?.toString() ?? key, value: value == null ? value_bytes : Buffer.from(value) };
+}
+
+function feedEntryOf(stored: StoredFeedEntry): FeedEntry {
+  return { ...entryOf(stored), seq: Number(stored.seq) };
 }
 
 function rowOf(stored: StoredRow): Row {

@@ -25,7 +25,9 @@ export class Downloads {
     return this.#size.transfer((bytesMax) => this.#link.call({ call: 'scan', after, since, bytesMax }));
   }
 
-  feed(feed: string, after: number): Promise<Message<Replies['feed']>> {
-    return this.#size.transfer((bytesMax) => this.#link.call({ call: 'feed', feed, after, bytesMax }));
+  /** `feeds` are all those of the site. */
+  feed(feed: string, feeds: readonly string[], after: number): Promise<Message<Replies['feed']>> {
+    const several = feeds.length > 1 && { feeds };
+    return this.#size.transfer((bytesMax) => this.#link.call({ call: 'feed', feed, after, bytesMax, ...several }));
   }
 }

@@ -10,6 +10,7 @@ import { malformed } from '../protocol.js';
 import type { Downloads } from './downloads.js';
 import { FEED_KEYS } from './hub-view.js';
 import { HUB_CLIENTS, type LocalStore, type Part } from './local-store.js';
+import { numbersOf, REACHED_KEY, type Reached, reachedOf, recordReached } from './reached.js';
 
 /** The room in a batch, beside the framing of its parts. */
 const ENTRIES_BYTES_MAX = BATCH_BYTES_MAX - 8 * 1024;
@@ -47,19 +48,6 @@ export function markerPart(feed: string, from: number, to: number): Part {
   return { key: markerOf(feed), operation: { kind: 'merge', procedure: 'lowest@1', value: bytesOf(`${to}`), expects } };
 }
 
-const reachedKeyOf = (feed: string): string => `${FEED_KEYS}-reached/${feed}`;
-
-/**
- * The last number that the site has applied, or after concurrent updates that of each, kept by `keep-both@1`. The engine
- * may have lost one of them, which the marker no longer shows.
- */
-function reachedOf(store: LocalStore, feed: string): readonly number[] {
-  const reached: number | { readonly kept: readonly string[] } = JSON.parse(
-    store.text(reachedKeyOf(feed)) ?? '{"kept":[]}',
-  );
-  return typeof reached === 'number' ? [reached] : reached.kept.map(Number);
-}
-
 /** The present numbers of those keys that are markers of feeds. */
 export function markersAmong(store: LocalStore, keys: readonly string[]): Markers {
   return keys.filter((key) => key.startsWith(markerOf(''))).map((key) => [key, Number(store.text(key) ?? 0)]);
@@ -82,14 +70,20 @@ export function adoptMarkers(store: LocalStore, reported: Report['applied']): vo
 
 /** True if the site has entries to apply, or must compare its keys with its feeds. */
 export function needsUpdate(store: LocalStore, heads: Heads): boolean {
-  const { feeds, mustRecheck = false } = followedOf(store);
+  const [followed, reached] = [followedOf(store), reachedOf(store)];
   // A site from release 63b92299 has markers, and has yet to record its feeds.
-  const isChanged = feeds === null ? [...heads.values()].some((head) => head > 0) : !isSameList(feeds, heads);
+  if (followed.feeds === null && [...heads.values()].some((head) => head > 0)) return true;
   const isOpen = ([feed, head]: readonly [string, number]): boolean => {
     const applied = appliedOf(store, feed);
-    return applied < head || (applied === head && reachedOf(store, feed).some((seq) => seq !== head));
+    return applied < head || (applied === head && numbersOf(reached, feed).some((seq) => seq !== head));
   };
-  return mustRecheck || isChanged || [...heads].some(isOpen);
+  return needsRecheck(followed, reached, heads) || [...heads].some(isOpen);
+}
+
+/** A feed that the site no longer follows, or follows at another place, may have overwritten the keys of the others. */
+function needsRecheck({ feeds, mustRecheck }: Followed, reached: readonly Reached[], heads: Heads): boolean {
+  const lists = [...(feeds === null ? [] : [feeds]), ...reached.map((one) => one.map(([feed]) => feed))];
+  return mustRecheck === true || lists.some((list) => !isSameList(list, heads));
 }
 
 /** The progress of an update in one feed. */
@@ -101,9 +95,12 @@ interface Reading {
   readonly comparedUpTo: number;
   /** The site has the writes of the entries up to this number, if it has applied them. */
   heldUpTo: number;
-  /** The reached numbers that this update accounts for, and those of them that are yet to be checked with the hub. */
-  readonly known: Set<number>;
-  readonly unchecked: number[];
+  /** Numbers on which the site's values rely, and which the engine may have lost. They are checked one by one. */
+  unchecked: number[];
+  /** The numbers of unread entries that the pages of other feeds have relied on. */
+  readonly needed: Set<number>;
+  /** The numbers that stay unchecked while the site is ahead of the engine; null if it is not. */
+  readonly ahead: readonly number[] | null;
   after: number;
   isDone: boolean;
 }
@@ -121,34 +118,41 @@ export class FeedUpdate {
   readonly #store: LocalStore;
   readonly #feeds: readonly string[];
   readonly #followed: string | null;
+  #reached: string | null;
   readonly #readings: readonly Reading[];
   readonly #changes = new Map<string, Change>();
   #bytes = 0;
 
   constructor(store: LocalStore, heads: Heads) {
-    const { feeds, mustRecheck = false, before } = followedOf(store);
-    // A feed that the site no longer follows may have overwritten the keys of the others.
-    const isRechecked = mustRecheck || (feeds !== null && !isSameList(feeds, heads));
+    const [followed, reached] = [followedOf(store), reachedOf(store)];
+    const { feeds, before } = followed;
+    // Release 63b92299 applied several feeds in no order.
+    const isRechecked = needsRecheck(followed, reached, heads) || (feeds === null && heads.size > 1);
     this.#store = store;
     this.#feeds = [...heads.keys()];
     this.#followed = store.text(FOLLOWED_KEY);
+    this.#reached = store.text(REACHED_KEY);
     this.#readings = [...heads].map(([feed, head]) => {
-      const applied = appliedOf(store, feed);
-      const isAdded = feeds !== null && !feeds.includes(feed);
-      const after = isRechecked ? 0 : applied;
+      const [applied, numbers] = [appliedOf(store, feed), numbersOf(reached, feed)];
+      const comparedUpTo = feeds !== null && !feeds.includes(feed) ? 0 : applied;
       // While the site is ahead of a restored engine, it keeps its values, and the status reports that.
-      const known = new Set(applied > head ? [] : reachedOf(store, feed));
-      const unchecked = after === 0 ? [] : [...known].filter((seq) => seq !== applied);
+      const ahead = applied > head ? numbers : null;
+      const known = new Set([applied, ...(ahead === null ? numbers : [])]);
+      // The update that had read least may have overwritten later values, also through the entries of another feed.
+      const after = isRechecked ? 0 : Math.min(...known);
+      const unchecked = isRechecked ? [] : [...known].filter((seq) => seq !== after);
       const isDone = after >= head && unchecked.length === 0;
       const heldUpTo = new Map(before).get(markerOf(feed)) ?? applied;
-      return { feed, applied, comparedUpTo: isAdded ? 0 : applied, heldUpTo, known, unchecked, after, isDone };
+      return { feed, applied, comparedUpTo, heldUpTo, unchecked, needed: new Set(), ahead, after, isDone };
     });
   }
 
   /** False if the site's feeds have changed, or another replica has applied entries meanwhile. */
   isValid(heads: Heads): boolean {
-    const isUnmoved = this.#readings.every(({ feed, applied }) => appliedOf(this.#store, feed) === applied);
-    return isUnmoved && isSameList(this.#feeds, heads) && this.#store.text(FOLLOWED_KEY) === this.#followed;
+    const store = this.#store;
+    const isUnmoved = this.#readings.every(({ feed, applied }) => appliedOf(store, feed) === applied);
+    const isUnwritten = store.text(FOLLOWED_KEY) === this.#followed && store.text(REACHED_KEY) === this.#reached;
+    return isUnmoved && isUnwritten && isSameList(this.#feeds, heads);
   }
 
   /** Downloads a page, or applies the entries. True once the update is complete. */
@@ -165,26 +169,50 @@ export class FeedUpdate {
 
   async #download(reading: Reading, downloads: Downloads): Promise<void> {
     const [unchecked] = reading.unchecked;
-    const { head, rows } = await downloads.feed(reading.feed, unchecked ?? reading.after);
+    const { head, rows } = await downloads.feed(reading.feed, this.#feeds, unchecked ?? reading.after);
     reading.unchecked.shift();
-    // The write of a lost entry may still arrive from a peer, and win against a value that equals the feed's now.
-    if (head.isLost && [markerOf(reading.feed), reachedKeyOf(reading.feed)].some((key) => this.#isRecovered(key)))
-      reading.heldUpTo = 0;
-    // The engine was restored, and has lost entries that this site has applied and others have not.
-    if (head.isLost) reading.after = 0;
+    if (head.isLost) this.#restart(reading);
     if (head.isLost || unchecked !== undefined) return;
+    const overridden = new Set(head.overridden);
     for (const [i, { key, value }] of rows.entries()) {
       const seq = head.seqs[i] ?? 0;
       if (seq <= reading.after || checkKey(key) !== null || isReservedKey(key) || (value && checkValue(value) !== null))
         throw malformed(`entry ${seq} of the feed ${reading.feed} is invalid`);
-      const isCompared = seq <= reading.comparedUpTo && this.#changes.get(key)?.isCompared !== false;
+      // The value of another feed must not undo what the site has written since that feed's entry.
+      const isOld = seq <= reading.comparedUpTo || overridden.has(i);
+      const isCompared = isOld && this.#changes.get(key)?.isCompared !== false;
       // The copy keeps the log from retaining the whole message.
       const change = { key, value: value && new Uint8Array(value), isCompared, isHeld: seq <= reading.heldUpTo };
       this.#changes.set(key, change);
       this.#bytes += sizeOf(change);
       reading.after = seq;
+      reading.needed.delete(seq);
     }
-    reading.isDone = head.isLast;
+    // The rest of the other feed's list must take effect together with the part that these values include.
+    const needs = new Map(head.needs);
+    for (const other of this.#readings) {
+      const seq = needs.get(other.feed) ?? 0;
+      if (seq <= other.after) continue;
+      other.needed.add(seq);
+      other.isDone = false;
+    }
+    if (!head.isLast) return;
+    // A needed entry that has not come was replaced, or lost.
+    reading.unchecked = [...reading.needed];
+    reading.needed.clear();
+    reading.isDone = reading.unchecked.length === 0;
+  }
+
+  /** The engine was restored, and has lost entries that this site has applied. They may have hidden those of any feed. */
+  #restart(lost: Reading): void {
+    // The write of a lost entry may still arrive from a peer, and win against a value that equals the feed's now.
+    const isRecovered = [REACHED_KEY, ...this.#feeds.map(markerOf)].some((key) => this.#isRecovered(key));
+    for (const reading of this.#readings) {
+      if (isRecovered) reading.heldUpTo = 0;
+      if (reading.ahead !== null && reading !== lost) continue;
+      Object.assign(reading, { after: 0, isDone: false, unchecked: [] });
+      reading.needed.clear();
+    }
   }
 
   /** True if the key has a write that the replica knows only from the hub, perhaps without those that came with it. */
@@ -206,19 +234,13 @@ export class FeedUpdate {
     for (const batch of batchesOf(due)) store.write(batch);
     this.#changes.clear();
     this.#bytes = 0;
-    for (const reading of this.#readings) this.#recordReached(reading, moved.includes(reading));
     for (const reading of moved) reading.applied = reading.after;
-  }
-
-  /** Records the number that was reached. It replaces the others once they are checked, unless more arrive meanwhile. */
-  #recordReached({ feed, known, after, isDone }: Reading, hasMoved: boolean): void {
-    const [store, key] = [this.#store, reachedKeyOf(feed)];
-    const reached = reachedOf(store, feed);
-    const isChecked = isDone && reached.every((seq) => known.has(seq));
-    if (!hasMoved && !(isChecked && reached.some((seq) => seq !== after))) return;
-    const expects = (isChecked ? store.value(key) : null) ?? 'absent';
-    store.write([{ key, operation: { kind: 'merge', procedure: 'keep-both@1', value: bytesOf(`${after}`), expects } }]);
-    known.add(after);
+    const reached: Reached = this.#readings.map(({ feed, after, unchecked, needed, ahead }) => [
+      feed,
+      [...new Set([after, ...unchecked, ...needed, ...(ahead ?? [])])],
+    ]);
+    if (due.length > 0 || JSON.stringify(reached) !== this.#reached) recordReached(store, reached);
+    this.#reached = store.text(REACHED_KEY);
   }
 
   /** True if the key differs from an entry that was applied before, and not because the site has changed it. */

@@ -1,15 +1,15 @@
-import { type Engine, type Entry, type Report, type Row, reporterOf, type Site, sizeOfRow } from '../engine.js';
-import { PAGE_BYTES_MAX, PAGE_ROWS_MAX } from '../limits.js';
-import { type Message, malformed, type Peer, type Replies, type Request } from '../protocol.js';
+import { BaristaError } from '../../base/errors.js';
+import { type Engine, type Report, type Row, reporterOf, type Site } from '../engine.js';
+import { PAGE_ROWS_MAX } from '../limits.js';
+import type { Message, Peer, Replies, Request } from '../protocol.js';
 import { latestTimeIn } from '../site/state-codec.js';
+import { type FeedEngine, feedPage, fitting } from './feed-pages.js';
 
 /** The number of the engine's pages that one scan reads while it finds no row to send. */
 const SCANNED_PAGES_MAX = 16;
 
-export type AnsweringEngine = Pick<
-  Engine,
-  'site' | 'report' | 'contacts' | 'commit' | 'sweep' | 'states' | 'statesOf' | 'feed' | 'hasLost'
->;
+export type AnsweringEngine = FeedEngine &
+  Pick<Engine, 'site' | 'report' | 'contacts' | 'commit' | 'sweep' | 'states' | 'statesOf'>;
 
 export type Answer = Message<Replies[keyof Replies]> & {
   /** The reasons of the rows that a commit has set aside. */
@@ -59,9 +59,12 @@ export async function answer(request: Request, rows: readonly Row[], caller: Cal
       const { next, found } = await scan(engine, name, request);
       return { head: { next, position: check(await engine.site(name)).position }, rows: found };
     }
-    case 'feed':
-      if (!feeds.includes(request.feed)) throw malformed(`site ${name} does not follow the feed ${request.feed}`);
-      return feed(engine, request);
+    case 'feed': {
+      const other = [request.feed, ...(request.feeds ?? [])].find((feed) => !feeds.includes(feed));
+      if (other === undefined) return feedPage(engine, request);
+      const advice = 'Its feeds may have just changed. The replica retries automatically.';
+      throw new BaristaError('ERR_HUB', `site ${name} does not follow the feed ${other}`, { advice });
+    }
   }
 }
 
@@ -88,30 +91,4 @@ async function scan(
     next = (found.length < wanted.length ? (found.at(-1) as Row) : last).key;
     if (found.length > 0 || left === 1) return { next, found };
   }
-}
-
-async function feed(
-  engine: AnsweringEngine,
-  { feed: name, after, bytesMax }: Request & { readonly call: 'feed' },
-): Promise<Answer> {
-  const page = await engine.feed(name, after);
-  const entries = fitting(page, bytesMax);
-  // An engine may count up to three bytes for a character of a key.
-  const size = page.reduce((sum, entry) => sum + sizeOfRow(entry), 0);
-  const isLast = entries.length === page.length && page.length < PAGE_ROWS_MAX && 3 * size < PAGE_BYTES_MAX;
-  const isLost = after > 0 && (await engine.hasLost(name, after));
-  return {
-    head: { seqs: entries.map(({ seq }) => seq), isLast, isLost },
-    rows: entries.map(({ key, value }) => ({ key, value, stamp: '', expires: null })),
-  };
-}
-
-/** The leading rows that reach `bytesMax`, and at least one. */
-function fitting<T extends Entry | null>(rows: readonly T[], bytesMax: number): readonly T[] {
-  let bytes = 0;
-  const end = rows.findIndex((row) => {
-    bytes += row === null ? 0 : sizeOfRow(row);
-    return bytes >= bytesMax;
-  });
-  return end === -1 ? rows : rows.slice(0, end + 1);
 }

@@ -22,6 +22,7 @@ import { FIRST_SUBPROTOCOL, failureOf, SUBPROTOCOL } from '../protocol.js';
 import { claimOf, provenSite } from './credentials.js';
 import { Registrations } from './registrations.js';
 import { countCall, type Shared, SiteConnection, type Tally } from './site-connection.js';
+import { UnknownSites } from './unknown-sites.js';
 
 /** A worker logs one warning of each kind within this time. */
 const WARNING_MS = 60_000;
@@ -48,6 +49,7 @@ export class Worker {
   /** The error of the last poll of the engine; null if it succeeded. */
   engineError: BaristaError | null = null;
   readonly #shared: Shared;
+  readonly #unknown: UnknownSites;
   readonly #server: Server;
   readonly #sockets = new Set<Socket>();
   readonly #connections = new Set<SiteConnection>();
@@ -69,6 +71,7 @@ export class Worker {
     this.address = { host, port };
     const [registrations, warn] = [new Registrations(engine, log), this.#warn.bind(this)];
     this.#shared = { engine, log, registrations, warn, tally: this.tally, heads: new Map() };
+    this.#unknown = new UnknownSites(engine, log);
     const timeouts = { headersTimeout: SILENCE_MS_MAX, requestTimeout: SILENCE_MS_MAX };
     // A client's certificate is verified later, against the CA of the site that it names.
     const tls = {
@@ -188,6 +191,7 @@ export class Worker {
       }
       const claim = claimOf(request);
       const sites = (await engine.sitesOf(claim.cluster)).map((stored) => registrations.current(stored));
+      if (sites.length === 0) this.#unknown.note(claim);
       const site = provenSite(claim, sites, Date.now());
       countCall(this.tally, 'connect', 'ok');
       this.#upgrades.handleUpgrade(request, socket, head, (webSocket) => {

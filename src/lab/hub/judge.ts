@@ -90,7 +90,7 @@ export class Judge {
       const wrong = unreadable(till, content) ?? (isSplit ? null : this.#differenceFrom(content));
       if (wrong !== null) return `${till.machine.id} ${wrong}`;
       const isExcused = status.problem?.includes('that the hub has lost') === true || !till.hasHub;
-      for (const { key, value } of isExcused ? [] : this.#engine.data.entries.values()) {
+      for (const [key, value] of isExcused ? [] : this.#prices) {
         if ((content.get(key) ?? null) !== (value && lossyTextOf(value))) return `${till.machine.id} has an old ${key}`;
       }
     }
@@ -102,6 +102,15 @@ export class Judge {
 
   get #all(): readonly Written[] {
     return [...this.#byKey.values()].flat();
+  }
+
+  /** The put of the last of the site's feeds that has one. A key is deleted only if none has. */
+  get #prices(): ReadonlyMap<string, Uint8Array | null> {
+    const { site, feeds } = this.#engine.data;
+    const prices = new Map<string, Uint8Array | null>();
+    for (const { key, value } of site.feeds.flatMap((feed) => [...(feeds.get(feed)?.entries.values() ?? [])]))
+      prices.set(key, value ?? prices.get(key) ?? null);
+    return prices;
   }
 
   async #status(): Promise<SiteStatus> {

@@ -17,50 +17,55 @@ import type { AnsweringEngine } from '../../hub/worker/answers.js';
 
 /** Pages of a few rows, so that every reader must continue. */
 const PAGE_ROWS = 7;
+const LOOKUP_ROWS = 2;
 
 export const SITE = 'simulated';
-export const FEED = 'all';
 
 /** Everything that a backup of the engine has. */
 export interface EngineData {
   site: Site;
   readonly rows: Map<string, Row>;
   readonly contacts: Map<string, Contact>;
+  readonly feeds: ReadonlyMap<string, Feed>;
+}
+
+interface Feed {
   readonly entries: Map<string, FeedEntry>;
   /** Every number that the feed has issued. */
   readonly issued: number[];
 }
 
-/** The engine of a hub with one site and one feed, in memory. */
+/** The engine of a hub with one site, in memory. */
 export class ModelEngine implements AnsweringEngine {
   data: EngineData;
   /** Called with each row that is stored, and the one that it replaces. */
   onRow: (row: Row, old: Row | undefined) => void = () => undefined;
   readonly #now: () => number;
 
-  constructor(now: () => number, prefixes: readonly string[] | null) {
+  constructor(now: () => number, prefixes: readonly string[] | null, feeds: readonly string[]) {
     const position = { page: 'first', cursor: null, copy: 0, isWhole: false };
-    const registration = { feeds: [FEED], tokenHash: 'hash', authority: null, prefixes, registeredAt: 0 };
+    const registration = { feeds, tokenHash: 'hash', authority: null, prefixes, registeredAt: 0 };
     const unheard = { report: null, contactAt: null, caughtUpAt: null };
     const site = { name: SITE, cluster: SITE, renamedFrom: null, position, ...registration, ...unheard };
-    this.data = { site, rows: new Map(), contacts: new Map(), entries: new Map(), issued: [] };
+    const empty = feeds.map((feed): [string, Feed] => [feed, { entries: new Map(), issued: [] }]);
+    this.data = { site, rows: new Map(), contacts: new Map(), feeds: new Map(empty) };
     this.#now = now;
   }
 
-  get head(): number {
-    return this.data.issued.at(-1) ?? 0;
-  }
-
   /** Returns a copy of the data, or of a backup. */
-  copy({ site, rows, contacts, entries, issued } = this.data): EngineData {
-    return { site, rows: new Map(rows), contacts: new Map(contacts), entries: new Map(entries), issued: [...issued] };
+  copy({ site, rows, contacts, feeds } = this.data): EngineData {
+    const copies = [...feeds].map(([name, { entries, issued }]): [string, Feed] => {
+      return [name, { entries: new Map(entries), issued: [...issued] }];
+    });
+    return { site, rows: new Map(rows), contacts: new Map(contacts), feeds: new Map(copies) };
   }
 
-  send(entries: readonly Entry[]): void {
-    for (const entry of entries) {
-      const seq = Math.max(this.head, this.#now() * 1_000) + 1;
-      this.data.issued.push(seq);
-      this.data.entries.set(entry.key, { ...entry, seq });
+  send(feed: string, sent: readonly Entry[]): void {
+    const { entries, issued } = this.#feed(feed);
+    for (const entry of sent) {
+      const seq = Math.max(issued.at(-1) ?? 0, this.#now() * 1_000) + 1;
+      issued.push(seq);
+      entries.set(entry.key, { ...entry, seq });
     }
   }
 
@@ -121,15 +126,27 @@ export class ModelEngine implements AnsweringEngine {
     return keys.slice(0, PAGE_ROWS).map((key) => this.data.rows.get(key) ?? null);
   }
 
-  async feed(_feed: string, after: number): Promise<readonly FeedEntry[]> {
-    return [...this.data.entries.values()].filter(({ seq }) => seq > after).sort((a, b) => a.seq - b.seq);
+  async unknown(): Promise<readonly string[]> {
+    return [];
   }
 
-  async hasLost(_feed: string, seq: number): Promise<boolean> {
-    return !this.data.issued.includes(seq);
+  async feed(feed: string, after: number): Promise<readonly FeedEntry[]> {
+    return [...this.#feed(feed).entries.values()].filter(({ seq }) => seq > after).sort((a, b) => a.seq - b.seq);
+  }
+
+  async entriesOf(feed: string, keys: readonly string[]): Promise<readonly (FeedEntry | null)[]> {
+    return keys.slice(0, LOOKUP_ROWS).map((key) => this.#feed(feed).entries.get(key) ?? null);
+  }
+
+  async hasLost(feed: string, seq: number): Promise<boolean> {
+    return !this.#feed(feed).issued.includes(seq);
   }
 
   async heads(): Promise<ReadonlyMap<string, number>> {
-    return new Map([[FEED, this.head]]);
+    return new Map([...this.data.feeds].map(([feed, { issued }]) => [feed, issued.at(-1) ?? 0]));
+  }
+
+  #feed(name: string): Feed {
+    return this.data.feeds.get(name) as Feed;
   }
 }

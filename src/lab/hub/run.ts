@@ -29,10 +29,10 @@ export interface HubRun {
 
 /**
  * Simulates a site and its hub under some kinds of faults. The site then either heals, or first stays split. The same
- * seed always gives the same run.
+ * seed and number of feeds, up to three, always give the same run.
  */
-export async function runHubSeed(seed: number, { checksum, drain, onStep }: HubPorts): Promise<HubRun> {
-  const shop = new Shop(seed, checksum);
+export async function runHubSeed(seed: number, { checksum, drain, onStep }: HubPorts, feeds = 1): Promise<HubRun> {
+  const shop = new Shop(seed, checksum, feeds);
   const { scheduler, recorder, judge, tills } = shop;
   const random = seededRandom(~seed);
   const pass = async (ms: number): Promise<void> => {

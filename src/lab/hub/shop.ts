@@ -30,6 +30,7 @@ export const FAULTS = [
 ] as const;
 export type Fault = (typeof FAULTS)[number];
 
+const FEEDS = ['all', 'north', 'south'];
 const PRICES = 4;
 const TABLES = 12;
 
@@ -42,18 +43,20 @@ export class Shop {
   readonly tills: Till[] = [];
   readonly #random: Random;
   readonly #network: ReplicaNetwork;
+  readonly #feeds: readonly string[];
   readonly #counts = new Map<ItemKind, number>();
   #engineBackup: EngineData;
   #ids = 0;
   #isHealed = false;
 
-  constructor(seed: number, checksum: (bytes: Uint8Array) => number) {
+  constructor(seed: number, checksum: (bytes: Uint8Array) => number, feeds: number) {
     const { scheduler, recorder } = this;
     const random = seededRandom(seed);
     const [now, fail] = [() => wallClockAt(scheduler.now, 0), (failure: string) => recorder.failed(failure)];
     this.#random = random;
     this.#network = new Network(REPLICA_CALLS, scheduler, seededRandom(seed + 1), recorder);
-    this.engine = new ModelEngine(now, random.below(5) === 0 ? ['sale/', 'count/', 'table/1'] : null);
+    this.#feeds = FEEDS.slice(0, feeds);
+    this.engine = new ModelEngine(now, random.below(5) === 0 ? ['sale/', 'count/', 'table/1'] : null, this.#feeds);
     this.#engineBackup = this.engine.copy();
     this.judge = new Judge(this.engine, now, fail);
     const ids = ['a', 'b', 'c'].slice(0, pickOf([1, 2, 2, 3], random));
@@ -86,14 +89,15 @@ export class Shop {
     }
   }
 
-  /** A till makes a write, or head office changes a price. */
+  /** A till makes a write, or head office changes a price or the site's feeds. */
   work(): void {
     const random = this.#random;
     const till = pickOf(this.tills, random);
     const choice = random.below(10);
-    if (choice === 0) {
+    if (choice === 9 && this.#feeds.length > 1) this.#changeFeeds();
+    else if (choice === 0) {
       const value = random.below(5) === 0 ? null : bytesOf(`${++this.#ids}`);
-      this.engine.send([{ key: `price/${random.below(PRICES)}`, value }]);
+      this.engine.send('all', [{ key: `price/${random.below(PRICES)}`, value }]);
       for (const one of this.tills) one.wake();
     } else if (choice <= 3) {
       const operation: KvOperation =
@@ -185,6 +189,24 @@ export class Shop {
       this.cut(till, false);
       this.#start(till.machine);
     }
+  }
+
+  /** Changes the same keys in any feed, or which feeds the site follows, and in which order. */
+  #changeFeeds(): void {
+    const [random, { data }] = [this.#random, this.engine];
+    const feed = pickOf(this.#feeds, random);
+    if (random.below(5) === 0) {
+      const others = data.site.feeds.filter((other) => other !== feed);
+      data.site = { ...data.site, feeds: others.length > 0 && random.below(2) === 0 ? others : [...others, feed] };
+    } else {
+      const keys = new Set([random.below(PRICES), random.below(PRICES)].map((number) => `price/${number}`));
+      const newValue = (): Uint8Array | null => (random.below(3) === 0 ? null : bytesOf(`${++this.#ids}`));
+      this.engine.send(
+        feed,
+        [...keys].map((key) => ({ key, value: newValue() })),
+      );
+    }
+    for (const till of this.tills) till.wake();
   }
 
   #start(machine: SimMachine): void {

@@ -119,7 +119,8 @@ export class Till {
       const { head: reply, rows } = await answer(requestOf(message), message.rows, caller);
       return encodeMessage({ reply }, rows as readonly Row[]);
     } catch (thrown) {
-      fail(`the worker failed: ${thrown}`);
+      // ERR_HUB refuses a feed that the site has just stopped following.
+      if (!(thrown instanceof BaristaError) || thrown.code !== 'ERR_HUB') fail(`the worker failed: ${thrown}`);
       return null;
     }
   }

@@ -12,14 +12,11 @@ const KEPT = [
   731007605, 842007377, 853000663,
 ];
 
-const run = (seed) =>
-  runHubSeed(seed, {
-    checksum: (bytes) => crc32(bytes),
-    drain: () => new Promise((resolve) => process.nextTick(resolve)),
-  });
+const PORTS = { checksum: (bytes) => crc32(bytes), drain: () => new Promise((resolve) => process.nextTick(resolve)) };
+const run = (seed, feeds = 1 + (seed % 3)) => runHubSeed(seed, PORTS, feeds);
 
 test.each(KEPT)('the hub passes seed %i', async (seed) => {
-  expect((await run(seed)).failures).toEqual([]);
+  expect((await run(seed, 1)).failures).toEqual([]);
 });
 
 test('a seed always gives the same run', async () => {

@@ -1959,6 +1959,11 @@ struct WatchNodesRequest {
    * events do not fit one reply is reported as `missed`.
    */
   6: optional i32 skip
+  /**
+   * True to fail with ERR_NO_MAJORITY instead of waiting at a member that, for 1.5 seconds, has had no leader or has been
+   * unable to apply committed changes. Send the request to another member then. Release 0.2.0 and earlier ignore it.
+   */
+  7: optional bool requireLeader
 }
 
 struct NodeEvent {

@@ -16,6 +16,8 @@ const PAUSE_MS = 20;
 const BOOTSTRAP_PAUSE_MS = 200;
 /** The milliseconds that a round needs after that pause. A shorter one may time out, which would hide the refusal. */
 const BOOTSTRAP_ROUND_MS_MIN = 500;
+/** Milliseconds between the rounds of a watch that no member can serve. Members refuse a watch without delay. */
+const WATCH_PAUSE_MS = 500;
 /** Milliseconds after which the client concludes that no reachable replica is a member. */
 const NO_MEMBER_MS = 500;
 
@@ -53,6 +55,7 @@ export class GroupRetry<Request extends object, Reply> {
   readonly #rules: GroupRules<Reply>;
   readonly #isSql: boolean;
   readonly #isRead: boolean;
+  readonly #isWatch: boolean;
   readonly #wasUnpinned: boolean;
   #roundMs = ROUND_MS / 2;
   #budgetMs = 0;
@@ -71,6 +74,7 @@ export class GroupRetry<Request extends object, Reply> {
     this.#rules = rules;
     this.#isSql = name === 'sql';
     this.#isRead = 'kind' in request && request.kind === 'read';
+    this.#isWatch = rules.waitMs !== undefined;
     this.#wasUnpinned = rules.pin?.to === null;
   }
 
@@ -86,9 +90,15 @@ export class GroupRetry<Request extends object, Reply> {
   attempt(leftMs: number): Request & { readonly budgetMs: number } {
     this.#attempts += 1;
     this.#unresolved += 1;
-    const budgetMs = this.#isSql ? Math.ceil(REPORT_SHARE * Math.min(this.#roundMs, leftMs)) : this.#budgetMs;
+    const budgetMs = this.#attemptMs(leftMs);
     const request = { ...this.#request, budgetMs };
     return this.#isSql && this.#attempts > 1 ? { ...request, isAgain: true } : request;
+  }
+
+  #attemptMs(leftMs: number): number {
+    if (this.#isSql) return Math.ceil(REPORT_SHARE * Math.min(this.#roundMs, leftMs));
+    // A healthy member holds a watch for the whole budget, and its empty reply must arrive before the deadline.
+    return this.#isWatch ? Math.min(this.#budgetMs, Math.ceil(leftMs / 2)) : this.#budgetMs;
   }
 
   /** Takes the outcome of an attempt, and returns it for the failover, to which a refusal by the group is a response. */
@@ -122,7 +132,7 @@ export class GroupRetry<Request extends object, Reply> {
       return 'reply' in response ? { kind: 'reply', reply: response.reply } : this.#refused(response.refusal, time);
     }
     // The last round may be too short for a response. The previous refusal then says more than the timeout.
-    if (this.#isRead && this.#previous !== null && outcome.error.code === 'ERR_TIMEOUT') {
+    if ((this.#isRead || this.#isWatch) && this.#previous !== null && outcome.error.code === 'ERR_TIMEOUT') {
       return this.#refused(this.#previous, time);
     }
     return { kind: 'fail', error: outcome.error, afterMs: 0 };
@@ -145,7 +155,8 @@ export class GroupRetry<Request extends object, Reply> {
       pin.to = null;
     }
     const isBootstrapping = refusal.reason === 'not-bootstrapped';
-    const ms = isBootstrapping ? BOOTSTRAP_PAUSE_MS : PAUSE_MS;
+    const isStalled = this.#isWatch && refusal.code === 'ERR_NO_MAJORITY';
+    const ms = isBootstrapping ? BOOTSTRAP_PAUSE_MS : isStalled ? WATCH_PAUSE_MS : PAUSE_MS;
     const neededMs = isBootstrapping ? ms + BOOTSTRAP_ROUND_MS_MIN : Math.max(ms, this.#isSql ? STATEMENT_MS_MIN : 0);
     const hasNoMember = isFromNonMember(refusal) && elapsedMs >= NO_MEMBER_MS;
     if (!hasNoMember && leftMs > neededMs) return { kind: 'wait', ms };

@@ -292,7 +292,7 @@ class NodeWatch<V> implements GroupWatch<V> {
 
   async #next(): Promise<Events> {
     const { route, space, path } = this.#watched;
-    const request = { space, path, isDeep: this.#isRecursive, ...this.#requestCursor };
+    const request = { space, path, isDeep: this.#isRecursive, requireLeader: true, ...this.#requestCursor };
     const isEnough = (events: Events): boolean => events.kind === 'events';
     const how = {
       what: 'watch',

@@ -84,6 +84,8 @@ export interface WatchNodesRequest extends WatchedNodes {
   readonly after: number;
   /** The `skip` of the last reply, or 0. Absent: the client cannot resume within an entry. */
   readonly skip?: number;
+  /** True to fail with ERR_NO_MAJORITY instead of waiting at a stalled member. Release 0.2.0 and earlier ignore it. */
+  readonly requireLeader?: boolean;
   readonly budgetMs: number;
 }
 

@@ -22,6 +22,7 @@ import type { GroupDatabases, GroupPeers, GroupStorage, SqlHandler } from './por
 import { isReserved } from './reserved.js';
 import { RunningClock } from './running-clock.js';
 import { SessionTimers } from './session-timers.js';
+import { StallTimer } from './stall-timer.js';
 import { WatchRegistry } from './watch-registry.js';
 
 export interface GroupLimits extends MemberLimits {
@@ -71,6 +72,7 @@ const LEADER_MS = 2_000;
 
 /** Allocated once, because many attempts fail while a group has no leader. */
 const NO_LEADER = noLeader();
+const STALLED = new BaristaError('ERR_NO_MAJORITY', 'the member has no leader, or cannot apply its changes');
 
 export interface GroupHostParts {
   readonly self: MemberNumber;
@@ -109,6 +111,7 @@ export class GroupHost {
   readonly #sessions = new SessionTimers(() => this.#state.sessions());
   readonly #expiry = new KeyExpiry(this.#state);
   readonly #watches: WatchRegistry;
+  readonly #stall: StallTimer;
   /** The highest version of the commands that this member's log has held. */
   #logVersion = 1;
   #applied: number;
@@ -160,6 +163,7 @@ export class GroupHost {
     this.#restore(found.snapshot, found.data);
     parts.databases?.restore(this.#state.sql.databases(), this.#applied);
     this.#watches = new WatchRegistry(this.#applied, clock);
+    this.#stall = new StallTimer(limits.electionMs, clock.now());
     this.#noteVersions(found.entries);
     this.#member = new Member({ self, order, random, limits, ...found, applied: this.#applied, now: clock.now() });
     this.#tick();
@@ -283,7 +287,10 @@ export class GroupHost {
   receive(from: MemberNumber, messages: readonly Message[]): void {
     this.#step((now) => {
       this.#member.isWaiting = this.#forwarded + this.#waiting.length > 0 || this.#watches.hasWaiters;
-      for (const message of messages) this.#member.receive(from, message, now);
+      for (const message of messages) {
+        this.#stall.received(message);
+        this.#member.receive(from, message, now);
+      }
     });
   }
 
@@ -336,9 +343,14 @@ export class GroupHost {
     });
   }
 
-  /** Replies with the events after an index, once there are some. Returns a function that cancels the watch. */
-  watch(after: number, watched: WatchedNodes, done: Done<Events>, skip?: number): Cancel {
-    return this.#watches.watch(after, skip, watched, done);
+  /**
+   * Replies with the events after an index, once there are some. With `requireLeader`, fails instead of waiting while this
+   * member is stalled. Returns a function that cancels the watch.
+   */
+  watch(after: number, watched: WatchedNodes, done: Done<Events>, skip?: number, requireLeader = false): Cancel {
+    if (this.#stopped === null) return this.#watches.watch(after, skip, watched, done, requireLeader);
+    done(fail(this.#stopped));
+    return () => undefined;
   }
 
   /** Proposes a membership change. Returns null if this member is not the leader, or another change is in progress. */
@@ -488,6 +500,8 @@ export class GroupHost {
       this.#member.tick(now);
       this.#proposeTimeouts(now);
     });
+    const isStalled = this.#stall.check(this.leader !== null, this.#applied, this.#parts.clock.now());
+    this.#watches.setStall(isStalled ? STALLED : null);
     this.#watches.sweep();
     this.#expireWaiters();
   }

@@ -615,7 +615,7 @@ export class ServedGroup implements GroupService {
     });
   }
 
-  watchNodes({ after, skip, budgetMs, ...watched }: WatchNodesRequest, done: Done<Events>): void {
+  watchNodes({ after, skip, requireLeader, budgetMs, ...watched }: WatchNodesRequest, done: Done<Events>): void {
     this.#withData(done, (host, answered) => {
       // If there are events already, the callback runs before `watch` returns.
       let end = (): void => undefined;
@@ -631,6 +631,7 @@ export class ServedGroup implements GroupService {
           answered(outcome);
         },
         skip,
+        requireLeader,
       );
     });
   }

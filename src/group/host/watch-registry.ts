@@ -15,6 +15,7 @@ const PROGRESS_EVENTS = EVENTS_KEPT / 2;
 interface Waiter {
   readonly after: number;
   readonly skip: number | undefined;
+  readonly requireLeader: boolean;
   readonly done: Done<Events>;
 }
 
@@ -72,6 +73,7 @@ export class WatchRegistry {
   /** The subscriptions without a request, each with the time of its last one, oldest first. */
   readonly #lingering = new Map<Subscription, number>();
   #eventsSinceProgress = 0;
+  #stall: BaristaError | null = null;
 
   constructor(index: number, clock: Clock) {
     this.#history = new EventHistory(index);
@@ -83,15 +85,25 @@ export class WatchRegistry {
   }
 
   /** Replies with the events after an index, once there are some. `skip` is as in `EventHistory.after`. */
-  watch(after: number, skip: number | undefined, watched: WatchedNodes, done: Done<Events>): Cancel {
+  watch(
+    after: number,
+    skip: number | undefined,
+    watched: WatchedNodes,
+    done: Done<Events>,
+    requireLeader = false,
+  ): Cancel {
     const key = `${watched.space} ${Number(watched.isDeep)} ${watched.path}`;
-    const waiter = { after, skip, done };
+    const waiter = { after, skip, requireLeader, done };
     const known = this.#subscriptions.get(key);
     const { upTo } = this.#history;
     const isQuiet = known !== undefined && known.quietFrom <= after;
     const events = this.#eventsFor(waiter, watched, isQuiet ? Math.min(known.quietTo, upTo) : after);
     if (events !== null) {
       done(succeed(events));
+      return () => undefined;
+    }
+    if (requireLeader && this.#stall !== null) {
+      done(fail(this.#stall));
       return () => undefined;
     }
     const subscription = known ?? this.#subscribe(key, watched);
@@ -127,6 +139,14 @@ export class WatchRegistry {
       subscription.quietTo = Number.POSITIVE_INFINITY;
     }
     this.#reply(this.#subscriptions.values(), (waiter, watched) => replyOf(this.#eventsFor(waiter, watched, 0)));
+  }
+
+  /** While `error` is set, requests with `requireLeader` fail with it instead of waiting. */
+  setStall(error: BaristaError | null): void {
+    if (error === this.#stall) return;
+    this.#stall = error;
+    if (error !== null)
+      this.#reply(this.#subscriptions.values(), ({ requireLeader }) => (requireLeader ? fail(error) : null));
   }
 
   /** Drops the subscriptions that have had no request for too long. */

@@ -293,6 +293,7 @@ export const watchNodesRequest: Codec<WatchNodesRequest> = recordOf<WatchNodesRe
   after: required(4, time),
   budgetMs: required(5, milliseconds),
   skip: optional(6, count),
+  requireLeader: optional(7, bool),
 });
 
 const nodeEvent: Codec<WatchedEvent> = recordOf<WatchedEvent>('NodeEvent', {

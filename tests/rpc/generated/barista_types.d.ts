@@ -1937,8 +1937,9 @@ declare class WatchNodesRequest {
     public after: Int64;
     public budgetMs: number;
     public skip?: number;
+    public requireLeader?: boolean;
 
-      constructor(args?: { space: Space; path: string; deep: boolean; after: Int64; budgetMs: number; skip?: number; });
+      constructor(args?: { space: Space; path: string; deep: boolean; after: Int64; budgetMs: number; skip?: number; requireLeader?: boolean; });
   }
 
 declare class NodeEvent {

@@ -16828,6 +16828,7 @@ const WatchNodesRequest = module.exports.WatchNodesRequest = class {
     this.after = null;
     this.budgetMs = null;
     this.skip = null;
+    this.requireLeader = null;
     if (args) {
       if (args.space !== undefined && args.space !== null) {
         this.space = args.space;
@@ -16856,6 +16857,9 @@ const WatchNodesRequest = module.exports.WatchNodesRequest = class {
       }
       if (args.skip !== undefined && args.skip !== null) {
         this.skip = args.skip;
+      }
+      if (args.requireLeader !== undefined && args.requireLeader !== null) {
+        this.requireLeader = args.requireLeader;
       }
     }
   }
@@ -16912,6 +16916,13 @@ const WatchNodesRequest = module.exports.WatchNodesRequest = class {
           input.skip(ftype);
         }
         break;
+        case 7:
+        if (ftype == Thrift.Type.BOOL) {
+          this.requireLeader = input.readBool();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -16951,6 +16962,11 @@ const WatchNodesRequest = module.exports.WatchNodesRequest = class {
     if (this.skip !== null && this.skip !== undefined) {
       output.writeFieldBegin('skip', Thrift.Type.I32, 6);
       output.writeI32(this.skip);
+      output.writeFieldEnd();
+    }
+    if (this.requireLeader !== null && this.requireLeader !== undefined) {
+      output.writeFieldBegin('requireLeader', Thrift.Type.BOOL, 7);
+      output.writeBool(this.requireLeader);
       output.writeFieldEnd();
     }
     output.writeFieldStop();

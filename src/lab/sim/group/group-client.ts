@@ -182,7 +182,7 @@ export class GroupClient {
         again(outcome.ok ? outcome.value.index : null),
       );
     }
-    const request = { space: 'tree', path, isDeep: true, after: from } as const;
+    const request = { space: 'tree', path, isDeep: true, after: from, requireLeader: true } as const;
     calls.ask('watchNodes', request, { timeoutMs: 2 * WATCH_MS, waitMs: WATCH_MS }, (outcome) => {
       if (!outcome.ok) return again(from);
       observer.watched(host.name, path, from, outcome.value);

@@ -244,6 +244,7 @@ export class MemberNetwork implements GroupPeers {
       return new BaristaError('ERR_PROTOCOL', `malformed Raft messages: ${messageOf(thrown)}`);
     }
     if (messages.length > 0) this.#host?.receive(from, messages);
+    if (messages.some(({ kind }) => kind === 'quiesce')) this.#prober.quietHeartbeat(from);
     return null;
   }
 }

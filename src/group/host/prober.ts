@@ -11,8 +11,8 @@ import type { Contacts, Locate } from './ports.js';
 import { Reachability } from './reachability.js';
 
 const ANY_HOST: readonly string[] = ['0.0.0.0', '::'];
-/** A quiet group probes in one of this many rounds. */
-const QUIET_ROUNDS = 30;
+/** The followers of a quiet group probe each other in one of this many rounds, which keeps their connections open. */
+const QUIET_ROUNDS = 60;
 
 export interface ProberParts {
   readonly self: MemberNumber;
@@ -56,6 +56,8 @@ export class Prober {
   /** The peers whose last probe agreed that the group may go quiet. */
   readonly #agreeing = new Set<MemberNumber>();
   #quietRounds = 0;
+  /** The leader's heartbeats since the group went quiet. All followers have the same count. */
+  #quietHeartbeats = 0;
   #host: GroupHost | null = null;
   #cancelRound: Cancel = () => undefined;
   #isDirty = false;
@@ -109,14 +111,25 @@ export class Prober {
     if (this.reachability.reaches(number) !== true) this.#probe(number, false);
   }
 
+  /**
+   * Reports a heartbeat of a quiet group. Its response travels in the reply, so it does not show that followers can connect
+   * to the leader. They take turns to test that, one after each heartbeat.
+   */
+  quietHeartbeat(leader: MemberNumber): void {
+    const followers = [...(this.#host?.members.keys() ?? [])]
+      .filter((number) => number !== leader)
+      .sort((a, b) => a - b);
+    this.#quietHeartbeats += 1;
+    if (followers[this.#quietHeartbeats % followers.length] === this.#parts.self) this.#probe(leader, false);
+  }
+
   #round(host: GroupHost): void {
     if (!host.isRunning) return;
     const { timers, electionMs, log } = this.#parts;
     this.#cancelRound = timers.after(2 * electionMs, () => this.#round(host));
     this.reachability.nextRound(host.members);
     this.#locate();
-    this.#quietRounds = host.isQuiet ? (this.#quietRounds + 1) % QUIET_ROUNDS : 0;
-    if (this.#quietRounds === 0) for (const number of host.members.keys()) this.#probe(number, false);
+    for (const number of this.#duePeers(host)) this.#probe(number, false);
     this.#save();
     if (!host.isLeader) return;
     const { idleTimes: silences, members } = host;
@@ -126,6 +139,19 @@ export class Prober {
     const { replica } = this.addresses.resolve(members.get(successor) as MemberEntry);
     log.warn({ peer: replica }, `other members cannot connect to this leader: transferring leadership to ${replica}`);
     host.transferLeadership(successor);
+  }
+
+  /** Counts a round, and returns the members to probe in it. */
+  #duePeers({ isQuiet, leader, members }: GroupHost): readonly MemberNumber[] {
+    if (!isQuiet) {
+      this.#quietRounds = 0;
+      this.#quietHeartbeats = 0;
+      return [...members.keys()];
+    }
+    this.#quietRounds += 1;
+    // The heartbeats, and the probes that follow them, test the connections from and to the leader.
+    if (this.#quietRounds % QUIET_ROUNDS !== 0 || leader === this.#parts.self) return [];
+    return [...members.keys()].filter((number) => number !== leader);
   }
 
   /** `hasUpdate`: if a probe is in flight, another one follows it. */

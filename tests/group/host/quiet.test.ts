@@ -29,11 +29,11 @@ function propose(members, action) {
   members.ask('a', 'agree', { client: 'ann', clientTime, answered: clientTime, action, budgetMs: 5_000 });
 }
 
-test('a quiet group makes at most 36 calls a minute, and keeps its leader', () => {
+test('a quiet group makes at most 38 calls a minute, and keeps its leader', () => {
   const { members, leader } = quietGroup();
   const [before, epoch] = [members.world.calls('tell'), epochOf(members, leader)];
   members.world.sleep(120_000);
-  expect(members.world.calls('tell') - before).toBeLessThanOrEqual(2 * 36);
+  expect(members.world.calls('tell') - before).toBeLessThanOrEqual(2 * 38);
   expect(quietOnes(members)).toEqual(IDS);
   expect(epochOf(members, leader)).toBe(epoch);
 });
@@ -91,6 +91,18 @@ test('a partitioned leader serves no stale read', () => {
   members.put(followers[0], 'new');
   expect(() => members.keys(leader)).toThrow(/no reachable leader/);
 });
+
+test.each([0, 1_700, 3_400, 5_100, 6_800, 8_500])(
+  'a leader whose firewall starts to drop connections after %i ms is replaced within 15 seconds',
+  (afterMs) => {
+    const { members, leader, followers } = quietGroup();
+    const { network } = members.world;
+    members.world.sleep(afterMs);
+    network.hide(network.host(leader));
+    members.world.sleep(15_000);
+    for (const id of followers) expect(followers).toContain(IDS[members.stateOf(id).leader - 1]);
+  },
+);
 
 test('a leader notices a dead follower, and steps down without a quorum', () => {
   const { members, leader, followers } = quietGroup();

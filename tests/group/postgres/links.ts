@@ -61,6 +61,12 @@ export class Links {
     for (const connection of this.connections) this.regulate(connection);
   }
 
+  /** Resets the connections to a member, and refuses new ones. The member can still open its own. */
+  refuse(id, number) {
+    for (const [at, server] of this.servers) if (at.startsWith(`${this.hostOf(number)}:`)) server.close();
+    for (const { to, near } of this.connections) if (to === id) near.destroy();
+  }
+
   close() {
     for (const server of this.servers.values()) server.close();
     for (const { near, far } of this.connections) for (const socket of [near, far]) socket.destroy();

@@ -112,9 +112,15 @@ interface Field<T> {
   readonly get: (value: T) => unknown;
 }
 
+/** The names of the properties of T whose values are of type V. */
+type NameOf<T, V> = { [K in keyof T]-?: T[K] extends V ? K : never }[keyof T] & string;
+
 /**
  * Describes a struct field by field, in the order of barista.thrift: each field's codec, and its getter on our type.
  * `build` constructs our value directly from the fields, without an intermediate object.
+ *
+ * The default getter reads the property of the field's name. Its computed key makes encoding about a tenth slower, so
+ * writes, reads, pulls and the elements of long lists spell out their getters.
  */
 export function structOf<T>(name: string): StructBuilder<T, []> {
   return new StructBuilder(name, []);
@@ -171,18 +177,31 @@ class StructBuilder<T, Values extends readonly unknown[]> {
     this.#fields = fields;
   }
 
-  required<V>(id: number, name: string, codec: Codec<V>, get: (value: T) => V): StructBuilder<T, [...Values, V]> {
-    return this.#with({ id, name, required: true, codec, get });
+  required<V>(id: number, name: NameOf<T, NoInfer<V>>, codec: Codec<V>): StructBuilder<T, [...Values, V]>;
+  required<V>(id: number, name: string, codec: Codec<V>, get: (value: T) => V): StructBuilder<T, [...Values, V]>;
+  required<V>(id: number, name: string, codec: Codec<V>, get?: (value: T) => V): StructBuilder<T, [...Values, V]> {
+    return this.#with({ id, name, required: true, codec, get: get ?? ((value) => value[name as keyof T]) });
   }
 
-  /** Adds a field that is null if it is not set. */
+  /** Adds a field that is decoded as null if it is not set. A property that is null or absent leaves it unset. */
+  optional<V>(
+    id: number,
+    name: NameOf<T, NoInfer<V> | null | undefined>,
+    codec: Codec<V>,
+  ): StructBuilder<T, [...Values, V | null]>;
   optional<V>(
     id: number,
     name: string,
     codec: Codec<V>,
     get: (value: T) => V | null,
+  ): StructBuilder<T, [...Values, V | null]>;
+  optional<V>(
+    id: number,
+    name: string,
+    codec: Codec<V>,
+    get?: (value: T) => V | null,
   ): StructBuilder<T, [...Values, V | null]> {
-    return this.#with({ id, name, required: false, codec, get });
+    return this.#with({ id, name, required: false, codec, get: get ?? ((value) => value[name as keyof T] ?? null) });
   }
 
   build(make: (...values: Values) => T): Codec<T> {

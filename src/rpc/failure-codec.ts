@@ -10,10 +10,10 @@ import { errorCodeText, exceptionType, message } from './schema.js';
  * catalogue.
  */
 export const failure: Codec<BaristaError> = structOf<BaristaError>('Failure')
-  .required(1, 'code', errorCodeText, (error) => error.code)
-  .required(2, 'message', message, (error) => error.message)
-  .required(3, 'advice', message, (error) => error.advice)
-  .optional(4, 'reason', errorCodeText, (error) => error.reason ?? null)
+  .required(1, 'code', errorCodeText)
+  .required(2, 'message', message)
+  .required(3, 'advice', message)
+  .optional(4, 'reason', errorCodeText)
   .build((code, message, advice, reason) =>
     isErrorCode(code)
       ? BaristaError.of(code, message, { reason: reasonOf(code, message, reason) })

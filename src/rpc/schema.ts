@@ -281,8 +281,8 @@ export const versionVector: Codec<VersionVector> = tabular(wholeVector, {
 export type Missing = { readonly kind: 'missing'; readonly missing: VersionVector; readonly lost?: true };
 
 export const missingReply: Codec<Missing> = structOf<Missing>('MissingReply')
-  .required(1, 'missing', versionVector, (reply) => reply.missing)
-  .optional(2, 'lost', bool, (reply) => reply.lost ?? null)
+  .required(1, 'missing', versionVector)
+  .optional(2, 'lost', bool)
   .build((missing, lost) => (lost === true ? { kind: 'missing', missing, lost } : { kind: 'missing', missing }));
 
 /** The fields that are not null. */

@@ -250,8 +250,8 @@ export const holdsRequest: Codec<HoldsRequest> = recordOf<HoldsRequest>('HoldsRe
 });
 
 export const holdsReply: Codec<HoldsReply> = structOf<HoldsReply>('HoldsReply')
-  .optional(1, 'missing', versionVector, (reply) => reply.missing)
-  .optional(2, 'now', time, (reply) => reply.now ?? null)
+  .optional(1, 'missing', versionVector)
+  .optional(2, 'now', time)
   .build((missing, now) => (now === null ? { missing } : { missing, now }));
 
 export const writeStateRequest: Codec<WriteStateRequest> = recordOf<WriteStateRequest>('WriteStateRequest', {

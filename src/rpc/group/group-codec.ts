@@ -161,11 +161,11 @@ export const changeRequest: Codec<ProposalOf<'change'>> = structOf<ProposalOf<'c
   });
 
 export const sessionRequest: Codec<ProposalOf<'open'>> = structOf<ProposalOf<'open'>>('SessionRequest')
-  .required(1, 'client', clientId as Codec<string>, (request) => request.client)
-  .required(2, 'clientTime', time, (request) => request.clientTime)
-  .required(3, 'answered', time, (request) => request.answered)
+  .required(1, 'client', clientId as Codec<string>)
+  .required(2, 'clientTime', time)
+  .required(3, 'answered', time)
   .required(4, 'timeoutMs', milliseconds, (request) => request.action.timeoutMs)
-  .required(5, 'budgetMs', milliseconds, (request) => request.budgetMs)
+  .required(5, 'budgetMs', milliseconds)
   .build((client, clientTime, answered, timeoutMs, budgetMs) => ({
     client,
     clientTime,
@@ -304,7 +304,7 @@ const nodeEvent: Codec<WatchedEvent> = recordOf<WatchedEvent>('NodeEvent', {
 
 export const watchNodesReply: Codec<Events> = structOf<Events>('WatchNodesReply')
   .required(1, 'events', list(nodeEvent), (reply) => (reply.kind === 'events' ? reply.events : []))
-  .required(2, 'upTo', time, (reply) => reply.upTo)
+  .required(2, 'upTo', time)
   .required(3, 'missed', bool, (reply) => reply.kind === 'missed')
   .optional(4, 'skip', count, (reply) => (reply.kind === 'events' ? (reply.skip ?? null) : null))
   .build((events, upTo, isMissed, skip) =>
@@ -312,9 +312,9 @@ export const watchNodesReply: Codec<Events> = structOf<Events>('WatchNodesReply'
   );
 
 const groupMember: Codec<GroupMember> = structOf<GroupMember>('GroupMember')
-  .required(1, 'number', time, (member) => member.number)
-  .required(2, 'part', part, (member) => member.part)
-  .required(3, 'replica', replicaId as Codec<string>, (member) => member.replica)
+  .required(1, 'number', time)
+  .required(2, 'part', part)
+  .required(3, 'replica', replicaId as Codec<string>)
   .required(4, 'host', host, (member) => member.address.host)
   .required(5, 'port', port, (member) => member.address.port)
   .build((number, part, replica, host, port) => ({ number, part, replica, address: { host, port } }));
@@ -364,13 +364,13 @@ export const groupState: Codec<GroupStatus> = recordOf<GroupStatus>('GroupState'
   isQuiet: optional(20, bool),
 });
 
-export const foundRequest: Codec<InitRequest> = structOf<InitRequest>('FoundRequest')
-  .required(1, 'group', clusterName, (request) => request.group)
-  .required(2, 'id', clusterName, (request) => request.id)
-  .required(3, 'number', time, (request) => request.number)
-  .required(4, 'members', list(groupMember), (request) => request.members)
-  .optional(5, 'order', order, (request) => request.order ?? null)
-  .build((group, id, number, members, order) => ({ group, id, number, members, ...(order === null ? {} : { order }) }));
+export const foundRequest: Codec<InitRequest> = recordOf<InitRequest>('FoundRequest', {
+  group: required(1, clusterName),
+  id: required(2, clusterName),
+  number: required(3, time),
+  members: required(4, list(groupMember)),
+  order: optional(5, order),
+});
 
 export const membersRequest: Codec<readonly GroupMember[]> = structOf<readonly GroupMember[]>('MembersRequest')
   .required(1, 'members', list(groupMember), (members) => members)
@@ -402,19 +402,19 @@ export const logPlace: Codec<number> = structOf<number>('LogPlace')
   .build((index) => index);
 
 const memberAddress: Codec<MemberAddress> = structOf<MemberAddress>('MemberAddress')
-  .required(1, 'replica', replicaId as Codec<string>, (member) => member.replica)
+  .required(1, 'replica', replicaId as Codec<string>)
   .required(2, 'host', host, (member) => member.address.host)
   .required(3, 'port', port, (member) => member.address.port)
-  .required(4, 'moves', count, (member) => member.moves)
+  .required(4, 'moves', count)
   .build((replica, host, port, moves) => ({ replica, address: { host, port }, moves }));
 
 const probe: Codec<Probe> = structOf<Probe>('MemberProbe')
-  .required(1, 'version', count, (probe) => probe.version)
-  .required(2, 'addresses', list(memberAddress), (probe) => probe.addresses)
-  .required(3, 'unreachable', list(time), (probe) => probe.unreachable)
+  .required(1, 'version', count)
+  .required(2, 'addresses', list(memberAddress))
+  .required(3, 'unreachable', list(time))
   .optional(4, 'dialedHost', host, (probe) => probe.dialed?.host ?? null)
   .optional(5, 'dialedPort', port, (probe) => probe.dialed?.port ?? null)
-  .optional(6, 'mayQuiesce', bool, (probe) => probe.mayQuiesce ?? null)
+  .optional(6, 'mayQuiesce', bool)
   .build((version, addresses, unreachable, host, port, mayQuiesce) => ({
     version,
     addresses,

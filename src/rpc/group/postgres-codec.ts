@@ -2,7 +2,7 @@ import type { PostgresCommand } from '../../group/host/postgres-command.js';
 import type { MemberState } from '../../group/postgres/failover/ports.js';
 import type { Position } from '../../group/postgres/failover/timeline.js';
 import { malformed } from '../../net/field-error.js';
-import { bool, type Codec, enumeration, list, recordOf, required, structOf } from '../codec.js';
+import { bool, type Codec, enumeration, list, optional, recordOf, required, structOf } from '../codec.js';
 import { count, key, message, port, time } from '../schema.js';
 
 const postgresRole: Codec<MemberState['role']> = enumeration<MemberState['role']>('PostgresRole', {
@@ -25,61 +25,33 @@ const walArchive: Codec<Archive> = recordOf<Archive>('WalArchive', {
 });
 
 export const postgresState: Codec<MemberState> = structOf<MemberState>('PostgresState')
-  .required(1, 'port', port, (state) => state.port)
-  .required(2, 'epoch', time, (state) => state.epoch)
-  .required(3, 'role', postgresRole, (state) => state.role)
+  .required(1, 'port', port)
+  .required(2, 'epoch', time)
+  .required(3, 'role', postgresRole)
   .optional(4, 'followed', time, (state) => state.position?.timeline ?? null)
   .optional(5, 'position', time, (state) => state.position?.lsn ?? null)
   .optional(6, 'behindBytes', time, (state) => state.behind?.bytes ?? null)
   .optional(7, 'behindMs', time, (state) => state.behind?.ms ?? null)
-  .optional(8, 'version', count, (state) => state.version ?? null)
-  .optional(9, 'formerPosition', walPosition, (state) => state.formerPosition ?? null)
-  .optional(10, 'hasData', bool, (state) => state.hasData ?? null)
-  .optional(11, 'directPort', port, (state) => state.directPort ?? null)
-  .optional(12, 'isPaused', bool, (state) => state.isPaused ?? null)
-  .optional(13, 'pendingRestart', list(key), (state) => state.pendingRestart ?? null)
-  .optional(14, 'problem', message, (state) => state.problem ?? null)
-  .optional(15, 'voters', list(time), (state) => state.voters ?? null)
-  .optional(16, 'isForeign', bool, (state) => state.isForeign ?? null)
-  .optional(17, 'archive', walArchive, (state) => state.archive ?? null)
-  .optional(18, 'setAside', list(message), (state) => state.setAside ?? null)
-  .build(
-    (
-      port,
-      epoch,
-      role,
-      timeline,
-      lsn,
-      bytes,
-      ms,
-      version,
-      formerPosition,
-      hasData,
-      directPort,
-      isPaused,
-      pendingRestart,
-      problem,
-      voters,
-      isForeign,
-      archive,
-      setAside,
-    ) => ({
+  .buildWith(
+    {
+      version: optional(8, count),
+      formerPosition: optional(9, walPosition),
+      hasData: optional(10, bool),
+      directPort: optional(11, port),
+      isPaused: optional(12, bool),
+      pendingRestart: optional(13, list(key)),
+      problem: optional(14, message),
+      voters: optional(15, list(time)),
+      isForeign: optional(16, bool),
+      archive: optional(17, walArchive),
+      setAside: optional(18, list(message)),
+    },
+    (port, epoch, role, timeline, lsn, bytes, ms) => ({
       port,
       epoch,
       role,
       ...(timeline === null || lsn === null ? {} : { position: { timeline, lsn } }),
       ...(bytes === null || ms === null ? {} : { behind: { bytes, ms } }),
-      ...(version === null ? {} : { version }),
-      ...(formerPosition === null ? {} : { formerPosition }),
-      ...(hasData === null ? {} : { hasData }),
-      ...(directPort === null ? {} : { directPort }),
-      ...(isPaused === null ? {} : { isPaused }),
-      ...(pendingRestart === null ? {} : { pendingRestart }),
-      ...(problem === null ? {} : { problem }),
-      ...(voters === null ? {} : { voters }),
-      ...(isForeign === null ? {} : { isForeign }),
-      ...(archive === null ? {} : { archive }),
-      ...(setAside === null ? {} : { setAside }),
     }),
   );
 
@@ -93,7 +65,7 @@ const postgresAction: Codec<PostgresCommand['action']> = enumeration<PostgresCom
 });
 
 export const postgresCommand: Codec<PostgresCommand> = structOf<PostgresCommand>('PostgresCommand')
-  .required(1, 'action', postgresAction, (command) => command.action)
+  .required(1, 'action', postgresAction)
   .optional(2, 'member', time, (command) => ('member' in command ? command.member : null))
   .build((action, member) => {
     if (action === 'pause' || action === 'resume') return { action };

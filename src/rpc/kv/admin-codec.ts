@@ -70,11 +70,11 @@ const linkAsker: Codec<LinkAsker> = enumeration<LinkAsker>('LinkAsker', {
 const oneWay: Codec<OneWay> = enumeration<OneWay>('OneWay', { out: ['OUT', 1], in: ['IN', 2] });
 
 export const linkRequest: Codec<LinkRequest> = structOf<LinkRequest>('LinkRequest')
-  .required(1, 'peer', replicaId, (request) => request.peer)
+  .required(1, 'peer', replicaId)
   .required(2, 'host', host, (request) => request.address.host)
   .required(3, 'port', port, (request) => request.address.port)
-  .optional(4, 'incarnation', incarnation, (request) => request.incarnation)
-  .optional(5, 'by', linkAsker, (request) => request.by ?? null)
+  .optional(4, 'incarnation', incarnation)
+  .optional(5, 'by', linkAsker)
   .build((peer, host, port, incarnation, by) => ({
     peer,
     address: { host, port },
@@ -101,19 +101,19 @@ const drift: Codec<Drift> = recordOf<Drift>('Drift', {
 });
 
 const progress: Codec<Progress> = structOf<Progress>('Progress')
-  .required(1, 'done', time, (progress) => progress.done)
-  .required(2, 'total', time, (progress) => progress.total)
+  .required(1, 'done', time)
+  .required(2, 'total', time)
   .required(3, 'perSecond', time, (progress) => Math.round(progress.perSecond))
   .build((done, total, perSecond) => ({ done, total, perSecond }));
 
 const linkStatus: Codec<LinkStatus> = structOf<LinkStatus>('LinkStatus')
-  .required(1, 'peer', replicaId, (link) => link.peer)
+  .required(1, 'peer', replicaId)
   .required(2, 'host', host, (link) => link.address.host)
   .required(3, 'port', port, (link) => link.address.port)
-  .optional(4, 'lastError', errorCode, (link) => link.lastError)
-  .optional(5, 'drift', drift, (link) => link.drift)
-  .optional(6, 'progress', progress, (link) => link.progress)
-  .optional(7, 'oneWay', oneWay, (link) => link.oneWay ?? null)
+  .optional(4, 'lastError', errorCode)
+  .optional(5, 'drift', drift)
+  .optional(6, 'progress', progress)
+  .optional(7, 'oneWay', oneWay)
   .build((peer, host, port, lastError, drift, progress, oneWay) => ({
     peer,
     address: { host, port },
@@ -135,15 +135,15 @@ const grants: Codec<Grants> = recordOf<Grants>('Grants', {
 });
 
 export const statusReply: Codec<Status> = structOf<Status>('StatusReply')
-  .required(1, 'origin', origin, (status) => status.origin)
-  .required(2, 'terms', clusterTerms, (status) => status.terms)
-  .required(3, 'seen', versionVector, (status) => status.seen)
-  .required(4, 'writes', time, (status) => status.writes)
-  .required(5, 'base', time, (status) => status.base)
-  .required(6, 'stable', time, (status) => status.stable)
-  .required(7, 'waitsFor', list(origin), (status) => status.waitsFor)
-  .required(8, 'retired', list(origin), (status) => status.retired)
-  .required(9, 'links', list(linkStatus), (status) => status.links)
+  .required(1, 'origin', origin)
+  .required(2, 'terms', clusterTerms)
+  .required(3, 'seen', versionVector)
+  .required(4, 'writes', time)
+  .required(5, 'base', time)
+  .required(6, 'stable', time)
+  .required(7, 'waitsFor', list(origin))
+  .required(8, 'retired', list(origin))
+  .required(9, 'links', list(linkStatus))
   .optional(10, 'lacks', list(procedureName), ({ lacks }) => (lacks.length === 0 ? null : lacks))
   .optional(11, 'unmet', list(peerName), ({ unmet }) => (unmet.length === 0 ? null : unmet))
   .optional(12, 'notices', list(message), ({ notices = [] }) => (notices.length === 0 ? null : notices))
@@ -181,8 +181,8 @@ export const stabilizeRequest: Codec<StabilizeRequest> = recordOf<StabilizeReque
 });
 
 const pullOutcome: Codec<PullOutcome> = structOf<PullOutcome>('PullOutcome')
-  .required(1, 'peer', replicaId, (outcome) => outcome.peer)
-  .required(2, 'done', bool, (outcome) => outcome.done)
+  .required(1, 'peer', replicaId)
+  .required(2, 'done', bool)
   .optional(3, 'errorCode', errorCode, ({ error }) => error?.code ?? null)
   .optional(4, 'errorMessage', message, ({ error }) => error?.message ?? null)
   .build((peer, done, code, message) => ({
@@ -244,11 +244,11 @@ export const logReply: Codec<LogReply<KvOperation>> = recordOf<LogReply<KvOperat
 /* The messages that compare replicas. */
 
 export const digestRequest: Codec<DigestRequest> = structOf<DigestRequest>('DigestRequest')
-  .optional(1, 'after', key, (request) => request.after)
-  .optional(2, 'upTo', key, (request) => request.upTo)
-  .required(3, 'ends', list(key), (request) => request.ends)
-  .required(4, 'keysMax', elementsMax, (request) => request.keysMax)
-  .required(5, 'asOf', time, (request) => request.asOf)
+  .optional(1, 'after', key)
+  .optional(2, 'upTo', key)
+  .required(3, 'ends', list(key))
+  .required(4, 'keysMax', elementsMax)
+  .required(5, 'asOf', time)
   .optional(6, 'details', bool, (request) => request.details || null)
   .build((after, upTo, ends, keysMax, asOf, details) => {
     if (ends.length < RANGES_MAX) return { after, upTo, ends, keysMax, asOf, details: details === true };

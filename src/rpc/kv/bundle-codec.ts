@@ -35,11 +35,11 @@ import {
 /* The messages for exporting and importing bundles, and the blocks of a bundle file. */
 
 export const exportRequest: Codec<ExportRequest> = structOf<ExportRequest>('ExportRequest')
-  .required(1, 'since', versionVector, (request) => request.since)
-  .optional(2, 'resume', resume, (request) => request.resume)
-  .optional(3, 'store', storeCursor, (request) => request.store)
-  .required(4, 'writesMax', elementsMax, (request) => request.writesMax)
-  .required(5, 'bytesMax', bytesMax, (request) => request.bytesMax)
+  .required(1, 'since', versionVector)
+  .optional(2, 'resume', resume)
+  .optional(3, 'store', storeCursor)
+  .required(4, 'writesMax', elementsMax)
+  .required(5, 'bytesMax', bytesMax)
   .optional(6, 'inflates', inflates, () => true)
   .build((since, resume, store, writesMax, bytesMax) => ({ since, resume, store, writesMax, bytesMax }));
 
@@ -49,15 +49,15 @@ export const exportReply: Codec<ExportReply<KvOperation>> = recordOf<ExportReply
 });
 
 export const importRequest: Codec<BundleOffer> = structOf<BundleOffer>('ImportRequest')
-  .required(1, 'terms', clusterTerms, (offer) => offer.terms)
+  .required(1, 'terms', clusterTerms)
   .required(2, 'sender', origin, (offer) => offer.from)
-  .required(3, 'since', versionVector, (offer) => offer.since)
-  .required(4, 'seen', versionVector, (offer) => offer.seen)
+  .required(3, 'since', versionVector)
+  .required(4, 'seen', versionVector)
   .optional(5, 'live', bool, ({ live }) => live || null)
   .build((terms, from, since, seen, live) => ({ terms, from, since, seen, ...(live === true ? { live } : {}) }));
 
 export const importBatch: Codec<ImportBatch<KvOperation>> = structOf<ImportBatch<KvOperation>>('ImportBatch')
-  .required(1, 'number', time, (batch) => batch.number)
+  .required(1, 'number', time)
   .optional(2, 'batch', pullBatch, ({ batch }) => (batch.ok ? batch.value : null))
   .optional(3, 'failure', failure, ({ batch }) => (batch.ok ? null : batch.error))
   .build((number, batch, error) => {

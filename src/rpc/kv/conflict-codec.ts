@@ -52,8 +52,8 @@ const conflictsFrom: Codec<ConflictsFrom> = unionOf<ConflictsFrom>('ConflictsFro
 export const conflictsRequest: Codec<ConflictsRequest> = structOf<ConflictsRequest>('ConflictsRequest')
   .optional(1, 'prefix', key, ({ prefix }) => (prefix === '' ? null : prefix))
   .required(2, 'position', conflictsFrom, (request) => request.from)
-  .optional(3, 'needs', versionVector, (request) => request.needs)
-  .required(4, 'conflictsMax', elementsMax, (request) => request.conflictsMax)
+  .optional(3, 'needs', versionVector)
+  .required(4, 'conflictsMax', elementsMax)
   .build((prefix, from, needs, conflictsMax) => ({ prefix: prefix ?? '', from, needs, conflictsMax }));
 
 /** Earlier clients reject an unknown rule, so `late` is a separate field. */
@@ -69,12 +69,12 @@ const concurrent: Codec<Concurrent> = enumeration<Concurrent>('Concurrent', {
 });
 
 export const conflict: Codec<Conflict<KvOperation>> = structOf<Conflict<KvOperation>>('Conflict')
-  .required(1, 'key', key, (it) => it.key)
-  .required(2, 'lost', writeName, (it) => it.lost)
-  .required(3, 'operation', operation, (it) => it.operation)
+  .required(1, 'key', key)
+  .required(2, 'lost', writeName)
+  .required(3, 'operation', operation)
   .required(4, 'rule', lossRule, ({ rule }) => (rule === 'late' ? 'inapplicable' : rule))
-  .optional(5, 'winner', writeName, (it) => it.winner)
-  .required(6, 'concurrent', concurrent, (it) => it.concurrent)
+  .optional(5, 'winner', writeName)
+  .required(6, 'concurrent', concurrent)
   .optional(7, 'late', bool, ({ rule }) => rule === 'late' || null)
   .build((key, lost, operation, rule, winner, concurrent, late) => {
     return { key, lost, operation, rule: late === true ? 'late' : rule, winner, concurrent };

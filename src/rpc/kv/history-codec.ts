@@ -88,14 +88,14 @@ const stage: Codec<Stage> = enumeration<Stage>('Stage', {
 });
 
 const pastWrite: Codec<PastWrite<KvOperation>> = structOf<PastWrite<KvOperation>>('PastWrite')
-  .required(1, 'stamp', acceptStamp, (write) => write.stamp)
-  .required(2, 'client', clientId, (write) => write.client)
-  .required(3, 'operation', operation, (write) => write.operation)
-  .required(4, 'fate', fate, (write) => write.fate)
-  .required(5, 'stage', stage, (write) => write.stage)
+  .required(1, 'stamp', acceptStamp)
+  .required(2, 'client', clientId)
+  .required(3, 'operation', operation)
+  .required(4, 'fate', fate)
+  .required(5, 'stage', stage)
   .optional(6, 'resubmitted', bool, (write) => (write.resubmitted ? true : null))
-  .optional(7, 'replaced', bool, (write) => write.replaced ?? null)
-  .optional(8, 'late', bool, (write) => write.late ?? null)
+  .optional(7, 'replaced', bool)
+  .optional(8, 'late', bool)
   .build((stamp, client, operation, fate, stage, resubmitted, replaced, late) => {
     const write = { stamp, client, operation, fate, stage, resubmitted: resubmitted === true };
     return { ...write, ...(replaced === true ? { replaced } : {}), ...(late === true ? { late } : {}) };

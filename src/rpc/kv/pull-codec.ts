@@ -76,8 +76,8 @@ export const resume: Codec<Resume> = structOf<Resume>('Resume')
   .build((received, target) => ({ received, target }));
 
 export const storeCursor: Codec<SnapshotCursor> = structOf<SnapshotCursor>('StoreCursor')
-  .required(1, 'time', time, (cursor) => cursor.time)
-  .optional(2, 'after', key, (cursor) => cursor.after)
+  .required(1, 'time', time)
+  .optional(2, 'after', key)
   .build((time, after) => ({ time, after }));
 
 /**
@@ -93,8 +93,8 @@ export const inflates: Codec<boolean> = {
 };
 
 const compareRequest: Codec<CompareRequest> = structOf<CompareRequest>('CompareRequest')
-  .optional(1, 'after', key, ({ after }) => after)
-  .required(2, 'keysMax', elementsMax, ({ keysMax }) => keysMax)
+  .optional(1, 'after', key)
+  .required(2, 'keysMax', elementsMax)
   .build((after, keysMax) => ({ after, keysMax }));
 
 export const pullRequest: Codec<PullRequest> = structOf<PullRequest>('PullRequest')
@@ -168,23 +168,23 @@ export const standing: Codec<CompactionStatus> = structOf<CompactionStatus>('Sta
   .build((base, floor, clock, members) => ({ base, floor, clock, members }));
 
 export const storePage: Codec<SnapshotPage<KvOperation>> = structOf<SnapshotPage<KvOperation>>('StorePage')
-  .required(1, 'time', time, (page) => page.time)
-  .required(2, 'vector', versionVector, (page) => page.vector)
-  .optional(3, 'after', key, (page) => page.after)
-  .required(4, 'entries', packedWrites, (page) => page.entries)
-  .optional(5, 'upTo', key, (page) => page.upTo)
-  .optional(6, 'forgotten', versionVector, (page) => page.forgotten ?? null)
-  .optional(7, 'lost', list(conflict), (page) => page.lost ?? null)
+  .required(1, 'time', time)
+  .required(2, 'vector', versionVector)
+  .optional(3, 'after', key)
+  .required(4, 'entries', packedWrites)
+  .optional(5, 'upTo', key)
+  .optional(6, 'forgotten', versionVector)
+  .optional(7, 'lost', list(conflict))
   .build((time, vector, after, entries, upTo, forgotten, lost) => {
     return { time, vector, after, entries, upTo, forgotten: forgotten ?? undefined, lost: lost ?? undefined };
   });
 
 const comparison: Codec<Comparison<KvOperation>> = structOf<Comparison<KvOperation>>('Comparison')
-  .optional(1, 'upTo', key, ({ upTo }) => upTo)
-  .optional(2, 'digest', time, ({ digest }) => digest)
-  .required(3, 'asOf', time, ({ asOf }) => asOf)
-  .optional(4, 'page', storePage, ({ page }) => page ?? null)
-  .optional(5, 'writes', packedWrites, ({ writes }) => writes ?? null)
+  .optional(1, 'upTo', key)
+  .optional(2, 'digest', time)
+  .required(3, 'asOf', time)
+  .optional(4, 'page', storePage)
+  .optional(5, 'writes', packedWrites)
   .build((upTo, digest, asOf, page, writes) => ({
     upTo,
     digest,
@@ -270,16 +270,16 @@ export const pullBatch: Codec<PullBatch<KvOperation>> = structOf<PullBatch<KvOpe
   );
 
 const survey: Codec<Survey> = structOf<Survey>('Survey')
-  .required(1, 'id', time, ({ id }) => id)
-  .required(2, 'writes', versionVector, ({ writes }) => writes)
-  .optional(3, 'whole', versionVector, ({ whole }) => whole ?? null)
+  .required(1, 'id', time)
+  .required(2, 'writes', versionVector)
+  .optional(3, 'whole', versionVector)
   .build((id, writes, whole) => (whole === null ? { id, writes } : { id, writes, whole }));
 
 const surveyAnswer: Codec<SurveyAnswer> = structOf<SurveyAnswer>('SurveyAnswer')
-  .required(1, 'survey', time, (answer) => answer.survey)
-  .required(2, 'member', origin, ({ member }) => member)
-  .required(3, 'holds', versionVector, ({ holds }) => holds)
-  .optional(4, 'beyond', versionVector, ({ beyond }) => beyond ?? null)
+  .required(1, 'survey', time)
+  .required(2, 'member', origin)
+  .required(3, 'holds', versionVector)
+  .optional(4, 'beyond', versionVector)
   .build((asked, member, holds, beyond) =>
     beyond === null ? { survey: asked, member, holds } : { survey: asked, member, holds, beyond },
   );

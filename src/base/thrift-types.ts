@@ -2,6 +2,9 @@
 
 export const STOP = 0;
 
+/** The maximum nesting depth of unknown fields, which are skipped. */
+export const SKIP_DEPTH_MAX = 32;
+
 /** The types of values on the wire. A binary is a string, an enum is an i32, and a union is a struct. */
 export const WireType = {
   bool: 2,

@@ -14,9 +14,6 @@ export const LIST_SIZE_MAX = 65_536;
 /** The minimum size at which compression is attempted. */
 export const DEFLATED_BYTES_MIN = 1024;
 
-/** The maximum nesting depth of unknown fields, which are skipped. */
-export const SKIP_DEPTH_MAX = 32;
-
 /** The maximum number of concurrent calls per connection. The server pauses reading until one completes. */
 export const SERVED_CALLS_MAX = 1024;
 

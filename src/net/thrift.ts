@@ -1,9 +1,10 @@
 import { isUtf8 } from 'node:buffer';
 import { isWellFormed, utf8Length } from '../base/byte-codec.js';
 import { BaristaError } from '../base/errors.js';
-import { bytesMinOf, STOP, WireType } from '../base/thrift-types.js';
+import { ThriftInput } from '../base/thrift-input.js';
+import { bytesMinOf, STOP } from '../base/thrift-types.js';
 import { malformed } from './field-error.js';
-import { LIST_SIZE_MAX, SKIP_DEPTH_MAX } from './limits.js';
+import { LIST_SIZE_MAX } from './limits.js';
 import type { OriginTable } from './origin-table.js';
 
 /*
@@ -103,22 +104,27 @@ const SHORT_BYTES = 48;
  * Reads the values of one frame in place. Every read is checked against the end of the frame. Apart from views, no
  * result points into the frame, so its memory may be reused as soon as the message is decoded.
  */
-export class BinaryReader {
+export class BinaryReader extends ThriftInput<Buffer> {
   /** True once the message said that its sender can inflate compressed data. */
   senderInflates = false;
   /** The tables of the frame's trailer, each null once it is used; null if the frame has no trailer. */
   tables: (OriginTable | null)[] | null = null;
   /** The number of rows in the tables of the trailer. */
   tableRows = 0;
-  #bytes: Buffer = EMPTY;
-  #at = 0;
-  #end = 0;
+
+  constructor() {
+    super(EMPTY);
+  }
+
+  protected malformed(message: string): Error {
+    return malformed(message);
+  }
 
   /** Points the reader at a new range of bytes. */
   reset(bytes: Buffer, start: number, end: number): void {
-    this.#bytes = bytes;
-    this.#at = start;
-    this.#end = end;
+    this.source = bytes;
+    this.at = start;
+    this.end = end;
     this.senderInflates = false;
     this.tables = null;
     this.tableRows = 0;
@@ -129,115 +135,86 @@ export class BinaryReader {
     this.reset(EMPTY, 0, 0);
   }
 
-  get remaining(): number {
-    return this.#end - this.#at;
-  }
-
-  byte(): number {
-    const at = this.#take(1);
-    return this.#bytes[at] as number;
-  }
-
   bool(): boolean {
     const byte = this.byte();
     if (byte > 1) throw malformed(`${byte} is not a boolean`);
     return byte === 1;
   }
 
-  i16(): number {
-    const at = this.#take(2);
-    const bytes = this.#bytes;
-    return (((bytes[at] as number) << 24) >> 16) | (bytes[at + 1] as number);
-  }
-
-  i32(): number {
-    return this.#i32At(this.#take(4));
-  }
-
   /** An integer, exact within ±(2^53 - 1) and NaN outside. */
   i64(): number {
-    const at = this.#take(8);
-    const value = this.#i32At(at) * 0x1_0000_0000 + (this.#i32At(at + 4) >>> 0);
+    const value = this.i32() * 0x1_0000_0000 + (this.i32() >>> 0);
     return Number.isSafeInteger(value) ? value : Number.NaN;
-  }
-
-  /** The length of the string or binary that follows. All of its bytes are in the frame. */
-  length(): number {
-    const length = this.i32();
-    if (length < 0 || length > this.#end - this.#at) {
-      throw malformed(`invalid length ${length} with ${this.#end - this.#at} bytes left`);
-    }
-    return length;
   }
 
   /** Reads `length` bytes as text; null if they are not UTF-8. */
   text(length: number): string | null {
-    const at = this.#take(length);
+    const at = this.take(length);
     const end = at + length;
-    if (this.#isAscii(at, end)) return this.#bytes.toString('latin1', at, end);
-    return isUtf8(this.#bytes.subarray(at, end)) ? this.#bytes.toString('utf8', at, end) : null;
+    if (this.#isAscii(at, end)) return this.source.toString('latin1', at, end);
+    return isUtf8(this.source.subarray(at, end)) ? this.source.toString('utf8', at, end) : null;
   }
 
   /** Copies `length` bytes, so that a kept value does not keep the frame in memory. */
   bytes(length: number): Uint8Array {
-    return this.bytesAt(this.#take(length), length);
+    return this.bytesAt(this.take(length), length);
   }
 
   /** Copies bytes that were read or skipped before. */
   bytesAt(at: number, length: number): Uint8Array {
     const copy = new Uint8Array(length);
     if (length <= SHORT_BYTES) {
-      for (let i = 0; i < length; i++) copy[i] = this.#bytes[at + i] as number;
+      for (let i = 0; i < length; i++) copy[i] = this.source[at + i] as number;
     } else {
-      this.#bytes.copy(copy, 0, at, at + length);
+      this.source.copy(copy, 0, at, at + length);
     }
     return copy;
   }
 
   /** Returns `length` bytes without copying them, for codecs that need them only until they return. */
   view(length: number): Buffer {
-    const at = this.#take(length);
-    return this.#bytes.subarray(at, at + length);
+    const at = this.take(length);
+    return this.source.subarray(at, at + length);
   }
 
   /** Removes the last `length` bytes from the frame, and returns them without copying them. */
   takeLast(length: number): Buffer {
     if (length > this.remaining) throw malformed(`invalid trailer length ${length} with ${this.remaining} bytes left`);
-    this.#end -= length;
-    return this.viewAt(this.#end, length);
+    this.end -= length;
+    return this.viewAt(this.end, length);
   }
 
   /** The position of the next value, for `textAt` and `isAt`. */
   get position(): number {
-    return this.#at;
+    return this.at;
   }
 
   /** Skips `length` bytes. */
   pass(length: number): void {
-    this.#take(length);
+    this.take(length);
   }
 
   /** True if `expected` is at `position`, which was read before. */
   isAt(position: number, expected: Uint8Array): boolean {
-    for (let i = 0; i < expected.length; i++) if (this.#bytes[position + i] !== expected[i]) return false;
+    for (let i = 0; i < expected.length; i++) if (this.source[position + i] !== expected[i]) return false;
     return true;
   }
 
   /** Skips `expected` and returns true if it comes next; otherwise reads nothing. */
   skipIfNext(expected: Uint8Array): boolean {
-    if (expected.length > this.#end - this.#at || !this.isAt(this.#at, expected)) return false;
-    this.#at += expected.length;
+    if (expected.length > this.end - this.at || !this.isAt(this.at, expected)) return false;
+    this.at += expected.length;
     return true;
   }
 
   /** Returns bytes that were read before, without copying them, for immediate use. */
   viewAt(position: number, length: number): Buffer {
-    return this.#bytes.subarray(position, position + length);
+    return this.source.subarray(position, position + length);
   }
 
   /** Decodes bytes for an error or log message, replacing invalid UTF-8. */
   textAt(position: number, length: number): string {
-    return this.#bytes.toString('utf8', position, position + length);
+    return this.source.toString('utf8', position, position + length);
   }
 
   /**
@@ -250,77 +227,14 @@ export class BinaryReader {
     if (size === 0) return 0;
     if (type !== elementType) throw malformed(`a list of wire type ${type}, expected ${elementType}`);
     if (size > sizeMax) throw malformed(`list too long: ${size} elements (limit ${sizeMax})`);
-    this.#checkSize(size, bytesMinOf(type));
+    this.checkSize(size, bytesMinOf(type));
     return size;
-  }
-
-  /** Skips an unknown value, in linear time and without allocating. */
-  skip(type: number, depth = 0): void {
-    if (depth > SKIP_DEPTH_MAX) throw malformed(`nested deeper than ${SKIP_DEPTH_MAX}`);
-    switch (type) {
-      case WireType.string:
-        this.#take(this.length());
-        return;
-      case WireType.struct:
-        for (let fieldType = this.byte(); fieldType !== STOP; fieldType = this.byte()) {
-          this.#take(2);
-          this.skip(fieldType, depth + 1);
-        }
-        return;
-      case WireType.list:
-      case WireType.set: {
-        const elementType = this.byte();
-        const size = this.i32();
-        this.#checkSize(size, bytesMinOf(elementType));
-        for (let i = 0; i < size; i++) this.skip(elementType, depth + 1);
-        return;
-      }
-      case WireType.map: {
-        const keyType = this.byte();
-        const valueType = this.byte();
-        const size = this.i32();
-        this.#checkSize(size, bytesMinOf(keyType) + bytesMinOf(valueType));
-        for (let i = 0; i < size; i++) {
-          this.skip(keyType, depth + 1);
-          this.skip(valueType, depth + 1);
-        }
-        return;
-      }
-      default: {
-        const bytes = bytesMinOf(type);
-        if (bytes === 0) throw malformed(`${type} is not a wire type`);
-        this.#take(bytes);
-      }
-    }
-  }
-
-  #take(bytes: number): number {
-    const at = this.#at;
-    if (bytes > this.#end - at) throw malformed('the frame ends in the middle of a value');
-    this.#at = at + bytes;
-    return at;
-  }
-
-  #i32At(at: number): number {
-    const bytes = this.#bytes;
-    return (
-      ((bytes[at] as number) << 24) |
-      ((bytes[at + 1] as number) << 16) |
-      ((bytes[at + 2] as number) << 8) |
-      (bytes[at + 3] as number)
-    );
-  }
-
-  #checkSize(size: number, elementBytesMin: number): void {
-    if (size < 0 || size * Math.max(elementBytesMin, 1) > this.remaining) {
-      throw malformed(`invalid size ${size} with ${this.remaining} bytes left`);
-    }
   }
 
   #isAscii(at: number, end: number): boolean {
     // Long strings are left to the runtime, which checks many bytes at a time.
     if (end - at > 4 * SHORT_BYTES) return false;
-    for (let i = at; i < end; i++) if ((this.#bytes[i] as number) > 0x7f) return false;
+    for (let i = at; i < end; i++) if ((this.source[i] as number) > 0x7f) return false;
     return true;
   }
 }

@@ -1,7 +1,6 @@
-import { bytesMinOf, STOP, WireType } from '../../base/thrift-types.js';
+import { bytesMinOf, SKIP_DEPTH_MAX, STOP, WireType } from '../../base/thrift-types.js';
 import type { CallSplitter } from '../../net/call-listener.js';
 import { malformed } from '../../net/field-error.js';
-import { SKIP_DEPTH_MAX } from '../../net/limits.js';
 
 /** The maximum message size. With a larger one, the first byte of a frame would not be 0. */
 export const MESSAGE_BYTES_MAX = 16 * 1024 * 1024 - 1;

@@ -1,13 +1,12 @@
 import { bytesOf, lossyTextOf } from '../../base/byte-codec.js';
-import { bytesMinOf, STOP, WireType } from '../../base/thrift-types.js';
+import { ThriftInput } from '../../base/thrift-input.js';
+import { STOP } from '../../base/thrift-types.js';
 
 /*
  * Thrift's binary protocol for SQL values. It is separate from net/thrift.ts, which uses Node's Buffer, and its rules
  * differ: here integers have all 64 bits, and invalid UTF-8 is replaced instead of rejected.
  */
 
-/** The fixed-size types that take fewer than 8 bytes. */
-const SHORT_TYPES: readonly number[] = [WireType.bool, WireType.byte, WireType.i16, WireType.i32];
 const BYTES_MIN = 4 * 1024;
 /** A buffer up to this size is reused. */
 const BYTES_KEPT_MAX = 1024 * 1024;
@@ -122,36 +121,28 @@ export class ThriftWriter {
 /** Scratch space for numbers. Creating a view of the input would take longer than decoding a short result. */
 const EIGHT = new DataView(new ArrayBuffer(8));
 
-/** Validates only lengths: throws a RangeError when reading past the end. */
-export class ThriftReader {
-  readonly #bytes: Uint8Array;
-  #at = 0;
-
-  constructor(bytes: Uint8Array) {
-    this.#bytes = bytes;
+/** Validates only lengths and wire types: throws a RangeError for an invalid one. */
+export class ThriftReader extends ThriftInput<Uint8Array> {
+  protected malformed(message: string): Error {
+    return new RangeError(message);
   }
 
   /** Returns another reader at the same position. */
   fork(): ThriftReader {
-    return new ThriftReader(this.#bytes.subarray(this.#at));
+    return new ThriftReader(this.source.subarray(this.at));
   }
 
   /** Reads the fields of a struct. `read` consumes the field with an id, or returns false to skip it. */
   fields(read: (id: number) => boolean): void {
-    for (let type = this.#byte(); type !== STOP; type = this.#byte()) {
-      const id = (this.#byte() << 8) | this.#byte();
-      if (!read(id)) this.#skip(type);
+    for (let type = this.byte(); type !== STOP; type = this.byte()) {
+      if (!read(this.i16())) this.skip(type);
     }
   }
 
   /** Returns the count of a list. */
   list(): number {
-    this.#take(1);
+    this.take(1);
     return this.i32();
-  }
-
-  i32(): number {
-    return (this.#byte() << 24) | (this.#byte() << 16) | (this.#byte() << 8) | this.#byte();
   }
 
   /** An integer, as a number if it is safe. */
@@ -172,44 +163,24 @@ export class ThriftReader {
   }
 
   text(): string {
-    const length = this.i32();
-    const at = this.#take(length);
+    const length = this.length();
+    const at = this.take(length);
     if (length <= SHORT) {
       let text = '';
       let i = at;
       for (; i < at + length; i++) {
-        const byte = this.#bytes[i] as number;
+        const byte = this.source[i] as number;
         if (byte >= 0x80) break;
         text += String.fromCharCode(byte);
       }
       if (i === at + length) return text;
     }
-    return lossyTextOf(this.#bytes.subarray(at, at + length));
+    return lossyTextOf(this.source.subarray(at, at + length));
   }
 
   bytes(): Uint8Array {
-    const length = this.i32();
-    const at = this.#take(length);
-    return this.#bytes.slice(at, at + length);
-  }
-
-  #skip(type: number): void {
-    if (type === WireType.string) this.#take(this.i32());
-    else if (type === WireType.struct) this.fields(() => false);
-    else if (type === WireType.list) {
-      const element = this.#byte();
-      for (let left = this.i32(); left > 0; left--) this.#skip(element);
-    } else this.#take(SHORT_TYPES.includes(type) ? bytesMinOf(type) : 8);
-  }
-
-  #byte(): number {
-    return this.#bytes[this.#take(1)] as number;
-  }
-
-  #take(length: number): number {
-    const at = this.#at;
-    if (length < 0 || at + length > this.#bytes.length) throw new RangeError('a length exceeds the end of the data');
-    this.#at = at + length;
-    return at;
+    const length = this.length();
+    const at = this.take(length);
+    return this.source.slice(at, at + length);
   }
 }

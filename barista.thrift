@@ -2173,6 +2173,8 @@ struct GroupState {
   19: optional GroupLineage fencedBy
   /** True while the group is idle and its heartbeats are rare. `leader` and `progress` are then up to 8 seconds old. */
   20: optional bool isQuiet
+  /** At a leader that is not quiet, the reason: "session", "ttl", "member" or "activity". Later releases may add others. */
+  21: optional string awakeReason
 }
 
 /** Makes the replica a member of a new group, or of one that has added it. */

@@ -38,6 +38,14 @@ test('a healthy group is shown with one line per member', () => {
   ]);
 });
 
+test('the JSON says why a group is awake, and names PostgreSQL at any member', () => {
+  const state = { ...leading, awakeReason: 'member' };
+  expect(groupStatusJson(report(state, stateOf(2)))).toMatchObject({ awakeReason: 'member' });
+  const postgres = { role: 'standby', port: 5_432 };
+  expect(groupStatusJson(report(state, stateOf(2, { postgres })))).toMatchObject({ awakeReason: 'postgres' });
+  expect(groupStatusJson(report({ ...leading, isQuiet: true }))).not.toHaveProperty('awakeReason');
+});
+
 test('a leader that does not respond is not called alive while the group is quiet', () => {
   const lines = groupStatusLines(report(stateOf(2, { isQuiet: true }), stateOf(3, { isQuiet: true })));
   expect(lines.at(-1)).toBe('notice  a does not respond at h:1: start it, or check the address and the firewall');

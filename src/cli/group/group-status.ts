@@ -77,6 +77,7 @@ export function groupStatusJson(report: GroupReport): unknown {
     ...(report.state.dormant === undefined ? {} : { dormant: report.state.dormant.isBackup ? 'backup' : 'copy' }),
     ...(isReplaced(report) ? { fenced: report.state.fencedBy !== undefined } : {}),
     ...(report.state.isQuiet === true ? { quiet: true } : {}),
+    ...(report.state.awakeReason === undefined ? {} : { awakeReason: awakeReasonOf(report) }),
     waitsFor,
     members: members.map(({ replica, number, part, address, holds, behind, silentMs, trouble, copying }) => {
       const own = report.answers.get(number);
@@ -98,6 +99,11 @@ export function groupStatusJson(report: GroupReport): unknown {
     }),
     notices: isReplaced(report) ? noticesOfReplaced(report) : notices,
   };
+}
+
+/** The leader does not know why a member refuses to go quiet, and PostgreSQL outlasts every other reason. */
+function awakeReasonOf({ state, answers }: GroupReport): string | undefined {
+  return [...answers.values()].some(({ postgres }) => postgres !== undefined) ? 'postgres' : state.awakeReason;
 }
 
 export function isReplaced({ state, successorAt }: GroupReport): boolean {

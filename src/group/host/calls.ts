@@ -139,6 +139,8 @@ export interface GroupStatus {
   readonly fencedBy?: Lineage;
   /** True while the group is quiet. `leader` and `progress` are then up to 8 seconds old. */
   readonly isQuiet?: boolean;
+  /** At a leader that is not quiet: an `AwakeReason`, or one that a later release has added. */
+  readonly awakeReason?: string;
 }
 
 /** Describes group data that was copied, or restored from a backup. It serves no requests until it resumes. */

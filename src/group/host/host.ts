@@ -90,6 +90,9 @@ export interface GroupHostParts {
   readonly onBroken: (error: BaristaError) => void;
 }
 
+/** Why a group is not quiet: an open session, an expiring key, a member that does not agree or keep up, or recent activity. */
+type AwakeReason = 'session' | 'ttl' | 'member' | 'activity';
+
 interface Encoding {
   readonly index: number;
   readonly epoch: number;
@@ -196,6 +199,20 @@ export class GroupHost {
   /** True while the group is idle, and its heartbeats are rare. */
   get isQuiet(): boolean {
     return this.#member.isQuiet;
+  }
+
+  /** Null unless this member leads a group that is awake. */
+  get awakeReason(): AwakeReason | null {
+    if (!this.isLeader || this.isQuiet) return null;
+    return this.#quiescenceBlocker ?? (this.#member.isKeptAwakeByFollower ? 'member' : 'activity');
+  }
+
+  /** The reason why the group must not go quiet, even without requests; null if there is none. */
+  get #quiescenceBlocker(): AwakeReason | null {
+    // Only a leader ends sessions and expires keys, so their timeouts need the fast failover.
+    if (this.#state.sessions().size > 0) return 'session';
+    if (this.nodes('keys').nextExpiry !== undefined) return 'ttl';
+    return this.#parts.peers.mayQuiesce === true ? null : 'member';
   }
 
   /** False once the member has stopped. */
@@ -494,9 +511,7 @@ export class GroupHost {
     if (this.#stopped !== null) return;
     this.#cancelTick = this.#parts.timers.after(this.#limits.heartbeatMs / 2, () => this.#tick());
     this.#step((now) => {
-      // Only a leader ends sessions and expires keys, so their timeouts need the fast failover.
-      const hasTimeouts = this.#state.sessions().size > 0 || this.nodes('keys').nextExpiry !== undefined;
-      this.#member.mayQuiesce = !hasTimeouts && this.#parts.peers.mayQuiesce === true;
+      this.#member.mayQuiesce = this.#quiescenceBlocker === null;
       this.#member.tick(now);
       this.#proposeTimeouts(now);
     });

@@ -640,6 +640,7 @@ export class ServedGroup implements GroupService {
     const host = this.#host;
     const silences = host?.idleTimes;
     const postgres = this.#parts.postgres?.() ?? null;
+    const awakeReason = host?.awakeReason ?? null;
     const copying = this.#parts.databases?.copying ?? [];
     const lineage = this.#identity === null ? null : lineageOf(this.#identity);
     const order = this.#identity === null ? this.#parts.order : (this.#identity.order ?? 'raft');
@@ -673,6 +674,7 @@ export class ServedGroup implements GroupService {
         ...(this.#fenced === null ? {} : { fencedBy: this.#fenced.fencedBy }),
         ...(host === null || host.requiredVersion === 1 ? {} : { requiredVersion: host.requiredVersion }),
         ...(host?.isQuiet === true ? { isQuiet: true } : {}),
+        ...(awakeReason === null ? {} : { awakeReason }),
       }),
     );
   }

@@ -240,6 +240,11 @@ export class Member {
     return this.#isQuiet;
   }
 
+  /** True at a leader that has had no request for a while, but waits for a follower that is silent or behind. */
+  get isKeptAwakeByFollower(): boolean {
+    return this.isLeader && !this.#isQuiet && this.#now - this.#activeAt >= this.#limits.idleMs && !this.#isIdle;
+  }
+
   /** The leader, as far as this member knows. */
   get leader(): MemberNumber | null {
     return this.#leader;

@@ -362,6 +362,7 @@ export const groupState: Codec<GroupStatus> = recordOf<GroupStatus>('GroupState'
   lineage: optional(18, lineage),
   fencedBy: optional(19, lineage),
   isQuiet: optional(20, bool),
+  awakeReason: optional(21, clusterName),
 });
 
 export const foundRequest: Codec<InitRequest> = recordOf<InitRequest>('FoundRequest', {

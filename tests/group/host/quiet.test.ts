@@ -7,6 +7,7 @@ import { IDS, SimMembers } from './sim-members.js';
 
 const IDLE_MS = GROUP_LIMITS.idleMs + 2_000;
 const quietOnes = (members, ids = IDS) => ids.filter((id) => members.stateOf(id).isQuiet === true);
+const reasonOf = (members) => members.stateOf(members.leader()).awakeReason;
 const epochOf = (members, id) => members.stateOf(id).lastEpoch;
 
 function quietGroup(order = undefined) {
@@ -44,8 +45,10 @@ test.each(IDS)('a write or a linearizable read at %s wakes the group without del
     expect(timeOf(members, request)).toBeLessThan(50);
     members.world.sleep(100);
     expect(quietOnes(members)).toEqual([]);
+    expect(reasonOf(members)).toBe('activity');
     members.world.sleep(IDLE_MS);
     expect(quietOnes(members)).toEqual(IDS);
+    expect(reasonOf(members)).toBeUndefined();
   }
 });
 
@@ -116,6 +119,23 @@ test('a group stays awake while a member is down', () => {
   members.kill(followers[0]);
   members.world.sleep(2 * IDLE_MS);
   expect(quietOnes(members, [leader, followers[1]])).toEqual([]);
+  expect(members.stateOf(leader).awakeReason).toBe('member');
+});
+
+test('a group stays awake while a member is behind', () => {
+  const { members, leader, followers } = quietGroup();
+  members.hangs.set(followers[0], []);
+  members.put(leader);
+  members.world.sleep(IDLE_MS);
+  expect(reasonOf(members)).toBe('member');
+});
+
+test('a group stays awake while a key has a time to live', () => {
+  const { members } = quietGroup();
+  const put = { kind: 'put', path: 'lease', value: new Uint8Array(), version: null, ttlMs: 2 * IDLE_MS };
+  propose(members, { kind: 'change', space: 'keys', changes: [put] });
+  members.world.sleep(IDLE_MS);
+  expect(reasonOf(members)).toBe('ttl');
 });
 
 test('a group stays awake until its last session has expired', () => {
@@ -123,6 +143,7 @@ test('a group stays awake until its last session has expired', () => {
   propose(members, { kind: 'open', timeoutMs: 2 * IDLE_MS });
   members.world.sleep(2 * IDLE_MS - 1_000);
   expect(quietOnes(members)).toEqual([]);
+  expect(reasonOf(members)).toBe('session');
   members.world.sleep(IDLE_MS + 1_000);
   expect(quietOnes(members)).toEqual(IDS);
 });

@@ -18267,6 +18267,7 @@ const GroupState = module.exports.GroupState = class {
     this.lineage = null;
     this.fencedBy = null;
     this.isQuiet = null;
+    this.awakeReason = null;
     if (args) {
       if (args.group !== undefined && args.group !== null) {
         this.group = args.group;
@@ -18335,6 +18336,9 @@ const GroupState = module.exports.GroupState = class {
       }
       if (args.isQuiet !== undefined && args.isQuiet !== null) {
         this.isQuiet = args.isQuiet;
+      }
+      if (args.awakeReason !== undefined && args.awakeReason !== null) {
+        this.awakeReason = args.awakeReason;
       }
     }
   }
@@ -18519,6 +18523,13 @@ const GroupState = module.exports.GroupState = class {
           input.skip(ftype);
         }
         break;
+        case 21:
+        if (ftype == Thrift.Type.STRING) {
+          this.awakeReason = input.readString();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -18649,6 +18660,11 @@ const GroupState = module.exports.GroupState = class {
     if (this.isQuiet !== null && this.isQuiet !== undefined) {
       output.writeFieldBegin('isQuiet', Thrift.Type.BOOL, 20);
       output.writeBool(this.isQuiet);
+      output.writeFieldEnd();
+    }
+    if (this.awakeReason !== null && this.awakeReason !== undefined) {
+      output.writeFieldBegin('awakeReason', Thrift.Type.STRING, 21);
+      output.writeString(this.awakeReason);
       output.writeFieldEnd();
     }
     output.writeFieldStop();

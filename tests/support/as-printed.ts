@@ -1,14 +1,15 @@
-import { spawn } from 'node:child_process';
+import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { chmodSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { text } from 'node:stream/consumers';
 import { onTestFinished } from 'vitest';
 import { CLI } from './barista.js';
 import { freePort } from './ports.js';
 
 const PORT = /\b(?:707|543)\d\b/g;
+/** The most lines of output that the report of a hang shows. */
+const REPORT_LINES_MAX = 200;
 
 export function pageOf(name) {
   return readFileSync(new URL(`../../docs/${name}`, import.meta.url), 'utf8');
@@ -40,14 +41,43 @@ export async function runAsPrinted(commands, { env = {}, isShared = false } = {}
     detached: true,
     stdio: ['ignore', 'ignore', 'pipe'],
   });
+  let errors = '';
+  let isClosed = false;
+  shell.stderr.setEncoding('utf8').on('data', (text) => (errors += text));
   onTestFinished(() => {
+    // The test's timeout says only that something hung.
+    const hang = isClosed ? null : describeHang(shell, errors);
     try {
       process.kill(-shell.pid, 'SIGKILL');
     } catch {
       // All of them have ended.
     }
     rmSync(folder, { recursive: true, force: true, maxRetries: 5 });
+    if (hang !== null) throw new Error(hang);
   });
-  const [errors, [status]] = await Promise.all([text(shell.stderr), once(shell, 'exit')]);
+  // The servers share the shell's standard error, so this also waits for them to exit.
+  const [status] = await once(shell, 'close');
+  isClosed = true;
   return { status, errors };
+}
+
+/** Describes a script that has not finished: what it waits for, its remaining processes, and its output. */
+function describeHang(shell, errors) {
+  const lines = errors.trimEnd().split('\n');
+  const status = shell.exitCode ?? shell.signalCode;
+  const commands = lines.filter((line) => line.startsWith('+')).slice(-4);
+  const ps = spawnSync('ps', ['-A', '-ww', '-o', 'pgid,pid,ppid,stat,wchan,etime,time,args'], { encoding: 'utf8' });
+  const [header, ...processes] = (ps.stdout ?? `${ps.error}`).split('\n');
+  return [
+    status === null
+      ? 'The script is still running. Its last commands:'
+      : `The script exited with ${status}, but a process keeps its standard error open. Its last commands:`,
+    ...commands,
+    '\nIts processes:',
+    header,
+    ...processes.filter((line) => Number.parseInt(line, 10) === shell.pid),
+    // A retry loop would otherwise displace the failure that it waits out.
+    '\nIts standard error, without repeated lines:',
+    ...[...new Set(lines)].slice(-REPORT_LINES_MAX),
+  ].join('\n');
 }

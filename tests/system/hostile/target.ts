@@ -1,15 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import {
-  closeSync,
-  mkdtempSync,
-  openSync,
-  readdirSync,
-  readFileSync,
-  readlinkSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs';
+import { closeSync, mkdtempSync, openSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -30,6 +21,7 @@ import type { KvOperation } from '../../../src/kv/machine/kv.js';
 import { ReplicaConnection } from '../../../src/rpc/client.js';
 import { CLI } from '../../support/barista.js';
 import { freePort } from '../../support/ports.js';
+import { describeOpened, openFilesOf } from './open-files.js';
 
 /* A real replica for hostile input: a process of its own, its data on disk, its heap small. */
 
@@ -71,7 +63,7 @@ export class Target {
   #process: ChildProcess | null = null;
   #control: ReplicaConnection | null = null;
   #address: Address = { host: '127.0.0.1', port: 0 };
-  #fdsAtRest = 0;
+  #filesAtRest: readonly string[] = [];
   #rssAtRest = 0;
 
   private constructor(flags: readonly string[]) {
@@ -222,7 +214,7 @@ export class Target {
   async rest(): Promise<void> {
     // The control connection stays open, and so is part of it.
     await this.expectAlive();
-    this.#fdsAtRest = this.fds;
+    this.#filesAtRest = openFilesOf(this.pid);
     this.#rssAtRest = this.#statusMb('VmRSS');
     this.watchPeak();
   }
@@ -244,8 +236,11 @@ export class Target {
 
   /** Only the baseline connections are left, and memory stayed within its bound. */
   async expectAtRest(growthMbMax = GROWTH_MB_MAX): Promise<void> {
-    for (let waited = 0; this.fds > this.#fdsAtRest && waited < PATIENCE_MS; waited += 50) await delay(50);
-    expect(this.fds, `open files: ${this.#openFiles()}`).toBeLessThanOrEqual(this.#fdsAtRest);
+    const fdsAtRest = this.#filesAtRest.length;
+    for (let waited = 0; this.fds > fdsAtRest && waited < PATIENCE_MS; waited += 50) await delay(50);
+    const opened = describeOpened(this.pid, this.#address.port, this.#filesAtRest);
+    const report = ['opened since the baseline:', ...opened, 'log:', this.lastWords()].join('\n');
+    expect(this.fds, report).toBeLessThanOrEqual(fdsAtRest);
     expect(this.grownMb, 'MB grown').toBeLessThan(growthMbMax);
     await this.expectAlive();
   }
@@ -259,26 +254,6 @@ export class Target {
     await this.ask<void>((replica, timeoutMs, done) =>
       replica.unlink({ peer: 'nobody' as ReplicaId }, timeoutMs, done),
     );
-  }
-
-  /** Describes its open files and connections, for finding a leak. */
-  #openFiles(): string {
-    const links = readdirSync(`/proc/${this.pid}/fd`).map((fd) => {
-      try {
-        return readlinkSync(`/proc/${this.pid}/fd/${fd}`);
-      } catch {
-        return 'closed meanwhile';
-      }
-    });
-    const sockets = readFileSync(`/proc/${this.pid}/net/tcp`, 'utf8')
-      .split('\n')
-      .map((line) => line.trim().split(/\s+/))
-      .map(([, , remote, state, , , , , , inode]) => [`socket:[${inode}]`, `socket to ${remote} in state ${state}`]);
-    const described = new Map(sockets);
-    return links
-      .map((link) => described.get(link) ?? link)
-      .sort()
-      .join(', ');
   }
 
   #statusMb(field: string): number {

@@ -1,7 +1,12 @@
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
 import { loadList } from '../../src/hub/lists.js';
+import { Downloads } from '../../src/hub/site/downloads.js';
+import { FeedUpdate } from '../../src/hub/site/feeds.js';
+import { LocalStore } from '../../src/hub/site/local-store.js';
+import { feedPage } from '../../src/hub/worker/feed-pages.js';
 import { MISSING } from '../group/postgres/installed.js';
 import { Chain, untilHas } from './chain.js';
 import { serverForAll } from './postgres-server.js';
@@ -16,6 +21,16 @@ describe.skipIf(MISSING !== null)('the feeds of a site', () => {
   const load = (chain, values) => {
     const list = new Map(Object.entries(values).map(([key, value]) => [key, Buffer.from(value)]));
     return loadList(chain.engine, 'all', list, { isReplacing: true, isDryRun: false });
+  };
+
+  /** Begins an update of a replica without a hub. The test decides when each step happens. */
+  const beginUpdate = async ({ engine }, { driver }, feeds) => {
+    const [heads, downloads] = [await engine.heads(), new Downloads({ call: (it) => feedPage(engine, it) }, Date.now)];
+    const store = new LocalStore(driver, randomBytes(6).toString('hex'), Date.now);
+    const update = new FeedUpdate(store, new Map(feeds.map((feed) => [feed, heads.get(feed)])));
+    const step = () => update.step(downloads);
+    const finish = async () => (await step()) || finish();
+    return { step, finish };
   };
 
   test('a replica and its peer switch to a list of several pages atomically', async () => {
@@ -124,6 +139,37 @@ describe.skipIf(MISSING !== null)('the feeds of a site', () => {
     await untilHas(till, { tea: 'dear', step: '2', last: '1' });
     await chain.send('north', { tea: null });
     await untilHas(till, { step: '2', last: '1' });
+  });
+
+  test('a list that appears during an update of another feed takes effect whole', async () => {
+    const [chain, feeds] = [await newChain(), ['all', 'north']];
+    await chain.add('shop', { feeds });
+    const till = await chain.replica('shop', 'till', { hub: null });
+    await chain.send('all', { tea: 'usual' });
+    const update = await beginUpdate(chain, till, feeds);
+    await chain.send('north', { tea: 'north', soup: 'north' });
+    await update.finish();
+    expect(await till.content()).toEqual({ tea: 'north', soup: 'north' });
+  });
+
+  test('a late update of one feed does not hide the newer value that a peer has from another', async () => {
+    const [chain, feeds] = [await newChain(), ['all', 'north']];
+    await chain.add('shop', { feeds });
+    const start = (id, options) => chain.replica('shop', id, { dataDir: join(chain.folder, id), ...options });
+    const [a, b] = [await start('a', { hub: null }), await start('b', { hub: null })];
+    await chain.send('all', { tea: 'usual' });
+    const late = await beginUpdate(chain, a, feeds);
+    await late.step();
+    await chain.send('north', { tea: 'north' });
+    await (await beginUpdate(chain, b, feeds)).finish();
+    await pause(2);
+    await late.finish();
+    await b.stop();
+    const linked = await start('b', { hub: null, peers: [a] });
+    await untilHas(linked, { tea: 'usual' });
+    await linked.stop();
+    await start('b', { peers: [a] });
+    await untilHas(a, { tea: 'north' });
   });
 
   test('lists of several pages overlay each other, also where one has far larger values', async () => {

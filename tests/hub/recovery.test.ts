@@ -113,6 +113,35 @@ describe.skipIf(MISSING !== null)('a site whose replicas diverge from its hub', 
     await chain.untilCaughtUp('shop');
   });
 
+  test('a recovered delete holds against the older put of a returning replica, even after its tombstone was dropped', async () => {
+    lowerLimits({ tombstonesMax: 2 });
+    const chain = await newChain();
+    const { a, b } = await splitShop(chain);
+    const startPeer = (peers) => chain.replica('shop', 'c', { dataDir: join(chain.folder, 'c'), peers, hub: null });
+    const peer = await startPeer([a]);
+    await b.stop();
+    await a.session.put('order', 'soup');
+    await untilHas(peer, { table: 'free', sold: '1', order: 'soup' });
+    await peer.stop();
+    await a.session.delete('order');
+    await a.session.put('sale', 'soup');
+    await writeMany(a.session, 10, (i) => ({ kind: 'delete', key: `other/${i}` }));
+    const all = await chain.untilSent(a);
+    await a.stop();
+    const left = await chain.replica('shop', 'b', { dataDir: join(chain.folder, 'b') });
+    await untilHas(left, all);
+    const since = Date.now();
+    await until('the recovery has ended', async () => (await chain.status('shop')).replicas[1].caughtUp > since);
+    const { core } = left.driver.feeds;
+    await until('the tombstone is dropped', async () => {
+      await left.compact();
+      return core.exchange.baseOf('order') === null;
+    });
+    const back = await startPeer([left]);
+    await back.session.put('back', 'yes');
+    for (const till of [left, back]) await untilHas(till, { ...all, back: 'yes' });
+  });
+
   test('recovered writes reach a watch, and count once when their till returns', async () => {
     const chain = await newChain();
     const { start, a, b } = await splitShop(chain);

@@ -90,6 +90,8 @@ const SERVICES: Readonly<Record<MethodName, ServiceName>> = {
   rescue: 'admin',
   leave: 'admin',
   fence: 'admin',
+  resume: 'admin',
+  backup: 'admin',
 };
 
 export function badInput(method: MethodName, name: string, bytes: () => Uint8Array, expected: Expected): BadInput {

@@ -131,6 +131,7 @@ export const REQUESTS: Readonly<Record<MethodName, Fields>> = {
     16: bool(false),
     17: i64(1),
     18: struct({ 1: text('k'), 2: i32(1) }),
+    19: bool(false),
   },
   news: {
     1: struct(TERMS_FIELDS),
@@ -201,7 +202,7 @@ export const REQUESTS: Readonly<Record<MethodName, Fields>> = {
   endSession: { 1: text('c'), 2: i32(1) },
   keepSession: { 1: text('c'), 2: i32(1) },
   readNode: { 1: i32(1), 2: text('/a'), 3: i32(1), 4: i32(1), 5: bool(true), 6: text('a'), 7: i32(1), 8: bool(true) },
-  watchNodes: { 1: i32(1), 2: text('/a'), 3: bool(true), 4: i64(1), 5: i32(1), 6: i32(0) },
+  watchNodes: { 1: i32(1), 2: text('/a'), 3: bool(true), 4: i64(1), 5: i32(1), 6: i32(0), 7: bool(true) },
   groupState: {},
   found: { 1: text('g'), 2: text('id'), 3: i64(1), 4: list(WireType.struct, []), 5: i32(1) },
   changeMembers: { 1: list(WireType.struct, []) },
@@ -211,6 +212,8 @@ export const REQUESTS: Readonly<Record<MethodName, Fields>> = {
     3: i64(1),
     4: text(''),
     5: struct({ 1: i32(2), 2: list(WireType.struct, []), 3: list(WireType.i64, []) }),
+    6: i64(1),
+    7: list(WireType.string, [text('former')]),
   },
   confirm: {},
   sql: {
@@ -239,7 +242,7 @@ export const REQUESTS: Readonly<Record<MethodName, Fields>> = {
   leave: { 1: text('id') },
   fence: { 1: text('id'), 2: i64(1), 3: list(WireType.string, []) },
   resume: { 1: text('id'), 2: text('next'), 3: i64(1), 4: list(WireType.struct, []), 5: i64(0) },
-  backup: { 1: text('shop'), 2: i64(0), 3: i64(0), 4: bool(false) },
+  backup: { 1: text('shop'), 2: i64(0), 3: i64(0), 4: bool(false), 5: bool(false), 6: bool(false) },
 };
 
 /** What barista.thrift says of the method's request. */

@@ -63,12 +63,23 @@ export interface Copy extends AcceptStamp {
   isDoubtful: boolean;
   /** True if a replica without it has folded a later operation on its key for good. */
   isLate: boolean;
+  /** True if a replica without it has compacted a later operation on its key, if only into a trail. */
+  isPassed: boolean;
   /** True if a replica without it has compacted another copy of its operation, and if it has folded that for good. */
   isOvertaken: boolean;
   isRepeated: boolean;
   /** True if a replica without it has dropped the tombstone of a later delete or expiry, or the other way round. */
   isForgotten: boolean;
 }
+
+const NO_EVENTS = {
+  isDoubtful: false,
+  isLate: false,
+  isPassed: false,
+  isOvertaken: false,
+  isRepeated: false,
+  isForgotten: false,
+};
 
 export interface Written {
   readonly key: string;
@@ -255,8 +266,7 @@ export class OperatorCluster {
       const reply = at?.replica.accept(request, this.now + at.skewMs + delay);
       if (reply?.kind !== 'accepted') break;
       const isMoved = reply.stamp.acceptTime > (this.now + YEAR_MS / 2) * 2_048;
-      const flags = { isDoubtful: false, isLate: false, isOvertaken: false, isRepeated: false, isForgotten: false };
-      write.copies.push({ ...reply.stamp, write, isMoved, ...flags });
+      write.copies.push({ ...reply.stamp, write, isMoved, ...NO_EVENTS });
       at.has.add(write.copies.at(-1));
     }
     if (write.copies.length > 0) this.written.push(write);
@@ -314,6 +324,8 @@ export class OperatorCluster {
       const { key, copies } = copy.write;
       const foldedUpTo = folded.get(key);
       if (foldedUpTo >= copy.acceptTime) copy.isLate = true;
+      const passes = (it: Copy): boolean => it !== copy && it.acceptTime >= copy.acceptTime && baseVector.includes(it);
+      copy.isPassed ||= this.on(key).some((write) => write.copies.some(passes));
       for (const other of copies.filter((it) => it !== copy && baseVector.includes(it))) {
         copy.isOvertaken = true;
         if (foldedUpTo >= other.acceptTime || this.on(key).some(({ operation }) => kvMachine.isBlind(operation)))

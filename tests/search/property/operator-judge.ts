@@ -74,9 +74,9 @@ export class Judge {
       return `${nameOf(late.write)} was not waited for by a trail`;
     const exact = this.#replay(all.map((write) => write.copies.toSorted(order).slice(0, 1)));
     // A trail drops overwritten patches. Once it is full, or after a late delete, those decide where a field stands in the text.
-    const mayBeLate = world.horizonMs !== null && all.some(({ operation }) => operation.kind === 'delete');
+    const hasLateDelete = copies.some(({ isPassed, write }) => isPassed && write.operation.kind === 'delete');
     const isReordered =
-      (world.trailBytesMax || mayBeLate) &&
+      (world.trailBytesMax || hasLateDelete) &&
       useOf(key) === 'document' &&
       isDeepStrictEqual(JSON.parse(exact), JSON.parse(shown));
     if (exact === shown || isReordered) return this.#listed(all, conflicts);

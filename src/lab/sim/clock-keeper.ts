@@ -30,6 +30,11 @@ export class ClockKeeper {
     return this.#driftMs === null || (most - least <= this.#driftMs && wallClockAt(0, least) >= EARLIEST_MS);
   }
 
+  /** True while the operator waits out a notice before running its command. */
+  get isWaiting(): boolean {
+    return this.#noticed.size > 0;
+  }
+
   /** Sets the clocks right, except those that the plan keeps wrong. */
   setRight(): void {
     for (const { host, keepsClock } of this.#machines) if (!keepsClock) host.skewMs = 0;

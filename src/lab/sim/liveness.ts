@@ -74,7 +74,9 @@ export function converge(world: World, plan: Plan): number | null {
       return round;
     }
     const max = roundsMax(world, plan);
-    if (round >= max || scheduler.now > healedAt + OPERATOR_MS_MAX + max * plan.antiEntropyMs) {
+    // Over slow links, the rounds can take less time than the operator is told to wait.
+    const isOver = round >= max && !clocks.isWaiting;
+    if (isOver || scheduler.now > healedAt + OPERATOR_MS_MAX + max * plan.antiEntropyMs) {
       recorder.failed(`no agreement after ${round} rounds: ${wrong}`);
       return null;
     }

@@ -17,6 +17,8 @@ import type { WorldOptions } from '../../../src/lab/explore/world.js';
 const DERIVED = new Set(['#view', '#inView', '#newest', '#viewName', '#madeFromSeen', '#madeFromRetired']);
 /** What the storage holds is compared through its port. */
 const NOT_OF_THE_CORE = new Set(['#storage', 'storage', '#machine', 'machine', '#order', 'order', 'rules', 'terms']);
+/** Read only to correct a hybrid clock. The search uses logical clocks. */
+const UNUSED = new Set(['#compactedElsewhere']);
 
 const inspector = new Inspector();
 inspector.connect();
@@ -73,7 +75,7 @@ function dump(value: unknown, met = new Set<object>()): string {
   if (met.has(value)) return 'met';
   met.add(value);
   const fields = [...Object.entries(value), ...privateFields(value)]
-    .filter(([name]) => !DERIVED.has(name) && !NOT_OF_THE_CORE.has(name))
+    .filter(([name]) => !DERIVED.has(name) && !NOT_OF_THE_CORE.has(name) && !UNUSED.has(name))
     .map(([name, field]) => `${name}:${dump(field, met)}`);
   return `{${fields.sort()}}`;
 }

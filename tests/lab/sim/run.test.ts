@@ -105,7 +105,8 @@ const EFFECTS: Readonly<Record<FaultName, readonly string[]>> = {
   'bit-flip': ['damage-noticed', 'repair', 'wiped-for-damage', 'ERR_CORRUPT'],
   wipe: ['wipe'],
   restore: ['restore', 'copy-noticed', 'ERR_COPIED'],
-  clone: ['clone', 'condemned', 'ERR_COPIED'],
+  // A clone that accepts no writes makes no fork, so neither copy is fenced.
+  clone: ['clone'],
   upgrade: ['ERR_VERSION_MISMATCH'],
   'clock-skew': ['clock'],
   'clock-back': ['clock'],
@@ -125,7 +126,7 @@ const EFFECTS: Readonly<Record<FaultName, readonly string[]>> = {
   'long-absence': ['horizon', 'cut'],
   'retired-return': ['retire', 'renew'],
   'clock-corrected': ['clock', 'renew'],
-  revert: ['revert', 'condemned', 'renew'],
+  revert: ['revert', 'condemned', 'ERR_COPIED'],
   'clocks-wrong': ['clock', 'renew'],
   'clock-stuck': ['clock', 'clock-kept'],
 };

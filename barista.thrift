@@ -1095,6 +1095,11 @@ struct StorePage {
   6: optional VersionVector forgotten
   /** The conflicts on these keys that are no longer in the log. */
   7: optional list<Conflict> lost
+  /**
+   * Present while the responder's own snapshot transfer is unfinished: the `vector` of the pages that it has merged.
+   * `lost` includes the conflicts between these writes and the entries that came from those pages.
+   */
+  8: optional VersionVector merged
 }
 
 /** How long compaction waits for absent members. The most recent setting wins. */

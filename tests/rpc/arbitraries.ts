@@ -355,6 +355,7 @@ const storePage = fc.record({
   entries: bases,
   upTo: orNull(key),
   forgotten: orAbsent(vector),
+  merged: orAbsent(vector),
   lost: orAbsent(fc.array(conflict, { maxLength: 2 })),
 });
 const horizon = fc.record({ ms: orNull(time), setAt: time });

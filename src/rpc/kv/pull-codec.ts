@@ -175,8 +175,10 @@ export const storePage: Codec<SnapshotPage<KvOperation>> = structOf<SnapshotPage
   .optional(5, 'upTo', key)
   .optional(6, 'forgotten', versionVector)
   .optional(7, 'lost', list(conflict))
-  .build((time, vector, after, entries, upTo, forgotten, lost) => {
-    return { time, vector, after, entries, upTo, forgotten: forgotten ?? undefined, lost: lost ?? undefined };
+  .optional(8, 'merged', versionVector)
+  .build((time, vector, after, entries, upTo, forgotten, lost, merged) => {
+    const archive = { forgotten: forgotten ?? undefined, lost: lost ?? undefined, merged: merged ?? undefined };
+    return { time, vector, after, entries, upTo, ...archive };
   });
 
 const comparison: Codec<Comparison<KvOperation>> = structOf<Comparison<KvOperation>>('Comparison')

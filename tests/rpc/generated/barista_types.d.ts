@@ -1143,8 +1143,9 @@ declare class StorePage {
     public upTo?: string;
     public forgotten?: VectorEntry[];
     public lost?: Conflict[];
+    public merged?: VectorEntry[];
 
-      constructor(args?: { time: Int64; vector: VectorEntry[]; after?: string; entries: PackedWrites; upTo?: string; forgotten?: VectorEntry[]; lost?: Conflict[]; });
+      constructor(args?: { time: Int64; vector: VectorEntry[]; after?: string; entries: PackedWrites; upTo?: string; forgotten?: VectorEntry[]; lost?: Conflict[]; merged?: VectorEntry[]; });
   }
 
 /**

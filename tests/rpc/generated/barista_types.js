@@ -8347,6 +8347,7 @@ const StorePage = module.exports.StorePage = class {
     this.upTo = null;
     this.forgotten = null;
     this.lost = null;
+    this.merged = null;
     if (args) {
       if (args.time !== undefined && args.time !== null) {
         this.time = args.time;
@@ -8374,6 +8375,9 @@ const StorePage = module.exports.StorePage = class {
       }
       if (args.lost !== undefined && args.lost !== null) {
         this.lost = Thrift.copyList(args.lost, [ttypes.Conflict]);
+      }
+      if (args.merged !== undefined && args.merged !== null) {
+        this.merged = Thrift.copyList(args.merged, [ttypes.VectorEntry]);
       }
     }
   }
@@ -8465,6 +8469,22 @@ const StorePage = module.exports.StorePage = class {
           input.skip(ftype);
         }
         break;
+        case 8:
+        if (ftype == Thrift.Type.LIST) {
+          this.merged = [];
+          const _rtmp3188 = input.readListBegin();
+          const _size187 = _rtmp3188.size || 0;
+          for (let _i189 = 0; _i189 < _size187; ++_i189) {
+            let elem190 = null;
+            elem190 = new ttypes.VectorEntry();
+            elem190.read(input);
+            this.merged.push(elem190);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -8484,10 +8504,10 @@ const StorePage = module.exports.StorePage = class {
     if (this.vector !== null && this.vector !== undefined) {
       output.writeFieldBegin('vector', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.vector.length);
-      for (let iter187 in this.vector) {
-        if (this.vector.hasOwnProperty(iter187)) {
-          iter187 = this.vector[iter187];
-          iter187.write(output);
+      for (let iter191 in this.vector) {
+        if (this.vector.hasOwnProperty(iter191)) {
+          iter191 = this.vector[iter191];
+          iter191.write(output);
         }
       }
       output.writeListEnd();
@@ -8511,10 +8531,10 @@ const StorePage = module.exports.StorePage = class {
     if (this.forgotten !== null && this.forgotten !== undefined) {
       output.writeFieldBegin('forgotten', Thrift.Type.LIST, 6);
       output.writeListBegin(Thrift.Type.STRUCT, this.forgotten.length);
-      for (let iter188 in this.forgotten) {
-        if (this.forgotten.hasOwnProperty(iter188)) {
-          iter188 = this.forgotten[iter188];
-          iter188.write(output);
+      for (let iter192 in this.forgotten) {
+        if (this.forgotten.hasOwnProperty(iter192)) {
+          iter192 = this.forgotten[iter192];
+          iter192.write(output);
         }
       }
       output.writeListEnd();
@@ -8523,10 +8543,22 @@ const StorePage = module.exports.StorePage = class {
     if (this.lost !== null && this.lost !== undefined) {
       output.writeFieldBegin('lost', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.lost.length);
-      for (let iter189 in this.lost) {
-        if (this.lost.hasOwnProperty(iter189)) {
-          iter189 = this.lost[iter189];
-          iter189.write(output);
+      for (let iter193 in this.lost) {
+        if (this.lost.hasOwnProperty(iter193)) {
+          iter193 = this.lost[iter193];
+          iter193.write(output);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    if (this.merged !== null && this.merged !== undefined) {
+      output.writeFieldBegin('merged', Thrift.Type.LIST, 8);
+      output.writeListBegin(Thrift.Type.STRUCT, this.merged.length);
+      for (let iter194 in this.merged) {
+        if (this.merged.hasOwnProperty(iter194)) {
+          iter194 = this.merged[iter194];
+          iter194.write(output);
         }
       }
       output.writeListEnd();
@@ -8762,13 +8794,13 @@ const Restamping = module.exports.Restamping = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.runs = [];
-          const _rtmp3191 = input.readListBegin();
-          const _size190 = _rtmp3191.size || 0;
-          for (let _i192 = 0; _i192 < _size190; ++_i192) {
-            let elem193 = null;
-            elem193 = new ttypes.RestampedRun();
-            elem193.read(input);
-            this.runs.push(elem193);
+          const _rtmp3196 = input.readListBegin();
+          const _size195 = _rtmp3196.size || 0;
+          for (let _i197 = 0; _i197 < _size195; ++_i197) {
+            let elem198 = null;
+            elem198 = new ttypes.RestampedRun();
+            elem198.read(input);
+            this.runs.push(elem198);
           }
           input.readListEnd();
         } else {
@@ -8799,10 +8831,10 @@ const Restamping = module.exports.Restamping = class {
     if (this.runs !== null && this.runs !== undefined) {
       output.writeFieldBegin('runs', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.runs.length);
-      for (let iter194 in this.runs) {
-        if (this.runs.hasOwnProperty(iter194)) {
-          iter194 = this.runs[iter194];
-          iter194.write(output);
+      for (let iter199 in this.runs) {
+        if (this.runs.hasOwnProperty(iter199)) {
+          iter199 = this.runs[iter199];
+          iter199.write(output);
         }
       }
       output.writeListEnd();
@@ -9298,13 +9330,13 @@ const Gap = module.exports.Gap = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.awaited = [];
-          const _rtmp3196 = input.readListBegin();
-          const _size195 = _rtmp3196.size || 0;
-          for (let _i197 = 0; _i197 < _size195; ++_i197) {
-            let elem198 = null;
-            elem198 = new ttypes.VectorEntry();
-            elem198.read(input);
-            this.awaited.push(elem198);
+          const _rtmp3201 = input.readListBegin();
+          const _size200 = _rtmp3201.size || 0;
+          for (let _i202 = 0; _i202 < _size200; ++_i202) {
+            let elem203 = null;
+            elem203 = new ttypes.VectorEntry();
+            elem203.read(input);
+            this.awaited.push(elem203);
           }
           input.readListEnd();
         } else {
@@ -9340,10 +9372,10 @@ const Gap = module.exports.Gap = class {
     if (this.awaited !== null && this.awaited !== undefined) {
       output.writeFieldBegin('awaited', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.awaited.length);
-      for (let iter199 in this.awaited) {
-        if (this.awaited.hasOwnProperty(iter199)) {
-          iter199 = this.awaited[iter199];
-          iter199.write(output);
+      for (let iter204 in this.awaited) {
+        if (this.awaited.hasOwnProperty(iter204)) {
+          iter204 = this.awaited[iter204];
+          iter204.write(output);
         }
       }
       output.writeListEnd();
@@ -9885,13 +9917,13 @@ const Report = module.exports.Report = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.attestations = [];
-          const _rtmp3201 = input.readListBegin();
-          const _size200 = _rtmp3201.size || 0;
-          for (let _i202 = 0; _i202 < _size200; ++_i202) {
-            let elem203 = null;
-            elem203 = new ttypes.Attestation();
-            elem203.read(input);
-            this.attestations.push(elem203);
+          const _rtmp3206 = input.readListBegin();
+          const _size205 = _rtmp3206.size || 0;
+          for (let _i207 = 0; _i207 < _size205; ++_i207) {
+            let elem208 = null;
+            elem208 = new ttypes.Attestation();
+            elem208.read(input);
+            this.attestations.push(elem208);
           }
           input.readListEnd();
         } else {
@@ -9901,13 +9933,13 @@ const Report = module.exports.Report = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.retired = [];
-          const _rtmp3205 = input.readListBegin();
-          const _size204 = _rtmp3205.size || 0;
-          for (let _i206 = 0; _i206 < _size204; ++_i206) {
-            let elem207 = null;
-            elem207 = new ttypes.Origin();
-            elem207.read(input);
-            this.retired.push(elem207);
+          const _rtmp3210 = input.readListBegin();
+          const _size209 = _rtmp3210.size || 0;
+          for (let _i211 = 0; _i211 < _size209; ++_i211) {
+            let elem212 = null;
+            elem212 = new ttypes.Origin();
+            elem212.read(input);
+            this.retired.push(elem212);
           }
           input.readListEnd();
         } else {
@@ -9928,10 +9960,10 @@ const Report = module.exports.Report = class {
     if (this.attestations !== null && this.attestations !== undefined) {
       output.writeFieldBegin('attestations', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.attestations.length);
-      for (let iter208 in this.attestations) {
-        if (this.attestations.hasOwnProperty(iter208)) {
-          iter208 = this.attestations[iter208];
-          iter208.write(output);
+      for (let iter213 in this.attestations) {
+        if (this.attestations.hasOwnProperty(iter213)) {
+          iter213 = this.attestations[iter213];
+          iter213.write(output);
         }
       }
       output.writeListEnd();
@@ -9940,10 +9972,10 @@ const Report = module.exports.Report = class {
     if (this.retired !== null && this.retired !== undefined) {
       output.writeFieldBegin('retired', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.retired.length);
-      for (let iter209 in this.retired) {
-        if (this.retired.hasOwnProperty(iter209)) {
-          iter209 = this.retired[iter209];
-          iter209.write(output);
+      for (let iter214 in this.retired) {
+        if (this.retired.hasOwnProperty(iter214)) {
+          iter214 = this.retired[iter214];
+          iter214.write(output);
         }
       }
       output.writeListEnd();
@@ -10105,13 +10137,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3211 = input.readListBegin();
-          const _size210 = _rtmp3211.size || 0;
-          for (let _i212 = 0; _i212 < _size210; ++_i212) {
-            let elem213 = null;
-            elem213 = new ttypes.VectorEntry();
-            elem213.read(input);
-            this.seen.push(elem213);
+          const _rtmp3216 = input.readListBegin();
+          const _size215 = _rtmp3216.size || 0;
+          for (let _i217 = 0; _i217 < _size215; ++_i217) {
+            let elem218 = null;
+            elem218 = new ttypes.VectorEntry();
+            elem218.read(input);
+            this.seen.push(elem218);
           }
           input.readListEnd();
         } else {
@@ -10159,13 +10191,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 10:
         if (ftype == Thrift.Type.LIST) {
           this.replaced = [];
-          const _rtmp3215 = input.readListBegin();
-          const _size214 = _rtmp3215.size || 0;
-          for (let _i216 = 0; _i216 < _size214; ++_i216) {
-            let elem217 = null;
-            elem217 = new ttypes.VectorEntry();
-            elem217.read(input);
-            this.replaced.push(elem217);
+          const _rtmp3220 = input.readListBegin();
+          const _size219 = _rtmp3220.size || 0;
+          for (let _i221 = 0; _i221 < _size219; ++_i221) {
+            let elem222 = null;
+            elem222 = new ttypes.VectorEntry();
+            elem222.read(input);
+            this.replaced.push(elem222);
           }
           input.readListEnd();
         } else {
@@ -10204,13 +10236,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 15:
         if (ftype == Thrift.Type.LIST) {
           this.corrections = [];
-          const _rtmp3219 = input.readListBegin();
-          const _size218 = _rtmp3219.size || 0;
-          for (let _i220 = 0; _i220 < _size218; ++_i220) {
-            let elem221 = null;
-            elem221 = new ttypes.Correction();
-            elem221.read(input);
-            this.corrections.push(elem221);
+          const _rtmp3224 = input.readListBegin();
+          const _size223 = _rtmp3224.size || 0;
+          for (let _i225 = 0; _i225 < _size223; ++_i225) {
+            let elem226 = null;
+            elem226 = new ttypes.Correction();
+            elem226.read(input);
+            this.corrections.push(elem226);
           }
           input.readListEnd();
         } else {
@@ -10235,13 +10267,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 18:
         if (ftype == Thrift.Type.LIST) {
           this.starts = [];
-          const _rtmp3223 = input.readListBegin();
-          const _size222 = _rtmp3223.size || 0;
-          for (let _i224 = 0; _i224 < _size222; ++_i224) {
-            let elem225 = null;
-            elem225 = new ttypes.OriginStarts();
-            elem225.read(input);
-            this.starts.push(elem225);
+          const _rtmp3228 = input.readListBegin();
+          const _size227 = _rtmp3228.size || 0;
+          for (let _i229 = 0; _i229 < _size227; ++_i229) {
+            let elem230 = null;
+            elem230 = new ttypes.OriginStarts();
+            elem230.read(input);
+            this.starts.push(elem230);
           }
           input.readListEnd();
         } else {
@@ -10251,13 +10283,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 19:
         if (ftype == Thrift.Type.LIST) {
           this.forks = [];
-          const _rtmp3227 = input.readListBegin();
-          const _size226 = _rtmp3227.size || 0;
-          for (let _i228 = 0; _i228 < _size226; ++_i228) {
-            let elem229 = null;
-            elem229 = new ttypes.Fork();
-            elem229.read(input);
-            this.forks.push(elem229);
+          const _rtmp3232 = input.readListBegin();
+          const _size231 = _rtmp3232.size || 0;
+          for (let _i233 = 0; _i233 < _size231; ++_i233) {
+            let elem234 = null;
+            elem234 = new ttypes.Fork();
+            elem234.read(input);
+            this.forks.push(elem234);
           }
           input.readListEnd();
         } else {
@@ -10267,13 +10299,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 20:
         if (ftype == Thrift.Type.LIST) {
           this.gaps = [];
-          const _rtmp3231 = input.readListBegin();
-          const _size230 = _rtmp3231.size || 0;
-          for (let _i232 = 0; _i232 < _size230; ++_i232) {
-            let elem233 = null;
-            elem233 = new ttypes.Gap();
-            elem233.read(input);
-            this.gaps.push(elem233);
+          const _rtmp3236 = input.readListBegin();
+          const _size235 = _rtmp3236.size || 0;
+          for (let _i237 = 0; _i237 < _size235; ++_i237) {
+            let elem238 = null;
+            elem238 = new ttypes.Gap();
+            elem238.read(input);
+            this.gaps.push(elem238);
           }
           input.readListEnd();
         } else {
@@ -10306,13 +10338,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 24:
         if (ftype == Thrift.Type.LIST) {
           this.recovered = [];
-          const _rtmp3235 = input.readListBegin();
-          const _size234 = _rtmp3235.size || 0;
-          for (let _i236 = 0; _i236 < _size234; ++_i236) {
-            let elem237 = null;
-            elem237 = new ttypes.RecoveredRuns();
-            elem237.read(input);
-            this.recovered.push(elem237);
+          const _rtmp3240 = input.readListBegin();
+          const _size239 = _rtmp3240.size || 0;
+          for (let _i241 = 0; _i241 < _size239; ++_i241) {
+            let elem242 = null;
+            elem242 = new ttypes.RecoveredRuns();
+            elem242.read(input);
+            this.recovered.push(elem242);
           }
           input.readListEnd();
         } else {
@@ -10348,10 +10380,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter238 in this.seen) {
-        if (this.seen.hasOwnProperty(iter238)) {
-          iter238 = this.seen[iter238];
-          iter238.write(output);
+      for (let iter243 in this.seen) {
+        if (this.seen.hasOwnProperty(iter243)) {
+          iter243 = this.seen[iter243];
+          iter243.write(output);
         }
       }
       output.writeListEnd();
@@ -10385,10 +10417,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.replaced !== null && this.replaced !== undefined) {
       output.writeFieldBegin('replaced', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRUCT, this.replaced.length);
-      for (let iter239 in this.replaced) {
-        if (this.replaced.hasOwnProperty(iter239)) {
-          iter239 = this.replaced[iter239];
-          iter239.write(output);
+      for (let iter244 in this.replaced) {
+        if (this.replaced.hasOwnProperty(iter244)) {
+          iter244 = this.replaced[iter244];
+          iter244.write(output);
         }
       }
       output.writeListEnd();
@@ -10417,10 +10449,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.corrections !== null && this.corrections !== undefined) {
       output.writeFieldBegin('corrections', Thrift.Type.LIST, 15);
       output.writeListBegin(Thrift.Type.STRUCT, this.corrections.length);
-      for (let iter240 in this.corrections) {
-        if (this.corrections.hasOwnProperty(iter240)) {
-          iter240 = this.corrections[iter240];
-          iter240.write(output);
+      for (let iter245 in this.corrections) {
+        if (this.corrections.hasOwnProperty(iter245)) {
+          iter245 = this.corrections[iter245];
+          iter245.write(output);
         }
       }
       output.writeListEnd();
@@ -10439,10 +10471,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.starts !== null && this.starts !== undefined) {
       output.writeFieldBegin('starts', Thrift.Type.LIST, 18);
       output.writeListBegin(Thrift.Type.STRUCT, this.starts.length);
-      for (let iter241 in this.starts) {
-        if (this.starts.hasOwnProperty(iter241)) {
-          iter241 = this.starts[iter241];
-          iter241.write(output);
+      for (let iter246 in this.starts) {
+        if (this.starts.hasOwnProperty(iter246)) {
+          iter246 = this.starts[iter246];
+          iter246.write(output);
         }
       }
       output.writeListEnd();
@@ -10451,10 +10483,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.forks !== null && this.forks !== undefined) {
       output.writeFieldBegin('forks', Thrift.Type.LIST, 19);
       output.writeListBegin(Thrift.Type.STRUCT, this.forks.length);
-      for (let iter242 in this.forks) {
-        if (this.forks.hasOwnProperty(iter242)) {
-          iter242 = this.forks[iter242];
-          iter242.write(output);
+      for (let iter247 in this.forks) {
+        if (this.forks.hasOwnProperty(iter247)) {
+          iter247 = this.forks[iter247];
+          iter247.write(output);
         }
       }
       output.writeListEnd();
@@ -10463,10 +10495,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.gaps !== null && this.gaps !== undefined) {
       output.writeFieldBegin('gaps', Thrift.Type.LIST, 20);
       output.writeListBegin(Thrift.Type.STRUCT, this.gaps.length);
-      for (let iter243 in this.gaps) {
-        if (this.gaps.hasOwnProperty(iter243)) {
-          iter243 = this.gaps[iter243];
-          iter243.write(output);
+      for (let iter248 in this.gaps) {
+        if (this.gaps.hasOwnProperty(iter248)) {
+          iter248 = this.gaps[iter248];
+          iter248.write(output);
         }
       }
       output.writeListEnd();
@@ -10490,10 +10522,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.recovered !== null && this.recovered !== undefined) {
       output.writeFieldBegin('recovered', Thrift.Type.LIST, 24);
       output.writeListBegin(Thrift.Type.STRUCT, this.recovered.length);
-      for (let iter244 in this.recovered) {
-        if (this.recovered.hasOwnProperty(iter244)) {
-          iter244 = this.recovered[iter244];
-          iter244.write(output);
+      for (let iter249 in this.recovered) {
+        if (this.recovered.hasOwnProperty(iter249)) {
+          iter249 = this.recovered[iter249];
+          iter249.write(output);
         }
       }
       output.writeListEnd();
@@ -10547,13 +10579,13 @@ const Survey = module.exports.Survey = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.writes = [];
-          const _rtmp3246 = input.readListBegin();
-          const _size245 = _rtmp3246.size || 0;
-          for (let _i247 = 0; _i247 < _size245; ++_i247) {
-            let elem248 = null;
-            elem248 = new ttypes.VectorEntry();
-            elem248.read(input);
-            this.writes.push(elem248);
+          const _rtmp3251 = input.readListBegin();
+          const _size250 = _rtmp3251.size || 0;
+          for (let _i252 = 0; _i252 < _size250; ++_i252) {
+            let elem253 = null;
+            elem253 = new ttypes.VectorEntry();
+            elem253.read(input);
+            this.writes.push(elem253);
           }
           input.readListEnd();
         } else {
@@ -10563,13 +10595,13 @@ const Survey = module.exports.Survey = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.whole = [];
-          const _rtmp3250 = input.readListBegin();
-          const _size249 = _rtmp3250.size || 0;
-          for (let _i251 = 0; _i251 < _size249; ++_i251) {
-            let elem252 = null;
-            elem252 = new ttypes.VectorEntry();
-            elem252.read(input);
-            this.whole.push(elem252);
+          const _rtmp3255 = input.readListBegin();
+          const _size254 = _rtmp3255.size || 0;
+          for (let _i256 = 0; _i256 < _size254; ++_i256) {
+            let elem257 = null;
+            elem257 = new ttypes.VectorEntry();
+            elem257.read(input);
+            this.whole.push(elem257);
           }
           input.readListEnd();
         } else {
@@ -10595,10 +10627,10 @@ const Survey = module.exports.Survey = class {
     if (this.writes !== null && this.writes !== undefined) {
       output.writeFieldBegin('writes', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.writes.length);
-      for (let iter253 in this.writes) {
-        if (this.writes.hasOwnProperty(iter253)) {
-          iter253 = this.writes[iter253];
-          iter253.write(output);
+      for (let iter258 in this.writes) {
+        if (this.writes.hasOwnProperty(iter258)) {
+          iter258 = this.writes[iter258];
+          iter258.write(output);
         }
       }
       output.writeListEnd();
@@ -10607,10 +10639,10 @@ const Survey = module.exports.Survey = class {
     if (this.whole !== null && this.whole !== undefined) {
       output.writeFieldBegin('whole', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.whole.length);
-      for (let iter254 in this.whole) {
-        if (this.whole.hasOwnProperty(iter254)) {
-          iter254 = this.whole[iter254];
-          iter254.write(output);
+      for (let iter259 in this.whole) {
+        if (this.whole.hasOwnProperty(iter259)) {
+          iter259 = this.whole[iter259];
+          iter259.write(output);
         }
       }
       output.writeListEnd();
@@ -10678,13 +10710,13 @@ const SurveyAnswer = module.exports.SurveyAnswer = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.holds = [];
-          const _rtmp3256 = input.readListBegin();
-          const _size255 = _rtmp3256.size || 0;
-          for (let _i257 = 0; _i257 < _size255; ++_i257) {
-            let elem258 = null;
-            elem258 = new ttypes.VectorEntry();
-            elem258.read(input);
-            this.holds.push(elem258);
+          const _rtmp3261 = input.readListBegin();
+          const _size260 = _rtmp3261.size || 0;
+          for (let _i262 = 0; _i262 < _size260; ++_i262) {
+            let elem263 = null;
+            elem263 = new ttypes.VectorEntry();
+            elem263.read(input);
+            this.holds.push(elem263);
           }
           input.readListEnd();
         } else {
@@ -10694,13 +10726,13 @@ const SurveyAnswer = module.exports.SurveyAnswer = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.beyond = [];
-          const _rtmp3260 = input.readListBegin();
-          const _size259 = _rtmp3260.size || 0;
-          for (let _i261 = 0; _i261 < _size259; ++_i261) {
-            let elem262 = null;
-            elem262 = new ttypes.VectorEntry();
-            elem262.read(input);
-            this.beyond.push(elem262);
+          const _rtmp3265 = input.readListBegin();
+          const _size264 = _rtmp3265.size || 0;
+          for (let _i266 = 0; _i266 < _size264; ++_i266) {
+            let elem267 = null;
+            elem267 = new ttypes.VectorEntry();
+            elem267.read(input);
+            this.beyond.push(elem267);
           }
           input.readListEnd();
         } else {
@@ -10731,10 +10763,10 @@ const SurveyAnswer = module.exports.SurveyAnswer = class {
     if (this.holds !== null && this.holds !== undefined) {
       output.writeFieldBegin('holds', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.holds.length);
-      for (let iter263 in this.holds) {
-        if (this.holds.hasOwnProperty(iter263)) {
-          iter263 = this.holds[iter263];
-          iter263.write(output);
+      for (let iter268 in this.holds) {
+        if (this.holds.hasOwnProperty(iter268)) {
+          iter268 = this.holds[iter268];
+          iter268.write(output);
         }
       }
       output.writeListEnd();
@@ -10743,10 +10775,10 @@ const SurveyAnswer = module.exports.SurveyAnswer = class {
     if (this.beyond !== null && this.beyond !== undefined) {
       output.writeFieldBegin('beyond', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.beyond.length);
-      for (let iter264 in this.beyond) {
-        if (this.beyond.hasOwnProperty(iter264)) {
-          iter264 = this.beyond[iter264];
-          iter264.write(output);
+      for (let iter269 in this.beyond) {
+        if (this.beyond.hasOwnProperty(iter269)) {
+          iter269 = this.beyond[iter269];
+          iter269.write(output);
         }
       }
       output.writeListEnd();
@@ -10840,13 +10872,13 @@ const NewsRequest = module.exports.NewsRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.fresh = [];
-          const _rtmp3266 = input.readListBegin();
-          const _size265 = _rtmp3266.size || 0;
-          for (let _i267 = 0; _i267 < _size265; ++_i267) {
-            let elem268 = null;
-            elem268 = new ttypes.VectorEntry();
-            elem268.read(input);
-            this.fresh.push(elem268);
+          const _rtmp3271 = input.readListBegin();
+          const _size270 = _rtmp3271.size || 0;
+          for (let _i272 = 0; _i272 < _size270; ++_i272) {
+            let elem273 = null;
+            elem273 = new ttypes.VectorEntry();
+            elem273.read(input);
+            this.fresh.push(elem273);
           }
           input.readListEnd();
         } else {
@@ -10856,12 +10888,12 @@ const NewsRequest = module.exports.NewsRequest = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.told = [];
-          const _rtmp3270 = input.readListBegin();
-          const _size269 = _rtmp3270.size || 0;
-          for (let _i271 = 0; _i271 < _size269; ++_i271) {
-            let elem272 = null;
-            elem272 = input.readString();
-            this.told.push(elem272);
+          const _rtmp3275 = input.readListBegin();
+          const _size274 = _rtmp3275.size || 0;
+          for (let _i276 = 0; _i276 < _size274; ++_i276) {
+            let elem277 = null;
+            elem277 = input.readString();
+            this.told.push(elem277);
           }
           input.readListEnd();
         } else {
@@ -10871,13 +10903,13 @@ const NewsRequest = module.exports.NewsRequest = class {
         case 6:
         if (ftype == Thrift.Type.LIST) {
           this.surveys = [];
-          const _rtmp3274 = input.readListBegin();
-          const _size273 = _rtmp3274.size || 0;
-          for (let _i275 = 0; _i275 < _size273; ++_i275) {
-            let elem276 = null;
-            elem276 = new ttypes.Survey();
-            elem276.read(input);
-            this.surveys.push(elem276);
+          const _rtmp3279 = input.readListBegin();
+          const _size278 = _rtmp3279.size || 0;
+          for (let _i280 = 0; _i280 < _size278; ++_i280) {
+            let elem281 = null;
+            elem281 = new ttypes.Survey();
+            elem281.read(input);
+            this.surveys.push(elem281);
           }
           input.readListEnd();
         } else {
@@ -10887,13 +10919,13 @@ const NewsRequest = module.exports.NewsRequest = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.surveyAnswers = [];
-          const _rtmp3278 = input.readListBegin();
-          const _size277 = _rtmp3278.size || 0;
-          for (let _i279 = 0; _i279 < _size277; ++_i279) {
-            let elem280 = null;
-            elem280 = new ttypes.SurveyAnswer();
-            elem280.read(input);
-            this.surveyAnswers.push(elem280);
+          const _rtmp3283 = input.readListBegin();
+          const _size282 = _rtmp3283.size || 0;
+          for (let _i284 = 0; _i284 < _size282; ++_i284) {
+            let elem285 = null;
+            elem285 = new ttypes.SurveyAnswer();
+            elem285.read(input);
+            this.surveyAnswers.push(elem285);
           }
           input.readListEnd();
         } else {
@@ -10936,10 +10968,10 @@ const NewsRequest = module.exports.NewsRequest = class {
     if (this.fresh !== null && this.fresh !== undefined) {
       output.writeFieldBegin('fresh', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.fresh.length);
-      for (let iter281 in this.fresh) {
-        if (this.fresh.hasOwnProperty(iter281)) {
-          iter281 = this.fresh[iter281];
-          iter281.write(output);
+      for (let iter286 in this.fresh) {
+        if (this.fresh.hasOwnProperty(iter286)) {
+          iter286 = this.fresh[iter286];
+          iter286.write(output);
         }
       }
       output.writeListEnd();
@@ -10948,10 +10980,10 @@ const NewsRequest = module.exports.NewsRequest = class {
     if (this.told !== null && this.told !== undefined) {
       output.writeFieldBegin('told', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRING, this.told.length);
-      for (let iter282 in this.told) {
-        if (this.told.hasOwnProperty(iter282)) {
-          iter282 = this.told[iter282];
-          output.writeString(iter282);
+      for (let iter287 in this.told) {
+        if (this.told.hasOwnProperty(iter287)) {
+          iter287 = this.told[iter287];
+          output.writeString(iter287);
         }
       }
       output.writeListEnd();
@@ -10960,10 +10992,10 @@ const NewsRequest = module.exports.NewsRequest = class {
     if (this.surveys !== null && this.surveys !== undefined) {
       output.writeFieldBegin('surveys', Thrift.Type.LIST, 6);
       output.writeListBegin(Thrift.Type.STRUCT, this.surveys.length);
-      for (let iter283 in this.surveys) {
-        if (this.surveys.hasOwnProperty(iter283)) {
-          iter283 = this.surveys[iter283];
-          iter283.write(output);
+      for (let iter288 in this.surveys) {
+        if (this.surveys.hasOwnProperty(iter288)) {
+          iter288 = this.surveys[iter288];
+          iter288.write(output);
         }
       }
       output.writeListEnd();
@@ -10972,10 +11004,10 @@ const NewsRequest = module.exports.NewsRequest = class {
     if (this.surveyAnswers !== null && this.surveyAnswers !== undefined) {
       output.writeFieldBegin('surveyAnswers', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.surveyAnswers.length);
-      for (let iter284 in this.surveyAnswers) {
-        if (this.surveyAnswers.hasOwnProperty(iter284)) {
-          iter284 = this.surveyAnswers[iter284];
-          iter284.write(output);
+      for (let iter289 in this.surveyAnswers) {
+        if (this.surveyAnswers.hasOwnProperty(iter289)) {
+          iter289 = this.surveyAnswers[iter289];
+          iter289.write(output);
         }
       }
       output.writeListEnd();
@@ -11588,12 +11620,12 @@ const Grants = module.exports.Grants = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.read = [];
-          const _rtmp3286 = input.readListBegin();
-          const _size285 = _rtmp3286.size || 0;
-          for (let _i287 = 0; _i287 < _size285; ++_i287) {
-            let elem288 = null;
-            elem288 = input.readString();
-            this.read.push(elem288);
+          const _rtmp3291 = input.readListBegin();
+          const _size290 = _rtmp3291.size || 0;
+          for (let _i292 = 0; _i292 < _size290; ++_i292) {
+            let elem293 = null;
+            elem293 = input.readString();
+            this.read.push(elem293);
           }
           input.readListEnd();
         } else {
@@ -11603,12 +11635,12 @@ const Grants = module.exports.Grants = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.write = [];
-          const _rtmp3290 = input.readListBegin();
-          const _size289 = _rtmp3290.size || 0;
-          for (let _i291 = 0; _i291 < _size289; ++_i291) {
-            let elem292 = null;
-            elem292 = input.readString();
-            this.write.push(elem292);
+          const _rtmp3295 = input.readListBegin();
+          const _size294 = _rtmp3295.size || 0;
+          for (let _i296 = 0; _i296 < _size294; ++_i296) {
+            let elem297 = null;
+            elem297 = input.readString();
+            this.write.push(elem297);
           }
           input.readListEnd();
         } else {
@@ -11618,12 +11650,12 @@ const Grants = module.exports.Grants = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.replicate = [];
-          const _rtmp3294 = input.readListBegin();
-          const _size293 = _rtmp3294.size || 0;
-          for (let _i295 = 0; _i295 < _size293; ++_i295) {
-            let elem296 = null;
-            elem296 = input.readString();
-            this.replicate.push(elem296);
+          const _rtmp3299 = input.readListBegin();
+          const _size298 = _rtmp3299.size || 0;
+          for (let _i300 = 0; _i300 < _size298; ++_i300) {
+            let elem301 = null;
+            elem301 = input.readString();
+            this.replicate.push(elem301);
           }
           input.readListEnd();
         } else {
@@ -11633,12 +11665,12 @@ const Grants = module.exports.Grants = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.admin = [];
-          const _rtmp3298 = input.readListBegin();
-          const _size297 = _rtmp3298.size || 0;
-          for (let _i299 = 0; _i299 < _size297; ++_i299) {
-            let elem300 = null;
-            elem300 = input.readString();
-            this.admin.push(elem300);
+          const _rtmp3303 = input.readListBegin();
+          const _size302 = _rtmp3303.size || 0;
+          for (let _i304 = 0; _i304 < _size302; ++_i304) {
+            let elem305 = null;
+            elem305 = input.readString();
+            this.admin.push(elem305);
           }
           input.readListEnd();
         } else {
@@ -11648,12 +11680,12 @@ const Grants = module.exports.Grants = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.readDatabases = [];
-          const _rtmp3302 = input.readListBegin();
-          const _size301 = _rtmp3302.size || 0;
-          for (let _i303 = 0; _i303 < _size301; ++_i303) {
-            let elem304 = null;
-            elem304 = input.readString();
-            this.readDatabases.push(elem304);
+          const _rtmp3307 = input.readListBegin();
+          const _size306 = _rtmp3307.size || 0;
+          for (let _i308 = 0; _i308 < _size306; ++_i308) {
+            let elem309 = null;
+            elem309 = input.readString();
+            this.readDatabases.push(elem309);
           }
           input.readListEnd();
         } else {
@@ -11663,12 +11695,12 @@ const Grants = module.exports.Grants = class {
         case 6:
         if (ftype == Thrift.Type.LIST) {
           this.writeDatabases = [];
-          const _rtmp3306 = input.readListBegin();
-          const _size305 = _rtmp3306.size || 0;
-          for (let _i307 = 0; _i307 < _size305; ++_i307) {
-            let elem308 = null;
-            elem308 = input.readString();
-            this.writeDatabases.push(elem308);
+          const _rtmp3311 = input.readListBegin();
+          const _size310 = _rtmp3311.size || 0;
+          for (let _i312 = 0; _i312 < _size310; ++_i312) {
+            let elem313 = null;
+            elem313 = input.readString();
+            this.writeDatabases.push(elem313);
           }
           input.readListEnd();
         } else {
@@ -11678,12 +11710,12 @@ const Grants = module.exports.Grants = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.readSubtrees = [];
-          const _rtmp3310 = input.readListBegin();
-          const _size309 = _rtmp3310.size || 0;
-          for (let _i311 = 0; _i311 < _size309; ++_i311) {
-            let elem312 = null;
-            elem312 = input.readString();
-            this.readSubtrees.push(elem312);
+          const _rtmp3315 = input.readListBegin();
+          const _size314 = _rtmp3315.size || 0;
+          for (let _i316 = 0; _i316 < _size314; ++_i316) {
+            let elem317 = null;
+            elem317 = input.readString();
+            this.readSubtrees.push(elem317);
           }
           input.readListEnd();
         } else {
@@ -11693,12 +11725,12 @@ const Grants = module.exports.Grants = class {
         case 8:
         if (ftype == Thrift.Type.LIST) {
           this.writeSubtrees = [];
-          const _rtmp3314 = input.readListBegin();
-          const _size313 = _rtmp3314.size || 0;
-          for (let _i315 = 0; _i315 < _size313; ++_i315) {
-            let elem316 = null;
-            elem316 = input.readString();
-            this.writeSubtrees.push(elem316);
+          const _rtmp3319 = input.readListBegin();
+          const _size318 = _rtmp3319.size || 0;
+          for (let _i320 = 0; _i320 < _size318; ++_i320) {
+            let elem321 = null;
+            elem321 = input.readString();
+            this.writeSubtrees.push(elem321);
           }
           input.readListEnd();
         } else {
@@ -11719,10 +11751,10 @@ const Grants = module.exports.Grants = class {
     if (this.read !== null && this.read !== undefined) {
       output.writeFieldBegin('read', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRING, this.read.length);
-      for (let iter317 in this.read) {
-        if (this.read.hasOwnProperty(iter317)) {
-          iter317 = this.read[iter317];
-          output.writeString(iter317);
+      for (let iter322 in this.read) {
+        if (this.read.hasOwnProperty(iter322)) {
+          iter322 = this.read[iter322];
+          output.writeString(iter322);
         }
       }
       output.writeListEnd();
@@ -11731,10 +11763,10 @@ const Grants = module.exports.Grants = class {
     if (this.write !== null && this.write !== undefined) {
       output.writeFieldBegin('write', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRING, this.write.length);
-      for (let iter318 in this.write) {
-        if (this.write.hasOwnProperty(iter318)) {
-          iter318 = this.write[iter318];
-          output.writeString(iter318);
+      for (let iter323 in this.write) {
+        if (this.write.hasOwnProperty(iter323)) {
+          iter323 = this.write[iter323];
+          output.writeString(iter323);
         }
       }
       output.writeListEnd();
@@ -11743,10 +11775,10 @@ const Grants = module.exports.Grants = class {
     if (this.replicate !== null && this.replicate !== undefined) {
       output.writeFieldBegin('replicate', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRING, this.replicate.length);
-      for (let iter319 in this.replicate) {
-        if (this.replicate.hasOwnProperty(iter319)) {
-          iter319 = this.replicate[iter319];
-          output.writeString(iter319);
+      for (let iter324 in this.replicate) {
+        if (this.replicate.hasOwnProperty(iter324)) {
+          iter324 = this.replicate[iter324];
+          output.writeString(iter324);
         }
       }
       output.writeListEnd();
@@ -11755,10 +11787,10 @@ const Grants = module.exports.Grants = class {
     if (this.admin !== null && this.admin !== undefined) {
       output.writeFieldBegin('admin', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRING, this.admin.length);
-      for (let iter320 in this.admin) {
-        if (this.admin.hasOwnProperty(iter320)) {
-          iter320 = this.admin[iter320];
-          output.writeString(iter320);
+      for (let iter325 in this.admin) {
+        if (this.admin.hasOwnProperty(iter325)) {
+          iter325 = this.admin[iter325];
+          output.writeString(iter325);
         }
       }
       output.writeListEnd();
@@ -11767,10 +11799,10 @@ const Grants = module.exports.Grants = class {
     if (this.readDatabases !== null && this.readDatabases !== undefined) {
       output.writeFieldBegin('readDatabases', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRING, this.readDatabases.length);
-      for (let iter321 in this.readDatabases) {
-        if (this.readDatabases.hasOwnProperty(iter321)) {
-          iter321 = this.readDatabases[iter321];
-          output.writeString(iter321);
+      for (let iter326 in this.readDatabases) {
+        if (this.readDatabases.hasOwnProperty(iter326)) {
+          iter326 = this.readDatabases[iter326];
+          output.writeString(iter326);
         }
       }
       output.writeListEnd();
@@ -11779,10 +11811,10 @@ const Grants = module.exports.Grants = class {
     if (this.writeDatabases !== null && this.writeDatabases !== undefined) {
       output.writeFieldBegin('writeDatabases', Thrift.Type.LIST, 6);
       output.writeListBegin(Thrift.Type.STRING, this.writeDatabases.length);
-      for (let iter322 in this.writeDatabases) {
-        if (this.writeDatabases.hasOwnProperty(iter322)) {
-          iter322 = this.writeDatabases[iter322];
-          output.writeString(iter322);
+      for (let iter327 in this.writeDatabases) {
+        if (this.writeDatabases.hasOwnProperty(iter327)) {
+          iter327 = this.writeDatabases[iter327];
+          output.writeString(iter327);
         }
       }
       output.writeListEnd();
@@ -11791,10 +11823,10 @@ const Grants = module.exports.Grants = class {
     if (this.readSubtrees !== null && this.readSubtrees !== undefined) {
       output.writeFieldBegin('readSubtrees', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRING, this.readSubtrees.length);
-      for (let iter323 in this.readSubtrees) {
-        if (this.readSubtrees.hasOwnProperty(iter323)) {
-          iter323 = this.readSubtrees[iter323];
-          output.writeString(iter323);
+      for (let iter328 in this.readSubtrees) {
+        if (this.readSubtrees.hasOwnProperty(iter328)) {
+          iter328 = this.readSubtrees[iter328];
+          output.writeString(iter328);
         }
       }
       output.writeListEnd();
@@ -11803,10 +11835,10 @@ const Grants = module.exports.Grants = class {
     if (this.writeSubtrees !== null && this.writeSubtrees !== undefined) {
       output.writeFieldBegin('writeSubtrees', Thrift.Type.LIST, 8);
       output.writeListBegin(Thrift.Type.STRING, this.writeSubtrees.length);
-      for (let iter324 in this.writeSubtrees) {
-        if (this.writeSubtrees.hasOwnProperty(iter324)) {
-          iter324 = this.writeSubtrees[iter324];
-          output.writeString(iter324);
+      for (let iter329 in this.writeSubtrees) {
+        if (this.writeSubtrees.hasOwnProperty(iter329)) {
+          iter329 = this.writeSubtrees[iter329];
+          output.writeString(iter329);
         }
       }
       output.writeListEnd();
@@ -11951,13 +11983,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3326 = input.readListBegin();
-          const _size325 = _rtmp3326.size || 0;
-          for (let _i327 = 0; _i327 < _size325; ++_i327) {
-            let elem328 = null;
-            elem328 = new ttypes.VectorEntry();
-            elem328.read(input);
-            this.seen.push(elem328);
+          const _rtmp3331 = input.readListBegin();
+          const _size330 = _rtmp3331.size || 0;
+          for (let _i332 = 0; _i332 < _size330; ++_i332) {
+            let elem333 = null;
+            elem333 = new ttypes.VectorEntry();
+            elem333.read(input);
+            this.seen.push(elem333);
           }
           input.readListEnd();
         } else {
@@ -11988,13 +12020,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.waitsFor = [];
-          const _rtmp3330 = input.readListBegin();
-          const _size329 = _rtmp3330.size || 0;
-          for (let _i331 = 0; _i331 < _size329; ++_i331) {
-            let elem332 = null;
-            elem332 = new ttypes.Origin();
-            elem332.read(input);
-            this.waitsFor.push(elem332);
+          const _rtmp3335 = input.readListBegin();
+          const _size334 = _rtmp3335.size || 0;
+          for (let _i336 = 0; _i336 < _size334; ++_i336) {
+            let elem337 = null;
+            elem337 = new ttypes.Origin();
+            elem337.read(input);
+            this.waitsFor.push(elem337);
           }
           input.readListEnd();
         } else {
@@ -12004,13 +12036,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 8:
         if (ftype == Thrift.Type.LIST) {
           this.retired = [];
-          const _rtmp3334 = input.readListBegin();
-          const _size333 = _rtmp3334.size || 0;
-          for (let _i335 = 0; _i335 < _size333; ++_i335) {
-            let elem336 = null;
-            elem336 = new ttypes.Origin();
-            elem336.read(input);
-            this.retired.push(elem336);
+          const _rtmp3339 = input.readListBegin();
+          const _size338 = _rtmp3339.size || 0;
+          for (let _i340 = 0; _i340 < _size338; ++_i340) {
+            let elem341 = null;
+            elem341 = new ttypes.Origin();
+            elem341.read(input);
+            this.retired.push(elem341);
           }
           input.readListEnd();
         } else {
@@ -12020,13 +12052,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 9:
         if (ftype == Thrift.Type.LIST) {
           this.links = [];
-          const _rtmp3338 = input.readListBegin();
-          const _size337 = _rtmp3338.size || 0;
-          for (let _i339 = 0; _i339 < _size337; ++_i339) {
-            let elem340 = null;
-            elem340 = new ttypes.LinkStatus();
-            elem340.read(input);
-            this.links.push(elem340);
+          const _rtmp3343 = input.readListBegin();
+          const _size342 = _rtmp3343.size || 0;
+          for (let _i344 = 0; _i344 < _size342; ++_i344) {
+            let elem345 = null;
+            elem345 = new ttypes.LinkStatus();
+            elem345.read(input);
+            this.links.push(elem345);
           }
           input.readListEnd();
         } else {
@@ -12036,12 +12068,12 @@ const StatusReply = module.exports.StatusReply = class {
         case 10:
         if (ftype == Thrift.Type.LIST) {
           this.lacks = [];
-          const _rtmp3342 = input.readListBegin();
-          const _size341 = _rtmp3342.size || 0;
-          for (let _i343 = 0; _i343 < _size341; ++_i343) {
-            let elem344 = null;
-            elem344 = input.readString();
-            this.lacks.push(elem344);
+          const _rtmp3347 = input.readListBegin();
+          const _size346 = _rtmp3347.size || 0;
+          for (let _i348 = 0; _i348 < _size346; ++_i348) {
+            let elem349 = null;
+            elem349 = input.readString();
+            this.lacks.push(elem349);
           }
           input.readListEnd();
         } else {
@@ -12051,12 +12083,12 @@ const StatusReply = module.exports.StatusReply = class {
         case 11:
         if (ftype == Thrift.Type.LIST) {
           this.unmet = [];
-          const _rtmp3346 = input.readListBegin();
-          const _size345 = _rtmp3346.size || 0;
-          for (let _i347 = 0; _i347 < _size345; ++_i347) {
-            let elem348 = null;
-            elem348 = input.readString();
-            this.unmet.push(elem348);
+          const _rtmp3351 = input.readListBegin();
+          const _size350 = _rtmp3351.size || 0;
+          for (let _i352 = 0; _i352 < _size350; ++_i352) {
+            let elem353 = null;
+            elem353 = input.readString();
+            this.unmet.push(elem353);
           }
           input.readListEnd();
         } else {
@@ -12066,12 +12098,12 @@ const StatusReply = module.exports.StatusReply = class {
         case 12:
         if (ftype == Thrift.Type.LIST) {
           this.notices = [];
-          const _rtmp3350 = input.readListBegin();
-          const _size349 = _rtmp3350.size || 0;
-          for (let _i351 = 0; _i351 < _size349; ++_i351) {
-            let elem352 = null;
-            elem352 = input.readString();
-            this.notices.push(elem352);
+          const _rtmp3355 = input.readListBegin();
+          const _size354 = _rtmp3355.size || 0;
+          for (let _i356 = 0; _i356 < _size354; ++_i356) {
+            let elem357 = null;
+            elem357 = input.readString();
+            this.notices.push(elem357);
           }
           input.readListEnd();
         } else {
@@ -12160,10 +12192,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter353 in this.seen) {
-        if (this.seen.hasOwnProperty(iter353)) {
-          iter353 = this.seen[iter353];
-          iter353.write(output);
+      for (let iter358 in this.seen) {
+        if (this.seen.hasOwnProperty(iter358)) {
+          iter358 = this.seen[iter358];
+          iter358.write(output);
         }
       }
       output.writeListEnd();
@@ -12187,10 +12219,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.waitsFor !== null && this.waitsFor !== undefined) {
       output.writeFieldBegin('waitsFor', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.waitsFor.length);
-      for (let iter354 in this.waitsFor) {
-        if (this.waitsFor.hasOwnProperty(iter354)) {
-          iter354 = this.waitsFor[iter354];
-          iter354.write(output);
+      for (let iter359 in this.waitsFor) {
+        if (this.waitsFor.hasOwnProperty(iter359)) {
+          iter359 = this.waitsFor[iter359];
+          iter359.write(output);
         }
       }
       output.writeListEnd();
@@ -12199,10 +12231,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.retired !== null && this.retired !== undefined) {
       output.writeFieldBegin('retired', Thrift.Type.LIST, 8);
       output.writeListBegin(Thrift.Type.STRUCT, this.retired.length);
-      for (let iter355 in this.retired) {
-        if (this.retired.hasOwnProperty(iter355)) {
-          iter355 = this.retired[iter355];
-          iter355.write(output);
+      for (let iter360 in this.retired) {
+        if (this.retired.hasOwnProperty(iter360)) {
+          iter360 = this.retired[iter360];
+          iter360.write(output);
         }
       }
       output.writeListEnd();
@@ -12211,10 +12243,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.links !== null && this.links !== undefined) {
       output.writeFieldBegin('links', Thrift.Type.LIST, 9);
       output.writeListBegin(Thrift.Type.STRUCT, this.links.length);
-      for (let iter356 in this.links) {
-        if (this.links.hasOwnProperty(iter356)) {
-          iter356 = this.links[iter356];
-          iter356.write(output);
+      for (let iter361 in this.links) {
+        if (this.links.hasOwnProperty(iter361)) {
+          iter361 = this.links[iter361];
+          iter361.write(output);
         }
       }
       output.writeListEnd();
@@ -12223,10 +12255,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.lacks !== null && this.lacks !== undefined) {
       output.writeFieldBegin('lacks', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRING, this.lacks.length);
-      for (let iter357 in this.lacks) {
-        if (this.lacks.hasOwnProperty(iter357)) {
-          iter357 = this.lacks[iter357];
-          output.writeString(iter357);
+      for (let iter362 in this.lacks) {
+        if (this.lacks.hasOwnProperty(iter362)) {
+          iter362 = this.lacks[iter362];
+          output.writeString(iter362);
         }
       }
       output.writeListEnd();
@@ -12235,10 +12267,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.unmet !== null && this.unmet !== undefined) {
       output.writeFieldBegin('unmet', Thrift.Type.LIST, 11);
       output.writeListBegin(Thrift.Type.STRING, this.unmet.length);
-      for (let iter358 in this.unmet) {
-        if (this.unmet.hasOwnProperty(iter358)) {
-          iter358 = this.unmet[iter358];
-          output.writeString(iter358);
+      for (let iter363 in this.unmet) {
+        if (this.unmet.hasOwnProperty(iter363)) {
+          iter363 = this.unmet[iter363];
+          output.writeString(iter363);
         }
       }
       output.writeListEnd();
@@ -12247,10 +12279,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.notices !== null && this.notices !== undefined) {
       output.writeFieldBegin('notices', Thrift.Type.LIST, 12);
       output.writeListBegin(Thrift.Type.STRING, this.notices.length);
-      for (let iter359 in this.notices) {
-        if (this.notices.hasOwnProperty(iter359)) {
-          iter359 = this.notices[iter359];
-          output.writeString(iter359);
+      for (let iter364 in this.notices) {
+        if (this.notices.hasOwnProperty(iter364)) {
+          iter364 = this.notices[iter364];
+          output.writeString(iter364);
         }
       }
       output.writeListEnd();
@@ -12337,12 +12369,12 @@ const StabilizeRequest = module.exports.StabilizeRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.peers = [];
-          const _rtmp3361 = input.readListBegin();
-          const _size360 = _rtmp3361.size || 0;
-          for (let _i362 = 0; _i362 < _size360; ++_i362) {
-            let elem363 = null;
-            elem363 = input.readString();
-            this.peers.push(elem363);
+          const _rtmp3366 = input.readListBegin();
+          const _size365 = _rtmp3366.size || 0;
+          for (let _i367 = 0; _i367 < _size365; ++_i367) {
+            let elem368 = null;
+            elem368 = input.readString();
+            this.peers.push(elem368);
           }
           input.readListEnd();
         } else {
@@ -12377,10 +12409,10 @@ const StabilizeRequest = module.exports.StabilizeRequest = class {
     if (this.peers !== null && this.peers !== undefined) {
       output.writeFieldBegin('peers', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRING, this.peers.length);
-      for (let iter364 in this.peers) {
-        if (this.peers.hasOwnProperty(iter364)) {
-          iter364 = this.peers[iter364];
-          output.writeString(iter364);
+      for (let iter369 in this.peers) {
+        if (this.peers.hasOwnProperty(iter369)) {
+          iter369 = this.peers[iter369];
+          output.writeString(iter369);
         }
       }
       output.writeListEnd();
@@ -12534,13 +12566,13 @@ const StabilizeReply = module.exports.StabilizeReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.outcomes = [];
-          const _rtmp3366 = input.readListBegin();
-          const _size365 = _rtmp3366.size || 0;
-          for (let _i367 = 0; _i367 < _size365; ++_i367) {
-            let elem368 = null;
-            elem368 = new ttypes.PullOutcome();
-            elem368.read(input);
-            this.outcomes.push(elem368);
+          const _rtmp3371 = input.readListBegin();
+          const _size370 = _rtmp3371.size || 0;
+          for (let _i372 = 0; _i372 < _size370; ++_i372) {
+            let elem373 = null;
+            elem373 = new ttypes.PullOutcome();
+            elem373.read(input);
+            this.outcomes.push(elem373);
           }
           input.readListEnd();
         } else {
@@ -12550,13 +12582,13 @@ const StabilizeReply = module.exports.StabilizeReply = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3370 = input.readListBegin();
-          const _size369 = _rtmp3370.size || 0;
-          for (let _i371 = 0; _i371 < _size369; ++_i371) {
-            let elem372 = null;
-            elem372 = new ttypes.VectorEntry();
-            elem372.read(input);
-            this.seen.push(elem372);
+          const _rtmp3375 = input.readListBegin();
+          const _size374 = _rtmp3375.size || 0;
+          for (let _i376 = 0; _i376 < _size374; ++_i376) {
+            let elem377 = null;
+            elem377 = new ttypes.VectorEntry();
+            elem377.read(input);
+            this.seen.push(elem377);
           }
           input.readListEnd();
         } else {
@@ -12577,10 +12609,10 @@ const StabilizeReply = module.exports.StabilizeReply = class {
     if (this.outcomes !== null && this.outcomes !== undefined) {
       output.writeFieldBegin('outcomes', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.outcomes.length);
-      for (let iter373 in this.outcomes) {
-        if (this.outcomes.hasOwnProperty(iter373)) {
-          iter373 = this.outcomes[iter373];
-          iter373.write(output);
+      for (let iter378 in this.outcomes) {
+        if (this.outcomes.hasOwnProperty(iter378)) {
+          iter378 = this.outcomes[iter378];
+          iter378.write(output);
         }
       }
       output.writeListEnd();
@@ -12589,10 +12621,10 @@ const StabilizeReply = module.exports.StabilizeReply = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter374 in this.seen) {
-        if (this.seen.hasOwnProperty(iter374)) {
-          iter374 = this.seen[iter374];
-          iter374.write(output);
+      for (let iter379 in this.seen) {
+        if (this.seen.hasOwnProperty(iter379)) {
+          iter379 = this.seen[iter379];
+          iter379.write(output);
         }
       }
       output.writeListEnd();
@@ -12771,13 +12803,13 @@ const StoreReply = module.exports.StoreReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.entries = [];
-          const _rtmp3376 = input.readListBegin();
-          const _size375 = _rtmp3376.size || 0;
-          for (let _i377 = 0; _i377 < _size375; ++_i377) {
-            let elem378 = null;
-            elem378 = new ttypes.StoreEntry();
-            elem378.read(input);
-            this.entries.push(elem378);
+          const _rtmp3381 = input.readListBegin();
+          const _size380 = _rtmp3381.size || 0;
+          for (let _i382 = 0; _i382 < _size380; ++_i382) {
+            let elem383 = null;
+            elem383 = new ttypes.StoreEntry();
+            elem383.read(input);
+            this.entries.push(elem383);
           }
           input.readListEnd();
         } else {
@@ -12805,10 +12837,10 @@ const StoreReply = module.exports.StoreReply = class {
     if (this.entries !== null && this.entries !== undefined) {
       output.writeFieldBegin('entries', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.entries.length);
-      for (let iter379 in this.entries) {
-        if (this.entries.hasOwnProperty(iter379)) {
-          iter379 = this.entries[iter379];
-          iter379.write(output);
+      for (let iter384 in this.entries) {
+        if (this.entries.hasOwnProperty(iter384)) {
+          iter384 = this.entries[iter384];
+          iter384.write(output);
         }
       }
       output.writeListEnd();
@@ -13097,13 +13129,13 @@ const LogReply = module.exports.LogReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.entries = [];
-          const _rtmp3381 = input.readListBegin();
-          const _size380 = _rtmp3381.size || 0;
-          for (let _i382 = 0; _i382 < _size380; ++_i382) {
-            let elem383 = null;
-            elem383 = new ttypes.LogEntry();
-            elem383.read(input);
-            this.entries.push(elem383);
+          const _rtmp3386 = input.readListBegin();
+          const _size385 = _rtmp3386.size || 0;
+          for (let _i387 = 0; _i387 < _size385; ++_i387) {
+            let elem388 = null;
+            elem388 = new ttypes.LogEntry();
+            elem388.read(input);
+            this.entries.push(elem388);
           }
           input.readListEnd();
         } else {
@@ -13131,10 +13163,10 @@ const LogReply = module.exports.LogReply = class {
     if (this.entries !== null && this.entries !== undefined) {
       output.writeFieldBegin('entries', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.entries.length);
-      for (let iter384 in this.entries) {
-        if (this.entries.hasOwnProperty(iter384)) {
-          iter384 = this.entries[iter384];
-          iter384.write(output);
+      for (let iter389 in this.entries) {
+        if (this.entries.hasOwnProperty(iter389)) {
+          iter389 = this.entries[iter389];
+          iter389.write(output);
         }
       }
       output.writeListEnd();
@@ -13200,13 +13232,13 @@ const ExportRequest = module.exports.ExportRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.since = [];
-          const _rtmp3386 = input.readListBegin();
-          const _size385 = _rtmp3386.size || 0;
-          for (let _i387 = 0; _i387 < _size385; ++_i387) {
-            let elem388 = null;
-            elem388 = new ttypes.VectorEntry();
-            elem388.read(input);
-            this.since.push(elem388);
+          const _rtmp3391 = input.readListBegin();
+          const _size390 = _rtmp3391.size || 0;
+          for (let _i392 = 0; _i392 < _size390; ++_i392) {
+            let elem393 = null;
+            elem393 = new ttypes.VectorEntry();
+            elem393.read(input);
+            this.since.push(elem393);
           }
           input.readListEnd();
         } else {
@@ -13264,10 +13296,10 @@ const ExportRequest = module.exports.ExportRequest = class {
     if (this.since !== null && this.since !== undefined) {
       output.writeFieldBegin('since', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.since.length);
-      for (let iter389 in this.since) {
-        if (this.since.hasOwnProperty(iter389)) {
-          iter389 = this.since[iter389];
-          iter389.write(output);
+      for (let iter394 in this.since) {
+        if (this.since.hasOwnProperty(iter394)) {
+          iter394 = this.since[iter394];
+          iter394.write(output);
         }
       }
       output.writeListEnd();
@@ -13438,13 +13470,13 @@ const ImportRequest = module.exports.ImportRequest = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.since = [];
-          const _rtmp3391 = input.readListBegin();
-          const _size390 = _rtmp3391.size || 0;
-          for (let _i392 = 0; _i392 < _size390; ++_i392) {
-            let elem393 = null;
-            elem393 = new ttypes.VectorEntry();
-            elem393.read(input);
-            this.since.push(elem393);
+          const _rtmp3396 = input.readListBegin();
+          const _size395 = _rtmp3396.size || 0;
+          for (let _i397 = 0; _i397 < _size395; ++_i397) {
+            let elem398 = null;
+            elem398 = new ttypes.VectorEntry();
+            elem398.read(input);
+            this.since.push(elem398);
           }
           input.readListEnd();
         } else {
@@ -13454,13 +13486,13 @@ const ImportRequest = module.exports.ImportRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3395 = input.readListBegin();
-          const _size394 = _rtmp3395.size || 0;
-          for (let _i396 = 0; _i396 < _size394; ++_i396) {
-            let elem397 = null;
-            elem397 = new ttypes.VectorEntry();
-            elem397.read(input);
-            this.seen.push(elem397);
+          const _rtmp3400 = input.readListBegin();
+          const _size399 = _rtmp3400.size || 0;
+          for (let _i401 = 0; _i401 < _size399; ++_i401) {
+            let elem402 = null;
+            elem402 = new ttypes.VectorEntry();
+            elem402.read(input);
+            this.seen.push(elem402);
           }
           input.readListEnd();
         } else {
@@ -13498,10 +13530,10 @@ const ImportRequest = module.exports.ImportRequest = class {
     if (this.since !== null && this.since !== undefined) {
       output.writeFieldBegin('since', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.since.length);
-      for (let iter398 in this.since) {
-        if (this.since.hasOwnProperty(iter398)) {
-          iter398 = this.since[iter398];
-          iter398.write(output);
+      for (let iter403 in this.since) {
+        if (this.since.hasOwnProperty(iter403)) {
+          iter403 = this.since[iter403];
+          iter403.write(output);
         }
       }
       output.writeListEnd();
@@ -13510,10 +13542,10 @@ const ImportRequest = module.exports.ImportRequest = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter399 in this.seen) {
-        if (this.seen.hasOwnProperty(iter399)) {
-          iter399 = this.seen[iter399];
-          iter399.write(output);
+      for (let iter404 in this.seen) {
+        if (this.seen.hasOwnProperty(iter404)) {
+          iter404 = this.seen[iter404];
+          iter404.write(output);
         }
       }
       output.writeListEnd();
@@ -13740,13 +13772,13 @@ const BundleHead = module.exports.BundleHead = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.since = [];
-          const _rtmp3401 = input.readListBegin();
-          const _size400 = _rtmp3401.size || 0;
-          for (let _i402 = 0; _i402 < _size400; ++_i402) {
-            let elem403 = null;
-            elem403 = new ttypes.VectorEntry();
-            elem403.read(input);
-            this.since.push(elem403);
+          const _rtmp3406 = input.readListBegin();
+          const _size405 = _rtmp3406.size || 0;
+          for (let _i407 = 0; _i407 < _size405; ++_i407) {
+            let elem408 = null;
+            elem408 = new ttypes.VectorEntry();
+            elem408.read(input);
+            this.since.push(elem408);
           }
           input.readListEnd();
         } else {
@@ -13777,10 +13809,10 @@ const BundleHead = module.exports.BundleHead = class {
     if (this.since !== null && this.since !== undefined) {
       output.writeFieldBegin('since', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.since.length);
-      for (let iter404 in this.since) {
-        if (this.since.hasOwnProperty(iter404)) {
-          iter404 = this.since[iter404];
-          iter404.write(output);
+      for (let iter409 in this.since) {
+        if (this.since.hasOwnProperty(iter409)) {
+          iter409 = this.since[iter409];
+          iter409.write(output);
         }
       }
       output.writeListEnd();
@@ -13823,12 +13855,12 @@ const BundleSignature = module.exports.BundleSignature = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.certificates = [];
-          const _rtmp3406 = input.readListBegin();
-          const _size405 = _rtmp3406.size || 0;
-          for (let _i407 = 0; _i407 < _size405; ++_i407) {
-            let elem408 = null;
-            elem408 = input.readBinary();
-            this.certificates.push(elem408);
+          const _rtmp3411 = input.readListBegin();
+          const _size410 = _rtmp3411.size || 0;
+          for (let _i412 = 0; _i412 < _size410; ++_i412) {
+            let elem413 = null;
+            elem413 = input.readBinary();
+            this.certificates.push(elem413);
           }
           input.readListEnd();
         } else {
@@ -13856,10 +13888,10 @@ const BundleSignature = module.exports.BundleSignature = class {
     if (this.certificates !== null && this.certificates !== undefined) {
       output.writeFieldBegin('certificates', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRING, this.certificates.length);
-      for (let iter409 in this.certificates) {
-        if (this.certificates.hasOwnProperty(iter409)) {
-          iter409 = this.certificates[iter409];
-          output.writeBinary(iter409);
+      for (let iter414 in this.certificates) {
+        if (this.certificates.hasOwnProperty(iter414)) {
+          iter414 = this.certificates[iter414];
+          output.writeBinary(iter414);
         }
       }
       output.writeListEnd();
@@ -14163,13 +14195,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3411 = input.readListBegin();
-          const _size410 = _rtmp3411.size || 0;
-          for (let _i412 = 0; _i412 < _size410; ++_i412) {
-            let elem413 = null;
-            elem413 = new ttypes.VectorEntry();
-            elem413.read(input);
-            this.seen.push(elem413);
+          const _rtmp3416 = input.readListBegin();
+          const _size415 = _rtmp3416.size || 0;
+          for (let _i417 = 0; _i417 < _size415; ++_i417) {
+            let elem418 = null;
+            elem418 = new ttypes.VectorEntry();
+            elem418.read(input);
+            this.seen.push(elem418);
           }
           input.readListEnd();
         } else {
@@ -14202,13 +14234,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.replaced = [];
-          const _rtmp3415 = input.readListBegin();
-          const _size414 = _rtmp3415.size || 0;
-          for (let _i416 = 0; _i416 < _size414; ++_i416) {
-            let elem417 = null;
-            elem417 = new ttypes.VectorEntry();
-            elem417.read(input);
-            this.replaced.push(elem417);
+          const _rtmp3420 = input.readListBegin();
+          const _size419 = _rtmp3420.size || 0;
+          for (let _i421 = 0; _i421 < _size419; ++_i421) {
+            let elem422 = null;
+            elem422 = new ttypes.VectorEntry();
+            elem422.read(input);
+            this.replaced.push(elem422);
           }
           input.readListEnd();
         } else {
@@ -14233,13 +14265,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 8:
         if (ftype == Thrift.Type.LIST) {
           this.corrections = [];
-          const _rtmp3419 = input.readListBegin();
-          const _size418 = _rtmp3419.size || 0;
-          for (let _i420 = 0; _i420 < _size418; ++_i420) {
-            let elem421 = null;
-            elem421 = new ttypes.Correction();
-            elem421.read(input);
-            this.corrections.push(elem421);
+          const _rtmp3424 = input.readListBegin();
+          const _size423 = _rtmp3424.size || 0;
+          for (let _i425 = 0; _i425 < _size423; ++_i425) {
+            let elem426 = null;
+            elem426 = new ttypes.Correction();
+            elem426.read(input);
+            this.corrections.push(elem426);
           }
           input.readListEnd();
         } else {
@@ -14249,13 +14281,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 9:
         if (ftype == Thrift.Type.LIST) {
           this.starts = [];
-          const _rtmp3423 = input.readListBegin();
-          const _size422 = _rtmp3423.size || 0;
-          for (let _i424 = 0; _i424 < _size422; ++_i424) {
-            let elem425 = null;
-            elem425 = new ttypes.OriginStarts();
-            elem425.read(input);
-            this.starts.push(elem425);
+          const _rtmp3428 = input.readListBegin();
+          const _size427 = _rtmp3428.size || 0;
+          for (let _i429 = 0; _i429 < _size427; ++_i429) {
+            let elem430 = null;
+            elem430 = new ttypes.OriginStarts();
+            elem430.read(input);
+            this.starts.push(elem430);
           }
           input.readListEnd();
         } else {
@@ -14265,13 +14297,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 10:
         if (ftype == Thrift.Type.LIST) {
           this.forks = [];
-          const _rtmp3427 = input.readListBegin();
-          const _size426 = _rtmp3427.size || 0;
-          for (let _i428 = 0; _i428 < _size426; ++_i428) {
-            let elem429 = null;
-            elem429 = new ttypes.Fork();
-            elem429.read(input);
-            this.forks.push(elem429);
+          const _rtmp3432 = input.readListBegin();
+          const _size431 = _rtmp3432.size || 0;
+          for (let _i433 = 0; _i433 < _size431; ++_i433) {
+            let elem434 = null;
+            elem434 = new ttypes.Fork();
+            elem434.read(input);
+            this.forks.push(elem434);
           }
           input.readListEnd();
         } else {
@@ -14281,13 +14313,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 11:
         if (ftype == Thrift.Type.LIST) {
           this.gaps = [];
-          const _rtmp3431 = input.readListBegin();
-          const _size430 = _rtmp3431.size || 0;
-          for (let _i432 = 0; _i432 < _size430; ++_i432) {
-            let elem433 = null;
-            elem433 = new ttypes.Gap();
-            elem433.read(input);
-            this.gaps.push(elem433);
+          const _rtmp3436 = input.readListBegin();
+          const _size435 = _rtmp3436.size || 0;
+          for (let _i437 = 0; _i437 < _size435; ++_i437) {
+            let elem438 = null;
+            elem438 = new ttypes.Gap();
+            elem438.read(input);
+            this.gaps.push(elem438);
           }
           input.readListEnd();
         } else {
@@ -14324,10 +14356,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter434 in this.seen) {
-        if (this.seen.hasOwnProperty(iter434)) {
-          iter434 = this.seen[iter434];
-          iter434.write(output);
+      for (let iter439 in this.seen) {
+        if (this.seen.hasOwnProperty(iter439)) {
+          iter439 = this.seen[iter439];
+          iter439.write(output);
         }
       }
       output.writeListEnd();
@@ -14351,10 +14383,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.replaced !== null && this.replaced !== undefined) {
       output.writeFieldBegin('replaced', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.replaced.length);
-      for (let iter435 in this.replaced) {
-        if (this.replaced.hasOwnProperty(iter435)) {
-          iter435 = this.replaced[iter435];
-          iter435.write(output);
+      for (let iter440 in this.replaced) {
+        if (this.replaced.hasOwnProperty(iter440)) {
+          iter440 = this.replaced[iter440];
+          iter440.write(output);
         }
       }
       output.writeListEnd();
@@ -14373,10 +14405,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.corrections !== null && this.corrections !== undefined) {
       output.writeFieldBegin('corrections', Thrift.Type.LIST, 8);
       output.writeListBegin(Thrift.Type.STRUCT, this.corrections.length);
-      for (let iter436 in this.corrections) {
-        if (this.corrections.hasOwnProperty(iter436)) {
-          iter436 = this.corrections[iter436];
-          iter436.write(output);
+      for (let iter441 in this.corrections) {
+        if (this.corrections.hasOwnProperty(iter441)) {
+          iter441 = this.corrections[iter441];
+          iter441.write(output);
         }
       }
       output.writeListEnd();
@@ -14385,10 +14417,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.starts !== null && this.starts !== undefined) {
       output.writeFieldBegin('starts', Thrift.Type.LIST, 9);
       output.writeListBegin(Thrift.Type.STRUCT, this.starts.length);
-      for (let iter437 in this.starts) {
-        if (this.starts.hasOwnProperty(iter437)) {
-          iter437 = this.starts[iter437];
-          iter437.write(output);
+      for (let iter442 in this.starts) {
+        if (this.starts.hasOwnProperty(iter442)) {
+          iter442 = this.starts[iter442];
+          iter442.write(output);
         }
       }
       output.writeListEnd();
@@ -14397,10 +14429,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.forks !== null && this.forks !== undefined) {
       output.writeFieldBegin('forks', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRUCT, this.forks.length);
-      for (let iter438 in this.forks) {
-        if (this.forks.hasOwnProperty(iter438)) {
-          iter438 = this.forks[iter438];
-          iter438.write(output);
+      for (let iter443 in this.forks) {
+        if (this.forks.hasOwnProperty(iter443)) {
+          iter443 = this.forks[iter443];
+          iter443.write(output);
         }
       }
       output.writeListEnd();
@@ -14409,10 +14441,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.gaps !== null && this.gaps !== undefined) {
       output.writeFieldBegin('gaps', Thrift.Type.LIST, 11);
       output.writeListBegin(Thrift.Type.STRUCT, this.gaps.length);
-      for (let iter439 in this.gaps) {
-        if (this.gaps.hasOwnProperty(iter439)) {
-          iter439 = this.gaps[iter439];
-          iter439.write(output);
+      for (let iter444 in this.gaps) {
+        if (this.gaps.hasOwnProperty(iter444)) {
+          iter444 = this.gaps[iter444];
+          iter444.write(output);
         }
       }
       output.writeListEnd();
@@ -14497,12 +14529,12 @@ const DigestRequest = module.exports.DigestRequest = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.ends = [];
-          const _rtmp3441 = input.readListBegin();
-          const _size440 = _rtmp3441.size || 0;
-          for (let _i442 = 0; _i442 < _size440; ++_i442) {
-            let elem443 = null;
-            elem443 = input.readString();
-            this.ends.push(elem443);
+          const _rtmp3446 = input.readListBegin();
+          const _size445 = _rtmp3446.size || 0;
+          for (let _i447 = 0; _i447 < _size445; ++_i447) {
+            let elem448 = null;
+            elem448 = input.readString();
+            this.ends.push(elem448);
           }
           input.readListEnd();
         } else {
@@ -14554,10 +14586,10 @@ const DigestRequest = module.exports.DigestRequest = class {
     if (this.ends !== null && this.ends !== undefined) {
       output.writeFieldBegin('ends', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRING, this.ends.length);
-      for (let iter444 in this.ends) {
-        if (this.ends.hasOwnProperty(iter444)) {
-          iter444 = this.ends[iter444];
-          output.writeString(iter444);
+      for (let iter449 in this.ends) {
+        if (this.ends.hasOwnProperty(iter449)) {
+          iter449 = this.ends[iter449];
+          output.writeString(iter449);
         }
       }
       output.writeListEnd();
@@ -14621,13 +14653,13 @@ const StoredKey = module.exports.StoredKey = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.writes = [];
-          const _rtmp3446 = input.readListBegin();
-          const _size445 = _rtmp3446.size || 0;
-          for (let _i447 = 0; _i447 < _size445; ++_i447) {
-            let elem448 = null;
-            elem448 = new ttypes.VectorEntry();
-            elem448.read(input);
-            this.writes.push(elem448);
+          const _rtmp3451 = input.readListBegin();
+          const _size450 = _rtmp3451.size || 0;
+          for (let _i452 = 0; _i452 < _size450; ++_i452) {
+            let elem453 = null;
+            elem453 = new ttypes.VectorEntry();
+            elem453.read(input);
+            this.writes.push(elem453);
           }
           input.readListEnd();
         } else {
@@ -14653,10 +14685,10 @@ const StoredKey = module.exports.StoredKey = class {
     if (this.writes !== null && this.writes !== undefined) {
       output.writeFieldBegin('writes', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.writes.length);
-      for (let iter449 in this.writes) {
-        if (this.writes.hasOwnProperty(iter449)) {
-          iter449 = this.writes[iter449];
-          iter449.write(output);
+      for (let iter454 in this.writes) {
+        if (this.writes.hasOwnProperty(iter454)) {
+          iter454 = this.writes[iter454];
+          iter454.write(output);
         }
       }
       output.writeListEnd();
@@ -14807,13 +14839,13 @@ const DigestReply = module.exports.DigestReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.ranges = [];
-          const _rtmp3451 = input.readListBegin();
-          const _size450 = _rtmp3451.size || 0;
-          for (let _i452 = 0; _i452 < _size450; ++_i452) {
-            let elem453 = null;
-            elem453 = new ttypes.RangeDigest();
-            elem453.read(input);
-            this.ranges.push(elem453);
+          const _rtmp3456 = input.readListBegin();
+          const _size455 = _rtmp3456.size || 0;
+          for (let _i457 = 0; _i457 < _size455; ++_i457) {
+            let elem458 = null;
+            elem458 = new ttypes.RangeDigest();
+            elem458.read(input);
+            this.ranges.push(elem458);
           }
           input.readListEnd();
         } else {
@@ -14823,13 +14855,13 @@ const DigestReply = module.exports.DigestReply = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3455 = input.readListBegin();
-          const _size454 = _rtmp3455.size || 0;
-          for (let _i456 = 0; _i456 < _size454; ++_i456) {
-            let elem457 = null;
-            elem457 = new ttypes.VectorEntry();
-            elem457.read(input);
-            this.seen.push(elem457);
+          const _rtmp3460 = input.readListBegin();
+          const _size459 = _rtmp3460.size || 0;
+          for (let _i461 = 0; _i461 < _size459; ++_i461) {
+            let elem462 = null;
+            elem462 = new ttypes.VectorEntry();
+            elem462.read(input);
+            this.seen.push(elem462);
           }
           input.readListEnd();
         } else {
@@ -14857,10 +14889,10 @@ const DigestReply = module.exports.DigestReply = class {
     if (this.ranges !== null && this.ranges !== undefined) {
       output.writeFieldBegin('ranges', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.ranges.length);
-      for (let iter458 in this.ranges) {
-        if (this.ranges.hasOwnProperty(iter458)) {
-          iter458 = this.ranges[iter458];
-          iter458.write(output);
+      for (let iter463 in this.ranges) {
+        if (this.ranges.hasOwnProperty(iter463)) {
+          iter463 = this.ranges[iter463];
+          iter463.write(output);
         }
       }
       output.writeListEnd();
@@ -14869,10 +14901,10 @@ const DigestReply = module.exports.DigestReply = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter459 in this.seen) {
-        if (this.seen.hasOwnProperty(iter459)) {
-          iter459 = this.seen[iter459];
-          iter459.write(output);
+      for (let iter464 in this.seen) {
+        if (this.seen.hasOwnProperty(iter464)) {
+          iter464 = this.seen[iter464];
+          iter464.write(output);
         }
       }
       output.writeListEnd();
@@ -15601,13 +15633,13 @@ const ChangeRequest = module.exports.ChangeRequest = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.changes = [];
-          const _rtmp3461 = input.readListBegin();
-          const _size460 = _rtmp3461.size || 0;
-          for (let _i462 = 0; _i462 < _size460; ++_i462) {
-            let elem463 = null;
-            elem463 = new ttypes.NodeChange();
-            elem463.read(input);
-            this.changes.push(elem463);
+          const _rtmp3466 = input.readListBegin();
+          const _size465 = _rtmp3466.size || 0;
+          for (let _i467 = 0; _i467 < _size465; ++_i467) {
+            let elem468 = null;
+            elem468 = new ttypes.NodeChange();
+            elem468.read(input);
+            this.changes.push(elem468);
           }
           input.readListEnd();
         } else {
@@ -15655,10 +15687,10 @@ const ChangeRequest = module.exports.ChangeRequest = class {
     if (this.changes !== null && this.changes !== undefined) {
       output.writeFieldBegin('changes', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.changes.length);
-      for (let iter464 in this.changes) {
-        if (this.changes.hasOwnProperty(iter464)) {
-          iter464 = this.changes[iter464];
-          iter464.write(output);
+      for (let iter469 in this.changes) {
+        if (this.changes.hasOwnProperty(iter469)) {
+          iter469 = this.changes[iter469];
+          iter469.write(output);
         }
       }
       output.writeListEnd();
@@ -15873,13 +15905,13 @@ const ChangeReply = module.exports.ChangeReply = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.nodes = [];
-          const _rtmp3466 = input.readListBegin();
-          const _size465 = _rtmp3466.size || 0;
-          for (let _i467 = 0; _i467 < _size465; ++_i467) {
-            let elem468 = null;
-            elem468 = new ttypes.ChangedNode();
-            elem468.read(input);
-            this.nodes.push(elem468);
+          const _rtmp3471 = input.readListBegin();
+          const _size470 = _rtmp3471.size || 0;
+          for (let _i472 = 0; _i472 < _size470; ++_i472) {
+            let elem473 = null;
+            elem473 = new ttypes.ChangedNode();
+            elem473.read(input);
+            this.nodes.push(elem473);
           }
           input.readListEnd();
         } else {
@@ -15913,10 +15945,10 @@ const ChangeReply = module.exports.ChangeReply = class {
     if (this.nodes !== null && this.nodes !== undefined) {
       output.writeFieldBegin('nodes', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.nodes.length);
-      for (let iter469 in this.nodes) {
-        if (this.nodes.hasOwnProperty(iter469)) {
-          iter469 = this.nodes[iter469];
-          iter469.write(output);
+      for (let iter474 in this.nodes) {
+        if (this.nodes.hasOwnProperty(iter474)) {
+          iter474 = this.nodes[iter474];
+          iter474.write(output);
         }
       }
       output.writeListEnd();
@@ -15964,13 +15996,13 @@ const ChangeManyRequest = module.exports.ChangeManyRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.requests = [];
-          const _rtmp3471 = input.readListBegin();
-          const _size470 = _rtmp3471.size || 0;
-          for (let _i472 = 0; _i472 < _size470; ++_i472) {
-            let elem473 = null;
-            elem473 = new ttypes.ChangeRequest();
-            elem473.read(input);
-            this.requests.push(elem473);
+          const _rtmp3476 = input.readListBegin();
+          const _size475 = _rtmp3476.size || 0;
+          for (let _i477 = 0; _i477 < _size475; ++_i477) {
+            let elem478 = null;
+            elem478 = new ttypes.ChangeRequest();
+            elem478.read(input);
+            this.requests.push(elem478);
           }
           input.readListEnd();
         } else {
@@ -15998,10 +16030,10 @@ const ChangeManyRequest = module.exports.ChangeManyRequest = class {
     if (this.requests !== null && this.requests !== undefined) {
       output.writeFieldBegin('requests', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.requests.length);
-      for (let iter474 in this.requests) {
-        if (this.requests.hasOwnProperty(iter474)) {
-          iter474 = this.requests[iter474];
-          iter474.write(output);
+      for (let iter479 in this.requests) {
+        if (this.requests.hasOwnProperty(iter479)) {
+          iter479 = this.requests[iter479];
+          iter479.write(output);
         }
       }
       output.writeListEnd();
@@ -16043,13 +16075,13 @@ const ChangeManyReply = module.exports.ChangeManyReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.replies = [];
-          const _rtmp3476 = input.readListBegin();
-          const _size475 = _rtmp3476.size || 0;
-          for (let _i477 = 0; _i477 < _size475; ++_i477) {
-            let elem478 = null;
-            elem478 = new ttypes.ChangeReply();
-            elem478.read(input);
-            this.replies.push(elem478);
+          const _rtmp3481 = input.readListBegin();
+          const _size480 = _rtmp3481.size || 0;
+          for (let _i482 = 0; _i482 < _size480; ++_i482) {
+            let elem483 = null;
+            elem483 = new ttypes.ChangeReply();
+            elem483.read(input);
+            this.replies.push(elem483);
           }
           input.readListEnd();
         } else {
@@ -16073,10 +16105,10 @@ const ChangeManyReply = module.exports.ChangeManyReply = class {
     if (this.replies !== null && this.replies !== undefined) {
       output.writeFieldBegin('replies', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.replies.length);
-      for (let iter479 in this.replies) {
-        if (this.replies.hasOwnProperty(iter479)) {
-          iter479 = this.replies[iter479];
-          iter479.write(output);
+      for (let iter484 in this.replies) {
+        if (this.replies.hasOwnProperty(iter484)) {
+          iter484 = this.replies[iter484];
+          iter484.write(output);
         }
       }
       output.writeListEnd();
@@ -16697,12 +16729,12 @@ const NodeReply = module.exports.NodeReply = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.children = [];
-          const _rtmp3481 = input.readListBegin();
-          const _size480 = _rtmp3481.size || 0;
-          for (let _i482 = 0; _i482 < _size480; ++_i482) {
-            let elem483 = null;
-            elem483 = input.readString();
-            this.children.push(elem483);
+          const _rtmp3486 = input.readListBegin();
+          const _size485 = _rtmp3486.size || 0;
+          for (let _i487 = 0; _i487 < _size485; ++_i487) {
+            let elem488 = null;
+            elem488 = input.readString();
+            this.children.push(elem488);
           }
           input.readListEnd();
         } else {
@@ -16726,13 +16758,13 @@ const NodeReply = module.exports.NodeReply = class {
         case 10:
         if (ftype == Thrift.Type.LIST) {
           this.nodes = [];
-          const _rtmp3485 = input.readListBegin();
-          const _size484 = _rtmp3485.size || 0;
-          for (let _i486 = 0; _i486 < _size484; ++_i486) {
-            let elem487 = null;
-            elem487 = new ttypes.ListedNode();
-            elem487.read(input);
-            this.nodes.push(elem487);
+          const _rtmp3490 = input.readListBegin();
+          const _size489 = _rtmp3490.size || 0;
+          for (let _i491 = 0; _i491 < _size489; ++_i491) {
+            let elem492 = null;
+            elem492 = new ttypes.ListedNode();
+            elem492.read(input);
+            this.nodes.push(elem492);
           }
           input.readListEnd();
         } else {
@@ -16783,10 +16815,10 @@ const NodeReply = module.exports.NodeReply = class {
     if (this.children !== null && this.children !== undefined) {
       output.writeFieldBegin('children', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRING, this.children.length);
-      for (let iter488 in this.children) {
-        if (this.children.hasOwnProperty(iter488)) {
-          iter488 = this.children[iter488];
-          output.writeString(iter488);
+      for (let iter493 in this.children) {
+        if (this.children.hasOwnProperty(iter493)) {
+          iter493 = this.children[iter493];
+          output.writeString(iter493);
         }
       }
       output.writeListEnd();
@@ -16805,10 +16837,10 @@ const NodeReply = module.exports.NodeReply = class {
     if (this.nodes !== null && this.nodes !== undefined) {
       output.writeFieldBegin('nodes', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRUCT, this.nodes.length);
-      for (let iter489 in this.nodes) {
-        if (this.nodes.hasOwnProperty(iter489)) {
-          iter489 = this.nodes[iter489];
-          iter489.write(output);
+      for (let iter494 in this.nodes) {
+        if (this.nodes.hasOwnProperty(iter494)) {
+          iter494 = this.nodes[iter494];
+          iter494.write(output);
         }
       }
       output.writeListEnd();
@@ -17103,13 +17135,13 @@ const WatchNodesReply = module.exports.WatchNodesReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.events = [];
-          const _rtmp3491 = input.readListBegin();
-          const _size490 = _rtmp3491.size || 0;
-          for (let _i492 = 0; _i492 < _size490; ++_i492) {
-            let elem493 = null;
-            elem493 = new ttypes.NodeEvent();
-            elem493.read(input);
-            this.events.push(elem493);
+          const _rtmp3496 = input.readListBegin();
+          const _size495 = _rtmp3496.size || 0;
+          for (let _i497 = 0; _i497 < _size495; ++_i497) {
+            let elem498 = null;
+            elem498 = new ttypes.NodeEvent();
+            elem498.read(input);
+            this.events.push(elem498);
           }
           input.readListEnd();
         } else {
@@ -17151,10 +17183,10 @@ const WatchNodesReply = module.exports.WatchNodesReply = class {
     if (this.events !== null && this.events !== undefined) {
       output.writeFieldBegin('events', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.events.length);
-      for (let iter494 in this.events) {
-        if (this.events.hasOwnProperty(iter494)) {
-          iter494 = this.events[iter494];
-          iter494.write(output);
+      for (let iter499 in this.events) {
+        if (this.events.hasOwnProperty(iter499)) {
+          iter499 = this.events[iter499];
+          iter499.write(output);
         }
       }
       output.writeListEnd();
@@ -17624,12 +17656,12 @@ const PostgresState = module.exports.PostgresState = class {
         case 13:
         if (ftype == Thrift.Type.LIST) {
           this.pendingRestart = [];
-          const _rtmp3496 = input.readListBegin();
-          const _size495 = _rtmp3496.size || 0;
-          for (let _i497 = 0; _i497 < _size495; ++_i497) {
-            let elem498 = null;
-            elem498 = input.readString();
-            this.pendingRestart.push(elem498);
+          const _rtmp3501 = input.readListBegin();
+          const _size500 = _rtmp3501.size || 0;
+          for (let _i502 = 0; _i502 < _size500; ++_i502) {
+            let elem503 = null;
+            elem503 = input.readString();
+            this.pendingRestart.push(elem503);
           }
           input.readListEnd();
         } else {
@@ -17646,12 +17678,12 @@ const PostgresState = module.exports.PostgresState = class {
         case 15:
         if (ftype == Thrift.Type.LIST) {
           this.voters = [];
-          const _rtmp3500 = input.readListBegin();
-          const _size499 = _rtmp3500.size || 0;
-          for (let _i501 = 0; _i501 < _size499; ++_i501) {
-            let elem502 = null;
-            elem502 = input.readI64();
-            this.voters.push(elem502);
+          const _rtmp3505 = input.readListBegin();
+          const _size504 = _rtmp3505.size || 0;
+          for (let _i506 = 0; _i506 < _size504; ++_i506) {
+            let elem507 = null;
+            elem507 = input.readI64();
+            this.voters.push(elem507);
           }
           input.readListEnd();
         } else {
@@ -17676,12 +17708,12 @@ const PostgresState = module.exports.PostgresState = class {
         case 18:
         if (ftype == Thrift.Type.LIST) {
           this.setAside = [];
-          const _rtmp3504 = input.readListBegin();
-          const _size503 = _rtmp3504.size || 0;
-          for (let _i505 = 0; _i505 < _size503; ++_i505) {
-            let elem506 = null;
-            elem506 = input.readString();
-            this.setAside.push(elem506);
+          const _rtmp3509 = input.readListBegin();
+          const _size508 = _rtmp3509.size || 0;
+          for (let _i510 = 0; _i510 < _size508; ++_i510) {
+            let elem511 = null;
+            elem511 = input.readString();
+            this.setAside.push(elem511);
           }
           input.readListEnd();
         } else {
@@ -17762,10 +17794,10 @@ const PostgresState = module.exports.PostgresState = class {
     if (this.pendingRestart !== null && this.pendingRestart !== undefined) {
       output.writeFieldBegin('pendingRestart', Thrift.Type.LIST, 13);
       output.writeListBegin(Thrift.Type.STRING, this.pendingRestart.length);
-      for (let iter507 in this.pendingRestart) {
-        if (this.pendingRestart.hasOwnProperty(iter507)) {
-          iter507 = this.pendingRestart[iter507];
-          output.writeString(iter507);
+      for (let iter512 in this.pendingRestart) {
+        if (this.pendingRestart.hasOwnProperty(iter512)) {
+          iter512 = this.pendingRestart[iter512];
+          output.writeString(iter512);
         }
       }
       output.writeListEnd();
@@ -17779,10 +17811,10 @@ const PostgresState = module.exports.PostgresState = class {
     if (this.voters !== null && this.voters !== undefined) {
       output.writeFieldBegin('voters', Thrift.Type.LIST, 15);
       output.writeListBegin(Thrift.Type.I64, this.voters.length);
-      for (let iter508 in this.voters) {
-        if (this.voters.hasOwnProperty(iter508)) {
-          iter508 = this.voters[iter508];
-          output.writeI64(iter508);
+      for (let iter513 in this.voters) {
+        if (this.voters.hasOwnProperty(iter513)) {
+          iter513 = this.voters[iter513];
+          output.writeI64(iter513);
         }
       }
       output.writeListEnd();
@@ -17801,10 +17833,10 @@ const PostgresState = module.exports.PostgresState = class {
     if (this.setAside !== null && this.setAside !== undefined) {
       output.writeFieldBegin('setAside', Thrift.Type.LIST, 18);
       output.writeListBegin(Thrift.Type.STRING, this.setAside.length);
-      for (let iter509 in this.setAside) {
-        if (this.setAside.hasOwnProperty(iter509)) {
-          iter509 = this.setAside[iter509];
-          output.writeString(iter509);
+      for (let iter514 in this.setAside) {
+        if (this.setAside.hasOwnProperty(iter514)) {
+          iter514 = this.setAside[iter514];
+          output.writeString(iter514);
         }
       }
       output.writeListEnd();
@@ -17965,13 +17997,13 @@ const DormantState = module.exports.DormantState = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3511 = input.readListBegin();
-          const _size510 = _rtmp3511.size || 0;
-          for (let _i512 = 0; _i512 < _size510; ++_i512) {
-            let elem513 = null;
-            elem513 = new ttypes.GroupMember();
-            elem513.read(input);
-            this.members.push(elem513);
+          const _rtmp3516 = input.readListBegin();
+          const _size515 = _rtmp3516.size || 0;
+          for (let _i517 = 0; _i517 < _size515; ++_i517) {
+            let elem518 = null;
+            elem518 = new ttypes.GroupMember();
+            elem518.read(input);
+            this.members.push(elem518);
           }
           input.readListEnd();
         } else {
@@ -18028,10 +18060,10 @@ const DormantState = module.exports.DormantState = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter514 in this.members) {
-        if (this.members.hasOwnProperty(iter514)) {
-          iter514 = this.members[iter514];
-          iter514.write(output);
+      for (let iter519 in this.members) {
+        if (this.members.hasOwnProperty(iter519)) {
+          iter519 = this.members[iter519];
+          iter519.write(output);
         }
       }
       output.writeListEnd();
@@ -18194,12 +18226,12 @@ const GroupLineage = module.exports.GroupLineage = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.ancestors = [];
-          const _rtmp3516 = input.readListBegin();
-          const _size515 = _rtmp3516.size || 0;
-          for (let _i517 = 0; _i517 < _size515; ++_i517) {
-            let elem518 = null;
-            elem518 = input.readString();
-            this.ancestors.push(elem518);
+          const _rtmp3521 = input.readListBegin();
+          const _size520 = _rtmp3521.size || 0;
+          for (let _i522 = 0; _i522 < _size520; ++_i522) {
+            let elem523 = null;
+            elem523 = input.readString();
+            this.ancestors.push(elem523);
           }
           input.readListEnd();
         } else {
@@ -18230,10 +18262,10 @@ const GroupLineage = module.exports.GroupLineage = class {
     if (this.ancestors !== null && this.ancestors !== undefined) {
       output.writeFieldBegin('ancestors', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRING, this.ancestors.length);
-      for (let iter519 in this.ancestors) {
-        if (this.ancestors.hasOwnProperty(iter519)) {
-          iter519 = this.ancestors[iter519];
-          output.writeString(iter519);
+      for (let iter524 in this.ancestors) {
+        if (this.ancestors.hasOwnProperty(iter524)) {
+          iter524 = this.ancestors[iter524];
+          output.writeString(iter524);
         }
       }
       output.writeListEnd();
@@ -18384,13 +18416,13 @@ const GroupState = module.exports.GroupState = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3521 = input.readListBegin();
-          const _size520 = _rtmp3521.size || 0;
-          for (let _i522 = 0; _i522 < _size520; ++_i522) {
-            let elem523 = null;
-            elem523 = new ttypes.GroupMember();
-            elem523.read(input);
-            this.members.push(elem523);
+          const _rtmp3526 = input.readListBegin();
+          const _size525 = _rtmp3526.size || 0;
+          for (let _i527 = 0; _i527 < _size525; ++_i527) {
+            let elem528 = null;
+            elem528 = new ttypes.GroupMember();
+            elem528.read(input);
+            this.members.push(elem528);
           }
           input.readListEnd();
         } else {
@@ -18407,13 +18439,13 @@ const GroupState = module.exports.GroupState = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.progress = [];
-          const _rtmp3525 = input.readListBegin();
-          const _size524 = _rtmp3525.size || 0;
-          for (let _i526 = 0; _i526 < _size524; ++_i526) {
-            let elem527 = null;
-            elem527 = new ttypes.MemberProgress();
-            elem527.read(input);
-            this.progress.push(elem527);
+          const _rtmp3530 = input.readListBegin();
+          const _size529 = _rtmp3530.size || 0;
+          for (let _i531 = 0; _i531 < _size529; ++_i531) {
+            let elem532 = null;
+            elem532 = new ttypes.MemberProgress();
+            elem532.read(input);
+            this.progress.push(elem532);
           }
           input.readListEnd();
         } else {
@@ -18459,12 +18491,12 @@ const GroupState = module.exports.GroupState = class {
         case 13:
         if (ftype == Thrift.Type.LIST) {
           this.copying = [];
-          const _rtmp3529 = input.readListBegin();
-          const _size528 = _rtmp3529.size || 0;
-          for (let _i530 = 0; _i530 < _size528; ++_i530) {
-            let elem531 = null;
-            elem531 = input.readString();
-            this.copying.push(elem531);
+          const _rtmp3534 = input.readListBegin();
+          const _size533 = _rtmp3534.size || 0;
+          for (let _i535 = 0; _i535 < _size533; ++_i535) {
+            let elem536 = null;
+            elem536 = input.readString();
+            this.copying.push(elem536);
           }
           input.readListEnd();
         } else {
@@ -18564,10 +18596,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter532 in this.members) {
-        if (this.members.hasOwnProperty(iter532)) {
-          iter532 = this.members[iter532];
-          iter532.write(output);
+      for (let iter537 in this.members) {
+        if (this.members.hasOwnProperty(iter537)) {
+          iter537 = this.members[iter537];
+          iter537.write(output);
         }
       }
       output.writeListEnd();
@@ -18581,10 +18613,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.progress !== null && this.progress !== undefined) {
       output.writeFieldBegin('progress', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.progress.length);
-      for (let iter533 in this.progress) {
-        if (this.progress.hasOwnProperty(iter533)) {
-          iter533 = this.progress[iter533];
-          iter533.write(output);
+      for (let iter538 in this.progress) {
+        if (this.progress.hasOwnProperty(iter538)) {
+          iter538 = this.progress[iter538];
+          iter538.write(output);
         }
       }
       output.writeListEnd();
@@ -18618,10 +18650,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.copying !== null && this.copying !== undefined) {
       output.writeFieldBegin('copying', Thrift.Type.LIST, 13);
       output.writeListBegin(Thrift.Type.STRING, this.copying.length);
-      for (let iter534 in this.copying) {
-        if (this.copying.hasOwnProperty(iter534)) {
-          iter534 = this.copying[iter534];
-          output.writeString(iter534);
+      for (let iter539 in this.copying) {
+        if (this.copying.hasOwnProperty(iter539)) {
+          iter539 = this.copying[iter539];
+          output.writeString(iter539);
         }
       }
       output.writeListEnd();
@@ -18741,13 +18773,13 @@ const FoundRequest = module.exports.FoundRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3536 = input.readListBegin();
-          const _size535 = _rtmp3536.size || 0;
-          for (let _i537 = 0; _i537 < _size535; ++_i537) {
-            let elem538 = null;
-            elem538 = new ttypes.GroupMember();
-            elem538.read(input);
-            this.members.push(elem538);
+          const _rtmp3541 = input.readListBegin();
+          const _size540 = _rtmp3541.size || 0;
+          for (let _i542 = 0; _i542 < _size540; ++_i542) {
+            let elem543 = null;
+            elem543 = new ttypes.GroupMember();
+            elem543.read(input);
+            this.members.push(elem543);
           }
           input.readListEnd();
         } else {
@@ -18790,10 +18822,10 @@ const FoundRequest = module.exports.FoundRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter539 in this.members) {
-        if (this.members.hasOwnProperty(iter539)) {
-          iter539 = this.members[iter539];
-          iter539.write(output);
+      for (let iter544 in this.members) {
+        if (this.members.hasOwnProperty(iter544)) {
+          iter544 = this.members[iter544];
+          iter544.write(output);
         }
       }
       output.writeListEnd();
@@ -18835,13 +18867,13 @@ const MembersRequest = module.exports.MembersRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3541 = input.readListBegin();
-          const _size540 = _rtmp3541.size || 0;
-          for (let _i542 = 0; _i542 < _size540; ++_i542) {
-            let elem543 = null;
-            elem543 = new ttypes.GroupMember();
-            elem543.read(input);
-            this.members.push(elem543);
+          const _rtmp3546 = input.readListBegin();
+          const _size545 = _rtmp3546.size || 0;
+          for (let _i547 = 0; _i547 < _size545; ++_i547) {
+            let elem548 = null;
+            elem548 = new ttypes.GroupMember();
+            elem548.read(input);
+            this.members.push(elem548);
           }
           input.readListEnd();
         } else {
@@ -18865,10 +18897,10 @@ const MembersRequest = module.exports.MembersRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter544 in this.members) {
-        if (this.members.hasOwnProperty(iter544)) {
-          iter544 = this.members[iter544];
-          iter544.write(output);
+      for (let iter549 in this.members) {
+        if (this.members.hasOwnProperty(iter549)) {
+          iter549 = this.members[iter549];
+          iter549.write(output);
         }
       }
       output.writeListEnd();
@@ -19272,13 +19304,13 @@ const MemberProbe = module.exports.MemberProbe = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.addresses = [];
-          const _rtmp3546 = input.readListBegin();
-          const _size545 = _rtmp3546.size || 0;
-          for (let _i547 = 0; _i547 < _size545; ++_i547) {
-            let elem548 = null;
-            elem548 = new ttypes.MemberAddress();
-            elem548.read(input);
-            this.addresses.push(elem548);
+          const _rtmp3551 = input.readListBegin();
+          const _size550 = _rtmp3551.size || 0;
+          for (let _i552 = 0; _i552 < _size550; ++_i552) {
+            let elem553 = null;
+            elem553 = new ttypes.MemberAddress();
+            elem553.read(input);
+            this.addresses.push(elem553);
           }
           input.readListEnd();
         } else {
@@ -19288,12 +19320,12 @@ const MemberProbe = module.exports.MemberProbe = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.unreachable = [];
-          const _rtmp3550 = input.readListBegin();
-          const _size549 = _rtmp3550.size || 0;
-          for (let _i551 = 0; _i551 < _size549; ++_i551) {
-            let elem552 = null;
-            elem552 = input.readI64();
-            this.unreachable.push(elem552);
+          const _rtmp3555 = input.readListBegin();
+          const _size554 = _rtmp3555.size || 0;
+          for (let _i556 = 0; _i556 < _size554; ++_i556) {
+            let elem557 = null;
+            elem557 = input.readI64();
+            this.unreachable.push(elem557);
           }
           input.readListEnd();
         } else {
@@ -19340,10 +19372,10 @@ const MemberProbe = module.exports.MemberProbe = class {
     if (this.addresses !== null && this.addresses !== undefined) {
       output.writeFieldBegin('addresses', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.addresses.length);
-      for (let iter553 in this.addresses) {
-        if (this.addresses.hasOwnProperty(iter553)) {
-          iter553 = this.addresses[iter553];
-          iter553.write(output);
+      for (let iter558 in this.addresses) {
+        if (this.addresses.hasOwnProperty(iter558)) {
+          iter558 = this.addresses[iter558];
+          iter558.write(output);
         }
       }
       output.writeListEnd();
@@ -19352,10 +19384,10 @@ const MemberProbe = module.exports.MemberProbe = class {
     if (this.unreachable !== null && this.unreachable !== undefined) {
       output.writeFieldBegin('unreachable', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.I64, this.unreachable.length);
-      for (let iter554 in this.unreachable) {
-        if (this.unreachable.hasOwnProperty(iter554)) {
-          iter554 = this.unreachable[iter554];
-          output.writeI64(iter554);
+      for (let iter559 in this.unreachable) {
+        if (this.unreachable.hasOwnProperty(iter559)) {
+          iter559 = this.unreachable[iter559];
+          output.writeI64(iter559);
         }
       }
       output.writeListEnd();
@@ -19480,12 +19512,12 @@ const TellRequest = module.exports.TellRequest = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.ancestors = [];
-          const _rtmp3556 = input.readListBegin();
-          const _size555 = _rtmp3556.size || 0;
-          for (let _i557 = 0; _i557 < _size555; ++_i557) {
-            let elem558 = null;
-            elem558 = input.readString();
-            this.ancestors.push(elem558);
+          const _rtmp3561 = input.readListBegin();
+          const _size560 = _rtmp3561.size || 0;
+          for (let _i562 = 0; _i562 < _size560; ++_i562) {
+            let elem563 = null;
+            elem563 = input.readString();
+            this.ancestors.push(elem563);
           }
           input.readListEnd();
         } else {
@@ -19536,10 +19568,10 @@ const TellRequest = module.exports.TellRequest = class {
     if (this.ancestors !== null && this.ancestors !== undefined) {
       output.writeFieldBegin('ancestors', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRING, this.ancestors.length);
-      for (let iter559 in this.ancestors) {
-        if (this.ancestors.hasOwnProperty(iter559)) {
-          iter559 = this.ancestors[iter559];
-          output.writeString(iter559);
+      for (let iter564 in this.ancestors) {
+        if (this.ancestors.hasOwnProperty(iter564)) {
+          iter564 = this.ancestors[iter564];
+          output.writeString(iter564);
         }
       }
       output.writeListEnd();
@@ -19704,13 +19736,13 @@ const ResumeRequest = module.exports.ResumeRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3561 = input.readListBegin();
-          const _size560 = _rtmp3561.size || 0;
-          for (let _i562 = 0; _i562 < _size560; ++_i562) {
-            let elem563 = null;
-            elem563 = new ttypes.GroupMember();
-            elem563.read(input);
-            this.members.push(elem563);
+          const _rtmp3566 = input.readListBegin();
+          const _size565 = _rtmp3566.size || 0;
+          for (let _i567 = 0; _i567 < _size565; ++_i567) {
+            let elem568 = null;
+            elem568 = new ttypes.GroupMember();
+            elem568.read(input);
+            this.members.push(elem568);
           }
           input.readListEnd();
         } else {
@@ -19753,10 +19785,10 @@ const ResumeRequest = module.exports.ResumeRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter564 in this.members) {
-        if (this.members.hasOwnProperty(iter564)) {
-          iter564 = this.members[iter564];
-          iter564.write(output);
+      for (let iter569 in this.members) {
+        if (this.members.hasOwnProperty(iter569)) {
+          iter569 = this.members[iter569];
+          iter569.write(output);
         }
       }
       output.writeListEnd();
@@ -20603,13 +20635,13 @@ const SqlAnswer = module.exports.SqlAnswer = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.columns = [];
-          const _rtmp3566 = input.readListBegin();
-          const _size565 = _rtmp3566.size || 0;
-          for (let _i567 = 0; _i567 < _size565; ++_i567) {
-            let elem568 = null;
-            elem568 = new ttypes.SqlColumn();
-            elem568.read(input);
-            this.columns.push(elem568);
+          const _rtmp3571 = input.readListBegin();
+          const _size570 = _rtmp3571.size || 0;
+          for (let _i572 = 0; _i572 < _size570; ++_i572) {
+            let elem573 = null;
+            elem573 = new ttypes.SqlColumn();
+            elem573.read(input);
+            this.columns.push(elem573);
           }
           input.readListEnd();
         } else {
@@ -20619,21 +20651,21 @@ const SqlAnswer = module.exports.SqlAnswer = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.rows = [];
-          const _rtmp3570 = input.readListBegin();
-          const _size569 = _rtmp3570.size || 0;
-          for (let _i571 = 0; _i571 < _size569; ++_i571) {
-            let elem572 = null;
-            elem572 = [];
-            const _rtmp3574 = input.readListBegin();
-            const _size573 = _rtmp3574.size || 0;
-            for (let _i575 = 0; _i575 < _size573; ++_i575) {
-              let elem576 = null;
-              elem576 = new ttypes.SqlValue();
-              elem576.read(input);
-              elem572.push(elem576);
+          const _rtmp3575 = input.readListBegin();
+          const _size574 = _rtmp3575.size || 0;
+          for (let _i576 = 0; _i576 < _size574; ++_i576) {
+            let elem577 = null;
+            elem577 = [];
+            const _rtmp3579 = input.readListBegin();
+            const _size578 = _rtmp3579.size || 0;
+            for (let _i580 = 0; _i580 < _size578; ++_i580) {
+              let elem581 = null;
+              elem581 = new ttypes.SqlValue();
+              elem581.read(input);
+              elem577.push(elem581);
             }
             input.readListEnd();
-            this.rows.push(elem572);
+            this.rows.push(elem577);
           }
           input.readListEnd();
         } else {
@@ -20684,10 +20716,10 @@ const SqlAnswer = module.exports.SqlAnswer = class {
     if (this.columns !== null && this.columns !== undefined) {
       output.writeFieldBegin('columns', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.columns.length);
-      for (let iter577 in this.columns) {
-        if (this.columns.hasOwnProperty(iter577)) {
-          iter577 = this.columns[iter577];
-          iter577.write(output);
+      for (let iter582 in this.columns) {
+        if (this.columns.hasOwnProperty(iter582)) {
+          iter582 = this.columns[iter582];
+          iter582.write(output);
         }
       }
       output.writeListEnd();
@@ -20696,14 +20728,14 @@ const SqlAnswer = module.exports.SqlAnswer = class {
     if (this.rows !== null && this.rows !== undefined) {
       output.writeFieldBegin('rows', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.LIST, this.rows.length);
-      for (let iter578 in this.rows) {
-        if (this.rows.hasOwnProperty(iter578)) {
-          iter578 = this.rows[iter578];
-          output.writeListBegin(Thrift.Type.STRUCT, iter578.length);
-          for (let iter579 in iter578) {
-            if (iter578.hasOwnProperty(iter579)) {
-              iter579 = iter578[iter579];
-              iter579.write(output);
+      for (let iter583 in this.rows) {
+        if (this.rows.hasOwnProperty(iter583)) {
+          iter583 = this.rows[iter583];
+          output.writeListBegin(Thrift.Type.STRUCT, iter583.length);
+          for (let iter584 in iter583) {
+            if (iter583.hasOwnProperty(iter584)) {
+              iter584 = iter583[iter584];
+              iter584.write(output);
             }
           }
           output.writeListEnd();
@@ -20858,13 +20890,13 @@ const SqlRequest = module.exports.SqlRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.parameters = [];
-          const _rtmp3581 = input.readListBegin();
-          const _size580 = _rtmp3581.size || 0;
-          for (let _i582 = 0; _i582 < _size580; ++_i582) {
-            let elem583 = null;
-            elem583 = new ttypes.SqlParameter();
-            elem583.read(input);
-            this.parameters.push(elem583);
+          const _rtmp3586 = input.readListBegin();
+          const _size585 = _rtmp3586.size || 0;
+          for (let _i587 = 0; _i587 < _size585; ++_i587) {
+            let elem588 = null;
+            elem588 = new ttypes.SqlParameter();
+            elem588.read(input);
+            this.parameters.push(elem588);
           }
           input.readListEnd();
         } else {
@@ -20985,10 +21017,10 @@ const SqlRequest = module.exports.SqlRequest = class {
     if (this.parameters !== null && this.parameters !== undefined) {
       output.writeFieldBegin('parameters', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.parameters.length);
-      for (let iter584 in this.parameters) {
-        if (this.parameters.hasOwnProperty(iter584)) {
-          iter584 = this.parameters[iter584];
-          iter584.write(output);
+      for (let iter589 in this.parameters) {
+        if (this.parameters.hasOwnProperty(iter589)) {
+          iter589 = this.parameters[iter589];
+          iter589.write(output);
         }
       }
       output.writeListEnd();
@@ -21517,13 +21549,13 @@ const SqlDatabases = module.exports.SqlDatabases = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.databases = [];
-          const _rtmp3586 = input.readListBegin();
-          const _size585 = _rtmp3586.size || 0;
-          for (let _i587 = 0; _i587 < _size585; ++_i587) {
-            let elem588 = null;
-            elem588 = new ttypes.SqlDatabaseState();
-            elem588.read(input);
-            this.databases.push(elem588);
+          const _rtmp3591 = input.readListBegin();
+          const _size590 = _rtmp3591.size || 0;
+          for (let _i592 = 0; _i592 < _size590; ++_i592) {
+            let elem593 = null;
+            elem593 = new ttypes.SqlDatabaseState();
+            elem593.read(input);
+            this.databases.push(elem593);
           }
           input.readListEnd();
         } else {
@@ -21547,10 +21579,10 @@ const SqlDatabases = module.exports.SqlDatabases = class {
     if (this.databases !== null && this.databases !== undefined) {
       output.writeFieldBegin('databases', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.databases.length);
-      for (let iter589 in this.databases) {
-        if (this.databases.hasOwnProperty(iter589)) {
-          iter589 = this.databases[iter589];
-          iter589.write(output);
+      for (let iter594 in this.databases) {
+        if (this.databases.hasOwnProperty(iter594)) {
+          iter594 = this.databases[iter594];
+          iter594.write(output);
         }
       }
       output.writeListEnd();

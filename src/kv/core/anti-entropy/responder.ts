@@ -109,10 +109,10 @@ export class Responder<Op, Value> {
     { from, seen, store, edition = 1, compacted = 0, writesMax, bytesMax }: PullRequest,
     now: number,
   ): SnapshotPage<Op> {
-    const { log } = this.#parts;
+    const { log, integration } = this.#parts;
     this.pin.renew(now);
     const upTo = seen.dominates(log.archive.forgotten) ? compacted : 0;
-    return buildPage(log, {
+    const page = buildPage(log, {
       after: store?.time === log.baseTime ? store.after : null,
       upTo: null,
       writesMax,
@@ -120,5 +120,6 @@ export class Responder<Op, Value> {
       hasArchive: edition >= 3 || from === NOBODY,
       hasCompacted: ({ origin, acceptTime }) => acceptTime <= upTo && seen.covers(origin, acceptTime),
     });
+    return integration.awaited === null ? page : { merged: integration.awaited.vector.clone(), ...page };
   }
 }

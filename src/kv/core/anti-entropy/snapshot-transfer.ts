@@ -97,21 +97,27 @@ export function joinPage<Op, Value>(log: WriteLog<Op, Value>, page: SnapshotPage
       !seen.includes(stamp) || log.get({ key: conflict.key, ...stamp }) !== undefined;
     if (writesOf(conflict).some(isOpen)) ledger.add(conflict);
   }
-  return joinEntries(log, page.entries, page.vector, theirs);
+  return joinEntries(log, page.entries, page.vector, theirs, page.merged);
 }
 
-/** Merges the bases of a peer that has compacted the writes which `compacted` covers. */
+/** Merges the bases of a peer that has compacted the writes which `compacted` covers. See `SnapshotPage.merged`. */
 export function joinEntries<Op, Value>(
   log: WriteLog<Op, Value>,
   entries: readonly Write<Op>[],
   compacted: VersionVector,
   theirs: VersionVector,
+  merged?: VersionVector,
 ): number {
+  const atSource = merged?.join(theirs) ?? theirs;
   let changed = 0;
-  for (const entry of entries) if (joinEntry(log, entry, compacted, theirs)) changed += 1;
+  for (const entry of entries) {
+    // An entry that the peer does not claim came from a third replica, which has compared it with its own writes.
+    if (joinEntry(log, entry, compacted, theirs.includes(entry) ? theirs : atSource)) changed += 1;
+  }
   return changed;
 }
 
+/** `theirs` covers the writes whose conflicts with `entry` the peer has listed. */
 function joinEntry<Op, Value>(
   log: WriteLog<Op, Value>,
   entry: Write<Op>,
@@ -159,7 +165,10 @@ function joinEntry<Op, Value>(
     // A peer whose own transfer was interrupted holds the winner without claiming what that overwrote.
     const winner = (isOurs ? floor : ours.floor) ?? base;
     const isNamed = loser.summary === undefined && winner.over !== undefined && hasSameStamp(winner.over, loser);
-    if (!isNamed && !(isOurs ? theirs : seen).includes(loser)) ledger.overwritten(loser, winner);
+    const [ofWinner, ofLoser] = isOurs ? [theirs, seen] : [seen, theirs];
+    // A side that claims both writes has compared them, and lists the conflict if there is one.
+    const isCompared = ofWinner.includes(loser) || (ofLoser.includes(loser) && ofLoser.includes(winner));
+    if (!isNamed && !isCompared) ledger.overwritten(loser, winner);
   }
   if (own !== null && ours.writes.length + trail.length > 0) {
     // To each side, the operations in the other's trail are late writes.

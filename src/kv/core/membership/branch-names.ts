@@ -57,6 +57,7 @@ export function renamedBatch<Op, Value>(
     ...batch.store,
     vector: renamedVector(batch.store.vector, rename),
     forgotten: batch.store.forgotten && renamedVector(batch.store.forgotten, rename),
+    merged: batch.store.merged && renamedVector(batch.store.merged, rename),
     entries: batch.store.entries.map((base) => rewriteBase(base, rewrite, rules)),
     lost: batch.store.lost?.map((it) => ({ ...it, lost: named(it.lost), winner: it.winner && named(it.winner) })),
   };

@@ -319,6 +319,8 @@ export interface SnapshotPage<Op> {
   readonly forgotten?: VersionVector | undefined;
   /** The conflicts on these keys that have left the log. */
   readonly lost?: readonly Conflict<Op>[] | undefined;
+  /** The `vector` of the pages that the responder has merged in an unfinished transfer of its own. */
+  readonly merged?: VersionVector | undefined;
 }
 
 /** A member's statement about itself, which other replicas relay. The one with the higher `clock` is newer. */

@@ -30,6 +30,8 @@ export interface WallState {
   /** The first and the last reading of this storage's wall clock. */
   readonly since: number;
   readonly last: number;
+  /** See `WallClock.created`. Absent: `since`. */
+  readonly created?: number;
   readonly jump: Jump | null;
   /** How far an unset clock was behind, while the writes that it stamped are not corrected; else 0. */
   readonly setBy: number;
@@ -62,6 +64,8 @@ export class WallClock {
   #offsetMs = 0;
   #skip: ClockSkip | null = null;
   jump: Jump | null;
+  /** When this storage was created, at the earliest. It goes back with the clock, so it stays right if that was wrong. */
+  created: number;
   setBy: number;
   #guessedFrom: number;
   #guessed: Span | null;
@@ -75,11 +79,13 @@ export class WallClock {
     ({ since: this.#since = 0, last: this.#last = 0, jump: this.jump = null, setBy: this.setBy = 0 } = stored ?? {});
     [this.#skip, this.#offsetMs] = [stored?.skip ?? null, stored?.skip?.offsetMs ?? 0];
     [this.#guessedFrom, this.#guessed] = [stored?.guessedFrom ?? 0, stored?.guessed ?? null];
+    this.created = stored?.created ?? this.#since;
   }
 
   get state(): WallState {
+    const { created, jump, setBy } = this;
     const guess = { guessedFrom: this.#guessedFrom, guessed: this.#guessed };
-    return { since: this.#since, last: this.#last, jump: this.jump, setBy: this.setBy, skip: this.#skip, ...guess };
+    return { since: this.#since, last: this.#last, created, jump, setBy, skip: this.#skip, ...guess };
   }
 
   /** The times of the stamps that are behind by `setBy`. */
@@ -212,6 +218,8 @@ export class WallClock {
     if (this.#lastAt !== null && Math.abs(ms - expected) > STEP_MS) this.steps += 1;
     [this.#last, this.#lastAt] = [Math.max(ms, 1), steady?.() ?? null];
     if (isFirst || this.#since > this.#last) this.#since = this.#last;
+    if (isFirst) this.created = this.#last;
+    else if (expected - ms > STEP_MS) this.created -= expected - ms;
     if (isFirst) return true;
     const isLate = this.#guessedFrom > 0 && this.setBy === 0 && ms - expected > WRONG_MS;
     if (isLate) [this.setBy, this.#guessed] = [ms - expected, { from: this.#guessedFrom, to: expected + WRONG_MS }];

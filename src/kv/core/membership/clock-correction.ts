@@ -116,12 +116,14 @@ export class ClockCorrection<Op, Value> {
     const [time, upTo] = [span(wall.at(now)), clock.reading(now)];
     const by = this.#sharedError(upTo - time, now);
     const threshold = Math.max(time, log.baseTime, Math.min(delivery.upTo, clock.wallLimit(now)));
+    // A peer's stamps may have advanced the clock beyond its own error. That must not move writes to before their storage.
+    const floor = Math.min(span(Math.max(wall.jump?.from ?? 0, wall.created - MARGIN_MS)), time);
     for (const [origin, last] of log.seen.clone().entries()) {
       if (origin !== self && (last <= threshold || !isSameReplica(origin, self))) continue;
       const first = log.first(origin, threshold)?.acceptTime ?? upTo;
       // A vector that ends where a start skipped would look like another branch.
       const after = skipping(log.lineage.startsOf(origin), threshold)?.after ?? threshold;
-      const shift = { by, now: time, span, floor: Math.min(span(wall.jump?.from ?? 0), time) };
+      const shift = { by, now: time, span, floor };
       const moved = recordingRuns(log, origin, after, time, () => move(origin, after, shift));
       corrections.add({ origin, after, upTo, least: Math.max(threshold, first - span(MARGIN_MS)), by, ...moved });
     }

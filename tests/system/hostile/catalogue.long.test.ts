@@ -145,7 +145,8 @@ test('the catalogue names at least 300 inputs, each once, of clients, peers and 
 test('a restart after all hostile inputs finds the same data', async () => {
   await target.kill();
   await target.open();
-  expect(await target.dump()).toEqual(before);
+  // `accepted` counts from the start of the process.
+  expect(await target.dump()).toEqual({ ...before, status: { ...before.status, accepted: 0 } });
   for (const [i, name] of SPECIAL_NAMES.entries()) {
     expect(await target.read(name)).toMatchObject({ kind: 'found', value: new Uint8Array(Buffer.from(`value ${i}`)) });
   }

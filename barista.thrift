@@ -1427,8 +1427,8 @@ struct LinkStatus {
 
 /** A user's permissions: for each role the key prefixes that it covers. The empty prefix covers all keys. */
 struct Grants {
-  1: required list<string> read
-  2: required list<string> write
+  1: required list<string> readKeys
+  2: required list<string> writeKeys
   3: required list<string> replicate
   4: required list<string> admin
   /** SQL databases and subtrees that are granted by their exact name. Absent: none. */

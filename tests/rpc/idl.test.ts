@@ -151,3 +151,8 @@ test('each struct is defined before its first use, which the generated C and C++
   });
   expect(early).toEqual([]);
 });
+
+test('no field has the name of a method that Thrift generates for a struct in C++ or Go', () => {
+  const isMethod = ({ name }) => /^(?:read|write|string|equals|validate|printTo)$/i.test(name);
+  expect(idl.structs.filter(({ fields }) => fields.some(isMethod)).map(({ name }) => name)).toEqual([]);
+});

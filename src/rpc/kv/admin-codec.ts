@@ -124,8 +124,8 @@ const linkStatus: Codec<LinkStatus> = structOf<LinkStatus>('LinkStatus')
   }));
 
 const grants: Codec<Grants> = recordOf<Grants>('Grants', {
-  read: required(1, list(message)),
-  write: required(2, list(message)),
+  read: required(1, list(message), 'readKeys'),
+  write: required(2, list(message), 'writeKeys'),
   replicate: required(3, list(message)),
   admin: required(4, list(message)),
   readDatabases: optional(5, list(message)),

@@ -1453,8 +1453,8 @@ declare class LinkStatus {
  * A user's permissions: for each role the key prefixes that it covers. The empty prefix covers all keys.
  */
 declare class Grants {
-    public read: string[];
-    public write: string[];
+    public readKeys: string[];
+    public writeKeys: string[];
     public replicate: string[];
     public admin: string[];
     public readDatabases?: string[];
@@ -1462,7 +1462,7 @@ declare class Grants {
     public readSubtrees?: string[];
     public writeSubtrees?: string[];
 
-      constructor(args?: { read: string[]; write: string[]; replicate: string[]; admin: string[]; readDatabases?: string[]; writeDatabases?: string[]; readSubtrees?: string[]; writeSubtrees?: string[]; });
+      constructor(args?: { readKeys: string[]; writeKeys: string[]; replicate: string[]; admin: string[]; readDatabases?: string[]; writeDatabases?: string[]; readSubtrees?: string[]; writeSubtrees?: string[]; });
   }
 
 /**

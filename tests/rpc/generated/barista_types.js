@@ -11563,8 +11563,8 @@ const LinkStatus = module.exports.LinkStatus = class {
 };
 const Grants = module.exports.Grants = class {
   constructor(args) {
-    this.read = null;
-    this.write = null;
+    this.readKeys = null;
+    this.writeKeys = null;
     this.replicate = null;
     this.admin = null;
     this.readDatabases = null;
@@ -11572,15 +11572,15 @@ const Grants = module.exports.Grants = class {
     this.readSubtrees = null;
     this.writeSubtrees = null;
     if (args) {
-      if (args.read !== undefined && args.read !== null) {
-        this.read = Thrift.copyList(args.read, [null]);
+      if (args.readKeys !== undefined && args.readKeys !== null) {
+        this.readKeys = Thrift.copyList(args.readKeys, [null]);
       } else {
-        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field read is unset!');
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field readKeys is unset!');
       }
-      if (args.write !== undefined && args.write !== null) {
-        this.write = Thrift.copyList(args.write, [null]);
+      if (args.writeKeys !== undefined && args.writeKeys !== null) {
+        this.writeKeys = Thrift.copyList(args.writeKeys, [null]);
       } else {
-        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field write is unset!');
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field writeKeys is unset!');
       }
       if (args.replicate !== undefined && args.replicate !== null) {
         this.replicate = Thrift.copyList(args.replicate, [null]);
@@ -11619,13 +11619,13 @@ const Grants = module.exports.Grants = class {
       switch (fid) {
         case 1:
         if (ftype == Thrift.Type.LIST) {
-          this.read = [];
+          this.readKeys = [];
           const _rtmp3291 = input.readListBegin();
           const _size290 = _rtmp3291.size || 0;
           for (let _i292 = 0; _i292 < _size290; ++_i292) {
             let elem293 = null;
             elem293 = input.readString();
-            this.read.push(elem293);
+            this.readKeys.push(elem293);
           }
           input.readListEnd();
         } else {
@@ -11634,13 +11634,13 @@ const Grants = module.exports.Grants = class {
         break;
         case 2:
         if (ftype == Thrift.Type.LIST) {
-          this.write = [];
+          this.writeKeys = [];
           const _rtmp3295 = input.readListBegin();
           const _size294 = _rtmp3295.size || 0;
           for (let _i296 = 0; _i296 < _size294; ++_i296) {
             let elem297 = null;
             elem297 = input.readString();
-            this.write.push(elem297);
+            this.writeKeys.push(elem297);
           }
           input.readListEnd();
         } else {
@@ -11748,24 +11748,24 @@ const Grants = module.exports.Grants = class {
 
   write (output) {
     output.writeStructBegin('Grants');
-    if (this.read !== null && this.read !== undefined) {
-      output.writeFieldBegin('read', Thrift.Type.LIST, 1);
-      output.writeListBegin(Thrift.Type.STRING, this.read.length);
-      for (let iter322 in this.read) {
-        if (this.read.hasOwnProperty(iter322)) {
-          iter322 = this.read[iter322];
+    if (this.readKeys !== null && this.readKeys !== undefined) {
+      output.writeFieldBegin('readKeys', Thrift.Type.LIST, 1);
+      output.writeListBegin(Thrift.Type.STRING, this.readKeys.length);
+      for (let iter322 in this.readKeys) {
+        if (this.readKeys.hasOwnProperty(iter322)) {
+          iter322 = this.readKeys[iter322];
           output.writeString(iter322);
         }
       }
       output.writeListEnd();
       output.writeFieldEnd();
     }
-    if (this.write !== null && this.write !== undefined) {
-      output.writeFieldBegin('write', Thrift.Type.LIST, 2);
-      output.writeListBegin(Thrift.Type.STRING, this.write.length);
-      for (let iter323 in this.write) {
-        if (this.write.hasOwnProperty(iter323)) {
-          iter323 = this.write[iter323];
+    if (this.writeKeys !== null && this.writeKeys !== undefined) {
+      output.writeFieldBegin('writeKeys', Thrift.Type.LIST, 2);
+      output.writeListBegin(Thrift.Type.STRING, this.writeKeys.length);
+      for (let iter323 in this.writeKeys) {
+        if (this.writeKeys.hasOwnProperty(iter323)) {
+          iter323 = this.writeKeys[iter323];
           output.writeString(iter323);
         }
       }

@@ -83,9 +83,9 @@ export class WallClock {
   }
 
   get state(): WallState {
-    const { created, jump, setBy } = this;
+    const readings = { since: this.#since, last: this.#last, created: this.created };
     const guess = { guessedFrom: this.#guessedFrom, guessed: this.#guessed };
-    return { since: this.#since, last: this.#last, created, jump, setBy, skip: this.#skip, ...guess };
+    return { jump: this.jump, setBy: this.setBy, skip: this.#skip, ...readings, ...guess };
   }
 
   /** The times of the stamps that are behind by `setBy`. */

@@ -44,6 +44,18 @@ test('of two concurrent snapshots the last one wins', async ({ onTestFinished })
   expect([found.snapshot.index, [...found.data], found.entries.map(({ index }) => index)]).toEqual([20, [20], [21]]);
 });
 
+test('a vote survives a crash', () => {
+  const directory = new FaultyDirectory(1, { sectorBytes: 512 });
+  const snapshot = { index: 0, epoch: 0, members: new Map([[1, { part: 'voter', name: 'a' }]]) };
+  const { log } = GroupLog.open(directory, crc32);
+  log.begin({ state: { epoch: 1, votedFor: null }, snapshot, data: new Uint8Array(), entries: [] }, unwrap);
+  const state = { epoch: 2, votedFor: 3 };
+  log.persist({ state, truncateFrom: null, chunks: [], entries: [] }, state, unwrap);
+  directory.crash();
+  directory.heal();
+  expect(GroupLog.open(directory, crc32).found.state).toEqual(state);
+});
+
 test('a snapshot that takes several flushes is atomic, whenever the power fails', () => {
   const members = new Map([[1, { part: 'voter', name: 'a' }]]);
   const state = { epoch: 1, votedFor: null };

@@ -60,6 +60,18 @@ test('an entry of an earlier epoch is committed only with one of the current epo
   expect(member.committed).toBe(2);
 });
 
+test('a leader counts itself towards a quorum only for entries on its disk', () => {
+  const member = elected([]);
+  member.receive(2, taken(1), 10_000);
+  work(member);
+  member.propose(new Uint8Array([7]));
+  const batch = member.take();
+  member.receive(2, taken(2), 10_000);
+  expect(member.committed).toBe(1);
+  member.persisted(batch.number);
+  expect(member.committed).toBe(2);
+});
+
 test('a single member elects itself', () => {
   const member = memberWith([], new Map([[1, { part: 'voter', name: '' }]]));
   member.tick(10_000);

@@ -1,8 +1,12 @@
 import { describe, expect, test } from 'vitest';
 import { ARCHIVE_KEYS } from '../../../src/base/limits.js';
+import { Archive } from '../../../src/kv/core/compaction/archive.js';
 import type { CoreLimits } from '../../../src/kv/core/limits.js';
+import { VersionVector } from '../../../src/kv/core/version-vector.js';
 import { nameStamp } from '../../../src/kv/core/write.js';
+import { kvMachine, kvOperationCodec } from '../../../src/kv/machine/kv.js';
 import { dismissal } from '../../../src/kv/machine/kv-conflicts.js';
+import { MemoryStorage } from '../../../src/kv/storage/memory.js';
 import { store } from './replicas.js';
 import { DAY, DELETE, patch, put, Site, Sites } from './sites.js';
 
@@ -133,4 +137,13 @@ describe('tombstones', () => {
     const { hub } = deleted();
     expect(() => hub.write(`${ARCHIVE_KEYS}tk19`, put('v'))).toThrow('ERR_INVALID_KEY');
   });
+});
+
+test('a dropped tombstone counts as forgotten with the later operations that it stands for', () => {
+  const archive = new Archive(new MemoryStorage(kvOperationCodec), kvMachine, {}, new VersionVector());
+  const deleted = { origin: 'a#1', acceptTime: 5, client: 'c', clientTime: 1 };
+  const summary = { anchor: deleted, shares: [{ origin: 'b#1', acceptTime: 9 }], legacy: 0 };
+  archive.bury('k', { ...deleted, key: 'k', operation: DELETE, summary });
+  while (archive.sweep(0, 10, 20));
+  expect([archive.tombstones, `${archive.forgotten}`]).toEqual([0, 'a#1:5 b#1:9']);
 });

@@ -154,8 +154,12 @@ function runs(mode: string, path: string): boolean {
 /** The files that take longest, in descending order for each mode: long, then slow, then short. */
 const LONGEST = [
   'search/property/membership',
+  'search/property/operators',
   'lab/explore/explore',
   'search/property/durable-lives',
+  'lab/hub/seeds',
+  'system/runbooks/postgres.long',
+  'server/attachments/largest.long',
   'system/chaos/chaos.long',
   'system/kill-nine.long',
   'search/property/limited',

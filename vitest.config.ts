@@ -137,13 +137,15 @@ const isLong = (path: string): boolean => path.endsWith('.long.test.ts');
 const isSlow = (path: string): boolean => SLOW.some((prefix) => path.startsWith(prefix));
 /** Whether a file has more tests or cases in the long run. */
 const hasMore = (path: string): boolean => readFileSync(path, 'utf8').includes("/length.js'");
+/** Whether BARISTA_FIRST_SEED changes the cases of a file. The other slow files would only repeat `.ci/run`. */
+const isSeeded = (path: string): boolean => /fast-check|[Ss]eed|SEED/.test(readFileSync(path, 'utf8'));
 
 /**
  * Whether a mode runs a file. Without `--mode`, Vitest runs the short and the slow tests. The mode `portable` is for
  * macOS: it runs the short and the heavy tests.
  */
 function runs(mode: string, path: string): boolean {
-  if (mode === 'long') return isLong(path) || isSlow(path) || hasMore(path);
+  if (mode === 'long') return isLong(path) || hasMore(path) || (isSlow(path) && isSeeded(path));
   if (isLong(path)) return false;
   if (mode === 'portable') return !isSlow(path);
   const isShort = !isSlow(path) && !HEAVY.includes(path);
@@ -228,7 +230,7 @@ const compiledModules: Plugin = {
   },
 };
 
-const COMPILED_MODES = ['short', 'slow', 'portable'];
+const COMPILED_MODES = ['short', 'slow', 'long', 'portable'];
 
 /** Resolves the ORMs in the folder into which scripts/try-orms.sh has installed other versions of them. */
 const otherOrms = (folder: string): Plugin => ({

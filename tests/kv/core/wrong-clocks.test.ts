@@ -125,6 +125,32 @@ describe('a shop whose machines share a wrong clock', () => {
     expect([b.get('k'), b.replica.reader.claimed.isReadable]).toEqual([value, true]);
   });
 
+  test('corrects the writes that one machine has compacted while their own was off', () => {
+    const sites = new Sites();
+    const [office] = sites.cluster('office');
+    const [a, b] = ['a', 'b'].map((id) => new Site(sites, id, undefined, YEAR));
+    for (const site of [a, b]) site.replica.meet(office.replica.origin);
+    sites.exchange(a, b);
+    b.write('order', put('open'));
+    b.write('sold', increment(3));
+    b.write('voucher', lasting('20.00', 90 * DAY));
+    a.pull(b);
+    b.write('order', DELETE);
+    a.replica.setHorizon(DAY, 2);
+    for (let day = 0; day < 3; day++) sites.run([a], DAY);
+    expect(a.replica.logSize).toBe(0);
+    for (const site of [a, b]) boot(site, 0);
+    settle(sites, [office, b]);
+    a.pull(b);
+    expect([a.get('order'), a.get('sold')]).toEqual(['absent', '3']);
+    a.replica.repairClock(a.now);
+    settle(sites, [office, a, b]);
+    for (const site of [office, a, b])
+      expect(['order', 'sold', 'voucher'].map((key) => site.get(key))).toEqual(['absent', '3', '20.00']);
+    sites.run([office, a, b], 91 * DAY);
+    expect([office, a, b].map((site) => site.get('voucher'))).toEqual(['absent', 'absent', 'absent']);
+  });
+
   test('from its first day is repaired by one command, without harm to the values of head office', () => {
     const sites = new Sites();
     const [office] = sites.cluster('office');

@@ -312,7 +312,10 @@ export class OperatorCluster {
     const { baseVector, compaction } = storage.loadState() ?? {};
     if (baseVector === undefined) return;
     // Copies that are further apart than the retry window are recognized only if the first is there when one is restamped.
-    for (const { key, copies } of this.written.filter(isSpread)) {
+    // The sleeper's copy is restamped while the other keeps its stamp, so those two end up further apart too.
+    const isParted = ({ copies }: Written): boolean =>
+      this.world.sleeper !== undefined && copies.length > 1 && copies.every(({ isMoved }) => isMoved);
+    for (const { key, copies } of this.written.filter((it) => isSpread(it) || isParted(it))) {
       const first = Math.min(...copies.map(({ acceptTime, isMoved }) => (isMoved ? 1 : acceptTime)));
       if (foldedUpToAt(storage, key) >= first) copies[0].isRepeated = true;
     }

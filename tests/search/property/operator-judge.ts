@@ -86,6 +86,9 @@ export class Judge {
       for (const chosen of product(choices))
         if (this.#replay(chosen) === shown) return this.#count('lost disk or overtaken retry');
     } else return this.#once(all, shown, conflicts) ?? this.#count('too many choices');
+    // The writes of one replica keep their order.
+    const isOwn = copies.length === all.length && copies.every(({ origin }) => origin === copies[0].origin);
+    if (isOwn && !all.some(({ operation }) => operation.ttlMs) && world.hasWrongClocks) return wrong;
     if (copies.some(({ isMoved }) => isMoved))
       return this.#once(all, shown, conflicts) ?? this.#last(all, shown) ?? this.#count('restamped');
     // Of two equal accept times, the origin decides, and a renamed branch has another.

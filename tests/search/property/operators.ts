@@ -15,6 +15,9 @@ export const WORLDS = {
   clocks: { horizonMs: null, hasWrongClocks: true },
   awayClock: { horizonMs: 1_500, hasWrongClocks: true },
   bornWrong: { horizonMs: 1_500, hasWrongClocks: true, startsWrong: true },
+  // The horizon counts uptime, so a replica that is mostly off neither compacts nor learns what its peers compact.
+  bornAsleep: { horizonMs: 300, hasWrongClocks: true, startsWrong: true, sleeper: 1 },
+  foldedAsleep: { horizonMs: 300, hasWrongClocks: true, startsWrong: true, sleeper: 1, trailBytesMax: 120 },
   snapshots: { horizonMs: null, revertsDisks: true },
   awaySnapshots: { horizonMs: 1_500, revertsDisks: true },
   retiredSnapshots: { horizonMs: 1_500, revertsDisks: true, retires: true },
@@ -86,6 +89,8 @@ function drawStory(random: Random, world: World): Story {
     const step = drawStep(random, options, machines, keys);
     steps.push(`${1 + random.below(random.below(20) === 0 ? 2_000 : 60)} ${step || 'wait'}`);
   }
+  // The sleeper first meets a replica that knows nothing of what was compacted.
+  if (options.sleeper !== undefined) return { world, keys, sides: [...sides, 0], hub: 1, steps };
   return { world, keys, sides, hub: random.below(2), steps };
 }
 
@@ -93,13 +98,15 @@ function drawStep(random: Random, world, machines, keys: readonly string[]): str
   const [m, p, dice] = [random.below(machines.length), random.below(machines.length), random.below(1_000)];
   const [machine, peer] = [machines[m], machines[p]];
   const isLinked = peer !== machine && peer.isOn && peer.side === machine.side;
-  const key = pickOf(keys, random);
+  // No other replica writes the sleeper's first key, so its value is known exactly.
+  const key = pickOf(world.sleeper === undefined || m === world.sleeper ? keys : keys.slice(1), random);
   if (!machine.isOn) machine.isOn = dice < 60;
   else if (dice < 240) {
     const retry = isLinked && random.below(8) === 0 ? ` ${p}` : '';
     // Some clients write again, so that their earlier puts are pruned.
     return `write ${m} ${key} ${pickOf(USES[useOf(key)], random)} ${random.below(3)} ${random.below(2) === 0 ? 'app' : 'new'}${retry}`;
-  } else if (dice < 520) return isLinked && `pull ${m} ${p}`;
+  } else if (m === world.sleeper && dice >= 245) return undefined;
+  else if (dice < 520) return isLinked && `pull ${m} ${p}`;
   else if (dice < 660) return isLinked && `pull ${m} ${p} ${1 + random.below(3)}`;
   else if (dice < 860) return `compact ${m} ${1 + random.below(6)}`;
   else if (dice < 875) machine.isOn = false;
@@ -114,7 +121,8 @@ function drawStep(random: Random, world, machines, keys: readonly string[]): str
     return (
       world.foundsApart && machines.length < 5 && machines.push({ side: random.below(2), isOn: true }) && `clone ${m}`
     );
-  else if (world.hasWrongClocks) return `clock ${m} ${pickOf([0, 0, 1, 3], random)} ${random.below(2)}`;
+  else if (world.hasWrongClocks && world.sleeper === undefined)
+    return `clock ${m} ${pickOf([0, 0, 1, 3], random)} ${random.below(2)}`;
   else if (world.losesRecords) return `damage ${m} ${key} ${random.below(1_000)}`;
   return undefined;
 }

@@ -5,11 +5,12 @@ import { acceptTimeSpan } from '../clock.js';
 import { iterable } from '../compaction/archive.js';
 import { INHERITED_HORIZON } from '../compaction/retention.js';
 import type { ClockCorrection } from '../membership/clock-correction.js';
-import { withoutRepeated } from '../membership/corrections.js';
+import { Corrections, withoutRepeated } from '../membership/corrections.js';
 import { ForkResolver } from '../membership/forks.js';
 import { branchOf } from '../membership/lineage.js';
 import { dropWrites } from '../membership/restamp.js';
-import { postponing, rewriteBase } from '../membership/rewrite.js';
+import { mayBeCompacted, restampedBase } from '../membership/restamped-bases.js';
+import { postponing, replaceBases, rewriteBase } from '../membership/rewrite.js';
 import {
   ASK_AGAIN,
   type Correction,
@@ -76,12 +77,14 @@ export class Integration<Op, Value> {
         this.awaited &&= { ...this.awaited, vector: this.awaited.vector.clone() };
         return [this.snapshot ?? [], this.awaited?.vector ?? []].flat();
       },
-      reset: () => {
-        [this.pages, this.#pagesPeer] = [null, null];
-        this.staging.reset();
-        parts.transfers.reset();
-      },
+      reset: () => this.#resetTransfers(),
     });
+  }
+
+  #resetTransfers(): void {
+    [this.pages, this.#pagesPeer] = [null, null];
+    this.staging.reset();
+    this.#parts.transfers.reset();
   }
 
   /** Why an empty replica must not trust its wall clock; null if it may. */
@@ -173,7 +176,8 @@ export class Integration<Op, Value> {
     if (this.#correct(whole.corrections ?? [], limits, now)) return ASK_AGAIN;
     const compacted = (origin: Origin): number =>
       Math.max(log.baseVector.get(origin), this.awaited?.vector.get(origin) ?? 0);
-    const batch = this.#inClusterTime(this.#parts.corrections.filter(this.#withoutRepeated(whole, limits), compacted));
+    const filtered = this.#parts.corrections.filter(this.#withoutRepeated(whole, limits), compacted);
+    const batch = this.#inClusterTime(this.#withRestampedBases(filtered));
     if (batch.writes.length === 0 && whole.writes.length > 0) {
       // The transfer must pass the restamped writes, or the sender would repeat them forever.
       base = base.clone();
@@ -254,6 +258,32 @@ export class Integration<Op, Value> {
     return { ...batch, writes: batch.writes.map(postponed), store, comparison: undefined };
   }
 
+  /** Applies the corrections that a peer lacks to the bases that it sends. */
+  #withRestampedBases(batch: PullBatch<Op>): PullBatch<Op> {
+    const { log, corrections } = this.#parts;
+    const page = batch.store ?? batch.comparison?.page;
+    if (page === undefined || page === null) return batch;
+    const theirs = new Corrections(batch.corrections);
+    let { entries } = page;
+    for (const correction of corrections.all.filter((it) => mayBeCompacted(it, page.time) && !theirs.has(it))) {
+      entries = entries.map((base) => restampedBase(base, correction, log.rules));
+    }
+    if (entries === page.entries) return batch;
+    if (batch.store !== null) return { ...batch, store: { ...page, entries } };
+    return { ...batch, comparison: batch.comparison && { ...batch.comparison, page: { ...page, entries } } };
+  }
+
+  #restampBases(correction: Correction): void {
+    const { log } = this.#parts;
+    const { origin, least = 0, by = 0, moved } = correction;
+    if (moved === undefined || !mayBeCompacted(correction, log.baseTime)) return;
+    replaceBases(log, (base) => restampedBase(base, correction, log.rules));
+    // Sessions that read these bases must not wait for copies that may never come.
+    const last = Math.min(log.baseVector.get(origin), moved.runs.at(-1)?.last ?? 0);
+    if (last > least) log.replaced.raise(moved.origin, last - by);
+    this.#resetTransfers();
+  }
+
   /** Drops the writes that their replica has restamped. True if there was a new correction. */
   #correct(received: readonly Correction[], limits: ReplicaRestrictions | null, now: number): boolean {
     const { log, self, transfers, corrections, retention, save } = this.#parts;
@@ -265,6 +295,7 @@ export class Integration<Op, Value> {
       const { origin, after, moved } = correction;
       this.forks.keepUnmoved(correction, [...corrections.all, ...fresh], now);
       const dropped = dropWrites(log, origin, Math.max(after, log.baseVector.get(origin)));
+      this.#restampBases(correction);
       if (dropped.length === 0 || moved === undefined) continue;
       const last = { origin: moved.origin, acceptTime: moved.runs.at(-1)?.upTo ?? 0 };
       this.#restamped = [...this.#restamped, { last, until: retention.uptime + RESTAMPED_MS }];

@@ -66,17 +66,7 @@ export function moveWrites<Op, Value>(
       times.set(write.acceptTime, last);
     }
     const { acceptTime } = moved(write);
-    const isSound = (stamp: AcceptStamp): boolean => stamp.acceptTime >= 1 && stamp.acceptTime < acceptTime;
-    const overToo = (write.overToo ?? []).map(moved).filter(isSound);
-    const over = write.over && moved(write.over);
-    const shiftedAfter = isDeviceClient(write.client) ? acceptTime : 1;
-    let copy = marked({ ...write, origin: apart, acceptTime }, write.resubmitted === true, write.part === true);
-    copy = withCausality(copy, {
-      ...(write.after === undefined ? {} : { after: write.after < acceptTime ? write.after : shiftedAfter }),
-      ...(over !== undefined && isSound(over) ? { over } : {}),
-      ...(overToo.length === 0 ? {} : { overToo }),
-      ...(write.replaced === true ? { replaced: true } : {}),
-    });
+    let copy = restamped(write, moved);
     if (shift !== null) {
       copy = withOperation(
         copy,
@@ -89,6 +79,22 @@ export function moveWrites<Op, Value>(
   // Sessions need these writes by their first stamps.
   log.replaced.raise(origin, claimed);
   return apart;
+}
+
+/** Returns the write, without a summary, under the stamp that `moved` gives it. What it names must still precede it. */
+export function restamped<Op>(write: Write<Op>, moved: (stamp: AcceptStamp) => AcceptStamp): Write<Op> {
+  const { origin, acceptTime } = moved(write);
+  const isSound = (stamp: AcceptStamp): boolean => stamp.acceptTime >= 1 && stamp.acceptTime < acceptTime;
+  const overToo = (write.overToo ?? []).map(moved).filter(isSound);
+  const over = write.over && moved(write.over);
+  const shiftedAfter = isDeviceClient(write.client) ? acceptTime : 1;
+  const copy = marked({ ...write, origin, acceptTime }, write.resubmitted === true, write.part === true);
+  return withCausality(copy, {
+    ...(write.after === undefined ? {} : { after: write.after < acceptTime ? write.after : shiftedAfter }),
+    ...(over !== undefined && isSound(over) ? { over } : {}),
+    ...(overToo.length === 0 ? {} : { overToo }),
+    ...(write.replaced === true ? { replaced: true } : {}),
+  });
 }
 
 /** Calls `move`, which restamps the writes of `origin` after `after`, and records which runs went where. */

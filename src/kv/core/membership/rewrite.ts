@@ -13,7 +13,7 @@ import { branchOf } from './lineage.js';
 /* Rewrites every write that a replica holds. Each replica does so on its own, with the same result. */
 
 /** Returns the write itself if it does not change. It also takes a base without its trail. */
-type Rewrite<Op> = (write: Write<Op>) => Write<Op>;
+export type Rewrite<Op> = (write: Write<Op>) => Write<Op>;
 
 /** Rewrites the log from the accept time `from` on, and with `hasBases` also the snapshot. */
 export function rewriteAll<Op, Value>(
@@ -22,7 +22,7 @@ export function rewriteAll<Op, Value>(
   from: number,
   hasBases: boolean,
 ): void {
-  const { storage, archive, rules, order } = log;
+  const { storage, rules, order } = log;
   const changed: Write<Op>[] = [];
   for (const write of log.entries({ origin: '#0' as Origin, acceptTime: from - 1 })) {
     if (rewrite(write) !== write) changed.push(write);
@@ -34,15 +34,20 @@ export function rewriteAll<Op, Value>(
     // An earlier edition may have relayed the write under its new name already.
     if (!hasSameStamp(history[position] ?? { ...write, acceptTime: 0 }, write)) log.insert(write, position);
   }
-  if (!hasBases) return;
+  if (hasBases) replaceBases(log, (base) => rewriteBase(base, rewrite, rules));
+}
+
+/** Replaces each base and tombstone for which `replace` returns another. */
+export function replaceBases<Op, Value>(log: WriteLog<Op, Value>, replace: (base: Write<Op>) => Write<Op>): void {
+  const { archive } = log;
   for (const key of [...archive.deleted(null)]) {
     const tombstone = archive.tombstone(key) as Write<Op>;
-    const rewritten = rewriteBase(tombstone, rewrite, rules);
+    const rewritten = replace(tombstone);
     if (rewritten !== tombstone) archive.bury(key, rewritten);
   }
   const bases: Write<Op>[] = [];
   archive.walk(null, false, (_, { base }) => {
-    const rewritten = base && rewriteBase(base, rewrite, rules);
+    const rewritten = base && replace(base);
     if (rewritten !== null && rewritten !== base) bases.push(rewritten);
     return true;
   });

@@ -1,0 +1,84 @@
+import type { Origin } from '../../../base/ids.js';
+import type { Anchor, Share, Summary } from '../../../base/summary-codec.js';
+import { firstOf } from '../compaction/summary.js';
+import { unfold, withoutTrail } from '../compaction/trail.js';
+import type { KeyRules } from '../log/key-rules.js';
+import type { Correction, RestampedRun } from '../messages/messages.js';
+import type { Draft, Write } from '../write.js';
+import { restamped } from './restamp.js';
+import { type Rewrite, rewriteBase } from './rewrite.js';
+
+/*
+ * A replica may correct stamps that a peer has compacted without its knowledge. With their wrong stamps, the compacted
+ * writes would win against all later writes of that replica, so they are moved back too.
+ */
+
+/** The stamps of `origin` in `runs` move back by `by`, and to the origin `to`. */
+interface Move {
+  readonly origin: Origin;
+  readonly runs: readonly RestampedRun[];
+  readonly by: number;
+  readonly to: Origin;
+}
+
+/** True if a snapshot of this accept time may include writes that the correction has moved back. */
+export function mayBeCompacted({ least = 0, by = 0, moved }: Correction, snapshotTime: number): boolean {
+  return moved !== undefined && by > 0 && snapshotTime > least;
+}
+
+/** Returns the base with the stamps that the correction gave the copies of its writes. */
+export function restampedBase<Op, Value>(
+  base: Write<Op>,
+  { origin, by = 0, moved }: Correction,
+  rules: KeyRules<Op, Value>,
+): Write<Op> {
+  if (moved === undefined) return base;
+  const move = { origin, runs: moved.runs, by, to: moved.origin };
+  const result = rewriteBase(base, moving(move, rules), rules);
+  const retries = base.summary?.repeats.filter((stamp) => isMovedBy(move, stamp)) ?? [];
+  // A restamped retry becomes the first copy, and cancels the one in the trail. A floor may cover it without its effect.
+  const isCovered = ({ acceptTime }: Anchor): boolean =>
+    unfold(result, rules).floor?.summary?.shares.some(
+      (share) => share.origin === move.to && share.acceptTime >= acceptTime - by,
+    ) === true;
+  return retries.some(isCovered) ? withoutTrail(result) : result;
+}
+
+function isMovedBy({ origin, runs }: Move, stamp: Anchor): boolean {
+  const time = stamp.written ?? stamp.acceptTime;
+  return stamp.origin === origin && runs.some(({ first, last }) => first <= time && time <= last);
+}
+
+function moving<Op, Value>(move: Move, rules: KeyRules<Op, Value>): Rewrite<Op> {
+  const isWrong = (stamp: Anchor): boolean => isMovedBy(move, stamp);
+  const back = (time: number): number => Math.max(1, time - move.by);
+  const corrected = <Stamp extends Anchor>(stamp: Stamp): Stamp => {
+    if (!isWrong(stamp)) return stamp;
+    const written = stamp.written === undefined ? {} : { written: back(stamp.written) };
+    return { ...stamp, origin: move.to, acceptTime: back(stamp.acceptTime), ...written };
+  };
+  const correctedShare = (share: Share): Share => {
+    const { restarts: _, ...whole } = corrected(share);
+    return isWrong(share) ? { ...whole, first: back(share.first) } : share;
+  };
+  // A share has only a sum, so it moves whole or not at all. It must also stay after the anchor.
+  const isMovable = ({ anchor, shares }: Summary): boolean => {
+    const share = shares.find(isWrong);
+    if (share === undefined) return true;
+    if (shares.some((other) => other !== share && other.origin === move.to)) return false;
+    const isWhole = isWrong({ origin: share.origin, acceptTime: share.first });
+    return isWhole && (anchor === null || corrected(anchor).acceptTime < back(share.first));
+  };
+  return (write) => {
+    const { summary } = write;
+    if (![write, summary?.anchor ?? [], summary?.shares ?? []].flat().some(isWrong)) return write;
+    if (summary !== undefined && !isMovable(summary)) return write;
+    const draft: Draft<Op> = restamped(write, corrected);
+    // The write that set the value has set its expiry too.
+    if (isWrong(summary?.anchor ?? (summary && firstOf(summary, rules.order)) ?? write))
+      draft.operation = rules.machine.postponed(write.operation, move.by, -move.by);
+    if (summary === undefined) return draft;
+    const anchor = summary.anchor && corrected(summary.anchor);
+    return { ...draft, summary: { ...summary, anchor, shares: summary.shares.map(correctedShare) } };
+  };
+}

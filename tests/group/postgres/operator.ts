@@ -4,6 +4,7 @@ import { execa } from 'execa';
 import pg from 'pg';
 import { expect, onTestFinished } from 'vitest';
 import { findInstallation } from '../../../src/group/postgres/server/installation.js';
+import { run } from '../../cli/running.js';
 import { CLI } from '../../support/barista.js';
 import { MISSING } from './installed.js';
 import { Members } from './members.js';
@@ -36,11 +37,11 @@ export class OperatedMembers extends Members {
     expect(exitCode, all).toBe(0);
   }
 
-  /** The notices of `barista group status`, one on each line. */
+  /** The notices of `barista group status`, one on each line. Tests poll them, so the command runs in this process. */
   async notices() {
-    const { stdout } = await this.barista('group', 'status');
-    expect(stdout).toMatch(/^group shop/);
-    return stdout.match(/(?<=^notice {2}).*/gm)?.join('\n') ?? '';
+    const { out } = await run(['group', 'status', '--at', this.at]);
+    expect(out).toMatch(/^group shop/);
+    return out.match(/(?<=^notice {2}).*/gm)?.join('\n') ?? '';
   }
 
   async stateOf(id) {

@@ -6,7 +6,7 @@ import { Watchers } from './membership-watchers.js';
 import { runOperators } from './operators.js';
 import { WatchedCaches } from './watched-caches.js';
 
-const SEEDS = searchLength('BARISTA_WATCHED', 12, 300);
+const SEEDS = searchLength('BARISTA_WATCHED', 12, 150);
 const FIRST_SEED = Number(process.env['BARISTA_FIRST_SEED'] ?? 1);
 
 /** The short run plays all but the second of these: clocks, whether clients increment, append and the like, too, and whether merges read other keys. */

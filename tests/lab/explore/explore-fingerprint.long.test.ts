@@ -37,30 +37,36 @@ function post(method: string, parameters: object): Record<string, unknown> {
 const lent: { value?: unknown } = {};
 Object.defineProperty(globalThis, '__lent', { value: lent, configurable: true });
 
+/** The prototypes of objects without private fields. Each call to the debugger is slow. */
+const PLAIN = new Set<unknown>([Object.prototype]);
+
 /** The private fields of an object, by name. */
 function privateFields(object: object): Map<string, unknown> {
+  if (PLAIN.has(Object.getPrototypeOf(object))) return new Map();
   lent.value = object;
-  const { result } = post('Runtime.evaluate', { expression: '__lent.value' }) as { result: { objectId: string } };
+  const { result } = post('Runtime.evaluate', { expression: '__lent.value', objectGroup: 'dump' }) as {
+    result: { objectId: string };
+  };
   const { privateProperties = [] } = post('Runtime.getProperties', {
     objectId: result.objectId,
     ownProperties: true,
   }) as {
     privateProperties?: { name: string; value?: { objectId?: string; value?: unknown; type: string } }[];
   };
-  const fields = new Map<string, unknown>();
-  for (const { name, value } of privateProperties) {
-    if (value === undefined) continue;
-    if (value.objectId === undefined) fields.set(name, value.type === 'undefined' ? undefined : value.value);
-    else {
-      const functionDeclaration = 'function (it) { __lent.value = it; }';
-      post('Runtime.callFunctionOn', {
-        functionDeclaration,
-        objectId: result.objectId,
-        arguments: [{ objectId: value.objectId }],
-      });
-      fields.set(name, lent.value);
-    }
-  }
+  const held = privateProperties.filter(({ value }) => value !== undefined);
+  if (held.length === 0) PLAIN.add(Object.getPrototypeOf(object));
+  post('Runtime.callFunctionOn', {
+    functionDeclaration: 'function (...values) { __lent.value = values; }',
+    objectId: result.objectId,
+    arguments: held.map(({ value: { objectId, value, unserializableValue } }) => ({
+      objectId,
+      value,
+      unserializableValue,
+    })),
+  });
+  const fields = new Map(held.map(({ name }, i) => [name, lent.value[i]]));
+  // The debugger keeps each object that it has shown alive.
+  post('Runtime.releaseObjectGroup', { objectGroup: 'dump' });
   return fields;
 }
 

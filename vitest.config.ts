@@ -138,7 +138,7 @@ const isSlow = (path: string): boolean => SLOW.some((prefix) => path.startsWith(
 /** Whether a file has more tests or cases in the long run. */
 const hasMore = (path: string): boolean => readFileSync(path, 'utf8').includes("/length.js'");
 /** Whether BARISTA_FIRST_SEED changes the cases of a file. The other slow files would only repeat `.ci/run`. */
-const isSeeded = (path: string): boolean => /fast-check|[Ss]eed|SEED/.test(readFileSync(path, 'utf8'));
+const isSeeded = (path: string): boolean => /fast-check|BARISTA_\w*SEED/.test(readFileSync(path, 'utf8'));
 
 /**
  * Whether a mode runs a file. Without `--mode`, Vitest runs the short and the slow tests. The mode `portable` is for

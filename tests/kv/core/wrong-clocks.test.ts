@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { mayBeCompacted } from '../../../src/kv/core/membership/restamped-bases.js';
 import { DAY, DELETE, increment, lasting, MINUTE, put, Site, Sites } from './sites.js';
 
 /* A wrong clock loses and hides nothing. */
@@ -454,4 +455,9 @@ test('a replica without a clock does not confirm the jump of the peer whose time
   till.compact();
   office.pull(till);
   expect(office.replica.clockDoubts(office.now).jumpMs).toBeGreaterThan(9 * YEAR);
+});
+
+test('a correction cannot move compacted writes to the origin of another replica', () => {
+  const movedTo = (origin) => ({ origin: 'till#1', after: 1, upTo: 9, by: 1, moved: { origin, at: 2, runs: [] } });
+  expect(['till~0#7', 'office#1'].map((origin) => mayBeCompacted(movedTo(origin), 5))).toEqual([true, false]);
 });

@@ -1,4 +1,4 @@
-import type { Origin } from '../../../base/ids.js';
+import { isSameReplica, type Origin } from '../../../base/ids.js';
 import type { Anchor, Share, Summary } from '../../../base/summary-codec.js';
 import { firstOf } from '../compaction/summary.js';
 import { unfold, withoutTrail } from '../compaction/trail.js';
@@ -22,8 +22,9 @@ interface Move {
 }
 
 /** True if a snapshot of this accept time may include writes that the correction has moved back. */
-export function mayBeCompacted({ least = 0, by = 0, moved }: Correction, snapshotTime: number): boolean {
-  return moved !== undefined && by > 0 && snapshotTime > least;
+export function mayBeCompacted({ origin, least = 0, by = 0, moved }: Correction, snapshotTime: number): boolean {
+  // A restricted replica must not give its writes the stamps of another.
+  return moved !== undefined && isSameReplica(moved.origin, origin) && by > 0 && snapshotTime > least;
 }
 
 /** Returns the base with the stamps that the correction gave the copies of its writes. */

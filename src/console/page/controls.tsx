@@ -253,10 +253,19 @@ export function Dialog(
   const { isBusy, failure, run } = useAction();
   const id = useId();
   useLayoutEffect(() => dialog.current?.showModal(), []);
-  const close = (): void => dialog.current?.close();
-  // While the action runs, closing would hide its outcome, but not stop it.
+  // The `close` event comes later, when the user may have opened the next dialog. So the owner is told at once.
+  const close = (): void => {
+    if (!dialog.current?.isConnected) return;
+    dialog.current.close();
+    onClose();
+  };
+  const cancel = (event: Event): void => {
+    event.preventDefault();
+    // While the action runs, closing would hide its outcome, but not stop it.
+    if (!isBusy) close();
+  };
   return (
-    <dialog ref={dialog} aria-labelledby={id} onClose={onClose} onCancel={(event) => isBusy && event.preventDefault()}>
+    <dialog ref={dialog} aria-labelledby={id} onClose={close} onCancel={cancel}>
       <div class="stack">
         <h2 id={id}>{title}</h2>
         {children}

@@ -267,6 +267,18 @@ describe.skipIf(!hasChromium)('the console', () => {
     await page.keyboard.press('Escape');
     await tab.shows(':focus', ['Delete']);
     await page.keyboard.press('Enter');
+    await page.getByRole('dialog').waitFor();
+    // The browser reports a closed dialog only later, by which time it may have been opened again.
+    const isReopened = await page.evaluate(async () => {
+      const dialog = document.querySelector('dialog');
+      const closed = new Promise((resolve) => dialog.addEventListener('close', resolve));
+      dialog.querySelector('.row.end button').click();
+      await Promise.resolve();
+      document.activeElement.click();
+      await closed;
+      return document.querySelector('dialog')?.open;
+    });
+    expect(isReopened).toBe(true);
     await tab.confirm('Delete');
     expect(await session.get('json')).toEqual({ kind: 'absent' });
 

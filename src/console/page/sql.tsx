@@ -36,6 +36,8 @@ export function Sql(): VNode {
             value={database}
             spellcheck={false}
             autocapitalize="off"
+            // The default name may arrive late, and must not appear in front of what the user types.
+            onFocus={() => setDatabase(database)}
             onInput={({ currentTarget }) => setDatabase(currentTarget.value)}
           />
         </label>

@@ -217,6 +217,7 @@ describe.skipIf(!hasChromium)('the console', () => {
     await tab.follow('Group');
     await tab.follow('SQL');
     await tab.page.getByLabel('Database').fill('shop');
+    expect(await tab.page.getByLabel('Database').inputValue()).toBe('shop');
     await tab.page.getByText('user ann may not write database "shop"').waitFor();
     expect(await tab.page.getByLabel('Allow writes').isDisabled()).toBe(true);
 

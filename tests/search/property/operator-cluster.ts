@@ -312,12 +312,15 @@ export class OperatorCluster {
     const { baseVector, compaction } = storage.loadState() ?? {};
     if (baseVector === undefined) return;
     // Copies that are further apart than the retry window are recognized only if the first is there when one is restamped.
-    // The sleeper's copy is restamped while the other keeps its stamp, so those two end up further apart too.
-    const isParted = ({ copies }: Written): boolean =>
-      this.world.sleeper !== undefined && copies.length > 1 && copies.every(({ isMoved }) => isMoved);
-    for (const { key, copies } of this.written.filter((it) => isSpread(it) || isParted(it))) {
+    for (const { key, copies } of this.written.filter(isSpread)) {
       const first = Math.min(...copies.map(({ acceptTime, isMoved }) => (isMoved ? 1 : acceptTime)));
       if (foldedUpToAt(storage, key) >= first) copies[0].isRepeated = true;
+    }
+    // The sleeper's copy is restamped far from the other. Once one of the two is folded, nothing names it.
+    for (const { key, copies } of this.world.sleeper === undefined ? [] : this.written) {
+      const isParted = copies.length > 1 && copies.every(({ isMoved }) => isMoved);
+      if (isParted && copies.some(({ acceptTime }) => acceptTime <= foldedUpToAt(storage, key)))
+        copies[0].isRepeated = true;
     }
     // A full trail may also have to fold an operation while a late write, or another copy, is still in the log.
     const isPending = (copy: Copy): boolean => this.world.trailBytesMax !== undefined && !baseVector.includes(copy);

@@ -1,10 +1,10 @@
 import { beforeEach, expect, test } from 'vitest';
 import { initFolder } from '../../src/net/tls/authority.js';
 import { freshFolder } from '../net/tls/certificates.js';
-import { Shop } from '../server/access/shop.js';
+import { addressOf, Shop } from '../server/access/shop.js';
 import { runHere } from './here.js';
 
-/* `barista user` and `barista limit` with mistyped input. */
+/* `barista user` and `barista limit` with mistyped input, and in a group. */
 
 let at: string;
 let certs: string;
@@ -73,4 +73,32 @@ test('only the CA and current admins list users', async () => {
   expect((await runHere(['user', 'list', '--tls-cert', `${certs}/c/user-ben.crt`, '--at', at])).error).toContain(
     'ERR_DENIED',
   );
+});
+
+test('a member of the group can be revoked without a link, and each change names the members that it misses', async () => {
+  const folder = freshFolder();
+  const ids = ['a', 'b', 'c'];
+  initFolder(
+    `${folder}/c`,
+    'shop',
+    [...ids.map((name) => ({ kind: 'replica', name })), { kind: 'user', name: 'root' }],
+    1,
+  );
+  const shop = new Shop();
+  const open = (id) => shop.open(id, [], { group: 'g', tls: { cert: `${folder}/c/replica-${id}.crt` } });
+  const [a, b, c] = (await Promise.all(ids.map(open))).map(addressOf);
+  const signed = (words, to) => runHere([...words.split(' '), '--authority', `${folder}/c`, '--at', to]);
+  const asRoot = (words) => runHere([...words.split(' '), '--tls-cert', `${folder}/c/user-root.crt`]);
+  for (const to of [a, b, c])
+    expect((await signed('user add root --admin --no-token', to)).error).not.toContain('does not reach');
+  expect((await asRoot(`group init --at ${a},${b},${c}`)).status).toBe(0);
+
+  const missed = (names) => ({ status: 0, error: expect.stringContaining(`has not synced with them: ${names}. `) });
+  expect(await signed('user add ann --read', a)).toMatchObject(missed('b, c'));
+  expect(await signed('user remove ann', a)).toMatchObject(missed('b, c'));
+  expect((await asRoot(`link b=${b} --at ${a}`)).status).toBe(0);
+  await expect.poll(async () => (await signed('user list ann', b)).out).toBe('user ann: nothing\n');
+  expect(await signed('limit c --revoke', a)).toMatchObject(missed('c'));
+  await expect.poll(async () => (await signed('user list c', b)).out).toBe('replica c: nothing\n');
+  expect((await signed('limit d --revoke', a)).error).toContain('ERR_UNKNOWN_ID');
 });

@@ -1,7 +1,4 @@
-import { BaristaError } from '../../base/errors.js';
-import { promised } from '../../base/outcome.js';
 import { printable } from '../../base/printable.js';
-import type { GroupStatus } from '../../group/host/calls.js';
 import type { ClientTlsOptions } from '../../net/tls/options.js';
 import type { ReplicaConnection } from '../../rpc/client.js';
 import type { StoredRecord } from '../../server/access/current-records.js';
@@ -17,6 +14,13 @@ import type { ClientRequest } from '../kv/client-request.js';
 import { withAny } from '../kv/connections.js';
 import { printMessage } from '../print-message.js';
 import { showLines } from '../standard-streams.js';
+import {
+  membershipWarning,
+  type Surroundings,
+  surroundingsOf,
+  unknownIdWarning,
+  unlinkedMembersWarning,
+} from './permission-warnings.js';
 
 /** Executes `barista user`. Returns the lines to print. */
 export async function manageUsers(
@@ -76,43 +80,42 @@ function asJson({ record: { kind, name, grants, expires, note }, isTrusted }: St
   return JSON.stringify({ kind, name, ...grants, expires, note, ...(isTrusted ? {} : { trusted: false }) });
 }
 
-/** Warns that limits do not restrict a member within its group. There is no warning if the replica does not respond. */
-export async function warnOfMembership(replica: ReplicaConnection, timeoutMs: number, task: LimitTask): Promise<void> {
-  if (task.prefixes.includes('')) return;
-  const state = await promised<GroupStatus>((done) => replica.call('groupState', undefined, timeoutMs, done)).catch(
-    () => null,
-  );
-  if (state?.members.some((member) => member.replica === task.replica) !== true) return;
-  const effect = task.prefixes.length === 0 ? 'it still counts toward the quorum' : 'limits do not restrict it there';
-  const id = printable(task.replica);
-  printMessage(
-    `replica ${id} is a member of group ${printable(state.group)}, and ${effect}. To remove it: barista group remove ${id}`,
-  );
-}
-
 export async function handleUser(request: ClientRequest, task: UserTask): Promise<number> {
   const { timeoutMs } = request;
   const tls = credentialsOf(task, request.tls);
-  return withAny({ ...request, tls }, async (replica) => {
+  const status = await withAny({ ...request, tls }, async (replica) => {
     await showLines(await manageUsers(replica, timeoutMs, task, tls));
   });
+  // The change is made, so a replica that has stopped since does not fail the command.
+  if (task.subcommand !== 'list') warn(unlinkedMembersWarning(await survey(request, task).catch(() => UNSEEN)));
+  return status;
 }
 
 export async function handleLimit(request: ClientRequest, task: LimitTask): Promise<number> {
   const { timeoutMs } = request;
-  const { unknownReplicaNote } = await import('../admin/known-replicas.js');
-  let note: string | null = null;
+  const surroundings = await survey(request, task);
+  warn(membershipWarning(surroundings, task.replica, task.prefixes));
+  const unknown = unknownIdWarning(surroundings, task.replica);
+  const tls = credentialsOf(task, request.tls);
+  return withAny({ ...request, tls }, async (replica) => {
+    await limitReplica(replica, timeoutMs, task, tls, unknown, printMessage);
+    warn(unlinkedMembersWarning(surroundings));
+  });
+}
+
+const UNSEEN: Surroundings = { known: null, group: null };
+
+async function survey(request: ClientRequest, task: { readonly authority: string }): Promise<Surroundings> {
+  let surroundings = UNSEEN;
   // Only replicas and users with permissions may read a status. The CA itself has no permissions.
   await withAny({ ...request, tls: credentialsOf(task, request.tls, 'replica') }, async (replica) => {
-    note = await unknownReplicaNote(replica, timeoutMs, task.replica).catch((thrown) => {
-      // The holder of the CA key must be able to change limits even if this name was revoked.
-      if (thrown instanceof BaristaError && thrown.code === 'ERR_DENIED') return null;
-      throw thrown;
-    });
-    await warnOfMembership(replica, timeoutMs, task);
+    surroundings = await surroundingsOf(replica, request.timeoutMs);
   });
-  const tls = credentialsOf(task, request.tls);
-  return withAny({ ...request, tls }, (replica) => limitReplica(replica, timeoutMs, task, tls, note, printMessage));
+  return surroundings;
+}
+
+function warn(warning: string | null): void {
+  if (warning !== null) printMessage(warning);
 }
 
 /** The permissions given on the command line. The empty prefix covers all keys. */

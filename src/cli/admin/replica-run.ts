@@ -86,8 +86,8 @@ export async function handleLink(request: ClientRequest, task: LinkTask): Promis
 export async function handleUnlink(request: ClientRequest, task: UnlinkTask): Promise<number> {
   const { timeoutMs } = request;
   return withReplica(request, async (replica) => {
-    const { unknownReplicaNote } = await import('../admin/known-replicas.js');
-    const note = await unknownReplicaNote(replica, timeoutMs, task.peer);
+    const { knownReplicas, unknownReplicaNote } = await import('../admin/known-replicas.js');
+    const note = unknownReplicaNote(await knownReplicas(replica, timeoutMs), task.peer);
     await promised<void>((done) => replica.unlink({ peer: task.peer as ReplicaId }, timeoutMs, done));
     if (note !== null) process.stderr.write(`barista: ${note}\n`);
   });

@@ -75,6 +75,7 @@ const HEAVY = [
   'tests/cli/dump-load.test.ts',
   'tests/cli/old-names.test.ts',
   'tests/cli/permissions.test.ts',
+  'tests/cli/restore-budget.test.ts',
   'tests/cli/streams.test.ts',
   'tests/cli/verify.test.ts',
   'tests/client/bundle/sealed.test.ts',

@@ -1,5 +1,5 @@
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
-import { scaled } from './memory-budget.js';
+import { budgetOf, scaled } from './memory-budget.js';
 
 /** Flags for V8 in a replica, which allocates many writes and keeps few. */
 const FLAGS = [
@@ -38,6 +38,13 @@ export function tuneEngine(hasMaster: boolean, budget: number | undefined): void
   }, POLL_MS).unref();
   const semiSpaceBytes = scaled(SEMI_SPACE_BYTES, budget);
   if (semiSpaceBytes < SEMI_SPACE_BYTES) limitYoungGeneration(semiSpaceBytes);
+}
+
+/** For a command that writes a data directory: tunes V8 for the configured budget or the cgroup's limit, and returns it. */
+export function adoptBudget(configured: number | undefined): number | undefined {
+  const budget = budgetOf(configured, process.constrainedMemory());
+  if (budget !== undefined) tuneEngine(false, budget);
+  return budget;
 }
 
 /** Returns a function that sets a numeric flag, unless the flag has that value already. */

@@ -5,6 +5,7 @@ import type { TlsOptions } from '../../net/tls/options.js';
 import { backUp } from '../../server/backup/back-up.js';
 import { type BackupContents, type GroupContents, verifyBackup } from '../../server/backup/contents.js';
 import { removeUnfinishedRestore, restoreData } from '../../server/backup/restore.js';
+import { adoptBudget } from '../../server/engine.js';
 import { binaryOutputPath, checkOneInput, inputPath } from '../file-argument.js';
 import type { ClientRequest } from '../kv/client-request.js';
 import { withReplica } from '../kv/connections.js';
@@ -88,7 +89,10 @@ export async function restoreLines(
     log: SILENT_LOG,
     onBegin,
   };
-  const { origin, contents } = await withProgress(undo, (onProgress) => restoreData({ ...options, onProgress }));
+  const memoryBytes = adoptBudget(choices.memoryBytes);
+  const { origin, contents } = await withProgress(undo, (onProgress) =>
+    restoreData({ ...options, memoryBytes, onProgress }),
+  );
   const { cluster, entries, group } = contents;
   warnOfDefects(contents);
   const lines = [`replica ${origin}`, `cluster ${cluster}`, `entries ${entries}`, ...contentLines(contents)];
@@ -180,6 +184,8 @@ export type RestoreDataTask = {
   readonly isClone: boolean;
   /** The new locations of tablespaces, each as `OLD=NEW`. */
   readonly tablespaces: readonly string[];
+  /** The memory budget; undefined for the cgroup's limit. */
+  readonly memoryBytes: number | undefined;
   readonly isStoreOnly: boolean;
   readonly reading: BundleReadFlags;
 };

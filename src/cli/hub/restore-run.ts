@@ -2,13 +2,14 @@ import { RETRY_WINDOW_MS_DEFAULT } from '../../base/limits.js';
 import { formatCount } from '../../base/printable.js';
 import type { Engine, Site } from '../../hub/engine.js';
 import { restoreSite } from '../../server/backup/restore-site.js';
+import { adoptBudget } from '../../server/engine.js';
 import { printableLines } from '../printable-lines.js';
 import { inShell } from '../usage-error.js';
 import type { HubRequest } from './hub-command.js';
 
 /** Restores a site, and prints the command that starts its replica. */
 export async function restore(engine: Engine, site: Site, { id = '', dataDir = '' }: HubRequest): Promise<void> {
-  const { keys, terms, isComplete } = await restoreSite(engine, site, id, dataDir);
+  const { keys, terms, isComplete } = await restoreSite(engine, site, id, dataDir, adoptBudget(undefined));
   const words = [
     ...['--id', id, '--cluster', terms.cluster, '--data-dir', dataDir],
     ...(terms.tieBreak === 'higher' ? [] : ['--tie-break', terms.tieBreak]),

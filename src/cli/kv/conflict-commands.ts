@@ -3,7 +3,7 @@ import { BaristaError } from '../../base/errors.js';
 import type { AcceptStamp } from '../../kv/core/write.js';
 import { SIGNED_CA_HELP, signedByOption } from '../admin/bundle-commands.js';
 import type { BundleReadFlags } from '../admin/bundle-run.js';
-import { id, RepeatedOption, stamp } from '../option-values.js';
+import { id, memory, RepeatedOption, stamp } from '../option-values.js';
 import { type TlsFlags, tlsOf } from '../tls-options.js';
 import {
   addCommand,
@@ -171,6 +171,11 @@ Example:
     )
     .option('--store-only', 'with --data-dir: restore the store and its permissions, without the group')
     .option('--clone', 'with --data-dir: restore the group as an independent copy, which never fences the original')
+    .option(
+      '--memory <size>',
+      "with --data-dir: the memory budget, such as 256MB (default: the cgroup's limit)",
+      memory,
+    )
     .addOption(
       new RepeatedOption(
         '--tablespace <OLD=NEW>',
@@ -210,6 +215,7 @@ Examples:
       storeOnly,
       clone,
       tablespace,
+      memory: memoryBytes,
       timeout: timeoutMs,
       ...reading
     } = restore.opts<RestoreOptions>();
@@ -222,6 +228,7 @@ Examples:
         isStoreOnly: storeOnly === true,
         isClone: clone === true,
         tablespaces: tablespace ?? [],
+        memoryBytes,
         reading,
       };
       return run({
@@ -238,7 +245,11 @@ Examples:
     const advice =
       'Usage: barista restore KEY TIME@ID#INCARNATION, or for a backup: barista restore FILE --data-dir DIR';
     if (stamp === undefined) throw new BaristaError('ERR_OPTION', 'restore requires TIME@ID#INCARNATION', { advice });
-    if ([dataDir, id, storeOnly, clone, tablespace, decrypt, signedBy, signedCa].some((one) => one !== undefined)) {
+    if (
+      [dataDir, id, storeOnly, clone, tablespace, memoryBytes, decrypt, signedBy, signedCa].some(
+        (one) => one !== undefined,
+      )
+    ) {
       throw new BaristaError('ERR_OPTION', 'restore takes a write ID or --data-dir, but not both', { advice });
     }
     await runAt(restore, 'nearest', run, () =>
@@ -253,5 +264,6 @@ interface RestoreOptions extends TlsFlags, BundleReadFlags {
   readonly storeOnly?: boolean;
   readonly clone?: boolean;
   readonly tablespace?: readonly string[];
+  readonly memory?: number;
   readonly timeout: number;
 }

@@ -29,7 +29,13 @@ export interface RestoredSite {
  * Creates a data directory for replica `id` with a site's rows. Their writes keep their stamps, and the site's position
  * stays, so the replica may later be linked with one that has the site's former data.
  */
-export async function restoreSite(engine: Engine, site: Site, id: string, dataDir: string): Promise<RestoredSite> {
+export async function restoreSite(
+  engine: Engine,
+  site: Site,
+  id: string,
+  dataDir: string,
+  memoryBytes?: number,
+): Promise<RestoredSite> {
   const { name, position } = site;
   const cursor = position.cursor === null ? null : decodeCursor(position.cursor);
   const {
@@ -43,7 +49,7 @@ export async function restoreSite(engine: Engine, site: Site, id: string, dataDi
   try {
     // Otherwise keys that the site had deleted would return.
     for (let after = cursor?.mustSweep === true ? '' : null; after !== null; ) after = await engine.sweep(name, after);
-    const keys = await writeRows(engine, site, { ...terms, id, dataDir });
+    const keys = await writeRows(engine, site, { ...terms, id, dataDir, memoryBytes });
     if ((await engine.site(name))?.position.page !== position.page) {
       const advice = 'Nothing was restored. Stop its replicas first, or take a backup from one with `barista backup`.';
       throw new BaristaError('ERR_HUB', `site ${name} is still sending changes`, { advice });
@@ -60,7 +66,7 @@ export async function restoreSite(engine: Engine, site: Site, id: string, dataDi
 async function writeRows(
   engine: Engine,
   site: Site,
-  data: Terms & { readonly id: string; readonly dataDir: string },
+  data: Terms & { readonly id: string; readonly dataDir: string; readonly memoryBytes: number | undefined },
 ): Promise<number> {
   const replica = await startReplica({
     ...data,

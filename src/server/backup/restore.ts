@@ -53,6 +53,8 @@ export interface RestoreOptions {
   readonly isClone?: boolean | undefined;
   /** The new locations of PostgreSQL's tablespaces, each as `OLD=NEW`. */
   readonly tablespaces?: readonly string[] | undefined;
+  /** The memory budget in bytes, which sizes the store's buffers. */
+  readonly memoryBytes?: number | undefined;
   readonly log: Log;
   /** Called when the directory has been claimed, and `removeUnfinishedRestore` may clear it. */
   readonly onBegin: () => void;
@@ -104,6 +106,7 @@ async function restoreBundle(bundle: CheckedBundle, options: RestoreOptions): Pr
       newIncarnation: false,
       dataDir,
       isRestoring: true,
+      memoryBytes: options.memoryBytes,
       maxDriftMs: null,
       antiEntropyMs: null,
       listen: null,

@@ -6,6 +6,9 @@ import { Machine } from './machine.js';
 import { ModelGroup } from './model-group.js';
 import { Database, type WalRecord } from './wal.js';
 
+/** Few histories have a rewind, and fewer complete one. Its steps crash once in this many times, so that a search covers them. */
+const RARE_STEP_ODDS: Readonly<Record<string, number>> = { 'rewind 0': 10, 'rewind 1': 5, 'rewind 2': 2 };
+
 /** Members, their network and their clients on virtual time. A seed decides everything. */
 export class FailoverWorld implements Environment<Machine> {
   readonly random: Random;
@@ -90,7 +93,7 @@ export class FailoverWorld implements Environment<Machine> {
 
   /** Crashes the machine at this step of an operation, now and then. Returns true if it did. */
   mayCrash(machine: Machine, step: string): boolean {
-    if (!this.isFaulty(this.#stepsPerCrash)) return false;
+    if (!this.isFaulty(RARE_STEP_ODDS[step] ?? this.#stepsPerCrash)) return false;
     this.crashSteps.add(step);
     this.crashFor(machine, this.random.below(4_000), `crashes at step ${step}`);
     return true;

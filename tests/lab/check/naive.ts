@@ -109,9 +109,10 @@ function mayBeOneBatch(facts: NaiveFacts, a: Sighting, b: Sighting): boolean {
   return areParts(one, other);
 }
 
-function nameOf(facts: NaiveFacts, { client, clientTime, part, stamp }: Sighting): Named | null {
-  if (client !== undefined && clientTime !== undefined) return { client, clientTime, part };
-  return facts.operationAt(stamp);
+function nameOf({ sightings }: NaiveFacts, sighting: Sighting): Named | null {
+  // Not the operation with that stamp: if a name denotes two writes, it is the first of them.
+  const named = [sighting, ...sightings].find((it) => it.client !== undefined && same(it.stamp, sighting.stamp));
+  return named ?? null;
 }
 
 type Named = Pick<NaiveOperation, 'client' | 'clientTime' | 'part'>;

@@ -57,6 +57,20 @@ class Poller {
   readonly losers = new Set<string>();
   readonly #pairs = new Set<string>();
 
+  /** A new reader that has read all conflicts of the replica. */
+  static ofAll(at: KvReplica, judge: Judge): Poller {
+    const fresh = new Poller();
+    for (let more = true; more; ) more = fresh.ask(at, judge, 100);
+    return fresh;
+  }
+
+  /** Forgets the conflicts that the replica does not list, if it has everything that this reader was told. */
+  forgetRetracted(at: KvReplica, judge: Judge): void {
+    if (this.from.kind !== 'cursor' || !at.seen().dominates(this.from.cursor.target)) return;
+    const listed = Poller.ofAll(at, judge).#pairs;
+    for (const pair of this.#pairs) if (!listed.has(pair)) this.#pairs.delete(pair);
+  }
+
   /** Takes at most so many of a reply; true if it may have more. */
   ask(at: KvReplica, judge: Judge, most: number, behind = Number.POSITIVE_INFINITY): boolean {
     const reply = at.reader.conflicts({ prefix: '', from: this.from, needs: null, conflictsMax: most });
@@ -114,54 +128,147 @@ class Judge {
 
 const RUNS = searchLength('BARISTA_CONFLICT_RUNS', 75, 3_000);
 
-test('each conflict is reported exactly once to each reader, with correct causality', {
+function play(steps, history: 'pruned' | 'whole'): void {
+  const replicas = ['a', 'b', 'c'].map((id) => replicaOf(id, { history })) as [KvReplica, KvReplica, KvReplica];
+  introduce(replicas);
+  const judge = new Judge();
+  const pollers = [new Poller(), new Poller()];
+  const requests: { client: ClientId; clientTime: number; key: string; operation: KvOperation }[] = [];
+  const accept = (at: number, request: (typeof requests)[number] | undefined): void => {
+    const home = replicas[at];
+    if (request === undefined || home === undefined) return;
+    const claimed = home.seen();
+    const shown = home.read({ key: request.key, needs: null }, 0);
+    const reply = home.accept({ ...request, after: 0, needs: null }, 0);
+    if (reply.kind === 'accepted') judge.accepted(reply.stamp, claimed, shown);
+  };
+  for (const [i, it] of steps.entries()) {
+    if (it.kind === 'write') {
+      requests.push({ client: it.client as ClientId, clientTime: i + 1, key: it.key, operation: it.operation });
+      accept(it.at, requests.at(-1));
+    } else if (it.kind === 'repeat') accept(it.at, requests.at(-1 - it.back));
+    else if (it.kind === 'ask') {
+      const [poller, at] = [pollers[it.who] as Poller, replicas[it.at] as KvReplica];
+      poller.ask(at, judge, it.most, it.behind);
+      if (history === 'whole') poller.forgetRetracted(at, judge);
+    } else if (it.to !== it.from) {
+      const [to, from] = [replicas[it.to] as KvReplica, replicas[it.from] as KvReplica];
+      if (it.isCut) {
+        const request = to.nextPull(from.id, { ...LIMITS, writesMax: 2 });
+        to.integrate(from.id, request, serve(from, request), 0);
+        to.interrupted(from.id);
+      } else pull(to, from);
+    }
+  }
+  const [a, b, c] = replicas;
+  for (const [to, from] of [
+    [a, b],
+    [a, c],
+    [b, a],
+    [c, a],
+  ] as const)
+    pull(to, from);
+  for (const poller of pollers) {
+    for (let more = true; more; ) more = poller.ask(b, judge, 2);
+    for (const loser of Poller.ofAll(b, judge).losers) expect(poller.losers, 'what was told').toContain(loser);
+  }
+}
+
+const seed = Number(process.env['BARISTA_FIRST_SEED'] ?? 1);
+
+test('each conflict is reported exactly once to each reader, with correct causality', { timeout: 600_000 }, () => {
+  fc.assert(
+    fc.property(fc.array(step, { maxLength: 10 }), (steps) => play(steps, 'pruned')),
+    { numRuns: RUNS, seed },
+  );
+});
+
+// Pruning can add or hide a conflict (known-issues.md), which long histories would show.
+test('so it is in long unpruned histories, except that a retracted conflict may return', {
   timeout: 600_000,
 }, () => {
+  // A reader that stops within a reply can miss a conflict that is retracted meanwhile, and then returns.
+  const unpaged = (it) => (it.kind === 'ask' ? { ...it, most: 100, behind: 100 } : it);
+  // Without `size`, an array has at most 10 elements, whatever its `maxLength`.
+  const steps = fc.array(step, { maxLength: 60, size: 'max' });
   fc.assert(
-    fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
-      const replicas = ['a', 'b', 'c'].map((id) => replicaOf(id)) as [KvReplica, KvReplica, KvReplica];
-      introduce(replicas);
-      const judge = new Judge();
-      const pollers = [new Poller(), new Poller()];
-      const requests: { client: ClientId; clientTime: number; key: string; operation: KvOperation }[] = [];
-      const accept = (at: number, request: (typeof requests)[number] | undefined): void => {
-        const home = replicas[at];
-        if (request === undefined || home === undefined) return;
-        const claimed = home.seen();
-        const shown = home.read({ key: request.key, needs: null }, 0);
-        const reply = home.accept({ ...request, after: 0, needs: null }, 0);
-        if (reply.kind === 'accepted') judge.accepted(reply.stamp, claimed, shown);
-      };
-      for (const [i, it] of steps.entries()) {
-        if (it.kind === 'write') {
-          requests.push({ client: it.client as ClientId, clientTime: i + 1, key: it.key, operation: it.operation });
-          accept(it.at, requests.at(-1));
-        } else if (it.kind === 'repeat') accept(it.at, requests.at(-1 - it.back));
-        else if (it.kind === 'ask') pollers[it.who]?.ask(replicas[it.at] as KvReplica, judge, it.most, it.behind);
-        else if (it.to !== it.from) {
-          const [to, from] = [replicas[it.to] as KvReplica, replicas[it.from] as KvReplica];
-          if (it.isCut) {
-            const request = to.nextPull(from.id, { ...LIMITS, writesMax: 2 });
-            to.integrate(from.id, request, serve(from, request), 0);
-            to.interrupted(from.id);
-          } else pull(to, from);
-        }
-      }
-      const [a, b, c] = replicas;
-      for (const [to, from] of [
-        [a, b],
-        [a, c],
-        [b, a],
-        [c, a],
-      ] as const)
-        pull(to, from);
-      for (const poller of pollers) {
-        for (let more = true; more; ) more = poller.ask(b, judge, 2);
-        const fresh = new Poller();
-        for (let more = true; more; ) more = fresh.ask(b, judge, 100);
-        for (const loser of fresh.losers) expect(poller.losers, 'what was told').toContain(loser);
-      }
-    }),
-    { numRuns: RUNS, seed: Number(process.env['BARISTA_FIRST_SEED'] ?? 1) },
+    fc.property(steps, (all) => play(all.map(unpaged), 'whole')),
+    { numRuns: RUNS, seed },
+  );
+});
+
+test('an update of a value from an unfinished transfer is no conflict, before or after the transfer completes', () => {
+  const [a, c] = [replicaOf('a'), replicaOf('c')];
+  introduce([a, c]);
+  let clientTime = 0;
+  const write = (at, client, key) =>
+    at.accept(
+      { client, clientTime: ++clientTime, key, operation: { kind: 'put', value: value('1') }, after: 0, needs: null },
+      0,
+    );
+  write(a, 'ana', 'k');
+  pull(c, a);
+  write(a, 'ben', 'k');
+  write(a, 'cem', 'k');
+  write(a, 'ana', 'l');
+  const request = c.nextPull(a.id, { ...LIMITS, writesMax: 2 });
+  c.integrate(a.id, request, serve(a, request), 0);
+  c.interrupted(a.id);
+  write(c, 'dan', 'k');
+  const losers = (at) => [...Poller.ofAll(at, new Judge()).losers];
+  expect(losers(c)).toEqual([]);
+  pull(c, a);
+  pull(a, c);
+  expect([losers(a), losers(c)]).toEqual([[], []]);
+});
+
+const writing = (at, client, key, kind, more = {}) => ({
+  kind: 'write',
+  at,
+  client,
+  key,
+  operation: { kind, value: value('1'), ...more },
+});
+const asking = (at, behind) => ({ kind: 'ask', who: 0, at, most: 1, behind });
+
+test('a conflict that a late write causes is reported once to a reader that stopped within a reply', () => {
+  const merging = (expects) =>
+    writing(0, 'ana', 'k', 'merge', {
+      value: value('3'),
+      expects,
+      procedure: 'first-wins@1',
+    });
+  const put = writing(0, 'ana', 'k', 'put');
+  const lateRetry = { kind: 'repeat', at: 1, back: 0 };
+  play(
+    [
+      put,
+      merging(value('1')),
+      merging(null),
+      merging(null),
+      put,
+      lateRetry,
+      merging(value('1')),
+      asking(0, 0),
+      asking(0, 1),
+    ],
+    'whole',
+  );
+});
+
+test('a loss is reported to a reader that was not told of an earlier, retracted loss of that write', () => {
+  play(
+    [
+      writing(1, 'ana', 'l', 'putIfAbsent'),
+      writing(2, 'cem', 'l', 'put'),
+      asking(0, 0),
+      writing(0, 'ana', 'l', 'put'),
+      { kind: 'pull', to: 1, from: 2, isCut: false },
+      writing(0, 'ana', 'k', 'put'),
+      asking(1, 0),
+      { kind: 'repeat', at: 1, back: 1 },
+      asking(1, 0),
+    ],
+    'whole',
   );
 });

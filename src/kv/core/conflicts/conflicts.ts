@@ -85,13 +85,14 @@ export class Conflicts<Op, Value> {
     if (begun?.isAll === false) return this.#nextFrom(prefix, { ...from, after: null }, conflictsMax);
     const { keys, end } = begun ?? this.#part(prefix, told, log.seen);
     const known = log.rulesUnder((write) => told.includes(write));
+    const reached = log.rulesUnder((write) => end.includes(write));
     const claimed = log.rulesUnder((write) => log.seen.includes(write));
     // A write from a snapshot page is never claimed if its transfer was interrupted and its replica lost.
     const isReported = (vector: VersionVector, { lost, winner }: Conflict<Op>): boolean =>
       (vector.includes(lost.stamp) || (winner === null && vector.size > 0 && !log.seen.includes(lost.stamp))) &&
       (winner === null || vector.includes(winner.stamp) || !log.seen.includes(winner.stamp));
     const losses = [...keys]
-      .flatMap(([key, range]) => this.#lossesOn(key, range, from, end, { known, claimed }))
+      .flatMap(([key, range]) => this.#lossesOn(key, range, from, end, { known, reached, claimed }))
       .filter(({ key, lost }) => log.ledger.find(key, lost.stamp) === undefined)
       .concat(log.ledger.all.filter((it) => it.key.startsWith(prefix) && isReported(end, it) && !isReported(told, it)))
       .sort((a, b) => log.order(a.lost.stamp, b.lost.stamp));
@@ -150,15 +151,20 @@ export class Conflicts<Op, Value> {
     const { seen, order, replaced } = log;
     const { base, writes, isSure } = this.#windowOf(key, range, told);
     const history = writes.filter((write) => seen.includes(write));
-    const known = history.filter((write) => told.includes(write));
-    const hadLost = new Map<Write<Op>, string>();
-    for (const { write, winner } of losersOf(base, known, rules.known, isSure)) hadLost.set(write, winnerName(winner));
+    const lossesUnder = (vector: VersionVector, under: KeyRules<Op, Value>): ReadonlyMap<Write<Op>, string> => {
+      const known = history.filter((write) => vector.includes(write));
+      return new Map(losersOf(base, known, under, isSure).map(({ write, winner }) => [write, winnerName(winner)]));
+    };
+    const hadLost = lossesUnder(told, rules.known);
+    // Late writes may have arrived since the part began. A loss that they cause is reported with them.
+    const hasLost = from.after === null || end.dominates(seen) ? null : lossesUnder(end, rules.reached);
     const losses: Conflict<Op>[] = [];
     for (const loser of losersOf(base, history, rules.claimed, isSure)) {
       const { write, winner } = loser;
       const isReached = end.includes(write) && (winner === null || end.includes(winner.stamp));
       if (!isReached || hadLost.get(write) === winnerName(winner)) continue;
-      if (winner !== null && this.#hadLostBefore(write, winner, from)) continue;
+      if (hasLost !== null && hasLost.get(write) !== winnerName(winner)) continue;
+      if (winner !== null && this.#hadLostBefore(write, winner, from, hadLost.has(write))) continue;
       losses.push(conflictOf(loser, base, history, { order, replaced, told, namesOverwritten }));
     }
     return losses;
@@ -183,14 +189,22 @@ export class Conflicts<Op, Value> {
 
   /**
    * True if this client already received the loss with another winner. That is known only for clients that were up to
-   * date at the time, since later ones never saw the pruned writes.
+   * date at the time, since later ones never saw the pruned writes. `isLostUnderTold` is true if the write loses among the
+   * writes that were reported.
    */
-  #hadLostBefore(write: Write<Op>, winner: WriteName, { told, target }: ConflictCursor): boolean {
+  #hadLostBefore(
+    write: Write<Op>,
+    winner: WriteName,
+    { told, target }: ConflictCursor,
+    isLostUnderTold: boolean,
+  ): boolean {
     const name = nameStamp(write);
     const first = this.#firstWinners.get(name);
     if (first !== undefined) {
       const wasAtEnd = told.dominates(target) && !told.includes(winner.stamp);
-      return wasAtEnd && told.includes(write) && told.includes(first);
+      // Otherwise the first loss was retracted, perhaps before this client asked.
+      const wasListed = isLostUnderTold || !this.#isInLog(write.key, first);
+      return wasAtEnd && wasListed && told.includes(write) && told.includes(first);
     }
     this.#firstWinners.set(name, winner.stamp);
     if (this.#firstWinners.size > LOSERS_KEPT_MAX) {
@@ -199,11 +213,19 @@ export class Conflicts<Op, Value> {
     }
     return false;
   }
+
+  #isInLog(key: string, stamp: AcceptStamp): boolean {
+    const { log } = this.#parts;
+    const history = log.storage.history(key);
+    const there = history[positionOf(history, stamp, log.order)];
+    return there !== undefined && hasSameStamp(there, stamp);
+  }
 }
 
-/** The rules restricted to the writes reported before, and to all claimed writes. */
+/** The rules restricted to the writes reported before, to those reported after this reply, and to all claimed writes. */
 interface LossRules<Op, Value> {
   readonly known: KeyRules<Op, Value>;
+  readonly reached: KeyRules<Op, Value>;
   readonly claimed: KeyRules<Op, Value>;
 }
 

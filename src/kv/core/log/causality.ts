@@ -3,7 +3,15 @@ import type { ClientId } from '../../../base/ids.js';
 import { stampsOf, summaryOf } from '../compaction/summary.js';
 import type { KeyEntry } from '../ports.js';
 import { VersionVector } from '../version-vector.js';
-import { type AcceptStamp, type Causality, type Draft, hasSameStamp, stampOf, type Write } from '../write.js';
+import {
+  type AcceptStamp,
+  type Causality,
+  type Draft,
+  hasSameStamp,
+  type StampOrder,
+  stampOf,
+  type Write,
+} from '../write.js';
 import { positionOf } from './key-history.js';
 import type { KeyRules } from './key-rules.js';
 
@@ -17,10 +25,23 @@ const PATCH_LOOKBACK = 1_024;
 /** The most overwritten writes that a write names for the earlier writes of its client. */
 const INHERITED_MAX = 32;
 
-/** Computes the causal metadata of a new blind write or patch, from the claimed writes that take effect. */
+/** Which writes of a key's history a new write knows. */
+export interface Knowledge<Op> {
+  /** True if the writer had the write. */
+  includes(write: Write<Op>): boolean;
+  /** The replica's claims, if the writer also had writes beyond them. */
+  readonly claimed?: VersionVector;
+}
+
+/** The knowledge of a replica's client. Reads show the writes of an unfinished transfer before they are claimed. */
+export function shownBy<Op>(claimed: VersionVector): Knowledge<Op> {
+  return { includes: () => true, claimed };
+}
+
+/** Computes the causal metadata of a new blind write or patch, from the known writes that take effect. */
 export function causalityOf<Op, Value>(
   { base, history }: KeyEntry<Op>,
-  seen: { includes(write: Write<Op>): boolean },
+  seen: Knowledge<Op>,
   { client, operation }: Pick<Write<Op>, 'client' | 'operation'>,
   after: number,
   rules: KeyRules<Op, Value>,
@@ -45,6 +66,8 @@ export function causalityOf<Op, Value>(
     if (isOwn) inherited = write.overToo ?? [];
     else if (!isPatch) inherited = inheritedFrom(history, at, client, rules);
     over = isOwn ? write.over : stampOf(write);
+    if (!isPatch && over !== undefined && seen.claimed?.includes(over) === false)
+      inherited = [...namedByUnclaimed(history, over, seen.claimed, order), ...inherited];
     break;
   }
   if (at < 0 && base !== null) {
@@ -68,6 +91,28 @@ export function causalityOf<Op, Value>(
   if (over !== undefined) causality.over = over;
   if (overToo.length > 0) causality.overToo = overToo;
   return causality;
+}
+
+/**
+ * The writes that a chain of unclaimed writes, from `last` backwards, was written over. Conflicts are listed among
+ * claimed writes, where the chain may be missing.
+ */
+function namedByUnclaimed<Op>(
+  history: readonly Write<Op>[],
+  last: AcceptStamp,
+  claimed: VersionVector,
+  order: StampOrder,
+): readonly AcceptStamp[] {
+  const named: AcceptStamp[] = [];
+  for (let stamp: AcceptStamp | undefined = last; stamp !== undefined && !claimed.includes(stamp); ) {
+    const write: Write<Op> | undefined = history[positionOf(history, stamp, order)];
+    if (write === undefined || !hasSameStamp(write, stamp)) break;
+    stamp = write.over;
+    // The earliest come first, because they are claimed first and the list is cut.
+    named.unshift(...(stamp === undefined ? [] : [stamp]), ...(write.overToo ?? []));
+    named.splice(INHERITED_MAX);
+  }
+  return named;
 }
 
 /** The writes that the client's last blind write before `end` was written over. That write is about to be pruned. */

@@ -22,7 +22,7 @@ import {
   type WriteId,
   withCausality,
 } from '../write.js';
-import { causalityOf, isOnlyWitness } from './causality.js';
+import { causalityOf, isOnlyWitness, shownBy } from './causality.js';
 import { Dependencies } from './dependencies.js';
 import { yieldsTo } from './effects.js';
 import { foldHistory, positionOf, type ValueUnder } from './key-history.js';
@@ -300,7 +300,7 @@ export class WriteLog<Op, Value> {
         const takesEffect = (position: number): boolean => this.histories.takesEffect(key, position);
         const known = causalityOf(
           { base, history },
-          this.seen,
+          shownBy(this.seen),
           write,
           Math.min(after, write.acceptTime),
           this.rules,

@@ -1,4 +1,9 @@
 import fc from 'fast-check';
 
 /* Random cases are the same in each run, so that only a change can make a test fail. BARISTA_FIRST_SEED gives others. */
-fc.configureGlobal({ ...fc.readConfigureGlobal(), seed: Number(process.env['BARISTA_FIRST_SEED'] ?? 1) });
+fc.configureGlobal({
+  ...fc.readConfigureGlobal(),
+  seed: Number(process.env['BARISTA_FIRST_SEED'] ?? 1),
+  // Otherwise an array has at most 10 elements, whatever its `maxLength`.
+  defaultSizeToMaxWhenMaxSpecified: true,
+});

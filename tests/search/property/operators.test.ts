@@ -20,3 +20,7 @@ test.each(Object.keys(WORLDS))(
     expect(keys).toBe(3 * SEEDS);
   },
 );
+
+test('a put that is compacted while the put that overwrote it is unclaimed is listed as a conflict', () => {
+  expect(runOperators(1017029239, 'away')).toBeNull();
+});

@@ -128,6 +128,7 @@ function compactKey<Op, Value>(
   let base = nextBase(explicit, { blind, operations, retries, settled: isAwaited ? 0 : settled }, rules);
   if (base === explicit) base = before;
   if (base !== null && blind !== undefined) log.ledger.passing(staying, due, before, base);
+  if (base !== null && base !== before) listLossToUnclaimed(log, base, staying);
 
   const isPrefix = history[due.length - 1] === due.at(-1);
   for (const write of repeats) log.drop(write);
@@ -169,4 +170,18 @@ export function nextBase<Op, Value>(
   const contents = { floor, writes: replay.history.filter(isKept), repeats, settled };
   const isAppended = blind === undefined && !isLate && base?.replaced !== true;
   return buildBase(contents, rules, isAppended ? { base, added: operations } : undefined);
+}
+
+/**
+ * Conflicts are judged among claimed writes, and the log shows none with a base. So an unclaimed put or delete after the
+ * new base is treated as if it arrived now.
+ */
+function listLossToUnclaimed<Op, Value>(
+  log: WriteLog<Op, Value>,
+  base: Write<Op>,
+  staying: readonly Write<Op>[],
+): void {
+  const next = staying.find((write) => log.rules.machine.isBlind(write.operation) && log.order(write, base) > 0);
+  if (next !== undefined && !log.seen.includes(next))
+    log.ledger.arrived(next, base, { isClaimed: true, isKnown: false });
 }

@@ -203,7 +203,7 @@ export class Conflicts<Op, Value> {
     if (first !== undefined) {
       const wasAtEnd = told.dominates(target) && !told.includes(winner.stamp);
       // Otherwise the first loss was retracted, perhaps before this client asked.
-      const wasListed = isLostUnderTold || !this.#isInLog(write.key, first);
+      const wasListed = isLostUnderTold || this.#parts.log.get({ ...first, key: write.key }) === undefined;
       return wasAtEnd && wasListed && told.includes(write) && told.includes(first);
     }
     this.#firstWinners.set(name, winner.stamp);
@@ -212,13 +212,6 @@ export class Conflicts<Op, Value> {
       if (oldest !== undefined) this.#firstWinners.delete(oldest);
     }
     return false;
-  }
-
-  #isInLog(key: string, stamp: AcceptStamp): boolean {
-    const { log } = this.#parts;
-    const history = log.storage.history(key);
-    const there = history[positionOf(history, stamp, log.order)];
-    return there !== undefined && hasSameStamp(there, stamp);
   }
 }
 

@@ -100,6 +100,17 @@ describe.skipIf(MISSING !== null)('PostgreSQL as an engine', () => {
     expect(await keysWhere(url, 'true', ['shop'])).toEqual(['a', 'booked', 'z']);
   });
 
+  test('a page is not locked out by its own failed attempt', async () => {
+    const { url, engine, commit } = await hubWith(['shop']);
+    await sql(url, "alter table hub.values add check (value <> 'bad')");
+    for (let round = 0; round < 40; round++) {
+      // The second attempt finds an open connection, so it starts at once.
+      await Promise.all([engine.sites(), engine.sites()]);
+      expect(await commit('shop', { a: 'bad' })).toHaveLength(1);
+      expect(await commit('shop', { a: `${round}` })).toEqual([]);
+    }
+  });
+
   test('a locked row waits alone, and is stored once its lock is gone', async () => {
     const { url, engine, commit } = await hubWith(['shop', 'other']);
     await commit('shop', { a: '1' });

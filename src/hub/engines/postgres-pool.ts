@@ -81,6 +81,8 @@ export class PostgresPool {
       client.release();
       return result;
     } catch (thrown) {
+      // The server reports an error before it releases the locks, which a retry on another connection would still meet.
+      if (thrown instanceof pg.DatabaseError) await client.query('').catch(() => undefined);
       // It may be within a transaction, or lead to a former primary.
       client.release(true);
       // Each connection to a server that has gone silent would otherwise cost a timeout of its own.

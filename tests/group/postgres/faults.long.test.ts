@@ -1,4 +1,4 @@
-import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { chownSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
@@ -212,4 +212,27 @@ test('a member that missed two timelines follows one that has copied the databas
   const attempts = readFileSync(join(members.folder, late, 'postgres/postgresql.log'), 'utf8').match(/been removed/g);
   expect(attempts?.length ?? 0).toBeLessThan(150);
   await members.restart(leader);
+});
+
+test('a standby that was killed before it received a new timeline up to its fork follows again', async () => {
+  const [late] = standbys;
+  await members.query(primary, 'select pg_switch_wal()');
+  await members.query(primary, 'insert into t select generate_series(1, 5000)');
+  await expect.poll(() => members.contents('t'), SOON).toHaveLength(1);
+  powerOff(members, late);
+  members.running.get(primary).child.kill('SIGTERM');
+  await members.restart(primary);
+  const [[segment]] = await members.query(primary, 'select pg_walfile_name(pg_current_wal_lsn())');
+  const [from, to] = [await members.primary(), late].map((id) => join(members.folder, id, 'postgres/data/pg_wal'));
+  // What a standby has stored after the first message of the new timeline.
+  for (const name of readdirSync(from).filter((one) => one === segment || one.endsWith('.history'))) {
+    const bytes = readFileSync(join(from, name));
+    writeFileSync(join(to, name), name === segment ? bytes.fill(0, 128 * 1024) : bytes);
+    chownSync(join(to, name), statSync(to).uid, statSync(to).gid);
+  }
+  await members.restart(late);
+  await members.query(primary, 'insert into t values (0)');
+  await expect.poll(() => members.query(late, 'select count(*)::int from t', HERE), SOON).toEqual([[5001]]);
+  // A copy of the database would have removed this file.
+  expect(readdirSync(to)).toContain(`${segment}.unused`);
 });

@@ -282,6 +282,7 @@ export class LocalServer implements Server {
       this.#prepare(pinned);
       this.#workspace.write(join(this.#workspace.data, 'standby.signal'), '');
       this.#timelines.dropUnused();
+      this.#timelines.trimUnreached(this.dataStatus?.floor?.timeline ?? 0);
       // Raised limits last for one run, so that lower ones take effect at a restart.
       const demanded = this.#areLimitsDue
         ? await demandedLimits(this.#workspace, this.#configuration.files).catch(() => ({}))

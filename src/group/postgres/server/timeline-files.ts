@@ -1,6 +1,7 @@
 import { readdirSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { formatLsn, type History, type Lsn, parseLsn } from '../failover/timeline.js';
+import { endsBefore } from './wal-segment.js';
 import type { Workspace } from './workspace.js';
 
 const HISTORY = /^[0-9A-F]{8}\.history$/;
@@ -42,11 +43,7 @@ export class TimelineFiles {
 
   /** The paths of the histories, and of the segments with the WAL from `from` up to `end`. */
   filesBetween(from: Lsn, end: Lsn): readonly string[] {
-    const segments = this.#named(SEGMENT).filter((name) => {
-      const bytes = this.#sizeOf(name);
-      return startOf(name, bytes) + bytes > from && startOf(name, bytes) <= end;
-    });
-    return [...this.#named(HISTORY), ...segments].map((name) => join(this.#folder, name));
+    return [...this.#named(HISTORY), ...this.#segmentsBetween(from, end)].map((name) => join(this.#folder, name));
   }
 
   /** Writes the missing files below `timeline`: the histories of its ancestors, and placeholders for the other numbers. */
@@ -70,6 +67,21 @@ export class TimelineFiles {
     this.#dropHistoriesAfter(this.newest);
   }
 
+  /**
+   * Hides the newest timeline if its WAL here ends before its first record. Its first segment starts with a copy of the
+   * parent's. PostgreSQL reads that copy instead of the original, and exits if it is incomplete. `replayed` is a timeline
+   * that the data is known to have reached.
+   */
+  trimUnreached(replayed: number): void {
+    const { newest } = this;
+    if (newest <= Math.max(replayed, 1)) return;
+    const [parent = 0, fork = 0] = this.historyOf(newest).at(-1) ?? [];
+    const atFork = this.#segmentsBetween(fork, fork);
+    const [first, original] = [newest, parent].map((timeline) => atFork.find((name) => timelineIn(name) === timeline));
+    if (first === undefined || original === undefined) return;
+    if (endsBefore(join(this.#folder, first), startOf(first, this.#sizeOf(first)), fork)) this.trim(parent);
+  }
+
   /** Hides the timelines after this one from PostgreSQL. Their segments, which were never replayed, keep a suffix. */
   trim(timeline: number): void {
     for (const name of this.#named(SEGMENT)) {
@@ -80,6 +92,13 @@ export class TimelineFiles {
 
   #dropHistoriesAfter(timeline: number): void {
     for (const name of this.#named(HISTORY)) if (timelineIn(name) > timeline) rmSync(join(this.#folder, name));
+  }
+
+  #segmentsBetween(from: Lsn, end: Lsn): readonly string[] {
+    return this.#named(SEGMENT).filter((name) => {
+      const bytes = this.#sizeOf(name);
+      return startOf(name, bytes) + bytes > from && startOf(name, bytes) <= end;
+    });
   }
 
   #named(pattern: RegExp): readonly string[] {

@@ -147,7 +147,10 @@ export class RecordedExcuses implements Excuses {
     if (isInGap && lacksReplacement(stamped, operations, isCovered, at)) return 'gap';
     const moved = operations.filter(({ stampedWrites }) => stampedWrites.some((it) => incidents.isMoved(it)));
     // A corrected replacement may also precede a write whose own correction is still to come.
-    const isAfter = (it: StampedWrite): boolean => isCovered(it) && order(stamped, it) < 0;
+    const isCorrected = (it: StampedWrite): boolean => isCovered(it) && isRestamped(it) && order(it, stamped) < 0;
+    // The replacement's other copies then take no effect.
+    const isAfter = (it: StampedWrite): boolean =>
+      isCovered(it) && order(stamped, it) < 0 && it.operation?.stampedWrites.some(isCorrected) !== true;
     return moved.some((it) => lacksReplacement(stamped, [it], isAfter, at)) ? 'moved' : null;
   }
 

@@ -176,6 +176,24 @@ describe('a replica that has moved writes', () => {
     expect([shrunk([]).broken(), shrunk([]).judged()]).toEqual([[], ['vectors']]);
   });
 
+  test('excuses a replaced put only where the corrected copy of a retried replacement precedes it', () => {
+    const [RETRY, WRONG, CORRECTED]: readonly Stamp[] = [
+      [5, 'a', 1],
+      [4, 'b', 1],
+      [1, 'b~0', 77],
+    ];
+    const judged = (...seen: Vector) =>
+      story()
+        .write('d', 'k', 'other', A2)
+        .write('c', 'k', 'old', A3)
+        .inner(accepted(WRONG, 'c:2', 'k', 'new'), accepted(RETRY, 'c:2', 'k', 'new'))
+        .write('c', 'k', 'new', RETRY, { repeated: true })
+        .inner({ type: 'move', after: 0, upTo: WRONG, writes: [logged(CORRECTED, 'c:2', 'k', 'new')] })
+        .state({ seen, base: 5, store: [['k', 'other', A2]] })
+        .judged();
+    expect([judged(RETRY, CORRECTED), judged(RETRY)]).toEqual([['excused: moved'], ['oracle']]);
+  });
+
   test('must not lose one while another disk had it', () => {
     const lost = (...kept: readonly Vector[]): Story =>
       moved()

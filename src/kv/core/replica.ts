@@ -470,6 +470,7 @@ export class Replica<Op, Value> {
   compact(now: number, expiredUpTo = TIME_MAX): boolean {
     const { log, retention } = this.#parts;
     retention.advance(this.#steady?.() ?? now);
+    retention.observe(now);
     this.#observe(now);
     log.ledger.expire();
     const isCounting = this.#storage.size > 0 || log.ledger.size > 0;

@@ -294,7 +294,7 @@ const PIN_MS_MAX = 60 * 60_000;
 /** Pauses compaction while a peer or a watch reads the snapshot. */
 export class SnapshotPin {
   /** The pause, by the wall clock; null if there is none. */
-  #pinned: { until: number; readonly since: number } | null = null;
+  #pinned: { readonly until: number; readonly since: number } | null = null;
 
   /** Starts or extends the pause. */
   renew(now: number): void {
@@ -303,8 +303,9 @@ export class SnapshotPin {
 
   holds(now: number): boolean {
     const { until = 0, since = 0 } = this.#pinned ?? {};
-    // A pause that began under a clock which was far ahead would last until that time.
-    if (now >= Math.min(until, since + PIN_MS_MAX) || until - now > PIN_MS_MAX) this.#pinned = null;
+    if (now >= Math.min(until, since + PIN_MS_MAX)) this.#pinned = null;
+    // A pause that began under a clock which was ahead would last until that time.
+    else if (until > now + PIN_MS) this.#pinned = { until: now + PIN_MS, since: Math.min(since, now) };
     return this.#pinned !== null;
   }
 

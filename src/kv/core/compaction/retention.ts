@@ -59,6 +59,11 @@ export class Retention {
     this.#at = Math.floor(steady);
   }
 
+  /** Notes the wall clock. If it was set back, the retention of writes that seem to arrive later counts from now. */
+  observe(now: number): void {
+    limitTo(this.#recent, now, this.#retainedMs);
+  }
+
   /** Adopts a horizon if it was set later. True if it was. */
   adopt(horizon: Horizon): boolean {
     const length = ({ ms }: Horizon): number => ms ?? Number.MAX_SAFE_INTEGER;
@@ -104,9 +109,13 @@ function note(marks: Mark[], time: number, now: number, periodMs: number): boole
   return true;
 }
 
+function limitTo(marks: readonly Mark[], now: number, periodMs: number): void {
+  for (const mark of marks) mark.until = Math.min(mark.until, now + Math.floor(periodMs / INTERVALS));
+}
+
 function olderThan(marks: Mark[], now: number, periodMs: number): number {
   // The clock may have been set back, or the period shortened.
-  for (const mark of marks) mark.until = Math.min(mark.until, now + Math.floor(periodMs / INTERVALS));
+  limitTo(marks, now, periodMs);
   while (marks[0] !== undefined && marks[0].until + periodMs <= now) marks.shift();
   return Math.max(0, Math.min(...marks.map(({ time }) => time - 1)));
 }

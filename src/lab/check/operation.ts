@@ -101,6 +101,8 @@ export interface Origin {
   readonly index: number;
   /** Set for a branch: the last write that the reverted disk still had. */
   readonly root?: Position;
+  /** Set if replicas have renamed its writes from this accept time on. */
+  renamedFrom?: number;
 }
 
 /** A stamp. */
@@ -174,7 +176,12 @@ export function isRestamped({ origin }: StampedWrite): boolean {
   return isQuarantineId(origin.replica as ReplicaId);
 }
 
-/** True for two stamps of one operation, if a correction may have moved one any distance from the other. It counts once. */
+/**
+ * True for two stamps of one operation, if a correction may have moved one any distance from the other. It counts once.
+ * Replicas cannot tell a renamed branch from corrected writes, so the same holds for that.
+ */
 export function areRestampedCopies(a: StampedWrite, b: StampedWrite): boolean {
-  return a.operation !== null && a.operation === b.operation && (isRestamped(a) || isRestamped(b));
+  const hasNewOrigin = (it: StampedWrite): boolean =>
+    isRestamped(it) || it.time >= (it.origin.renamedFrom ?? Number.POSITIVE_INFINITY);
+  return a.operation !== null && a.operation === b.operation && (hasNewOrigin(a) || hasNewOrigin(b));
 }

@@ -70,8 +70,10 @@ export class Origins {
   }
 
   /** Records that replicas have renamed a branch. Its writes keep their accept times, so both names denote one origin. */
-  rename([first, replica, incarnation]: Stamp, [, newReplica, newIncarnation]: Stamp): void {
-    const trunk = this.#trunkOf(replica, incarnation);
+  rename(from: Stamp, [, newReplica, newIncarnation]: Stamp): void {
+    const [first, replica, incarnation] = from;
+    const [trunk, branch] = [this.#trunkOf(replica, incarnation), this.issuerOf(from)];
+    branch.renamedFrom = Math.min(first, branch.renamedFrom ?? first);
     this.#renamed.set(`${newReplica}#${newIncarnation}`, trunk);
     this.#firstRenamed.set(trunk, Math.min(first, this.#firstRenamed.get(trunk) ?? first));
   }

@@ -136,7 +136,7 @@ export class Reader<Op, Value> {
   /** True if the origin's disk went back to before this write, which only other members could still have. */
   isReverted(origin: Origin, time: number): boolean {
     const { self, log } = this.#parts;
-    if (log.lineage.holds(origin, time) || log.replaced.covers(origin, time)) return false;
+    if (log.lineage.holds(origin, time, log.replaced)) return false;
     return origin === self || log.lineage.skips(origin, time);
   }
 

@@ -282,8 +282,7 @@ export class WriteLog<Op, Value> {
 
   /** The part of a session's needs that is neither claimed nor replaced; null if there is none. */
   missing(needs: VersionVector): VersionVector | null {
-    const missing = this.lineage.missing(needs);
-    return missing === null ? null : this.replaced.missing(missing);
+    return this.lineage.missing(needs, this.replaced);
   }
 
   /** Appends the writes of a client's request. They follow the accept time `after` wherever they are accepted. */

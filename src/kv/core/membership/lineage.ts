@@ -127,22 +127,25 @@ export class Lineage<Op> {
 
   /**
    * True if the write that a client knows by this stamp is claimed here. A vector entry is not enough: the stamp may be
-   * of a branch that this replica has not met, or of one that was renamed.
+   * of a branch that this replica has not met, or of one that was renamed. `replaced` covers the former stamps of moved
+   * writes, which count as held under either name.
    */
-  holds(origin: Origin, acceptTime: number): boolean {
-    if (this.#isOnTimeline(origin, acceptTime)) return true;
+  holds(origin: Origin, acceptTime: number, replaced?: VersionVector): boolean {
+    if (this.#isOnTimeline(origin, acceptTime) || replaced?.covers(origin, acceptTime) === true) return true;
     const isRenamed = (fork: Fork): boolean =>
-      acceptTime >= fork.first && isSameReplica(fork.origin, origin) && this.#isOnTimeline(branchOf(fork), acceptTime);
+      acceptTime >= fork.first &&
+      isSameReplica(fork.origin, origin) &&
+      (this.#isOnTimeline(branchOf(fork), acceptTime) || replaced?.covers(branchOf(fork), acceptTime) === true);
     return this.forks.some(
       (fork) => (fork.origin === origin || isQuarantineId(replicaIdOf(fork.origin))) && isRenamed(fork),
     );
   }
 
   /** The entries of a client's vector that this replica does not hold; null if it holds all. */
-  missing(vector: VersionVector): VersionVector | null {
+  missing(vector: VersionVector, replaced?: VersionVector): VersionVector | null {
     let missing: VersionVector | null = null;
     for (const [origin, acceptTime] of vector.entries()) {
-      if (this.holds(origin, acceptTime)) continue;
+      if (this.holds(origin, acceptTime, replaced)) continue;
       missing ??= new VersionVector();
       missing.raise(origin, acceptTime);
     }

@@ -61,6 +61,8 @@ export function compactDue<Op, Value>(
     !isBlind(operation) &&
     (reads(operation).length > 0 || log.trails.isFull(key) || (isOutvoted && effectOf(operation) === 'other'));
   const more = compactLog(log, { upTo, settled: log.trails.isSpent ? upTo : sure, waits, expiredUpTo });
+  // The horizon follows the wall clock. If that was ahead, peers defer the snapshot, so the replica must know its error.
+  clock.observe(log.baseTime);
   save();
   return more || isFolding || log.archive.isOverfull(log.limits.tombstonesMax);
 }

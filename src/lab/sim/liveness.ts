@@ -60,6 +60,7 @@ export function converge(world: World, plan: Plan): number | null {
     round = Math.round((scheduler.now - begun) / plan.antiEntropyMs);
     const wrong = ofClocks ?? divergence(world);
     if (wrong === null) {
+      for (const machine of world.machines.values()) machine.keepPower();
       settleDevices(world);
       for (const client of world.clients.values()) client.probe();
       // A replica notices only in its next compaction that its clock was set back, and counts the retention from then.

@@ -330,6 +330,11 @@ export class SimMachine {
     this.#aside?.groupDisk.heal();
   }
 
+  /** Cancels a loss of power that waits for a later call on the disk. */
+  keepPower(): void {
+    this.#disk.keepPower();
+  }
+
   /** Empties the data directory. Call it only while the process is down. */
   wipe(): void {
     if (this.#parts.mayLoseGroup(this)) this.#groupDisk = this.#newGroupDisk();

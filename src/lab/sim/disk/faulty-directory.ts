@@ -51,7 +51,7 @@ export class FaultyDirectory implements LogDirectory {
   capacityBytes = Number.POSITIVE_INFINITY;
 
   readonly #random: Random;
-  readonly #sectorBytes: number;
+  readonly sectorBytes: number;
   readonly #answers: 'at once' | 'when told' | ((call: 'append' | 'sync', answer: () => void) => void);
   readonly #onDown: () => void;
   readonly #files = new Map<string, StoredFile>();
@@ -68,7 +68,7 @@ export class FaultyDirectory implements LogDirectory {
 
   constructor(seed: number, options: FaultyDirectoryOptions = {}) {
     this.#random = seededRandom(seed);
-    this.#sectorBytes = options.sectorBytes ?? 64;
+    this.sectorBytes = options.sectorBytes ?? 64;
     this.#answers = options.answers ?? 'at once';
     this.#onDown = options.onDown ?? (() => undefined);
   }
@@ -157,7 +157,7 @@ export class FaultyDirectory implements LogDirectory {
 
   /** Creates or replaces a file with these bytes, synced. */
   store(name: string, bytes: Uint8Array): void {
-    const file = new StoredFile(this.#sectorBytes);
+    const file = new StoredFile(this.sectorBytes);
     file.append(bytes);
     file.storeAll();
     this.#files.set(name, file);
@@ -301,7 +301,7 @@ export class FaultyDirectory implements LogDirectory {
   #create(name: string): StoredFile {
     let file = this.#files.get(name);
     if (file === undefined) {
-      file = new StoredFile(this.#sectorBytes);
+      file = new StoredFile(this.sectorBytes);
       this.#files.set(name, file);
     }
     this.#removed.clear();

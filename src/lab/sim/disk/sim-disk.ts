@@ -49,7 +49,9 @@ export class SimDisk {
     const random = seededRandom(parts.seed);
     this.#random = random;
     const pick = (values: readonly number[]): number => pickOf(values, random);
-    const sectorBytes = pick([64, 512]);
+    const drawn = pick([64, 512]);
+    // A copy may end with a torn write, which recovery recognizes only by whole sectors.
+    const sectorBytes = from?.directory.sectorBytes ?? drawn;
     this.#isQuick = random.below(3) === 0;
     this.#limits = {
       ...parts.limits,
@@ -121,6 +123,11 @@ export class SimDisk {
     else if (fault.kind === 'mend') this.mend();
     else if (fault.call === 'commit') this.#commitFault = { nth: fault.nth, lasting: fault.lasting };
     else this.#directory.failAt(fault.call, fault.nth, fault.lasting);
+  }
+
+  /** Cancels a loss of power that has yet to happen. */
+  keepPower(): void {
+    this.#directory.crashAt(Number.POSITIVE_INFINITY);
   }
 
   mend(): void {

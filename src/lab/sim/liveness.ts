@@ -48,7 +48,7 @@ export function converge(world: World, plan: Plan): number | null {
     judgeApart(world, plan);
     clocks.setAllRight();
   }
-  const [healedAt, roundMs] = [scheduler.now, Math.max(plan.antiEntropyMs, plan.compactMs)];
+  const healedAt = scheduler.now;
   let begun = scheduler.now;
   for (let round = 0; ; ) {
     scheduler.runUntil(scheduler.now + plan.antiEntropyMs, 3_000_000);
@@ -65,9 +65,9 @@ export function converge(world: World, plan: Plan): number | null {
       for (const client of world.clients.values()) client.probe();
       // A replica notices only in its next compaction that its clock was set back, and counts the retention from then.
       if (recorder.faults.has('clock')) scheduler.runUntil(scheduler.now + plan.compactMs, 3_000_000);
-      // This makes all writes old enough to be compacted.
-      for (const machine of world.machines.values()) machine.host.skewMs += 2 * plan.retryWindowMs;
-      scheduler.runUntil(scheduler.now + Math.max(ANSWER_MS_MAX, COMPACTION_ROUNDS * roundMs), 3_000_000);
+      // The retention of an interrupted transfer's writes starts when compaction claims them.
+      if ([...world.machines.values()].some(hasUnclaimedWrites)) ageWrites(world, plan);
+      ageWrites(world, plan);
       checkServed(world);
       // A device learns of a conflict on a key that it does not follow with its next state.
       for (const device of world.fleet?.devices.values() ?? []) device.heal();
@@ -82,6 +82,17 @@ export function converge(world: World, plan: Plan): number | null {
       return null;
     }
   }
+}
+
+/** Makes all writes old enough to be compacted, and runs until they are. */
+function ageWrites({ machines, scheduler }: World, { retryWindowMs, antiEntropyMs, compactMs }: Plan): void {
+  for (const { host } of machines.values()) host.skewMs += 2 * retryWindowMs;
+  const compactionMs = COMPACTION_ROUNDS * Math.max(antiEntropyMs, compactMs);
+  scheduler.runUntil(scheduler.now + Math.max(ANSWER_MS_MAX, compactionMs), 3_000_000);
+}
+
+function hasUnclaimedWrites({ replica }: SimMachine): boolean {
+  return replica?.received.some((received) => !replica.seen().dominates(received)) ?? false;
 }
 
 /**

@@ -109,8 +109,7 @@ export class RecordedExcuses implements Excuses {
   }
 
   ofNewer(found: StampedWrite, needed: StampedWrite): Excuse | null {
-    if (found.operation?.change !== null || !hadSeen(found.operation, needed)) return null;
-    return isRestamped(found) ? 'moved' : this.ofUnordered(needed, found);
+    return this.#ofReplacing(found, needed) ?? this.#ofLostAndReplaced(needed, found);
   }
 
   ofUnordered(known: StampedWrite, next: StampedWrite): Excuse | null {
@@ -120,6 +119,19 @@ export class RecordedExcuses implements Excuses {
     const isIgnored = known.time - next.time > CORRECTION_MIN;
     if (isIgnored && incidents.isCorrectedTime(known.time)) return 'moved';
     return isIgnored && incidents.wasOnlyOnLostDisk([known], known.operation?.begin ?? 0) ? 'lost-disk' : null;
+  }
+
+  #ofReplacing(next: StampedWrite, known: StampedWrite): Excuse | null {
+    if (next.operation?.change !== null || !hadSeen(next.operation, known)) return null;
+    return isRestamped(next) ? 'moved' : this.ofUnordered(known, next);
+  }
+
+  /** A lost write keeps its wrong timestamp, so `found` counts as later if it follows a write that replaced it. */
+  #ofLostAndReplaced(lost: StampedWrite, found: StampedWrite): Excuse | null {
+    const { incidents, order } = this.#recording;
+    if (!incidents.wasOnlyOnLostDisk([lost], lost.operation?.begin ?? 0)) return null;
+    const isReplacement = (it: StampedWrite): boolean => order(it, found) < 0 && this.#ofReplacing(it, lost) !== null;
+    return this.#on(lost.key).some(isReplacement) ? 'lost-disk' : null;
   }
 
   /** True if the run is over, and no replica lists a conflict on the key, although none can have been dropped. */

@@ -1,3 +1,4 @@
+import { baseIdOf, type ReplicaId } from '../../base/ids.js';
 import { describeChange, describeOperation, quoted } from './describe.js';
 import type { DeviceEvent } from './device/events.js';
 import { restoreGivenStamps } from './given-stamps.js';
@@ -237,7 +238,7 @@ export class Recording {
       origin: this.origins.at(replica, incarnation),
       seen: this.origins.claims(event.seen),
       // `received` is omitted. An abandoned transfer leaves writes that no vector covers, so no check can rely on it.
-      isAlone: event.seen.every(([, of]) => of === replica),
+      isAlone: event.seen.every(([, of]) => baseIdOf(of as ReplicaId) === baseIdOf(replica as ReplicaId)),
       base,
       stable,
       log,

@@ -194,6 +194,26 @@ describe('a replica that has moved writes', () => {
     expect([judged(RETRY, CORRECTED), judged(RETRY)]).toEqual([['excused: moved'], ['oracle']]);
   });
 
+  test('excuses a read after a lost write only if the value follows the write that replaced it', () => {
+    const [LOST, WRONG, CORRECTED]: readonly Stamp[] = [
+      [8, 'a', 1],
+      [9, 'b', 1],
+      [2, 'b~0', 77],
+    ];
+    const judged = (found: Stamp, ...kept: readonly Vector[]) =>
+      story('monotonic-reads')
+        .write('c', 'k', 'lost', LOST)
+        .read('c', 'k', 'lost', LOST)
+        .inner(loss('a', 'lost', ...kept))
+        .write('c', 'k', 'new', WRONG)
+        .inner({ type: 'move', after: 0, upTo: WRONG, writes: [logged(CORRECTED, 'c:2', 'k', 'new')] })
+        .write('d', 'k', 'other', found)
+        .read('c', 'k', 'other', found)
+        .judged();
+    expect(judged([3, 'b', 2])).toEqual(['excused: lost-disk']);
+    expect([judged([1, 'b', 2]), judged([3, 'b', 2], [LOST])]).toEqual([['monotonic-reads'], ['monotonic-reads']]);
+  });
+
   test('must not lose one while another disk had it', () => {
     const lost = (...kept: readonly Vector[]): Story =>
       moved()

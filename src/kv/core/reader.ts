@@ -311,7 +311,9 @@ export class Reader<Op, Value> {
   /** The replication state of a write, from the members' attestations and from `heard`. */
   stateOf(stamp: AcceptStamp, heard: Heard): WriteState {
     const { self, log, members, integration, clock } = this.#parts;
-    const { origin, acceptTime } = this.#claimedFor(stamp);
+    const claimed = this.claimedFor(stamp);
+    if (claimed === null) return { holders: [], waitsFor: members.view(), stable: false };
+    const { origin, acceptTime } = claimed;
     const isHere = !integration.isBehind && log.seen.covers(origin, acceptTime);
     const holders = new Set<Origin>(isHere ? [self] : []);
     // A link remembers what its peer last held, but the copy of a retired replica protects nothing.
@@ -321,7 +323,7 @@ export class Reader<Op, Value> {
     const isMembers = isHere && members.isMember(origin);
     if (isMembers) for (const member of members.holding(acceptTime)) holders.add(member);
     const view = members.view();
-    const isEverywhere = isHere && this.#isEverywhere(stamp, heard.everywhere);
+    const isEverywhere = isHere && this.#isEverywhere(claimed, heard.everywhere);
     if (isEverywhere) for (const member of heard.everywhere?.members ?? []) holders.add(member);
     const isAttested = isHere && members.stable(clock.latest) >= acceptTime;
     const stable = isEverywhere || (isAttested && (isMembers || view.every((member) => holders.has(member))));
@@ -332,9 +334,15 @@ export class Reader<Op, Value> {
     };
   }
 
-  /** The stamp under which a write is tracked. A moved write counts as held with the last moved one. */
-  #claimedFor(stamp: AcceptStamp): AcceptStamp {
-    const { seen, replaced } = this.#parts.log;
+  /**
+   * The stamp under which vectors track the write that a client knows by this one. A moved write counts as held with the
+   * last moved one. Null if a reverted disk has skipped the write: vectors then cover it without holding it.
+   */
+  claimedFor({ origin: known, acceptTime }: AcceptStamp): AcceptStamp | null {
+    const { seen, replaced, lineage } = this.#parts.log;
+    const held = lineage.heldUnder(known, acceptTime, replaced);
+    if (held === null && lineage.skips(known, acceptTime)) return null;
+    const stamp = { origin: held ?? known, acceptTime };
     if (seen.includes(stamp) || !replaced.includes(stamp)) return stamp;
     const id = quarantineIdOf(replicaIdOf(stamp.origin));
     const moved = [...seen.entries()].filter(([origin]) => replicaIdOf(origin) === id).sort((a, b) => b[1] - a[1])[0];

@@ -175,7 +175,8 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
       gate: this.#gate,
       links: this.#links,
       core: () => this.#replica,
-      awaited: (seen) => this.#answers.awaited.beyond(this.#links.size, seen),
+      awaited: (seen) =>
+        this.#answers.awaited.beyond(this.#links.size, seen, (stamp) => this.#replica.reader.claimedFor(stamp)),
       learned: () => this.#answers.changed(),
     });
     this.#answers = new Answers(this.#replica, {

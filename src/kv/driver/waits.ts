@@ -3,6 +3,7 @@ import type { Cancel, Timers } from '../../base/time.js';
 import type { Awaited } from '../core/anti-entropy/surveyor.js';
 import type { WriteState, WriteStateRequest } from '../core/messages/read.js';
 import { VersionVector } from '../core/version-vector.js';
+import type { AcceptStamp } from '../core/write.js';
 import type { DriverContext } from './context.js';
 
 /** The current value that a caller waits for, and whether it is enough. */
@@ -152,13 +153,17 @@ export class AwaitedStates {
   }
 
   /** The awaited writes that need a survey beyond the `neighbours`; null if there are none. */
-  beyond(neighbours: number, seen: VersionVector): Awaited | null {
+  beyond(
+    neighbours: number,
+    seen: VersionVector,
+    claimedFor: (stamp: AcceptStamp) => AcceptStamp | null,
+  ): Awaited | null {
     const writes = new VersionVector();
     const stable = new VersionVector();
     for (const { request, poll, rounds } of this.#waiting) {
-      const { stamp, holders } = request;
-      const isNear = !request.stable && holders <= 1 + neighbours && rounds <= ROUNDS_OF_NEIGHBOURS;
-      if (isNear || !seen.includes(stamp) || poll().isEnough) continue;
+      const stamp = claimedFor(request.stamp);
+      const isNear = !request.stable && request.holders <= 1 + neighbours && rounds <= ROUNDS_OF_NEIGHBOURS;
+      if (isNear || stamp === null || !seen.includes(stamp) || poll().isEnough) continue;
       writes.raise(stamp.origin, stamp.acceptTime);
       if (request.stable) stable.raise(stamp.origin, stamp.acceptTime);
     }

@@ -131,14 +131,20 @@ export class Lineage<Op> {
    * writes, which count as held under either name.
    */
   holds(origin: Origin, acceptTime: number, replaced?: VersionVector): boolean {
-    if (this.#isOnTimeline(origin, acceptTime) || replaced?.covers(origin, acceptTime) === true) return true;
+    return this.heldUnder(origin, acceptTime, replaced) !== null;
+  }
+
+  /** The origin under which that write is held: its own, or that of its renamed branch. Null if it is not held. */
+  heldUnder(origin: Origin, acceptTime: number, replaced?: VersionVector): Origin | null {
+    if (this.#isOnTimeline(origin, acceptTime) || replaced?.covers(origin, acceptTime) === true) return origin;
     const isRenamed = (fork: Fork): boolean =>
       acceptTime >= fork.first &&
       isSameReplica(fork.origin, origin) &&
       (this.#isOnTimeline(branchOf(fork), acceptTime) || replaced?.covers(branchOf(fork), acceptTime) === true);
-    return this.forks.some(
-      (fork) => (fork.origin === origin || isQuarantineId(replicaIdOf(fork.origin))) && isRenamed(fork),
+    const fork = this.forks.find(
+      (it) => (it.origin === origin || isQuarantineId(replicaIdOf(it.origin))) && isRenamed(it),
     );
+    return fork === undefined ? null : branchOf(fork);
   }
 
   /** The entries of a client's vector that this replica does not hold; null if it holds all. */

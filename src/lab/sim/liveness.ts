@@ -200,7 +200,7 @@ function valuesOf({ replica, wallMs }: SimMachine, asOf: number): ReadonlyMap<st
   return values;
 }
 
-/** Checks, after convergence, that every call has completed and that every session is served. */
+/** Checks, after convergence, that every call has completed, every session is served, and no lost write is stable. */
 function checkServed({ machines, clients, losers, scheduler, recorder }: World): void {
   for (const { id, host } of machines.values()) {
     for (const { name, since } of host.endpoint?.calls ?? []) {
@@ -216,6 +216,10 @@ function checkServed({ machines, clients, losers, scheduler, recorder }: World):
       for (const { id, replica } of machines.values()) {
         const reply = replica?.read(session.read(key), scheduler.now);
         if (reply?.kind !== 'missing') continue;
+        for (const [origin, acceptTime] of reply.missing.entries()) {
+          if (replica?.reader.stateOf({ origin, acceptTime }, { holders: [], everywhere: null }).stable === true)
+            recorder.failed(`${id} calls a write stable that it lacks: ${acceptTime}@${origin}`);
+        }
         const lacking = [...reply.missing.entries()].filter(
           ([origin]) => !losers.has(baseIdOf(replicaIdOf(origin))) && !losers.has(origin),
         );

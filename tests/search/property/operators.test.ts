@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { searchLength } from '../../support/length.js';
-import { runOperators, WORLDS } from './operators.js';
+import { playStory, runOperators, WORLDS } from './operators.js';
 
 const SEEDS = searchLength('BARISTA_OPERATORS', 40, 500);
 const FIRST_SEED = Number(process.env['BARISTA_FIRST_SEED'] ?? 1);
@@ -23,4 +23,19 @@ test.each(Object.keys(WORLDS))(
 
 test('a put that is compacted while the put that overwrote it is unclaimed is listed as a conflict', () => {
   expect(runOperators(1017029239, 'away')).toBeNull();
+});
+
+test('a snapshot is claimed although the disk of its source goes back, and the two never sync again', () => {
+  expect(runOperators(931782154, 'logicalSnapshots')).toBeNull();
+  const steps = [
+    '10 backup 1',
+    '10 compact 1 1',
+    '10 write 1 counter-0 increment 0 new',
+    '10 write 1 counter-0 increment 0 new',
+    '2000 compact 1 5',
+    '10 pull 0 1 1',
+    '10 restore 1 0',
+  ];
+  const keys = ['counter-0', 'text-1', 'puts-2'];
+  expect(playStory({ world: 'awaySnapshots', keys, sides: [0, 0, 0], hub: 1, steps })).toBeNull();
 });

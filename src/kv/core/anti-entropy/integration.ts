@@ -1,4 +1,4 @@
-import type { Origin, ReplicaId } from '../../../base/ids.js';
+import { isQuarantineId, type Origin, type ReplicaId, replicaIdOf } from '../../../base/ids.js';
 import { ARCHIVE_KEYS, ORIGINS_MAX } from '../../../base/limits.js';
 import { assert, type Refused, refused } from '../../../base/outcome.js';
 import { acceptTimeSpan } from '../clock.js';
@@ -427,7 +427,11 @@ export class Integration<Op, Value> {
     // The source has nothing more to send, or has ended.
     if (from === peer || members.hasEnded(from)) return true;
     // The vector also covers earlier transfers. Their source may be lost, and the last one never pulled from again.
-    return missing.every(([origin]) => members.hasEnded(origin)) && members.stable(clock.latest) > 0;
+    const stable = members.stable(clock.latest);
+    // All members attest a later time without these writes, so a disk went back. The writes may have been renamed since.
+    const isReverted = (origin: Origin, time: number): boolean =>
+      time <= stable && (members.isMember(origin) || isQuarantineId(replicaIdOf(origin)));
+    return stable > 0 && missing.every(([origin, time]) => members.hasEnded(origin) || isReverted(origin, time));
   }
 
   #mergePage(

@@ -22,6 +22,7 @@ export const WORLDS = {
   awaySnapshots: { horizonMs: 1_500, revertsDisks: true },
   retiredSnapshots: { horizonMs: 1_500, revertsDisks: true, retires: true },
   logicalSnapshots: { horizonMs: 1_500, revertsDisks: true, isLogical: true },
+  revertedSources: { horizonMs: 300, revertsDisks: true, revertsSources: true },
   damaged: { horizonMs: 1_500, retires: true, restores: true, foundsApart: true, losesRecords: true },
 } as const;
 
@@ -88,6 +89,9 @@ function drawStory(random: Random, world: World): Story {
   for (let left = 60 + random.below(140); left > 0; left--) {
     const step = drawStep(random, options, machines, keys);
     steps.push(`${1 + random.below(random.below(20) === 0 ? 2_000 : 60)} ${step || 'wait'}`);
+    // The disk of a source goes back right after an interrupted pull, so the requester may have the only copies.
+    const source = options.revertsSources && /^pull \d (\d) \d/.exec(step || '')?.[1];
+    if (source && random.below(4) === 0) steps.push(`1 restore ${source} ${random.below(1_000)}`);
   }
   // The sleeper first meets a replica that knows nothing of what was compacted.
   if (options.sleeper !== undefined) return { world, keys, sides: [...sides, 0], hub: 1, steps };

@@ -3,15 +3,7 @@ import type { ClientId } from '../../../base/ids.js';
 import { stampsOf, summaryOf } from '../compaction/summary.js';
 import type { KeyEntry } from '../ports.js';
 import { VersionVector } from '../version-vector.js';
-import {
-  type AcceptStamp,
-  type Causality,
-  type Draft,
-  hasSameStamp,
-  type StampOrder,
-  stampOf,
-  type Write,
-} from '../write.js';
+import { type AcceptStamp, type Causality, type Draft, hasSameStamp, stampOf, type Write } from '../write.js';
 import { positionOf } from './key-history.js';
 import type { KeyRules } from './key-rules.js';
 
@@ -67,7 +59,7 @@ export function causalityOf<Op, Value>(
     else if (!isPatch) inherited = inheritedFrom(history, at, client, rules);
     over = isOwn ? write.over : stampOf(write);
     if (!isPatch && over !== undefined && seen.claimed?.includes(over) === false)
-      inherited = [...namedByUnclaimed(history, over, seen.claimed, order), ...inherited];
+      inherited = [...namedByUnclaimed(history, over, seen.claimed, rules), ...inherited];
     break;
   }
   if (at < 0 && base !== null) {
@@ -97,20 +89,31 @@ export function causalityOf<Op, Value>(
  * The writes that a chain of unclaimed writes, from `last` backwards, was written over. Conflicts are listed among
  * claimed writes, where the chain may be missing.
  */
-function namedByUnclaimed<Op>(
+function namedByUnclaimed<Op, Value>(
   history: readonly Write<Op>[],
   last: AcceptStamp,
   claimed: VersionVector,
-  order: StampOrder,
+  { machine, order }: KeyRules<Op, Value>,
 ): readonly AcceptStamp[] {
   const named: AcceptStamp[] = [];
+  const clients = new Set<ClientId>();
+  const end = positionOf(history, last, order);
+  let first = end;
   for (let stamp: AcceptStamp | undefined = last; stamp !== undefined && !claimed.includes(stamp); ) {
-    const write: Write<Op> | undefined = history[positionOf(history, stamp, order)];
+    const at: number = positionOf(history, stamp, order);
+    const write: Write<Op> | undefined = history[at];
     if (write === undefined || !hasSameStamp(write, stamp)) break;
-    stamp = write.over;
+    [stamp, first] = [write.over, at];
+    clients.add(write.client);
     // The earliest come first, because they are claimed first and the list is cut.
     named.unshift(...(stamp === undefined ? [] : [stamp]), ...(write.overToo ?? []));
     named.splice(INHERITED_MAX);
+  }
+  // A write does not name the earlier one of its client, which it prunes only once it is claimed.
+  for (let at = end - 1; clients.size > 0 && at >= Math.max(0, first - PATCH_LOOKBACK); at--) {
+    const write = history[at] as Write<Op>;
+    const isLastClaimed = machine.isBlind(write.operation) && claimed.includes(write) && clients.delete(write.client);
+    if (isLastClaimed && !named.some((it) => hasSameStamp(it, write))) named.unshift(stampOf(write));
   }
   return named;
 }

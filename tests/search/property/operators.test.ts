@@ -39,3 +39,11 @@ test('a snapshot is claimed although the disk of its source goes back, and the t
   const keys = ['counter-0', 'text-1', 'puts-2'];
   expect(playStory({ world: 'awaySnapshots', keys, sides: [0, 0, 0], hub: 1, steps })).toBeNull();
 });
+
+test('a put is not listed if a write is made over the unclaimed put that prunes it', () => {
+  expect(runOperators(716028220, 'near')).toBeNull();
+});
+
+test('folded increments count once if their correction moves some of them to before a put', () => {
+  expect(runOperators(716028437, 'foldedAsleep')).toBeNull();
+});

@@ -58,17 +58,18 @@ function moving<Op, Value>(move: Move, rules: KeyRules<Op, Value>): Rewrite<Op> 
     const written = stamp.written === undefined ? {} : { written: back(stamp.written) };
     return { ...stamp, origin: move.to, acceptTime: back(stamp.acceptTime), ...written };
   };
-  const correctedShare = (share: Share): Share => {
+  // Operations that move to before the anchor still count, in their old order. If the share stayed, the rest would count twice.
+  const correctedShare = (share: Share, anchor: Anchor | null): Share => {
     const { restarts: _, ...whole } = corrected(share);
-    return isWrong(share) ? { ...whole, first: back(share.first) } : share;
+    return isWrong(share) ? { ...whole, first: Math.max(back(share.first), (anchor?.acceptTime ?? 0) + 1) } : share;
   };
-  // A share has only a sum, so it moves whole or not at all. It must also stay after the anchor.
+  // A share has only a sum, so it moves whole or not at all. It must also end after the anchor.
   const isMovable = ({ anchor, shares }: Summary): boolean => {
     const share = shares.find(isWrong);
     if (share === undefined) return true;
     if (shares.some((other) => other !== share && other.origin === move.to)) return false;
     const isWhole = isWrong({ origin: share.origin, acceptTime: share.first });
-    return isWhole && (anchor === null || corrected(anchor).acceptTime < back(share.first));
+    return isWhole && (anchor === null || corrected(anchor).acceptTime < back(share.acceptTime));
   };
   return (write) => {
     const { summary } = write;
@@ -80,6 +81,9 @@ function moving<Op, Value>(move: Move, rules: KeyRules<Op, Value>): Rewrite<Op> 
       draft.operation = rules.machine.postponed(write.operation, move.by, -move.by);
     if (summary === undefined) return draft;
     const anchor = summary.anchor && corrected(summary.anchor);
-    return { ...draft, summary: { ...summary, anchor, shares: summary.shares.map(correctedShare) } };
+    return {
+      ...draft,
+      summary: { ...summary, anchor, shares: summary.shares.map((it) => correctedShare(it, anchor)) },
+    };
   };
 }

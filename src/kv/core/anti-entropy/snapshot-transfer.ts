@@ -2,11 +2,22 @@ import { compareKeys } from '../../../base/ids.js';
 import { iterable } from '../compaction/archive.js';
 import { joinBases, withIneffective } from '../compaction/bases.js';
 import { exactReplay } from '../compaction/exact-replay.js';
-import { anchored, isRepeat, isRetryOf, latestOf, stampsOf, summaryOf, withRepeat } from '../compaction/summary.js';
+import {
+  anchored,
+  firstOf,
+  isIncluded,
+  isRepeat,
+  isRetryOf,
+  latestOf,
+  stampsOf,
+  summaryOf,
+  withRepeat,
+} from '../compaction/summary.js';
 import { mergeWrites, unfold } from '../compaction/trail.js';
 import { dropAllCopies, recordOverruled } from '../log/device-writes.js';
 import { setsValue } from '../log/effects.js';
 import { startOf } from '../log/key-history.js';
+import type { KeyRules } from '../log/key-rules.js';
 import type { WriteLog } from '../log/write-log.js';
 import type { Conflict } from '../messages/conflict.js';
 import type { SnapshotPage } from '../messages/messages.js';
@@ -264,13 +275,26 @@ function keepOmitted<Op, Value>(
   const last = storage.history(key).findLast(isLast);
   const stored = storage.base(key);
   const base = stored ?? archive.tombstone(key);
-  if (last === undefined || (base !== null && log.order(last, latestOf(base, log.order)) <= 0)) return;
+  if (last === undefined) return;
   // The peer has dropped the tombstone of a delete or an expired put. The older base would show again (invariant 8).
   const hides = stored !== null && (rules.machine.isDelete(last.operation) || startOf(last, rules).expires !== null);
+  if (base !== null && log.order(last, latestOf(base, log.order)) <= 0) {
+    if (hides && isAmong(last, base, rules)) log.setBase(key, joinBases(base, anchored(last, rules), rules).base);
+    return;
+  }
   // The peer has pruned it, and the write that replaced it may never arrive (invariant 1). Unless the peer may have
   // deleted it and dropped the tombstone.
   const isPruned = !isComplete && last.acceptTime > archive.forgotten.highestTime();
   if (hides || isPruned) log.setBase(key, anchored(last, rules));
+}
+
+/** True if the write is late for the base, and follows some of its writes. */
+function isAmong<Op, Value>(write: Write<Op>, base: Write<Op>, rules: KeyRules<Op, Value>): boolean {
+  const summary = summaryOf(base, rules);
+  const first = summary.anchor ?? firstOf(summary, rules.order);
+  return (
+    summary.legacy === 0 && first !== undefined && rules.order(first, write) < 0 && !isIncluded(base, write, rules)
+  );
 }
 
 /** Records the writes on a key without a base that leave the log without a tombstone, so that no watch skips them. */

@@ -3,7 +3,7 @@ import { startAt } from '../log/key-history.js';
 import type { KeyRules } from '../log/key-rules.js';
 import { type AcceptStamp, hasSameStamp, type Write } from '../write.js';
 import { buildBase } from './bases.js';
-import { isIncluded, isRepeat, latestOf, summaryOf } from './summary.js';
+import { isIncluded, isRepeat, latestOf, NO_WRITES, summaryOf } from './summary.js';
 import { mergeWrites, replayOf, unfold } from './trail.js';
 
 /*
@@ -69,6 +69,13 @@ function replayFloor<Op, Value>(
   // The log may hold only the end of a share: the local base is dropped if the peer may have forgotten a delete.
   const firsts = shares.map(({ origin, first, acceptTime }) => ({ origin, acceptTime: first || acceptTime }));
   if (![...shares, ...firsts].every(isHeld) || (anchor !== null && !isHeld(anchor))) return null;
+  // A base may lack the start of a share too: a put or delete had overwritten it, and a correction then moved that back.
+  const own = base === null ? NO_WRITES : summaryOf(base, rules);
+  const isLacking = (first: AcceptStamp): boolean =>
+    own.shares.some((it) => it.origin === first.origin && it.first > first.acceptTime) &&
+    (own.anchor === null || order(own.anchor, first) < 0) &&
+    ![...own.repeats, ...added].some((it) => hasSameStamp(it, first));
+  if (!isInexact && firsts.some(isLacking)) return null;
 
   const blind = added.findLast((write) => setsValue(write, rules));
   const replay = replayOf(startAt(start.floor, blind, rules), mergeWrites(writes, trail, order), rules);

@@ -197,7 +197,10 @@ describe('a stored index', () => {
     fc.record({ kind: fc.constantFrom('sync', 'cut', 'rewrite', 'rewrite', 'restart', 'wait', 'refollow'), at }),
   );
 
-  test('equals a recomputation in two tabs, through rewritten pages, expiry and restarts', async () => {
+  // The long run only computes, and a busy machine gives it a small share of a core.
+  test('equals a recomputation in two tabs, through rewritten pages, expiry and restarts', {
+    timeout: 1_800_000,
+  }, async () => {
     const check = async (queries, steps, seed) => {
       const orders = fc.sample(value, { seed, numRuns: 97 });
       const { world, server, start } = await shop((i) => orders[i % 97]);

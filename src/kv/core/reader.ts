@@ -335,8 +335,9 @@ export class Reader<Op, Value> {
   }
 
   /**
-   * The stamp under which vectors track the write that a client knows by this one. A moved write counts as held with the
-   * last moved one. Null if a reverted disk has skipped the write: vectors then cover it without holding it.
+   * Maps a client's write ID to the ID that version vectors must cover for the write to count as replicated. For a
+   * restamped write, that is the last restamped ID of its replica. Returns null if the write was lost when its disk was
+   * reverted: version vectors may then cover its ID although this replica lacks the write.
    */
   claimedFor({ origin: known, acceptTime }: AcceptStamp): AcceptStamp | null {
     const { seen, replaced, lineage } = this.#parts.log;

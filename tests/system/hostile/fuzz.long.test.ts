@@ -50,16 +50,24 @@ const TIMEOUT_MS = 24 * 3_600_000;
 
 const PEER = 'peer';
 
-/** What frames are made from. */
-function sampled<T>(values: fc.Arbitrary<T>, encoded: (value: T) => Buffer): Buffer[] {
-  return fc.sample(values, { seed: SEED, numRuns: 30 }).map(encoded);
+const CALL_BYTES_MAX = 4_096;
+const REPLY_BYTES_MAX = 8_192;
+
+/** What frames are made from. Large values are drawn again, so that every seed has 30 frames of each method. */
+function sampled<T>(values: fc.Arbitrary<T>, encoded: (value: T) => Buffer, bytesMax = CALL_BYTES_MAX): Buffer[] {
+  const frames = values.map(encoded).filter((bytes) => bytes.length < bytesMax);
+  return fc.sample(frames, { seed: SEED, numRuns: 30 });
 }
 
 const calls = <Request>(method: Method<Request, unknown>, values: fc.Arbitrary<Request>): Buffer[] =>
   sampled(values, (value) => callFrame(method, value));
 
 const replies = <Request, Reply>(method: Method<Request, Reply>, values: fc.Arbitrary<Reply>): Buffer[] =>
-  sampled(values, (value) => frame(message(method.name, encode(method.result, succeed(value)), 1, MessageType.reply)));
+  sampled(
+    values,
+    (value) => frame(message(method.name, encode(method.result, succeed(value)), 1, MessageType.reply)),
+    REPLY_BYTES_MAX,
+  );
 
 const CALL_FRAMES: readonly Buffer[] = [
   ...CALLS.map((it) => it.frame),
@@ -73,7 +81,7 @@ const CALL_FRAMES: readonly Buffer[] = [
   ...calls(METHODS.log, arbitrary.logRequest),
   ...sampled(arbitrary.putRequest, (value) => callFrame(METHODS.put, value)),
   ...sampled(arbitrary.deleteRequest, (value) => callFrame(METHODS.remove, value)),
-].filter((bytes) => bytes.length < 4_096);
+].filter((bytes) => bytes.length < CALL_BYTES_MAX);
 
 const REPLY_FRAMES: readonly Buffer[] = [
   ...replies(METHODS.pull, arbitrary.pullBatch),
@@ -83,7 +91,7 @@ const REPLY_FRAMES: readonly Buffer[] = [
   ...replies(METHODS.stabilize, arbitrary.stabilizeReply),
   ...replies(METHODS.store, arbitrary.storeReply),
   ...replies(METHODS.log, arbitrary.logReply),
-].filter((bytes) => bytes.length < 8_192);
+];
 
 /** Batches that a replica would take, as replies to call 1. */
 function batchFrames(now: number): readonly Buffer[] {

@@ -499,7 +499,7 @@ struct WatchChange {
   5: required AcceptStamp standing
   /** True if the current value depends on this write; false if a later write overwrote it. */
   6: required bool stands
-  /** True if it is ordered before an already delivered write on its key, or was accepted again under another stamp. */
+  /** True if it precedes a write on its key that the watch has passed, or was accepted again under another stamp. */
   7: required bool reordered
   /** The value that the write set, if it was overwritten. Absent otherwise, and for a delete. */
   8: optional binary lost

@@ -312,7 +312,7 @@ for each change:
   stands     false if a later write overwrote it; "standing" is the write that
              determines the value
   reordered  true if it arrived late and is ordered before a write on its key
-             that was already printed
+             that was already printed, or skipped as overwritten or as a retry
   lost       the value that it wrote, if it was overwritten
   cursor     pass to --from to resume after this change at any replica, without
              gaps or duplicates

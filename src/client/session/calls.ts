@@ -190,8 +190,8 @@ export interface Change<V> {
   /** True if the value depends on this write; false if a later one overwrote it. */
   readonly stands: boolean;
   /**
-   * True if the write arrived late and is ordered before a write on its key that was reported already or
-   * compacted.
+   * True if the write arrived late and is ordered before a write on its key that was compacted, reported already,
+   * or skipped as overwritten or as a retry.
    */
   readonly reordered: boolean;
   /**

@@ -284,7 +284,8 @@ export class Watches<Op, Value> {
     for (let at = history.length - 1; at > position; at--) {
       if (!mayBeReordered && last !== write && !(stands && mayBeOverwritten)) break;
       const later = history[at] as Write<Op>;
-      reordered ||= told.includes(later);
+      // The cursor does not record whether an overwritten write or a retry was delivered or skipped, so both count.
+      reordered ||= told.includes(later) && rules.machine.dismissed(later.operation) === null;
       const overwrites = rules.machine.isBlind(later.operation);
       if ((last !== write && !(stands && overwrites)) || !takesEffect(at)) continue;
       if (last === write) last = later;

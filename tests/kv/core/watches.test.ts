@@ -2,7 +2,9 @@ import { describe, expect, test } from 'vitest';
 import type { ClientId } from '../../../src/base/ids.js';
 import { type Change, cursorBehind, START } from '../../../src/kv/core/messages/watch.js';
 import { VersionVector } from '../../../src/kv/core/version-vector.js';
+import { nameStamp } from '../../../src/kv/core/write.js';
 import { kvOperationCodec } from '../../../src/kv/machine/kv.js';
+import { dismissal } from '../../../src/kv/machine/kv-conflicts.js';
 import { MemoryStorage } from '../../../src/kv/storage/memory.js';
 import {
   clusterOf,
@@ -90,6 +92,35 @@ describe('a watch', () => {
       stamp: { origin: a.origin, acceptTime: 1 },
       standing: { origin: b.origin, acceptTime: 2 },
     });
+  });
+
+  test.each([
+    ['delivered', true],
+    ['skipped', false],
+  ])('flags a late write that precedes a %s write whose value was dropped', (_, isDelivered) => {
+    const [a, b] = [replicaOf('a'), replicaOf('b')];
+    a.accept(put('early', 1, 'k', 'old'), 0);
+    b.accept(put('c', 1, 'x', ''), 0);
+    b.accept(put('c', 2, 'k', 'v'.repeat(1_000)), 0);
+    const first = isDelivered ? drain(b, START).cursor : START;
+    b.accept(put('c', 3, 'y', ''), 0);
+    b.accept(put('d', 1, 'k', 'new', 2), 0);
+    expect([...b.log(null)].filter(({ replaced }) => replaced)).toMatchObject([{ key: 'k', client: 'c' }]);
+    const { changes, cursor } = ask(b, on(first), '', isDelivered ? 1 : 2);
+    expect(changes.map(nameOf)).toEqual(isDelivered ? ['y='] : ['x=', 'y=']);
+    pull(b, a);
+    expect(drain(b, cursor).told).toEqual(['~k=new(old)', 'k=new']);
+  });
+
+  test('does not flag a late write that precedes only a dismissal', () => {
+    const [a, b] = [replicaOf('a'), replicaOf('b')];
+    a.accept(put('early', 1, 'k', 'v'), 0);
+    b.accept(put('c', 1, 'x', ''), 0);
+    b.accept({ ...put('c', 2, 'k', ''), operation: dismissal(nameStamp({ origin: b.origin, acceptTime: 1 })) }, 0);
+    const first = drain(b, START, 'k');
+    expect(first.told).toEqual([]);
+    pull(b, a);
+    expect(drain(b, first.cursor, 'k').told).toEqual(['k=v']);
   });
 
   test('delivers an operation that two replicas accepted once, unless its position changes', () => {

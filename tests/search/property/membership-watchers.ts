@@ -163,10 +163,13 @@ class Watcher {
     const overtaken = before.filter((other) => order(other, stamp) > 0);
     const base = node.storage.base(key);
     const isLate = base !== null && order(stamp, base) < 0;
-    if (reordered && !isRerun && !isLate && overtaken.length === 0 && write?.resubmitted !== true)
-      return `${what} was not reordered`;
+    // An overwritten write or a retry may have had no event, but counts once the cursor has passed it.
+    const precedesPassed = history.some((other) => order(other, stamp) > 0 && this.#cursor.told.includes(other));
+    const hasReason = isRerun || isLate || overtaken.length > 0 || precedesPassed || write?.resubmitted === true;
+    if (reordered && !hasReason) return `${what} was not reordered`;
     const held = history.map(nameOf);
-    if (!reordered && write !== undefined && overtaken.some((other) => held.includes(nameOf(other)))) {
+    const precedesHeld = precedesPassed || overtaken.some((other) => held.includes(nameOf(other)));
+    if (!reordered && write !== undefined && precedesHeld) {
       return `${what} was told as if it had come in order`;
     }
     if (value === null) this.#values.delete(key);

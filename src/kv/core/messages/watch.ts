@@ -58,8 +58,8 @@ export interface Change<Value> {
   /** True if the value depends on this write; false if a later write overwrites it. */
   readonly stands: boolean;
   /**
-   * True if the write precedes one already delivered for its key, was resubmitted under another stamp, or is delivered
-   * again because a late write changed a key that it reads, or was compacted together with it.
+   * True if the write precedes one on its key that the watch has passed, was resubmitted under another stamp, or is
+   * delivered again because a late write changed a key that it reads, or was compacted together with it.
    */
   readonly reordered: boolean;
   /** The value that the write set, if it is overwritten; null otherwise, and for a delete. */

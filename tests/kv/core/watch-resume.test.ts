@@ -237,6 +237,27 @@ describe('a cursor that precedes compacted writes', () => {
     expect(code(() => ask(home.replica, on(begun), 'k'))).toBe('ERR_FOLDED');
   });
 
+  test('continues if a snapshot omits a put that a write in the log has replaced', () => {
+    const terms = { retryWindowMs: 5 };
+    const home = homeOf('a', terms);
+    const b = open('b', terms, {});
+    home.replica.accept(put('e', 1, 'before', 'v'), 0);
+    const begun = now(home.replica);
+    home.replica.accept(put('c', 1, 'k', 'old'), 0);
+    home.replica.accept(put('e', 2, 'after', 'v'), 0);
+    pull(b, home.replica);
+    b.retire(home.replica.id);
+    fill(b, 'other', 5);
+    b.accept(put('c', 2, 'k', 'new'), 0);
+    fill(b, 'more', 7);
+    fold(b);
+    expect(b.base).toBeGreaterThan(3);
+    expect([...b.log(null)].map(({ key }) => key)).toContain('k');
+    renew(home);
+    pull(home.replica, b);
+    expect(drain(home.replica, begun, 'k').told).toEqual(['k=new']);
+  });
+
   test('is refused if merges may read other keys, and a compacted write may have been late', () => {
     const { a, b } = pair({ history: 'whole' });
     a.accept(put('c', 1, 'k/1', 'v'), 0);

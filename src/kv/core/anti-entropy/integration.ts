@@ -386,9 +386,10 @@ export class Integration<Op, Value> {
     const { snapshot } = this;
     assert(!this.staging.isInstalling, 'invariant 1: a snapshot is claimed only once all its entries are merged');
     if (snapshot === null) return log.claim(target);
-    const claimed = snapshot.meet(log.seen.join(target));
+    const claims = log.seen.join(target);
+    const claimed = snapshot.meet(claims);
     const isComplete = log.lineage.awaited === null || target.dominates(log.lineage.awaited);
-    if (!log.baseVector.dominates(claimed)) dropCompacted(log, claimed, isComplete);
+    if (!log.baseVector.dominates(claimed)) dropCompacted(log, claimed, claims, isComplete);
     if (claimed.dominates(snapshot)) this.snapshot = null;
     const fresh = log.claim(target);
     save();

@@ -237,16 +237,21 @@ export function dropForgotten<Op, Value>(log: WriteLog<Op, Value>, page: Snapsho
 
 /**
  * Drops the writes that `snapshot` covers, because the merged bases include them. `isComplete` is false if the log that
- * follows the snapshot has not arrived.
+ * follows the snapshot has not arrived. `claims` covers all writes that are claimed once the snapshot is.
  */
-export function dropCompacted<Op, Value>(log: WriteLog<Op, Value>, snapshot: VersionVector, isComplete: boolean): void {
+export function dropCompacted<Op, Value>(
+  log: WriteLog<Op, Value>,
+  snapshot: VersionVector,
+  claims: VersionVector,
+  isComplete: boolean,
+): void {
   const keys = new Set<string>();
   for (const [origin, time] of snapshot.entries()) {
     for (const { key } of iterable(log.storage.run(origin, 0, time))) keys.add(key);
   }
   for (const key of keys) {
     keepOmitted(log, key, snapshot, isComplete);
-    if (log.storage.base(key) === null) noteForgotten(log, key, snapshot);
+    if (log.storage.base(key) === null) noteForgotten(log, key, snapshot, claims);
     const isKept = log.storage.history(key).map((write) => !snapshot.includes(write));
     for (let end = isKept.lastIndexOf(false) + 1; end > 0; end = isKept.lastIndexOf(false, end - 1) + 1) {
       const start = isKept.lastIndexOf(true, end - 1) + 1;
@@ -298,15 +303,22 @@ function isAmong<Op, Value>(write: Write<Op>, base: Write<Op>, rules: KeyRules<O
 }
 
 /** Records the writes on a key without a base that leave the log without a tombstone, so that no watch skips them. */
-function noteForgotten<Op, Value>(log: WriteLog<Op, Value>, key: string, snapshot: VersionVector): void {
+function noteForgotten<Op, Value>(
+  log: WriteLog<Op, Value>,
+  key: string,
+  snapshot: VersionVector,
+  claims: VersionVector,
+): void {
   const { archive, histories, rules } = log;
   const tombstone = archive.tombstone(key);
-  const last = log.storage
-    .history(key)
-    .findLast(
-      (it, at) => snapshot.includes(it) && rules.machine.isBlind(it.operation) && histories.takesEffect(key, at),
-    );
-  if (last === undefined || (tombstone !== null && log.order(last, tombstone) <= 0)) return;
+  const decides = (write: Write<Op>): boolean =>
+    snapshot.includes(write)
+      ? rules.machine.isBlind(write.operation)
+      : claims.includes(write) && setsValue(write, rules);
+  const last = log.storage.history(key).findLast((write, at) => decides(write) && histories.takesEffect(key, at));
+  // A put or delete that stays in the log gives a watch the value of the key.
+  if (last === undefined || !snapshot.includes(last)) return;
+  if (tombstone !== null && log.order(last, tombstone) <= 0) return;
   archive.forgotten.raise(last.origin, last.acceptTime);
 }
 

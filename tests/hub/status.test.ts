@@ -54,6 +54,18 @@ describe.skipIf(MISSING !== null)('operating a hub', () => {
     await chain.untilHubHas('shop', { sale: 'tea' });
   });
 
+  test('a worker logs the new reason if the cause of an outage changes', async () => {
+    const warnings = [];
+    const chain = await newChain();
+    let reason = null;
+    const heads = () => (reason === null ? chain.engine.heads() : Promise.reject(new Error(reason)));
+    await chain.startWorker({ engine: { ...chain.engine, heads }, log: logOf(warnings) });
+    for (reason of ['connection terminated', 'read-only transaction']) {
+      await until(`the worker has logged "${reason}"`, () => warnings.join().includes(reason));
+    }
+    expect(warnings).toHaveLength(2);
+  });
+
   test('a site whose feed lags is behind, although it has no backlog', async () => {
     const chain = await newChain();
     const worker = await chain.startWorker({ engine: { ...chain.engine, feed: () => new Promise(() => undefined) } });

@@ -150,6 +150,9 @@ export class Worker {
     } catch (thrown) {
       const error = toBaristaError(thrown);
       if (this.engineError === null && !this.#isClosed) shared.log.warn({ code: error.code }, error.message);
+      // The first error of an outage may be only the loss of a connection.
+      if (this.engineError !== null && this.engineError.message !== error.message)
+        this.#warn(error.message, { code: error.code }, error.message);
       this.engineError = error;
     }
     if (!this.#isClosed) this.#poll = setTimeout(() => void this.#pollFeeds(intervalMs), intervalMs);

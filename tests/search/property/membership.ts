@@ -576,7 +576,7 @@ class History {
       this.#healRound();
       if (round < 24) continue;
       const state = this.#nodes.map(stateOf).join('\n');
-      if (state === before) break;
+      if (state === before && !this.#isRepairing()) break;
       before = state;
     }
     let wrong = this.#wrong ?? this.#judge.judge(this.#nodes, this.#keys, this.#now);
@@ -611,6 +611,11 @@ class History {
       return `without ${away.replica.origin}, ${replica.origin} never holds what the others do\n${this.#failures.join('\n')}\n${states.join('\n')}`;
     }
     return this.#return(away);
+  }
+
+  /** True while a background repair bisects a range that differs. No store changes until it has found the key. */
+  #isRepairing(): boolean {
+    return this.#nodes.some(({ replica }) => this.#nodes.some(({ id }) => replica.isComparing(id)));
   }
 
   #return(away: Node): null {

@@ -123,10 +123,10 @@ class Watch(Iterator[Change]):
             return end
         if end.base is not None:
             return ttypes.WatchCursor(told=end.told, target=end.target, base=end.base, after=change.key)
-        if self._changes[0].stamp == change.stamp:
-            # The cursor advances past a batch only after all of its parts are delivered.
-            return self._cursor
         origin, time = change.stamp.origin, change.stamp.acceptTime
+        if self._changes[0].stamp == change.stamp:
+            # Until all parts of a batch are delivered, the cursor is just before it. At the start it would miss deletes.
+            time -= 1
         others = [entry for entry in self._cursor.told if entry.origin != origin]
         # A change that is reported again must not move the cursor backwards.
         known = [entry.acceptTime for entry in self._cursor.told if entry.origin == origin]

@@ -53,6 +53,17 @@ class WatchTest(Pair):
             with session.watch("whole/", cursor=cursor) as watch:
                 self.assertEqual([change.key for change in told(watch, 2)], ["whole/a", "whole/b"])
 
+    def test_a_cursor_within_a_batch_needs_a_replica_that_has_it(self) -> None:
+        with connect(self.a, timeout=TIMEOUT) as session, session.watch("part/") as watch:
+            session.batch({"part/a": Operation.put(b"1"), "part/b": Operation.put(b"1")})
+            told(watch, 1)
+            cursor = watch.cursor
+        with connect(self.b, timeout=TIMEOUT) as elsewhere, elsewhere.watch("part/", cursor=cursor) as watch:
+            with self.assertRaises(MissingError):
+                next(watch)
+            self.exchange()
+            self.assertEqual([change.key for change in told(watch, 2)], ["part/a", "part/b"])
+
     def test_tells_what_is_there_first_if_that_is_asked_for(self) -> None:
         with connect(self.a, timeout=TIMEOUT) as session:
             session.put("there/1", b"one")

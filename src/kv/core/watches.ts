@@ -8,7 +8,15 @@ import type { LogWalk } from './log/log-walk.js';
 import { isDecidedByBase, outcomesOf } from './log/outcomes.js';
 import { type KeyTrace, PrefixWalk } from './log/prefix-walk.js';
 import type { WriteLog } from './log/write-log.js';
-import type { Change, WatchCursor, WatchFrom, WatchReply, WatchRequest } from './messages/watch.js';
+import {
+  type Change,
+  isWithinFirstBatch,
+  START,
+  type WatchCursor,
+  type WatchFrom,
+  type WatchReply,
+  type WatchRequest,
+} from './messages/watch.js';
 import { VersionVector } from './version-vector.js';
 import { hasSameStamp, stampOf, type Write } from './write.js';
 
@@ -47,6 +55,11 @@ const MERGES_COMPACTED = refused(
   'cannot resume the watch: compacted writes may have changed the results of merges that were already delivered',
 );
 
+const FIRST_BATCH_COMPACTED = refused(
+  'ERR_FOLDED',
+  'cannot resume the watch: it stopped within the first batch of a replica, and writes were compacted since',
+);
+
 type Reply<Value> = WatchReply<Value> | Refused;
 
 /**
@@ -71,6 +84,7 @@ export class Watches<Op, Value> {
     if (from.kind === 'now') return this.upToDate();
     if (from.kind === 'stamp') {
       const told = walk.upTo(from.stamp);
+      if (told.highestTime() === 0) return replyOf([], START, true);
       return (
         this.#untraceable(told, log.baseVector) ?? replyOf([], { told, target: log.seen.clone(), store: null }, true)
       );
@@ -80,6 +94,7 @@ export class Watches<Op, Value> {
     if (isBehind()) return replyOf([], cursor, false);
     const limits = { writesMax: Math.min(changesMax, CHANGES_MAX), bytesMax: BYTES_MAX };
     if (cursor.store === null && !log.isAheadOf(cursor.told)) return this.#nextOfLog(prefix, cursor.told, limits, now);
+    if (isWithinFirstBatch(cursor)) return FIRST_BATCH_COMPACTED;
     return this.#nextOfBase(prefix, cursor, limits, now);
   }
 

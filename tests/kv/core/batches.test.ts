@@ -372,7 +372,7 @@ describe('a watcher', () => {
     const reply = ask('', START);
     expect(reply.changes.map(({ key }) => key)).toEqual(['a', 'b', 'other']);
     const cursors = reply.changes.map((change, i) => cursorBehind(START, reply.cursor, change, reply.changes[i + 1]));
-    expect(cursors.map(({ told }) => told.get(a.origin))).toEqual([0, 0, 2]);
+    expect(cursors.map(({ told }) => told.get(a.origin))).toEqual([1, 1, 2]);
     expect(ask('', reply.cursor).changes.map(({ key }) => key)).toEqual(['d']);
     expect(ask('b', START).changes.map(({ key }) => key)).toEqual(['b']);
   });

@@ -172,6 +172,45 @@ describe('a cursor that precedes compacted writes', () => {
     expect(drain(b, left, 'k/').told).toEqual(['k/4=v', 'k/1', 'k/3=w']);
   });
 
+  describe('from within the first batch that it received', () => {
+    function stopped(a: KvReplica, after: number): WatchCursor {
+      const parts = ['k/1', 'k/2'].map((key) => ({ key, operation: put('c', 1, key, 'v').operation }));
+      a.accept({ client: 'c' as ClientId, clientTime: 1, parts, after, needs: null }, 0);
+      const { changes, cursor } = ask(a, on(START), 'k/');
+      return cursorBehind(START, cursor, changes[0] as (typeof changes)[number], changes[1]);
+    }
+
+    test('reports the delete of a part that was delivered', () => {
+      const { a, b } = pair();
+      const left = stopped(a, 5);
+      a.accept(remove('d', 1, 'k/1'), 0);
+      settle([a, b]);
+      expect(drain(b, left, 'k/').told).toEqual(['k/1', 'k/2=v']);
+    });
+
+    test('fails if no accept time precedes the batch, instead of missing the delete', () => {
+      const { a, b } = pair();
+      const left = stopped(a, 0);
+      expect(drain(a, left, 'k/').told).toEqual(['k/1=v', 'k/2=v']);
+      a.accept(remove('d', 1, 'k/1'), 0);
+      settle([a, b]);
+      expect(code(() => drain(b, left, 'k/'))).toBe('ERR_FOLDED');
+    });
+
+    test('waits at a replica that lacks the batch', () => {
+      const { a, b } = pair();
+      expect(code(() => drain(b, stopped(a, 5), 'k/'))).toBe('ERR_DEP');
+    });
+  });
+
+  test('lists the existing keys from a stamp before all writes', () => {
+    const { a, b } = pair();
+    a.accept(put('c', 1, 'k', 'v'), 0);
+    settle([a, b]);
+    const { cursor } = ask(a, { kind: 'stamp', stamp: { origin: a.origin, acceptTime: 0 } });
+    expect(drain(a, cursor).told).toEqual(['k=v']);
+  });
+
   test('continues from within a snapshot, in the form that release 0.1.0 stored', () => {
     const { a, b } = pair();
     for (let i = 1; i <= 3; i++) a.accept(put('c', i, `k/${i}`, 'v'), 0);

@@ -3,6 +3,7 @@ import { decodeWatchCursor, encodeWatchCursor } from '../../../src/client/sessio
 import {
   type Change,
   cursorBehind,
+  isWithinFirstBatch,
   START,
   type WatchCursor,
   type WatchReply,
@@ -47,10 +48,12 @@ class Watcher {
     // It continues once the replica has the procedure.
     if (reply.kind === 'refused' && reply.code === 'ERR_PROCEDURE') return { wrong: null, isAtEnd: false };
     if (reply.kind === 'refused') {
-      // No tombstone is dropped in these histories, so compaction alone ends only a watch of merges that read other keys.
+      // No tombstone is dropped in these histories, so compaction alone ends only a watch of merges that read other keys,
+      // or one within the first batch of a logical clock.
       const isLost = !node.replica.seen().dominates(this.#cursor.target);
+      const isFirst = node.replica.terms.clock === 'logical' && isWithinFirstBatch(this.#cursor);
       this.#restart();
-      const isRight = reply.code === 'ERR_FOLDED' && (isLost || this.#isAcross);
+      const isRight = reply.code === 'ERR_FOLDED' && (isLost || isFirst || this.#isAcross);
       return { wrong: isRight ? null : reply.message, isAtEnd: false };
     }
     const wrong = this.#compareWithLog(node, reply, now) ?? this.#take(node, reply);

@@ -83,7 +83,8 @@ export type WatchReply<Value> =
 
 /**
  * The cursor just after one change of a reply from `before` to `after`. `next` is the following change. Within a batch
- * the cursor stays before the batch, since it only distinguishes whole stamps.
+ * the cursor is just before the batch, since it only distinguishes whole stamps. It must not stay at `before`: a watch
+ * from `START` receives no deletes of compacted keys, and a replica that lacks the batch could serve it.
  */
 export function cursorBehind<Value>(
   before: WatchCursor,
@@ -93,8 +94,13 @@ export function cursorBehind<Value>(
 ): WatchCursor {
   const { target, store } = after;
   if (store !== null) return { told: after.told, target, store: { time: store.time, after: key } };
-  if (next !== undefined && hasSameStamp(stamp, next.stamp)) return before;
+  const isWithinBatch = next !== undefined && hasSameStamp(stamp, next.stamp);
   const told = before.told.clone();
-  told.raise(stamp.origin, stamp.acceptTime);
+  told.raise(stamp.origin, isWithinBatch ? stamp.acceptTime - 1 : stamp.acceptTime);
   return { told, target, store: null };
+}
+
+/** True for a watch that stopped within a batch at accept time 1. It has received changes, but `told` covers nothing. */
+export function isWithinFirstBatch({ told, target, store }: WatchCursor): boolean {
+  return store === null && told.highestTime() === 0 && target.highestTime() > 0;
 }

@@ -164,7 +164,8 @@ class Watcher {
       return `${what} stands: ${stands}, behind ${nameOf(standing)}`;
     }
     const overtaken = before.filter((other) => order(other, stamp) > 0);
-    const base = node.storage.base(key);
+    // A watch from the start passes a tombstone without an event.
+    const base = node.replica.exchange.baseOf(key);
     const isLate = base !== null && order(stamp, base) < 0;
     // An overwritten write or a retry may have had no event, but counts once the cursor has passed it.
     const precedesPassed = history.some((other) => order(other, stamp) > 0 && this.#cursor.told.includes(other));

@@ -1,6 +1,8 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
+import { seededRandom } from '../../../src/base/random.js';
 import { runMembership } from './membership.js';
+import { Watchers } from './membership-watchers.js';
 import { playStory } from './operators.js';
 import { runReturns } from './returns.js';
 
@@ -18,6 +20,11 @@ test.each([
   ['hybrid', { batches: true, exchange: 'pulls' }, [474]],
 ] as const)('membership histories with %s clocks and %o', (clock, options, seeds) => {
   for (const seed of seeds) expect(runMembership(seed, clock, options), `seed ${seed}`).toBeNull();
+});
+
+test.each([238_181_832, 611_000_499])('watches of a membership history, seed %i', (seed) => {
+  const watchers = new Watchers(seededRandom(seed + 7), ['', 'k0', 'k1'], false);
+  expect(runMembership(seed, 'hybrid', { watchers, batches: true })).toBeNull();
 });
 
 test.each([2_306, 3_346, 6_959, 29_134, 963, 14_884])('replicas return at once, seed %i', (seed) => {

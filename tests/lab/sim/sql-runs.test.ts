@@ -15,14 +15,18 @@ const FIRST_SEED = Number(process.env['BARISTA_FIRST_SEED'] ?? 1);
 onlyLong('transactions on a group take effect one after the other, whatever fails', { timeout: 900_000 }, async () => {
   const judge = await checkerFor({ sql: 'on' });
   const ports = { checksum: (bytes) => crc32(bytes) };
-  for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
+  // Faults can leave the group without a quorum for most of a run. Another run is then added.
+  let busyRuns = 0;
+  for (let seed = FIRST_SEED; busyRuns < SEEDS && seed < FIRST_SEED + 2 * SEEDS; seed++) {
     const options = { replicas: 3, clients: 4, hours: 0.05, faults: 'all', group: 'raft', sql: 'on' } as const;
     const plan = generatePlan(seed, options);
     const { violations, checked, hash } = judge(plan, ports);
     expect(violations, `seed ${seed}`).toEqual([]);
-    expect(checked['serializable'], `seed ${seed}`).toBeGreaterThan(20);
+    expect(checked['serializable'], `seed ${seed}`).toBeGreaterThan(0);
+    if (checked['serializable'] > 20) busyRuns += 1;
     if (seed === FIRST_SEED) expect(judge(plan, ports).hash).toBe(hash);
   }
+  expect(busyRuns).toBe(SEEDS);
 });
 
 /** A script in which a client moves an item from one list to another. */

@@ -40,6 +40,10 @@ test('a snapshot is claimed although the disk of its source goes back, and the t
   expect(playStory({ world: 'awaySnapshots', keys, sides: [0, 0, 0], hub: 1, steps })).toBeNull();
 });
 
+test('no replica compacts past writes whose only copies are unclaimed at another', () => {
+  expect(runOperators(80087552, 'awaySnapshots')).toBeNull();
+});
+
 test('a put is not listed if a write is made over the unclaimed put that prunes it', () => {
   expect(runOperators(716028220, 'near')).toBeNull();
 });

@@ -1,3 +1,4 @@
+import { TIME_MAX } from '../../../base/limits.js';
 import { replicaIdOf } from '../../../base/ids.js';
 import { assert, type Refused, refused } from '../../../base/outcome.js';
 import type { ClockCorrection } from '../membership/clock-correction.js';
@@ -42,7 +43,7 @@ export class Responder<Op, Value> {
     clock.observe(request.seen.highestTime(clock.limit(now)));
     if (isPeer) log.addMember(request.from);
     if (isPeer && members.runs(request.from, request.edition)) save();
-    const report = request.report ? members.report(clock, now) : null;
+    const report = request.report ? members.report(clock, firstOrphan(this.#parts), now) : null;
     if (report !== null) save();
     const { resume, compare } = request;
     // `received` skips writes that were replaced under `target`, so only a holder of the replacements may continue.
@@ -122,4 +123,18 @@ export class Responder<Op, Value> {
     });
     return integration.awaited === null ? page : { merged: integration.awaited.vector.clone(), ...page };
   }
+}
+
+/**
+ * The accept time of the first write that an interrupted transfer has left unclaimed. This replica may have the only
+ * copy, so the others must not compact beyond it. It is claimed once `stable` reaches it, so the limit includes it.
+ */
+function firstOrphan<Op, Value>({ self, log, integration }: ResponderParts<Op, Value>): number {
+  // An unfinished snapshot is given up only once `stable` has passed it. Two such replicas would wait for each other.
+  if (integration.awaited !== null) return TIME_MAX;
+  let first = TIME_MAX;
+  for (const origin of log.storage.origins()) {
+    if (origin !== self) first = Math.min(first, log.first(origin, log.seen.get(origin))?.acceptTime ?? TIME_MAX);
+  }
+  return first;
 }

@@ -244,15 +244,18 @@ export class Membership {
     return this.unmet.length === 0 && this.view().every((member) => this.isCurrent(member));
   }
 
-  /** Builds the report for a peer. It advances the clock, which must be durable before the report is sent. */
-  report(clock: AcceptClock, now: number): Report {
+  /**
+   * Builds the report for a peer. It advances the clock, which must be durable before the report is sent. The attested
+   * `held` is at most `heldMax`.
+   */
+  report(clock: AcceptClock, heldMax: number, now: number): Report {
     const others = this.view()
       .map((member) => this.#attestations.get(member))
       .filter((attestation) => attestation !== undefined);
     // Without an attestation no other member compacts, so no promise is needed.
     if (this.unmet.length > 0) return { attestations: others, retired: this.retired };
     clock.advance(now);
-    const held = this.held(clock.latest);
+    const held = Math.min(this.held(clock.latest), heldMax);
     const last = this.#own;
     // Attestations are ordered by clock, so a changed one needs a higher clock.
     if (last === null || ((last.held !== held || last.view !== this.#viewName) && last.clock === clock.latest)) {
@@ -261,7 +264,7 @@ export class Membership {
     const own = {
       origin: this.#self,
       clock: clock.latest,
-      held: this.held(clock.latest),
+      held: Math.min(this.held(clock.latest), heldMax),
       view: this.#viewName,
       edition: EDITION,
     };

@@ -1,6 +1,6 @@
 import { lstatSync, readdirSync, renameSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { GroupAdmin } from '../../../src/client/group/group-admin.js';
 import { MISSING } from './installed.js';
 import { Members } from './members.js';
@@ -14,6 +14,10 @@ beforeAll(async () => {
 });
 
 afterAll(() => members.end());
+
+afterEach(({ task }) => {
+  if (task.result?.state === 'fail') process.stdout.write(`${members.said.join('\n')}\n`);
+});
 
 /** Waits until all follow again, and checks that they have the same. */
 async function expectAllTheSame() {
@@ -93,7 +97,8 @@ test('a member that was offline beyond WAL retention copies the database again',
   await expectAllTheSame();
 });
 
-test('a former primary with a large database is rewound', async ({ skip }) => {
+// Its timeout exceeds that of `untilAllServe`, whose failure names the roles.
+test('a former primary with a large database is rewound', { timeout: 600_000 }, async ({ skip }) => {
   if (MISSING !== null) skip(MISSING);
   const primary = await members.primary();
   const id = members.ids.find((one) => one !== primary);

@@ -3,7 +3,7 @@ import type { Socket } from 'node:net';
 /** A member that neither answers nor sends for this many milliseconds loses its connections, and the locks that they hold. */
 const TIMEOUT_MS = 10_000;
 
-/** The group, as far as the primary needs it to watch the other members. */
+/** The group, as far as a member needs it to watch the others. */
 export interface Peers {
   isMember(number: number): boolean;
   /** Calls `done` with true if the member answers. */
@@ -16,7 +16,7 @@ interface Peer {
   isPinging: boolean;
 }
 
-/** The connections of other members to the primary. It closes those of a member that has left or timed out. */
+/** The connections between the primary and other members. Each side closes those of a member that has left or timed out. */
 export class MemberConnections {
   readonly #peers: Peers;
   readonly #members = new Map<number, Peer>();

@@ -164,6 +164,7 @@ export class PostgresMember implements ProxyBackend {
     const member = this.#parts.group.member(number);
     const from = this.#agent?.view?.self;
     if (member === undefined || from === undefined) return null;
-    return { epoch, replica: member.replica, address: { host: member.address.host, port }, from, secret: this.secret };
+    const address = { host: member.address.host, port };
+    return { epoch, member: member.number, replica: member.replica, address, from, secret: this.secret };
   }
 }

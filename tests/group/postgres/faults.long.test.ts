@@ -164,6 +164,20 @@ test('a primary whose processes hang is replaced', async () => {
   expect(await members.query(standbys[0], 'table t')).toEqual([[1]]);
 });
 
+test('a partitioned member ends the sessions that it forwards, and keeps idle ones while it is connected', async ({
+  skip,
+}) => {
+  if (members.links === null) skip('partitions need the loopback addresses of Linux');
+  const [forwarder, other] = standbys;
+  const [cut, kept] = [await members.connect(forwarder), await members.connect(other)];
+  await members.cutOff(forwarder, 0, async () => {
+    const code = cut.query('insert into t values (1)').then(String, (error) => error.code);
+    expect(await Promise.race([code, pause(SOON.timeout, 'no answer', { ref: false })])).toBe('08007');
+  });
+  expect((await kept.query('select 1 as n')).rows).toEqual([{ n: 1 }]);
+  await kept.end();
+});
+
 test('long reads at the standbys do not block a failover', async () => {
   await members.query(primary, 'alter system set max_standby_streaming_delay = -1');
   for (const id of standbys) {

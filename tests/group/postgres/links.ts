@@ -28,16 +28,17 @@ export class Links {
     if (this.servers.has(`${host}:${port}`)) return;
     const server = createServer({ pauseOnConnect: true, noDelay: true }, (near) => {
       const far = connect({ port, host: '127.0.0.1', noDelay: true });
-      const connection = { from: undefined, to: id, near, far };
+      const connection = { from: undefined, to: id, near, far, isCut: false, closes: [] };
       this.connections.add(connection);
+      const forward = (close) => (connection.isCut ? connection.closes.push(close) : close());
       for (const [from, to] of [
         [near, far],
         [far, near],
       ]) {
         from.on('data', (chunk) => to.write(chunk)).on('error', () => undefined);
-        from.on('end', () => to.end()).on('close', () => to.destroy());
+        from.on('end', () => forward(() => to.end())).on('close', () => forward(() => to.destroy()));
       }
-      near.on('close', () => this.connections.delete(connection));
+      near.on('close', () => forward(() => this.connections.delete(connection)));
       this.regulate(connection);
     });
     await new Promise((resolve, reject) => {
@@ -46,13 +47,15 @@ export class Links {
     this.servers.set(`${host}:${port}`, server);
   }
 
-  /** Lets a connection flow, or holds back all its data: neither side is notified of the partition. */
+  /** Lets a connection flow, or holds back its data and its closing: neither side is notified of the partition. */
   regulate(connection) {
     const { to, near, far } = connection;
     // This is slow, and most connections close before any partition.
     if (this.cut.size > 0) connection.from ??= ownerOf(near.remotePort, this.members);
     const isCut = connection.from !== to && [connection.from, to].some((id) => this.cut.has(id));
     for (const socket of [near, far]) isCut ? socket.pause() : socket.resume();
+    connection.isCut = isCut;
+    if (!isCut) for (const close of connection.closes.splice(0)) close();
   }
 
   set(id, isCut) {

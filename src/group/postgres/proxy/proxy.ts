@@ -261,6 +261,8 @@ export class PostgresProxy {
       socket?.destroy();
       return null;
     }
+    // A partitioned member learns of no new epoch, and TCP would keep its clients waiting for many minutes.
+    this.#members.add(primary.member, socket);
     return { socket: this.#registered(socket) };
   }
 

@@ -20,6 +20,8 @@ export const FOLLOWER = 'walreceiver';
 /** How a primary is reached. */
 export interface Primary {
   readonly epoch: number;
+  /** Its member number and replica ID. */
+  readonly member: number;
   readonly replica: string;
   /** The address of its proxy. */
   readonly address: Address;

@@ -1,5 +1,5 @@
-import { TIME_MAX } from '../../../base/limits.js';
 import { replicaIdOf } from '../../../base/ids.js';
+import { TIME_MAX } from '../../../base/limits.js';
 import { assert, type Refused, refused } from '../../../base/outcome.js';
 import type { ClockCorrection } from '../membership/clock-correction.js';
 import { NOBODY } from '../messages/bundle.js';

@@ -14,7 +14,7 @@ test.each([
   ['logical', { mistakes: true }, [100_327]],
   ['hybrid', { mistakes: true }, [100_833, 100_266, 100_669, 103_192]],
   ['hybrid', { operations: true }, [425]],
-  ['hybrid', { operations: true, across: true }, [385_495_958]],
+  ['hybrid', { operations: true, across: true }, [385_495_958, 813_000_455]],
   ['logical', { batches: true, exchange: 'pulls' }, [1_329]],
   ['hybrid', { batches: true, exchange: 'both' }, [686]],
   ['hybrid', { batches: true, exchange: 'pulls' }, [474]],

@@ -1,7 +1,7 @@
 import { compareKeys } from '../../../base/ids.js';
 import { iterable } from '../compaction/archive.js';
 import { joinBases, withIneffective } from '../compaction/bases.js';
-import { exactReplay } from '../compaction/exact-replay.js';
+import { exactReplay, losslessReplay } from '../compaction/exact-replay.js';
 import {
   anchored,
   firstOf,
@@ -163,9 +163,12 @@ function joinEntry<Op, Value>(
   }
   const claimed = storage.history(key).filter((write) => seen.includes(write));
   const joined = own === null ? { base: other, loser: null, isInexact: false } : joinBases(own, other, rules);
-  const exact = exactReplay({ own, logged: claimed, other }, joined.base, rules);
   const { isInexact } = joined;
-  const [base, loser] = [exact ?? joined.base, exact !== null && isInexact ? null : joined.loser];
+  const sides = { own, logged: claimed, other };
+  const replayed =
+    exactReplay(sides, joined.base, rules) ??
+    (isInexact && joined.loser !== null ? losslessReplay(sides, rules) : null);
+  const [base, loser] = [replayed ?? joined.base, replayed !== null && isInexact ? null : joined.loser];
   const isOurs =
     loser !== null &&
     ours.floor !== null &&

@@ -26,8 +26,8 @@ export function exactReplay<Op, Value>(
 ): Write<Op> | null {
   // An expired base has dropped the values of its operations.
   if (own?.replaced === true || other.replaced === true) return null;
-  const ours = replayFloor(other, own, logged, rules);
-  const theirs = own && replayFloor(own, other, [], rules);
+  const ours = ifExact(replayFloor(other, own, logged, rules), rules);
+  const theirs = own && ifExact(replayFloor(own, other, [], rules), rules);
   const exact = ours ?? theirs;
   // If each side has folded operations that the other has not, neither is more exact.
   if (exact === null || (ours !== null && theirs !== null)) return null;
@@ -40,7 +40,24 @@ export function exactReplay<Op, Value>(
   return (own?.summary?.trail !== undefined && other.summary?.trail === undefined) || logged.some(isLate) ? ours : null;
 }
 
-/** Merges two bases without the floor of `folded`. Null unless `base` and `logged` reproduce that floor exactly. */
+/**
+ * For bases whose floors cannot be merged without dropping one: returns a base that keeps the operations of both, even if
+ * out of order. Null unless exactly one side can replay the other's floor.
+ */
+export function losslessReplay<Op, Value>(
+  { own, logged, other }: Sides<Op>,
+  rules: KeyRules<Op, Value>,
+): Write<Op> | null {
+  if (own === null || own.replaced === true || other.replaced === true) return null;
+  const [ours, theirs] = [replayFloor(other, own, logged, rules), replayFloor(own, other, [], rules)];
+  return ours !== null && theirs !== null ? null : (ours ?? theirs);
+}
+
+function ifExact<Op, Value>(base: Write<Op> | null, rules: KeyRules<Op, Value>): Write<Op> | null {
+  return base === null || summaryOf(base, rules).isInexact ? null : base;
+}
+
+/** Merges two bases without the floor of `folded`. Null unless `base` and `logged` have all writes of that floor. */
 function replayFloor<Op, Value>(
   folded: Write<Op>,
   base: Write<Op> | null,
@@ -85,10 +102,7 @@ function replayFloor<Op, Value>(
     added.length === 0 &&
     trail.every((write) => isIncluded(base, write, rules) || isRepeat(base, write)) &&
     repeats.every((stamp) => base.summary?.repeats.some((known) => hasSameStamp(known, stamp)));
-  const result = isUnchanged
-    ? base
-    : buildBase({ floor: replay.base, writes: replay.history, repeats, settled: 0 }, rules);
-  return result === null || summaryOf(result, rules).isInexact ? null : result;
+  return isUnchanged ? base : buildBase({ floor: replay.base, writes: replay.history, repeats, settled: 0 }, rules);
 }
 
 /** The wanted writes of the log; none if the effect of one of them depends on more than the writes before it. */

@@ -1,7 +1,7 @@
 import { isSameReplica, type Origin } from '../../../base/ids.js';
 import type { Anchor, Share, Summary } from '../../../base/summary-codec.js';
 import { firstOf } from '../compaction/summary.js';
-import { unfold, withoutTrail } from '../compaction/trail.js';
+import { withoutTrail } from '../compaction/trail.js';
 import type { KeyRules } from '../log/key-rules.js';
 import type { Correction, RestampedRun } from '../messages/messages.js';
 import type { Draft, Write } from '../write.js';
@@ -37,11 +37,10 @@ export function restampedBase<Op, Value>(
   const move = { origin, runs: moved.runs, by, to: moved.origin };
   const result = rewriteBase(base, moving(move, rules), rules);
   const retries = base.summary?.repeats.filter((stamp) => isMovedBy(move, stamp)) ?? [];
-  // A restamped retry becomes the first copy, and cancels the one in the trail. A floor may cover it without its effect.
+  // A restamped retry becomes the first copy, and cancels the one in the trail. If a later write of its origin is in the
+  // base, the floor covers the retry without its effect, now or once that write is folded.
   const isCovered = ({ acceptTime }: Anchor): boolean =>
-    unfold(result, rules).floor?.summary?.shares.some(
-      (share) => share.origin === move.to && share.acceptTime >= acceptTime - by,
-    ) === true;
+    result.summary?.shares.some((share) => share.origin === move.to && share.acceptTime >= acceptTime - by) === true;
   return retries.some(isCovered) ? withoutTrail(result) : result;
 }
 

@@ -164,10 +164,8 @@ function joinEntry<Op, Value>(
   const claimed = storage.history(key).filter((write) => seen.includes(write));
   const joined = own === null ? { base: other, loser: null, isInexact: false } : joinBases(own, other, rules);
   const { isInexact } = joined;
-  const sides = { own, logged: claimed, other };
-  const replayed =
-    exactReplay(sides, joined.base, rules) ??
-    (isInexact && joined.loser !== null ? losslessReplay(sides, rules) : null);
+  const replay = isInexact && joined.loser !== null ? losslessReplay : exactReplay;
+  const replayed = replay({ own, logged: claimed, other }, joined.base, rules);
   const [base, loser] = [replayed ?? joined.base, replayed !== null && isInexact ? null : joined.loser];
   const isOurs =
     loser !== null &&

@@ -18,19 +18,56 @@ interface Sides<Op> {
   readonly other: Write<Op>;
 }
 
+/** The merge in which each side replays the other's floor; null for a side that lacks some of its writes. */
+interface Replays<Op> {
+  readonly ours: Write<Op> | null;
+  readonly theirs: Write<Op> | null;
+}
+
 /** Returns the exact base that replaces `joined`, the merge of both bases; null if `joined` stays. */
 export function exactReplay<Op, Value>(
+  sides: Sides<Op>,
+  joined: Write<Op>,
+  rules: KeyRules<Op, Value>,
+): Write<Op> | null {
+  return exactAmong(replaysOf(sides, rules), sides, joined, rules);
+}
+
+/**
+ * Like `exactReplay`, for a `joined` that has dropped one of the floors. Without an exact base, it returns one that keeps
+ * the operations of both out of order, if exactly one side can replay the other's floor.
+ */
+export function losslessReplay<Op, Value>(
+  sides: Sides<Op>,
+  joined: Write<Op>,
+  rules: KeyRules<Op, Value>,
+): Write<Op> | null {
+  const replays = replaysOf(sides, rules);
+  return exactAmong(replays, sides, joined, rules) ?? onlyOf(replays);
+}
+
+function replaysOf<Op, Value>({ own, logged, other }: Sides<Op>, rules: KeyRules<Op, Value>): Replays<Op> {
+  // An expired base has dropped the values of its operations.
+  if (own?.replaced === true || other.replaced === true) return { ours: null, theirs: null };
+  return { ours: replayFloor(other, own, logged, rules), theirs: own && replayFloor(own, other, [], rules) };
+}
+
+/** If each side has folded operations that the other has not, neither is more exact. */
+function onlyOf<Op>({ ours, theirs }: Replays<Op>): Write<Op> | null {
+  return ours !== null && theirs !== null ? null : (ours ?? theirs);
+}
+
+function exactAmong<Op, Value>(
+  replays: Replays<Op>,
   { own, logged, other }: Sides<Op>,
   joined: Write<Op>,
   rules: KeyRules<Op, Value>,
 ): Write<Op> | null {
-  // An expired base has dropped the values of its operations.
-  if (own?.replaced === true || other.replaced === true) return null;
-  const ours = ifExact(replayFloor(other, own, logged, rules), rules);
-  const theirs = own && ifExact(replayFloor(own, other, [], rules), rules);
-  const exact = ours ?? theirs;
-  // If each side has folded operations that the other has not, neither is more exact.
-  if (exact === null || (ours !== null && theirs !== null)) return null;
+  const ifExact = (base: Write<Op> | null): Write<Op> | null =>
+    base === null || summaryOf(base, rules).isInexact ? null : base;
+  const ours = ifExact(replays.ours);
+  const exact = onlyOf({ ours, theirs: ifExact(replays.theirs) });
+  if (exact === null) return null;
   const isEqual = hasSameStamp(exact, joined) && rules.machine.equal(exact.operation, joined.operation);
   if (!isEqual || joined.summary?.isInexact === true) return exact;
   if (ours === null) return null;
@@ -38,23 +75,6 @@ export function exactReplay<Op, Value>(
   const latest = latestOf(joined, rules.order);
   const isLate = (write: Write<Op>): boolean => rules.order(write, latest) < 0 && !isIncluded(joined, write, rules);
   return (own?.summary?.trail !== undefined && other.summary?.trail === undefined) || logged.some(isLate) ? ours : null;
-}
-
-/**
- * For bases whose floors cannot be merged without dropping one: returns a base that keeps the operations of both, even if
- * out of order. Null unless exactly one side can replay the other's floor.
- */
-export function losslessReplay<Op, Value>(
-  { own, logged, other }: Sides<Op>,
-  rules: KeyRules<Op, Value>,
-): Write<Op> | null {
-  if (own === null || own.replaced === true || other.replaced === true) return null;
-  const [ours, theirs] = [replayFloor(other, own, logged, rules), replayFloor(own, other, [], rules)];
-  return ours !== null && theirs !== null ? null : (ours ?? theirs);
-}
-
-function ifExact<Op, Value>(base: Write<Op> | null, rules: KeyRules<Op, Value>): Write<Op> | null {
-  return base === null || summaryOf(base, rules).isInexact ? null : base;
 }
 
 /** Merges two bases without the floor of `folded`. Null unless `base` and `logged` have all writes of that floor. */

@@ -108,10 +108,11 @@ export function renaming<Op>(origin: Origin, fork: Fork): Rewrite<Op> {
 /** Divides a share at a fork. If it has forgotten that restart, the parts cover the right writes but have no sums. */
 function divided(share: Share, fork: Fork): { readonly parts: readonly Share[]; readonly isExact: boolean } {
   const branch = branchOf(fork);
-  if (share.first > fork.after) return { parts: [{ ...share, origin: branch }], isExact: true };
+  if (share.first >= fork.first) return { parts: [{ ...share, origin: branch }], isExact: true };
   const { origin, first, acceptTime, restarts = [] } = share;
-  const at = restarts.findIndex(({ last, next }) => last <= fork.after && fork.after < next);
-  const { last = fork.after, next = fork.first, sum = 0 } = restarts[at] ?? {};
+  // The share may have writes of the other branch, from a snapshot page that was never claimed.
+  const at = restarts.findIndex(({ last, next }) => last < fork.first && fork.first <= next);
+  const { last = Math.max(fork.after, first), next = fork.first, sum = 0 } = restarts[at] ?? {};
   const withRestarts = (part: Share, kept: typeof restarts): Share =>
     at < 0 || kept.length === 0 ? part : { ...part, restarts: kept };
   const later = restarts.slice(at + 1).map((restart) => ({ ...restart, sum: restart.sum - sum }));

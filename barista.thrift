@@ -1121,6 +1121,14 @@ struct RestampedRun {
   4: required i64 upTo
 }
 
+/** Writes that a correction moved back by less than its `by`. */
+struct RangeShift {
+  /** The wrong stamps were between these accept times, inclusive. */
+  1: required i64 first
+  2: required i64 last
+  3: required i64 by
+}
+
 /** Of two corrections of one run, the earlier stands. The writes of that run under the other's origin are dropped. */
 struct Restamping {
   /** The origin of the new stamps. */
@@ -1128,6 +1136,8 @@ struct Restamping {
   /** The accept time that the corrected clock showed. */
   2: required i64 at
   3: required list<RestampedRun> runs
+  /** The first 64 ranges, ascending. Absent if there is none, or an earlier release made or relayed the correction. */
+  4: optional list<RangeShift> shifts
 }
 
 /**

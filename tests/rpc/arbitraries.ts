@@ -360,7 +360,8 @@ const storePage = fc.record({
 });
 const horizon = fc.record({ ms: orNull(time), setAt: time });
 const runs = fc.array(fc.record({ id: time, first: time, last: time, upTo: time }), { maxLength: 2 });
-const moved = orAbsent(fc.record({ origin, at: time, runs }));
+const shifts = orAbsent(fc.array(fc.record({ first: time, last: time, by: time }), { maxLength: 2 }));
+const moved = orAbsent(fc.record({ origin, at: time, runs, shifts }));
 const correction = fc.record({ origin, after: time, upTo: time, least: orAbsent(time), by: orAbsent(time), moved });
 const corrections = fc.array(correction, { maxLength: 3 });
 const few = <T>(values: fc.Arbitrary<T>): fc.Arbitrary<T[]> => fc.array(values, { maxLength: 3 });

@@ -6,6 +6,7 @@ import type {
   Gap,
   Horizon,
   OriginStarts,
+  RangeShift,
   RecoveredRuns,
   RestampedRun,
   Restamping,
@@ -29,10 +30,17 @@ const restampedRun = recordOf<RestampedRun>('RestampedRun', {
   upTo: required(4, time),
 });
 
+const rangeShift = recordOf<RangeShift>('RangeShift', {
+  first: required(1, time),
+  last: required(2, time),
+  by: required(3, time),
+});
+
 const restamping = recordOf<Restamping>('Restamping', {
   origin: required(1, origin),
   at: required(2, time),
   runs: required(3, list(restampedRun)),
+  shifts: optional(4, list(rangeShift)),
 });
 
 export const corrections: Codec<readonly Correction[]> = list(

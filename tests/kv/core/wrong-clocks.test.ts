@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { correctedTime } from '../../../src/kv/core/membership/restamp.js';
 import { mayBeCompacted } from '../../../src/kv/core/membership/restamped-bases.js';
 import { DAY, DELETE, increment, lasting, MINUTE, put, Site, Sites } from './sites.js';
 
@@ -460,4 +461,16 @@ test('a replica without a clock does not confirm the jump of the peer whose time
 test('a correction cannot move compacted writes to the origin of another replica', () => {
   const movedTo = (origin) => ({ origin: 'till#1', after: 1, upTo: 9, by: 1, moved: { origin, at: 2, runs: [] } });
   expect(['till~0#7', 'office#1'].map((origin) => mayBeCompacted(movedTo(origin), 5))).toEqual([true, false]);
+});
+
+test('a correction gives each wrong stamp the shift of its range, and keeps the order of unlisted ones', () => {
+  const shifts = [
+    { first: 1_010, last: 1_020, by: 500 },
+    { first: 1_030, last: 1_030, by: 509 },
+  ];
+  const times = [1_005, 1_010, 1_020, 1_030, 1_040, 1_600];
+  expect(times.map((time) => correctedTime({ by: 1_000, moved: { shifts } }, time))).toEqual([
+    5, 510, 520, 521, 521, 600,
+  ]);
+  expect(times.map((time) => correctedTime({ by: 1_000, moved: {} }, time))).toEqual([5, 10, 20, 30, 40, 600]);
 });

@@ -119,6 +119,7 @@ import Standing = ttypes.Standing
 import StorePage = ttypes.StorePage
 import Horizon = ttypes.Horizon
 import RestampedRun = ttypes.RestampedRun
+import RangeShift = ttypes.RangeShift
 import Restamping = ttypes.Restamping
 import Correction = ttypes.Correction
 import OriginStarts = ttypes.OriginStarts

@@ -1171,14 +1171,26 @@ declare class RestampedRun {
   }
 
 /**
+ * Writes that a correction moved back by less than its `by`.
+ */
+declare class RangeShift {
+    public first: Int64;
+    public last: Int64;
+    public by: Int64;
+
+      constructor(args?: { first: Int64; last: Int64; by: Int64; });
+  }
+
+/**
  * Of two corrections of one run, the earlier stands. The writes of that run under the other's origin are dropped.
  */
 declare class Restamping {
     public origin: Origin;
     public at: Int64;
     public runs: RestampedRun[];
+    public shifts?: RangeShift[];
 
-      constructor(args?: { origin: Origin; at: Int64; runs: RestampedRun[]; });
+      constructor(args?: { origin: Origin; at: Int64; runs: RestampedRun[]; shifts?: RangeShift[]; });
   }
 
 /**

@@ -8742,11 +8742,99 @@ const RestampedRun = module.exports.RestampedRun = class {
   }
 
 };
+const RangeShift = module.exports.RangeShift = class {
+  constructor(args) {
+    this.first = null;
+    this.last = null;
+    this.by = null;
+    if (args) {
+      if (args.first !== undefined && args.first !== null) {
+        this.first = args.first;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field first is unset!');
+      }
+      if (args.last !== undefined && args.last !== null) {
+        this.last = args.last;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field last is unset!');
+      }
+      if (args.by !== undefined && args.by !== null) {
+        this.by = args.by;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field by is unset!');
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.I64) {
+          this.first = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 2:
+        if (ftype == Thrift.Type.I64) {
+          this.last = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 3:
+        if (ftype == Thrift.Type.I64) {
+          this.by = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('RangeShift');
+    if (this.first !== null && this.first !== undefined) {
+      output.writeFieldBegin('first', Thrift.Type.I64, 1);
+      output.writeI64(this.first);
+      output.writeFieldEnd();
+    }
+    if (this.last !== null && this.last !== undefined) {
+      output.writeFieldBegin('last', Thrift.Type.I64, 2);
+      output.writeI64(this.last);
+      output.writeFieldEnd();
+    }
+    if (this.by !== null && this.by !== undefined) {
+      output.writeFieldBegin('by', Thrift.Type.I64, 3);
+      output.writeI64(this.by);
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
 const Restamping = module.exports.Restamping = class {
   constructor(args) {
     this.origin = null;
     this.at = null;
     this.runs = null;
+    this.shifts = null;
     if (args) {
       if (args.origin !== undefined && args.origin !== null) {
         this.origin = new ttypes.Origin(args.origin);
@@ -8762,6 +8850,9 @@ const Restamping = module.exports.Restamping = class {
         this.runs = Thrift.copyList(args.runs, [ttypes.RestampedRun]);
       } else {
         throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field runs is unset!');
+      }
+      if (args.shifts !== undefined && args.shifts !== null) {
+        this.shifts = Thrift.copyList(args.shifts, [ttypes.RangeShift]);
       }
     }
   }
@@ -8807,6 +8898,22 @@ const Restamping = module.exports.Restamping = class {
           input.skip(ftype);
         }
         break;
+        case 4:
+        if (ftype == Thrift.Type.LIST) {
+          this.shifts = [];
+          const _rtmp3200 = input.readListBegin();
+          const _size199 = _rtmp3200.size || 0;
+          for (let _i201 = 0; _i201 < _size199; ++_i201) {
+            let elem202 = null;
+            elem202 = new ttypes.RangeShift();
+            elem202.read(input);
+            this.shifts.push(elem202);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -8831,10 +8938,22 @@ const Restamping = module.exports.Restamping = class {
     if (this.runs !== null && this.runs !== undefined) {
       output.writeFieldBegin('runs', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.runs.length);
-      for (let iter199 in this.runs) {
-        if (this.runs.hasOwnProperty(iter199)) {
-          iter199 = this.runs[iter199];
-          iter199.write(output);
+      for (let iter203 in this.runs) {
+        if (this.runs.hasOwnProperty(iter203)) {
+          iter203 = this.runs[iter203];
+          iter203.write(output);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    if (this.shifts !== null && this.shifts !== undefined) {
+      output.writeFieldBegin('shifts', Thrift.Type.LIST, 4);
+      output.writeListBegin(Thrift.Type.STRUCT, this.shifts.length);
+      for (let iter204 in this.shifts) {
+        if (this.shifts.hasOwnProperty(iter204)) {
+          iter204 = this.shifts[iter204];
+          iter204.write(output);
         }
       }
       output.writeListEnd();
@@ -9330,13 +9449,13 @@ const Gap = module.exports.Gap = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.awaited = [];
-          const _rtmp3201 = input.readListBegin();
-          const _size200 = _rtmp3201.size || 0;
-          for (let _i202 = 0; _i202 < _size200; ++_i202) {
-            let elem203 = null;
-            elem203 = new ttypes.VectorEntry();
-            elem203.read(input);
-            this.awaited.push(elem203);
+          const _rtmp3206 = input.readListBegin();
+          const _size205 = _rtmp3206.size || 0;
+          for (let _i207 = 0; _i207 < _size205; ++_i207) {
+            let elem208 = null;
+            elem208 = new ttypes.VectorEntry();
+            elem208.read(input);
+            this.awaited.push(elem208);
           }
           input.readListEnd();
         } else {
@@ -9372,10 +9491,10 @@ const Gap = module.exports.Gap = class {
     if (this.awaited !== null && this.awaited !== undefined) {
       output.writeFieldBegin('awaited', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.awaited.length);
-      for (let iter204 in this.awaited) {
-        if (this.awaited.hasOwnProperty(iter204)) {
-          iter204 = this.awaited[iter204];
-          iter204.write(output);
+      for (let iter209 in this.awaited) {
+        if (this.awaited.hasOwnProperty(iter209)) {
+          iter209 = this.awaited[iter209];
+          iter209.write(output);
         }
       }
       output.writeListEnd();
@@ -9917,13 +10036,13 @@ const Report = module.exports.Report = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.attestations = [];
-          const _rtmp3206 = input.readListBegin();
-          const _size205 = _rtmp3206.size || 0;
-          for (let _i207 = 0; _i207 < _size205; ++_i207) {
-            let elem208 = null;
-            elem208 = new ttypes.Attestation();
-            elem208.read(input);
-            this.attestations.push(elem208);
+          const _rtmp3211 = input.readListBegin();
+          const _size210 = _rtmp3211.size || 0;
+          for (let _i212 = 0; _i212 < _size210; ++_i212) {
+            let elem213 = null;
+            elem213 = new ttypes.Attestation();
+            elem213.read(input);
+            this.attestations.push(elem213);
           }
           input.readListEnd();
         } else {
@@ -9933,13 +10052,13 @@ const Report = module.exports.Report = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.retired = [];
-          const _rtmp3210 = input.readListBegin();
-          const _size209 = _rtmp3210.size || 0;
-          for (let _i211 = 0; _i211 < _size209; ++_i211) {
-            let elem212 = null;
-            elem212 = new ttypes.Origin();
-            elem212.read(input);
-            this.retired.push(elem212);
+          const _rtmp3215 = input.readListBegin();
+          const _size214 = _rtmp3215.size || 0;
+          for (let _i216 = 0; _i216 < _size214; ++_i216) {
+            let elem217 = null;
+            elem217 = new ttypes.Origin();
+            elem217.read(input);
+            this.retired.push(elem217);
           }
           input.readListEnd();
         } else {
@@ -9960,10 +10079,10 @@ const Report = module.exports.Report = class {
     if (this.attestations !== null && this.attestations !== undefined) {
       output.writeFieldBegin('attestations', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.attestations.length);
-      for (let iter213 in this.attestations) {
-        if (this.attestations.hasOwnProperty(iter213)) {
-          iter213 = this.attestations[iter213];
-          iter213.write(output);
+      for (let iter218 in this.attestations) {
+        if (this.attestations.hasOwnProperty(iter218)) {
+          iter218 = this.attestations[iter218];
+          iter218.write(output);
         }
       }
       output.writeListEnd();
@@ -9972,10 +10091,10 @@ const Report = module.exports.Report = class {
     if (this.retired !== null && this.retired !== undefined) {
       output.writeFieldBegin('retired', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.retired.length);
-      for (let iter214 in this.retired) {
-        if (this.retired.hasOwnProperty(iter214)) {
-          iter214 = this.retired[iter214];
-          iter214.write(output);
+      for (let iter219 in this.retired) {
+        if (this.retired.hasOwnProperty(iter219)) {
+          iter219 = this.retired[iter219];
+          iter219.write(output);
         }
       }
       output.writeListEnd();
@@ -10137,13 +10256,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3216 = input.readListBegin();
-          const _size215 = _rtmp3216.size || 0;
-          for (let _i217 = 0; _i217 < _size215; ++_i217) {
-            let elem218 = null;
-            elem218 = new ttypes.VectorEntry();
-            elem218.read(input);
-            this.seen.push(elem218);
+          const _rtmp3221 = input.readListBegin();
+          const _size220 = _rtmp3221.size || 0;
+          for (let _i222 = 0; _i222 < _size220; ++_i222) {
+            let elem223 = null;
+            elem223 = new ttypes.VectorEntry();
+            elem223.read(input);
+            this.seen.push(elem223);
           }
           input.readListEnd();
         } else {
@@ -10191,13 +10310,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 10:
         if (ftype == Thrift.Type.LIST) {
           this.replaced = [];
-          const _rtmp3220 = input.readListBegin();
-          const _size219 = _rtmp3220.size || 0;
-          for (let _i221 = 0; _i221 < _size219; ++_i221) {
-            let elem222 = null;
-            elem222 = new ttypes.VectorEntry();
-            elem222.read(input);
-            this.replaced.push(elem222);
+          const _rtmp3225 = input.readListBegin();
+          const _size224 = _rtmp3225.size || 0;
+          for (let _i226 = 0; _i226 < _size224; ++_i226) {
+            let elem227 = null;
+            elem227 = new ttypes.VectorEntry();
+            elem227.read(input);
+            this.replaced.push(elem227);
           }
           input.readListEnd();
         } else {
@@ -10236,13 +10355,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 15:
         if (ftype == Thrift.Type.LIST) {
           this.corrections = [];
-          const _rtmp3224 = input.readListBegin();
-          const _size223 = _rtmp3224.size || 0;
-          for (let _i225 = 0; _i225 < _size223; ++_i225) {
-            let elem226 = null;
-            elem226 = new ttypes.Correction();
-            elem226.read(input);
-            this.corrections.push(elem226);
+          const _rtmp3229 = input.readListBegin();
+          const _size228 = _rtmp3229.size || 0;
+          for (let _i230 = 0; _i230 < _size228; ++_i230) {
+            let elem231 = null;
+            elem231 = new ttypes.Correction();
+            elem231.read(input);
+            this.corrections.push(elem231);
           }
           input.readListEnd();
         } else {
@@ -10267,13 +10386,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 18:
         if (ftype == Thrift.Type.LIST) {
           this.starts = [];
-          const _rtmp3228 = input.readListBegin();
-          const _size227 = _rtmp3228.size || 0;
-          for (let _i229 = 0; _i229 < _size227; ++_i229) {
-            let elem230 = null;
-            elem230 = new ttypes.OriginStarts();
-            elem230.read(input);
-            this.starts.push(elem230);
+          const _rtmp3233 = input.readListBegin();
+          const _size232 = _rtmp3233.size || 0;
+          for (let _i234 = 0; _i234 < _size232; ++_i234) {
+            let elem235 = null;
+            elem235 = new ttypes.OriginStarts();
+            elem235.read(input);
+            this.starts.push(elem235);
           }
           input.readListEnd();
         } else {
@@ -10283,13 +10402,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 19:
         if (ftype == Thrift.Type.LIST) {
           this.forks = [];
-          const _rtmp3232 = input.readListBegin();
-          const _size231 = _rtmp3232.size || 0;
-          for (let _i233 = 0; _i233 < _size231; ++_i233) {
-            let elem234 = null;
-            elem234 = new ttypes.Fork();
-            elem234.read(input);
-            this.forks.push(elem234);
+          const _rtmp3237 = input.readListBegin();
+          const _size236 = _rtmp3237.size || 0;
+          for (let _i238 = 0; _i238 < _size236; ++_i238) {
+            let elem239 = null;
+            elem239 = new ttypes.Fork();
+            elem239.read(input);
+            this.forks.push(elem239);
           }
           input.readListEnd();
         } else {
@@ -10299,13 +10418,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 20:
         if (ftype == Thrift.Type.LIST) {
           this.gaps = [];
-          const _rtmp3236 = input.readListBegin();
-          const _size235 = _rtmp3236.size || 0;
-          for (let _i237 = 0; _i237 < _size235; ++_i237) {
-            let elem238 = null;
-            elem238 = new ttypes.Gap();
-            elem238.read(input);
-            this.gaps.push(elem238);
+          const _rtmp3241 = input.readListBegin();
+          const _size240 = _rtmp3241.size || 0;
+          for (let _i242 = 0; _i242 < _size240; ++_i242) {
+            let elem243 = null;
+            elem243 = new ttypes.Gap();
+            elem243.read(input);
+            this.gaps.push(elem243);
           }
           input.readListEnd();
         } else {
@@ -10338,13 +10457,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 24:
         if (ftype == Thrift.Type.LIST) {
           this.recovered = [];
-          const _rtmp3240 = input.readListBegin();
-          const _size239 = _rtmp3240.size || 0;
-          for (let _i241 = 0; _i241 < _size239; ++_i241) {
-            let elem242 = null;
-            elem242 = new ttypes.RecoveredRuns();
-            elem242.read(input);
-            this.recovered.push(elem242);
+          const _rtmp3245 = input.readListBegin();
+          const _size244 = _rtmp3245.size || 0;
+          for (let _i246 = 0; _i246 < _size244; ++_i246) {
+            let elem247 = null;
+            elem247 = new ttypes.RecoveredRuns();
+            elem247.read(input);
+            this.recovered.push(elem247);
           }
           input.readListEnd();
         } else {
@@ -10380,10 +10499,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter243 in this.seen) {
-        if (this.seen.hasOwnProperty(iter243)) {
-          iter243 = this.seen[iter243];
-          iter243.write(output);
+      for (let iter248 in this.seen) {
+        if (this.seen.hasOwnProperty(iter248)) {
+          iter248 = this.seen[iter248];
+          iter248.write(output);
         }
       }
       output.writeListEnd();
@@ -10417,10 +10536,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.replaced !== null && this.replaced !== undefined) {
       output.writeFieldBegin('replaced', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRUCT, this.replaced.length);
-      for (let iter244 in this.replaced) {
-        if (this.replaced.hasOwnProperty(iter244)) {
-          iter244 = this.replaced[iter244];
-          iter244.write(output);
+      for (let iter249 in this.replaced) {
+        if (this.replaced.hasOwnProperty(iter249)) {
+          iter249 = this.replaced[iter249];
+          iter249.write(output);
         }
       }
       output.writeListEnd();
@@ -10449,10 +10568,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.corrections !== null && this.corrections !== undefined) {
       output.writeFieldBegin('corrections', Thrift.Type.LIST, 15);
       output.writeListBegin(Thrift.Type.STRUCT, this.corrections.length);
-      for (let iter245 in this.corrections) {
-        if (this.corrections.hasOwnProperty(iter245)) {
-          iter245 = this.corrections[iter245];
-          iter245.write(output);
+      for (let iter250 in this.corrections) {
+        if (this.corrections.hasOwnProperty(iter250)) {
+          iter250 = this.corrections[iter250];
+          iter250.write(output);
         }
       }
       output.writeListEnd();
@@ -10471,10 +10590,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.starts !== null && this.starts !== undefined) {
       output.writeFieldBegin('starts', Thrift.Type.LIST, 18);
       output.writeListBegin(Thrift.Type.STRUCT, this.starts.length);
-      for (let iter246 in this.starts) {
-        if (this.starts.hasOwnProperty(iter246)) {
-          iter246 = this.starts[iter246];
-          iter246.write(output);
+      for (let iter251 in this.starts) {
+        if (this.starts.hasOwnProperty(iter251)) {
+          iter251 = this.starts[iter251];
+          iter251.write(output);
         }
       }
       output.writeListEnd();
@@ -10483,10 +10602,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.forks !== null && this.forks !== undefined) {
       output.writeFieldBegin('forks', Thrift.Type.LIST, 19);
       output.writeListBegin(Thrift.Type.STRUCT, this.forks.length);
-      for (let iter247 in this.forks) {
-        if (this.forks.hasOwnProperty(iter247)) {
-          iter247 = this.forks[iter247];
-          iter247.write(output);
+      for (let iter252 in this.forks) {
+        if (this.forks.hasOwnProperty(iter252)) {
+          iter252 = this.forks[iter252];
+          iter252.write(output);
         }
       }
       output.writeListEnd();
@@ -10495,10 +10614,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.gaps !== null && this.gaps !== undefined) {
       output.writeFieldBegin('gaps', Thrift.Type.LIST, 20);
       output.writeListBegin(Thrift.Type.STRUCT, this.gaps.length);
-      for (let iter248 in this.gaps) {
-        if (this.gaps.hasOwnProperty(iter248)) {
-          iter248 = this.gaps[iter248];
-          iter248.write(output);
+      for (let iter253 in this.gaps) {
+        if (this.gaps.hasOwnProperty(iter253)) {
+          iter253 = this.gaps[iter253];
+          iter253.write(output);
         }
       }
       output.writeListEnd();
@@ -10522,10 +10641,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.recovered !== null && this.recovered !== undefined) {
       output.writeFieldBegin('recovered', Thrift.Type.LIST, 24);
       output.writeListBegin(Thrift.Type.STRUCT, this.recovered.length);
-      for (let iter249 in this.recovered) {
-        if (this.recovered.hasOwnProperty(iter249)) {
-          iter249 = this.recovered[iter249];
-          iter249.write(output);
+      for (let iter254 in this.recovered) {
+        if (this.recovered.hasOwnProperty(iter254)) {
+          iter254 = this.recovered[iter254];
+          iter254.write(output);
         }
       }
       output.writeListEnd();
@@ -10579,13 +10698,13 @@ const Survey = module.exports.Survey = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.writes = [];
-          const _rtmp3251 = input.readListBegin();
-          const _size250 = _rtmp3251.size || 0;
-          for (let _i252 = 0; _i252 < _size250; ++_i252) {
-            let elem253 = null;
-            elem253 = new ttypes.VectorEntry();
-            elem253.read(input);
-            this.writes.push(elem253);
+          const _rtmp3256 = input.readListBegin();
+          const _size255 = _rtmp3256.size || 0;
+          for (let _i257 = 0; _i257 < _size255; ++_i257) {
+            let elem258 = null;
+            elem258 = new ttypes.VectorEntry();
+            elem258.read(input);
+            this.writes.push(elem258);
           }
           input.readListEnd();
         } else {
@@ -10595,13 +10714,13 @@ const Survey = module.exports.Survey = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.whole = [];
-          const _rtmp3255 = input.readListBegin();
-          const _size254 = _rtmp3255.size || 0;
-          for (let _i256 = 0; _i256 < _size254; ++_i256) {
-            let elem257 = null;
-            elem257 = new ttypes.VectorEntry();
-            elem257.read(input);
-            this.whole.push(elem257);
+          const _rtmp3260 = input.readListBegin();
+          const _size259 = _rtmp3260.size || 0;
+          for (let _i261 = 0; _i261 < _size259; ++_i261) {
+            let elem262 = null;
+            elem262 = new ttypes.VectorEntry();
+            elem262.read(input);
+            this.whole.push(elem262);
           }
           input.readListEnd();
         } else {
@@ -10627,10 +10746,10 @@ const Survey = module.exports.Survey = class {
     if (this.writes !== null && this.writes !== undefined) {
       output.writeFieldBegin('writes', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.writes.length);
-      for (let iter258 in this.writes) {
-        if (this.writes.hasOwnProperty(iter258)) {
-          iter258 = this.writes[iter258];
-          iter258.write(output);
+      for (let iter263 in this.writes) {
+        if (this.writes.hasOwnProperty(iter263)) {
+          iter263 = this.writes[iter263];
+          iter263.write(output);
         }
       }
       output.writeListEnd();
@@ -10639,10 +10758,10 @@ const Survey = module.exports.Survey = class {
     if (this.whole !== null && this.whole !== undefined) {
       output.writeFieldBegin('whole', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.whole.length);
-      for (let iter259 in this.whole) {
-        if (this.whole.hasOwnProperty(iter259)) {
-          iter259 = this.whole[iter259];
-          iter259.write(output);
+      for (let iter264 in this.whole) {
+        if (this.whole.hasOwnProperty(iter264)) {
+          iter264 = this.whole[iter264];
+          iter264.write(output);
         }
       }
       output.writeListEnd();
@@ -10710,13 +10829,13 @@ const SurveyAnswer = module.exports.SurveyAnswer = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.holds = [];
-          const _rtmp3261 = input.readListBegin();
-          const _size260 = _rtmp3261.size || 0;
-          for (let _i262 = 0; _i262 < _size260; ++_i262) {
-            let elem263 = null;
-            elem263 = new ttypes.VectorEntry();
-            elem263.read(input);
-            this.holds.push(elem263);
+          const _rtmp3266 = input.readListBegin();
+          const _size265 = _rtmp3266.size || 0;
+          for (let _i267 = 0; _i267 < _size265; ++_i267) {
+            let elem268 = null;
+            elem268 = new ttypes.VectorEntry();
+            elem268.read(input);
+            this.holds.push(elem268);
           }
           input.readListEnd();
         } else {
@@ -10726,13 +10845,13 @@ const SurveyAnswer = module.exports.SurveyAnswer = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.beyond = [];
-          const _rtmp3265 = input.readListBegin();
-          const _size264 = _rtmp3265.size || 0;
-          for (let _i266 = 0; _i266 < _size264; ++_i266) {
-            let elem267 = null;
-            elem267 = new ttypes.VectorEntry();
-            elem267.read(input);
-            this.beyond.push(elem267);
+          const _rtmp3270 = input.readListBegin();
+          const _size269 = _rtmp3270.size || 0;
+          for (let _i271 = 0; _i271 < _size269; ++_i271) {
+            let elem272 = null;
+            elem272 = new ttypes.VectorEntry();
+            elem272.read(input);
+            this.beyond.push(elem272);
           }
           input.readListEnd();
         } else {
@@ -10763,10 +10882,10 @@ const SurveyAnswer = module.exports.SurveyAnswer = class {
     if (this.holds !== null && this.holds !== undefined) {
       output.writeFieldBegin('holds', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.holds.length);
-      for (let iter268 in this.holds) {
-        if (this.holds.hasOwnProperty(iter268)) {
-          iter268 = this.holds[iter268];
-          iter268.write(output);
+      for (let iter273 in this.holds) {
+        if (this.holds.hasOwnProperty(iter273)) {
+          iter273 = this.holds[iter273];
+          iter273.write(output);
         }
       }
       output.writeListEnd();
@@ -10775,10 +10894,10 @@ const SurveyAnswer = module.exports.SurveyAnswer = class {
     if (this.beyond !== null && this.beyond !== undefined) {
       output.writeFieldBegin('beyond', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.beyond.length);
-      for (let iter269 in this.beyond) {
-        if (this.beyond.hasOwnProperty(iter269)) {
-          iter269 = this.beyond[iter269];
-          iter269.write(output);
+      for (let iter274 in this.beyond) {
+        if (this.beyond.hasOwnProperty(iter274)) {
+          iter274 = this.beyond[iter274];
+          iter274.write(output);
         }
       }
       output.writeListEnd();
@@ -10872,13 +10991,13 @@ const NewsRequest = module.exports.NewsRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.fresh = [];
-          const _rtmp3271 = input.readListBegin();
-          const _size270 = _rtmp3271.size || 0;
-          for (let _i272 = 0; _i272 < _size270; ++_i272) {
-            let elem273 = null;
-            elem273 = new ttypes.VectorEntry();
-            elem273.read(input);
-            this.fresh.push(elem273);
+          const _rtmp3276 = input.readListBegin();
+          const _size275 = _rtmp3276.size || 0;
+          for (let _i277 = 0; _i277 < _size275; ++_i277) {
+            let elem278 = null;
+            elem278 = new ttypes.VectorEntry();
+            elem278.read(input);
+            this.fresh.push(elem278);
           }
           input.readListEnd();
         } else {
@@ -10888,12 +11007,12 @@ const NewsRequest = module.exports.NewsRequest = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.told = [];
-          const _rtmp3275 = input.readListBegin();
-          const _size274 = _rtmp3275.size || 0;
-          for (let _i276 = 0; _i276 < _size274; ++_i276) {
-            let elem277 = null;
-            elem277 = input.readString();
-            this.told.push(elem277);
+          const _rtmp3280 = input.readListBegin();
+          const _size279 = _rtmp3280.size || 0;
+          for (let _i281 = 0; _i281 < _size279; ++_i281) {
+            let elem282 = null;
+            elem282 = input.readString();
+            this.told.push(elem282);
           }
           input.readListEnd();
         } else {
@@ -10903,13 +11022,13 @@ const NewsRequest = module.exports.NewsRequest = class {
         case 6:
         if (ftype == Thrift.Type.LIST) {
           this.surveys = [];
-          const _rtmp3279 = input.readListBegin();
-          const _size278 = _rtmp3279.size || 0;
-          for (let _i280 = 0; _i280 < _size278; ++_i280) {
-            let elem281 = null;
-            elem281 = new ttypes.Survey();
-            elem281.read(input);
-            this.surveys.push(elem281);
+          const _rtmp3284 = input.readListBegin();
+          const _size283 = _rtmp3284.size || 0;
+          for (let _i285 = 0; _i285 < _size283; ++_i285) {
+            let elem286 = null;
+            elem286 = new ttypes.Survey();
+            elem286.read(input);
+            this.surveys.push(elem286);
           }
           input.readListEnd();
         } else {
@@ -10919,13 +11038,13 @@ const NewsRequest = module.exports.NewsRequest = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.surveyAnswers = [];
-          const _rtmp3283 = input.readListBegin();
-          const _size282 = _rtmp3283.size || 0;
-          for (let _i284 = 0; _i284 < _size282; ++_i284) {
-            let elem285 = null;
-            elem285 = new ttypes.SurveyAnswer();
-            elem285.read(input);
-            this.surveyAnswers.push(elem285);
+          const _rtmp3288 = input.readListBegin();
+          const _size287 = _rtmp3288.size || 0;
+          for (let _i289 = 0; _i289 < _size287; ++_i289) {
+            let elem290 = null;
+            elem290 = new ttypes.SurveyAnswer();
+            elem290.read(input);
+            this.surveyAnswers.push(elem290);
           }
           input.readListEnd();
         } else {
@@ -10968,10 +11087,10 @@ const NewsRequest = module.exports.NewsRequest = class {
     if (this.fresh !== null && this.fresh !== undefined) {
       output.writeFieldBegin('fresh', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.fresh.length);
-      for (let iter286 in this.fresh) {
-        if (this.fresh.hasOwnProperty(iter286)) {
-          iter286 = this.fresh[iter286];
-          iter286.write(output);
+      for (let iter291 in this.fresh) {
+        if (this.fresh.hasOwnProperty(iter291)) {
+          iter291 = this.fresh[iter291];
+          iter291.write(output);
         }
       }
       output.writeListEnd();
@@ -10980,10 +11099,10 @@ const NewsRequest = module.exports.NewsRequest = class {
     if (this.told !== null && this.told !== undefined) {
       output.writeFieldBegin('told', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRING, this.told.length);
-      for (let iter287 in this.told) {
-        if (this.told.hasOwnProperty(iter287)) {
-          iter287 = this.told[iter287];
-          output.writeString(iter287);
+      for (let iter292 in this.told) {
+        if (this.told.hasOwnProperty(iter292)) {
+          iter292 = this.told[iter292];
+          output.writeString(iter292);
         }
       }
       output.writeListEnd();
@@ -10992,10 +11111,10 @@ const NewsRequest = module.exports.NewsRequest = class {
     if (this.surveys !== null && this.surveys !== undefined) {
       output.writeFieldBegin('surveys', Thrift.Type.LIST, 6);
       output.writeListBegin(Thrift.Type.STRUCT, this.surveys.length);
-      for (let iter288 in this.surveys) {
-        if (this.surveys.hasOwnProperty(iter288)) {
-          iter288 = this.surveys[iter288];
-          iter288.write(output);
+      for (let iter293 in this.surveys) {
+        if (this.surveys.hasOwnProperty(iter293)) {
+          iter293 = this.surveys[iter293];
+          iter293.write(output);
         }
       }
       output.writeListEnd();
@@ -11004,10 +11123,10 @@ const NewsRequest = module.exports.NewsRequest = class {
     if (this.surveyAnswers !== null && this.surveyAnswers !== undefined) {
       output.writeFieldBegin('surveyAnswers', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.surveyAnswers.length);
-      for (let iter289 in this.surveyAnswers) {
-        if (this.surveyAnswers.hasOwnProperty(iter289)) {
-          iter289 = this.surveyAnswers[iter289];
-          iter289.write(output);
+      for (let iter294 in this.surveyAnswers) {
+        if (this.surveyAnswers.hasOwnProperty(iter294)) {
+          iter294 = this.surveyAnswers[iter294];
+          iter294.write(output);
         }
       }
       output.writeListEnd();
@@ -11620,12 +11739,12 @@ const Grants = module.exports.Grants = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.readKeys = [];
-          const _rtmp3291 = input.readListBegin();
-          const _size290 = _rtmp3291.size || 0;
-          for (let _i292 = 0; _i292 < _size290; ++_i292) {
-            let elem293 = null;
-            elem293 = input.readString();
-            this.readKeys.push(elem293);
+          const _rtmp3296 = input.readListBegin();
+          const _size295 = _rtmp3296.size || 0;
+          for (let _i297 = 0; _i297 < _size295; ++_i297) {
+            let elem298 = null;
+            elem298 = input.readString();
+            this.readKeys.push(elem298);
           }
           input.readListEnd();
         } else {
@@ -11635,12 +11754,12 @@ const Grants = module.exports.Grants = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.writeKeys = [];
-          const _rtmp3295 = input.readListBegin();
-          const _size294 = _rtmp3295.size || 0;
-          for (let _i296 = 0; _i296 < _size294; ++_i296) {
-            let elem297 = null;
-            elem297 = input.readString();
-            this.writeKeys.push(elem297);
+          const _rtmp3300 = input.readListBegin();
+          const _size299 = _rtmp3300.size || 0;
+          for (let _i301 = 0; _i301 < _size299; ++_i301) {
+            let elem302 = null;
+            elem302 = input.readString();
+            this.writeKeys.push(elem302);
           }
           input.readListEnd();
         } else {
@@ -11650,12 +11769,12 @@ const Grants = module.exports.Grants = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.replicate = [];
-          const _rtmp3299 = input.readListBegin();
-          const _size298 = _rtmp3299.size || 0;
-          for (let _i300 = 0; _i300 < _size298; ++_i300) {
-            let elem301 = null;
-            elem301 = input.readString();
-            this.replicate.push(elem301);
+          const _rtmp3304 = input.readListBegin();
+          const _size303 = _rtmp3304.size || 0;
+          for (let _i305 = 0; _i305 < _size303; ++_i305) {
+            let elem306 = null;
+            elem306 = input.readString();
+            this.replicate.push(elem306);
           }
           input.readListEnd();
         } else {
@@ -11665,12 +11784,12 @@ const Grants = module.exports.Grants = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.admin = [];
-          const _rtmp3303 = input.readListBegin();
-          const _size302 = _rtmp3303.size || 0;
-          for (let _i304 = 0; _i304 < _size302; ++_i304) {
-            let elem305 = null;
-            elem305 = input.readString();
-            this.admin.push(elem305);
+          const _rtmp3308 = input.readListBegin();
+          const _size307 = _rtmp3308.size || 0;
+          for (let _i309 = 0; _i309 < _size307; ++_i309) {
+            let elem310 = null;
+            elem310 = input.readString();
+            this.admin.push(elem310);
           }
           input.readListEnd();
         } else {
@@ -11680,12 +11799,12 @@ const Grants = module.exports.Grants = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.readDatabases = [];
-          const _rtmp3307 = input.readListBegin();
-          const _size306 = _rtmp3307.size || 0;
-          for (let _i308 = 0; _i308 < _size306; ++_i308) {
-            let elem309 = null;
-            elem309 = input.readString();
-            this.readDatabases.push(elem309);
+          const _rtmp3312 = input.readListBegin();
+          const _size311 = _rtmp3312.size || 0;
+          for (let _i313 = 0; _i313 < _size311; ++_i313) {
+            let elem314 = null;
+            elem314 = input.readString();
+            this.readDatabases.push(elem314);
           }
           input.readListEnd();
         } else {
@@ -11695,12 +11814,12 @@ const Grants = module.exports.Grants = class {
         case 6:
         if (ftype == Thrift.Type.LIST) {
           this.writeDatabases = [];
-          const _rtmp3311 = input.readListBegin();
-          const _size310 = _rtmp3311.size || 0;
-          for (let _i312 = 0; _i312 < _size310; ++_i312) {
-            let elem313 = null;
-            elem313 = input.readString();
-            this.writeDatabases.push(elem313);
+          const _rtmp3316 = input.readListBegin();
+          const _size315 = _rtmp3316.size || 0;
+          for (let _i317 = 0; _i317 < _size315; ++_i317) {
+            let elem318 = null;
+            elem318 = input.readString();
+            this.writeDatabases.push(elem318);
           }
           input.readListEnd();
         } else {
@@ -11710,12 +11829,12 @@ const Grants = module.exports.Grants = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.readSubtrees = [];
-          const _rtmp3315 = input.readListBegin();
-          const _size314 = _rtmp3315.size || 0;
-          for (let _i316 = 0; _i316 < _size314; ++_i316) {
-            let elem317 = null;
-            elem317 = input.readString();
-            this.readSubtrees.push(elem317);
+          const _rtmp3320 = input.readListBegin();
+          const _size319 = _rtmp3320.size || 0;
+          for (let _i321 = 0; _i321 < _size319; ++_i321) {
+            let elem322 = null;
+            elem322 = input.readString();
+            this.readSubtrees.push(elem322);
           }
           input.readListEnd();
         } else {
@@ -11725,12 +11844,12 @@ const Grants = module.exports.Grants = class {
         case 8:
         if (ftype == Thrift.Type.LIST) {
           this.writeSubtrees = [];
-          const _rtmp3319 = input.readListBegin();
-          const _size318 = _rtmp3319.size || 0;
-          for (let _i320 = 0; _i320 < _size318; ++_i320) {
-            let elem321 = null;
-            elem321 = input.readString();
-            this.writeSubtrees.push(elem321);
+          const _rtmp3324 = input.readListBegin();
+          const _size323 = _rtmp3324.size || 0;
+          for (let _i325 = 0; _i325 < _size323; ++_i325) {
+            let elem326 = null;
+            elem326 = input.readString();
+            this.writeSubtrees.push(elem326);
           }
           input.readListEnd();
         } else {
@@ -11751,10 +11870,10 @@ const Grants = module.exports.Grants = class {
     if (this.readKeys !== null && this.readKeys !== undefined) {
       output.writeFieldBegin('readKeys', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRING, this.readKeys.length);
-      for (let iter322 in this.readKeys) {
-        if (this.readKeys.hasOwnProperty(iter322)) {
-          iter322 = this.readKeys[iter322];
-          output.writeString(iter322);
+      for (let iter327 in this.readKeys) {
+        if (this.readKeys.hasOwnProperty(iter327)) {
+          iter327 = this.readKeys[iter327];
+          output.writeString(iter327);
         }
       }
       output.writeListEnd();
@@ -11763,10 +11882,10 @@ const Grants = module.exports.Grants = class {
     if (this.writeKeys !== null && this.writeKeys !== undefined) {
       output.writeFieldBegin('writeKeys', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRING, this.writeKeys.length);
-      for (let iter323 in this.writeKeys) {
-        if (this.writeKeys.hasOwnProperty(iter323)) {
-          iter323 = this.writeKeys[iter323];
-          output.writeString(iter323);
+      for (let iter328 in this.writeKeys) {
+        if (this.writeKeys.hasOwnProperty(iter328)) {
+          iter328 = this.writeKeys[iter328];
+          output.writeString(iter328);
         }
       }
       output.writeListEnd();
@@ -11775,10 +11894,10 @@ const Grants = module.exports.Grants = class {
     if (this.replicate !== null && this.replicate !== undefined) {
       output.writeFieldBegin('replicate', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRING, this.replicate.length);
-      for (let iter324 in this.replicate) {
-        if (this.replicate.hasOwnProperty(iter324)) {
-          iter324 = this.replicate[iter324];
-          output.writeString(iter324);
+      for (let iter329 in this.replicate) {
+        if (this.replicate.hasOwnProperty(iter329)) {
+          iter329 = this.replicate[iter329];
+          output.writeString(iter329);
         }
       }
       output.writeListEnd();
@@ -11787,10 +11906,10 @@ const Grants = module.exports.Grants = class {
     if (this.admin !== null && this.admin !== undefined) {
       output.writeFieldBegin('admin', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRING, this.admin.length);
-      for (let iter325 in this.admin) {
-        if (this.admin.hasOwnProperty(iter325)) {
-          iter325 = this.admin[iter325];
-          output.writeString(iter325);
+      for (let iter330 in this.admin) {
+        if (this.admin.hasOwnProperty(iter330)) {
+          iter330 = this.admin[iter330];
+          output.writeString(iter330);
         }
       }
       output.writeListEnd();
@@ -11799,10 +11918,10 @@ const Grants = module.exports.Grants = class {
     if (this.readDatabases !== null && this.readDatabases !== undefined) {
       output.writeFieldBegin('readDatabases', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRING, this.readDatabases.length);
-      for (let iter326 in this.readDatabases) {
-        if (this.readDatabases.hasOwnProperty(iter326)) {
-          iter326 = this.readDatabases[iter326];
-          output.writeString(iter326);
+      for (let iter331 in this.readDatabases) {
+        if (this.readDatabases.hasOwnProperty(iter331)) {
+          iter331 = this.readDatabases[iter331];
+          output.writeString(iter331);
         }
       }
       output.writeListEnd();
@@ -11811,10 +11930,10 @@ const Grants = module.exports.Grants = class {
     if (this.writeDatabases !== null && this.writeDatabases !== undefined) {
       output.writeFieldBegin('writeDatabases', Thrift.Type.LIST, 6);
       output.writeListBegin(Thrift.Type.STRING, this.writeDatabases.length);
-      for (let iter327 in this.writeDatabases) {
-        if (this.writeDatabases.hasOwnProperty(iter327)) {
-          iter327 = this.writeDatabases[iter327];
-          output.writeString(iter327);
+      for (let iter332 in this.writeDatabases) {
+        if (this.writeDatabases.hasOwnProperty(iter332)) {
+          iter332 = this.writeDatabases[iter332];
+          output.writeString(iter332);
         }
       }
       output.writeListEnd();
@@ -11823,10 +11942,10 @@ const Grants = module.exports.Grants = class {
     if (this.readSubtrees !== null && this.readSubtrees !== undefined) {
       output.writeFieldBegin('readSubtrees', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRING, this.readSubtrees.length);
-      for (let iter328 in this.readSubtrees) {
-        if (this.readSubtrees.hasOwnProperty(iter328)) {
-          iter328 = this.readSubtrees[iter328];
-          output.writeString(iter328);
+      for (let iter333 in this.readSubtrees) {
+        if (this.readSubtrees.hasOwnProperty(iter333)) {
+          iter333 = this.readSubtrees[iter333];
+          output.writeString(iter333);
         }
       }
       output.writeListEnd();
@@ -11835,10 +11954,10 @@ const Grants = module.exports.Grants = class {
     if (this.writeSubtrees !== null && this.writeSubtrees !== undefined) {
       output.writeFieldBegin('writeSubtrees', Thrift.Type.LIST, 8);
       output.writeListBegin(Thrift.Type.STRING, this.writeSubtrees.length);
-      for (let iter329 in this.writeSubtrees) {
-        if (this.writeSubtrees.hasOwnProperty(iter329)) {
-          iter329 = this.writeSubtrees[iter329];
-          output.writeString(iter329);
+      for (let iter334 in this.writeSubtrees) {
+        if (this.writeSubtrees.hasOwnProperty(iter334)) {
+          iter334 = this.writeSubtrees[iter334];
+          output.writeString(iter334);
         }
       }
       output.writeListEnd();
@@ -11983,13 +12102,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3331 = input.readListBegin();
-          const _size330 = _rtmp3331.size || 0;
-          for (let _i332 = 0; _i332 < _size330; ++_i332) {
-            let elem333 = null;
-            elem333 = new ttypes.VectorEntry();
-            elem333.read(input);
-            this.seen.push(elem333);
+          const _rtmp3336 = input.readListBegin();
+          const _size335 = _rtmp3336.size || 0;
+          for (let _i337 = 0; _i337 < _size335; ++_i337) {
+            let elem338 = null;
+            elem338 = new ttypes.VectorEntry();
+            elem338.read(input);
+            this.seen.push(elem338);
           }
           input.readListEnd();
         } else {
@@ -12020,13 +12139,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.waitsFor = [];
-          const _rtmp3335 = input.readListBegin();
-          const _size334 = _rtmp3335.size || 0;
-          for (let _i336 = 0; _i336 < _size334; ++_i336) {
-            let elem337 = null;
-            elem337 = new ttypes.Origin();
-            elem337.read(input);
-            this.waitsFor.push(elem337);
+          const _rtmp3340 = input.readListBegin();
+          const _size339 = _rtmp3340.size || 0;
+          for (let _i341 = 0; _i341 < _size339; ++_i341) {
+            let elem342 = null;
+            elem342 = new ttypes.Origin();
+            elem342.read(input);
+            this.waitsFor.push(elem342);
           }
           input.readListEnd();
         } else {
@@ -12036,13 +12155,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 8:
         if (ftype == Thrift.Type.LIST) {
           this.retired = [];
-          const _rtmp3339 = input.readListBegin();
-          const _size338 = _rtmp3339.size || 0;
-          for (let _i340 = 0; _i340 < _size338; ++_i340) {
-            let elem341 = null;
-            elem341 = new ttypes.Origin();
-            elem341.read(input);
-            this.retired.push(elem341);
+          const _rtmp3344 = input.readListBegin();
+          const _size343 = _rtmp3344.size || 0;
+          for (let _i345 = 0; _i345 < _size343; ++_i345) {
+            let elem346 = null;
+            elem346 = new ttypes.Origin();
+            elem346.read(input);
+            this.retired.push(elem346);
           }
           input.readListEnd();
         } else {
@@ -12052,13 +12171,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 9:
         if (ftype == Thrift.Type.LIST) {
           this.links = [];
-          const _rtmp3343 = input.readListBegin();
-          const _size342 = _rtmp3343.size || 0;
-          for (let _i344 = 0; _i344 < _size342; ++_i344) {
-            let elem345 = null;
-            elem345 = new ttypes.LinkStatus();
-            elem345.read(input);
-            this.links.push(elem345);
+          const _rtmp3348 = input.readListBegin();
+          const _size347 = _rtmp3348.size || 0;
+          for (let _i349 = 0; _i349 < _size347; ++_i349) {
+            let elem350 = null;
+            elem350 = new ttypes.LinkStatus();
+            elem350.read(input);
+            this.links.push(elem350);
           }
           input.readListEnd();
         } else {
@@ -12068,12 +12187,12 @@ const StatusReply = module.exports.StatusReply = class {
         case 10:
         if (ftype == Thrift.Type.LIST) {
           this.lacks = [];
-          const _rtmp3347 = input.readListBegin();
-          const _size346 = _rtmp3347.size || 0;
-          for (let _i348 = 0; _i348 < _size346; ++_i348) {
-            let elem349 = null;
-            elem349 = input.readString();
-            this.lacks.push(elem349);
+          const _rtmp3352 = input.readListBegin();
+          const _size351 = _rtmp3352.size || 0;
+          for (let _i353 = 0; _i353 < _size351; ++_i353) {
+            let elem354 = null;
+            elem354 = input.readString();
+            this.lacks.push(elem354);
           }
           input.readListEnd();
         } else {
@@ -12083,12 +12202,12 @@ const StatusReply = module.exports.StatusReply = class {
         case 11:
         if (ftype == Thrift.Type.LIST) {
           this.unmet = [];
-          const _rtmp3351 = input.readListBegin();
-          const _size350 = _rtmp3351.size || 0;
-          for (let _i352 = 0; _i352 < _size350; ++_i352) {
-            let elem353 = null;
-            elem353 = input.readString();
-            this.unmet.push(elem353);
+          const _rtmp3356 = input.readListBegin();
+          const _size355 = _rtmp3356.size || 0;
+          for (let _i357 = 0; _i357 < _size355; ++_i357) {
+            let elem358 = null;
+            elem358 = input.readString();
+            this.unmet.push(elem358);
           }
           input.readListEnd();
         } else {
@@ -12098,12 +12217,12 @@ const StatusReply = module.exports.StatusReply = class {
         case 12:
         if (ftype == Thrift.Type.LIST) {
           this.notices = [];
-          const _rtmp3355 = input.readListBegin();
-          const _size354 = _rtmp3355.size || 0;
-          for (let _i356 = 0; _i356 < _size354; ++_i356) {
-            let elem357 = null;
-            elem357 = input.readString();
-            this.notices.push(elem357);
+          const _rtmp3360 = input.readListBegin();
+          const _size359 = _rtmp3360.size || 0;
+          for (let _i361 = 0; _i361 < _size359; ++_i361) {
+            let elem362 = null;
+            elem362 = input.readString();
+            this.notices.push(elem362);
           }
           input.readListEnd();
         } else {
@@ -12192,10 +12311,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter358 in this.seen) {
-        if (this.seen.hasOwnProperty(iter358)) {
-          iter358 = this.seen[iter358];
-          iter358.write(output);
+      for (let iter363 in this.seen) {
+        if (this.seen.hasOwnProperty(iter363)) {
+          iter363 = this.seen[iter363];
+          iter363.write(output);
         }
       }
       output.writeListEnd();
@@ -12219,10 +12338,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.waitsFor !== null && this.waitsFor !== undefined) {
       output.writeFieldBegin('waitsFor', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.waitsFor.length);
-      for (let iter359 in this.waitsFor) {
-        if (this.waitsFor.hasOwnProperty(iter359)) {
-          iter359 = this.waitsFor[iter359];
-          iter359.write(output);
+      for (let iter364 in this.waitsFor) {
+        if (this.waitsFor.hasOwnProperty(iter364)) {
+          iter364 = this.waitsFor[iter364];
+          iter364.write(output);
         }
       }
       output.writeListEnd();
@@ -12231,10 +12350,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.retired !== null && this.retired !== undefined) {
       output.writeFieldBegin('retired', Thrift.Type.LIST, 8);
       output.writeListBegin(Thrift.Type.STRUCT, this.retired.length);
-      for (let iter360 in this.retired) {
-        if (this.retired.hasOwnProperty(iter360)) {
-          iter360 = this.retired[iter360];
-          iter360.write(output);
+      for (let iter365 in this.retired) {
+        if (this.retired.hasOwnProperty(iter365)) {
+          iter365 = this.retired[iter365];
+          iter365.write(output);
         }
       }
       output.writeListEnd();
@@ -12243,10 +12362,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.links !== null && this.links !== undefined) {
       output.writeFieldBegin('links', Thrift.Type.LIST, 9);
       output.writeListBegin(Thrift.Type.STRUCT, this.links.length);
-      for (let iter361 in this.links) {
-        if (this.links.hasOwnProperty(iter361)) {
-          iter361 = this.links[iter361];
-          iter361.write(output);
+      for (let iter366 in this.links) {
+        if (this.links.hasOwnProperty(iter366)) {
+          iter366 = this.links[iter366];
+          iter366.write(output);
         }
       }
       output.writeListEnd();
@@ -12255,10 +12374,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.lacks !== null && this.lacks !== undefined) {
       output.writeFieldBegin('lacks', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRING, this.lacks.length);
-      for (let iter362 in this.lacks) {
-        if (this.lacks.hasOwnProperty(iter362)) {
-          iter362 = this.lacks[iter362];
-          output.writeString(iter362);
+      for (let iter367 in this.lacks) {
+        if (this.lacks.hasOwnProperty(iter367)) {
+          iter367 = this.lacks[iter367];
+          output.writeString(iter367);
         }
       }
       output.writeListEnd();
@@ -12267,10 +12386,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.unmet !== null && this.unmet !== undefined) {
       output.writeFieldBegin('unmet', Thrift.Type.LIST, 11);
       output.writeListBegin(Thrift.Type.STRING, this.unmet.length);
-      for (let iter363 in this.unmet) {
-        if (this.unmet.hasOwnProperty(iter363)) {
-          iter363 = this.unmet[iter363];
-          output.writeString(iter363);
+      for (let iter368 in this.unmet) {
+        if (this.unmet.hasOwnProperty(iter368)) {
+          iter368 = this.unmet[iter368];
+          output.writeString(iter368);
         }
       }
       output.writeListEnd();
@@ -12279,10 +12398,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.notices !== null && this.notices !== undefined) {
       output.writeFieldBegin('notices', Thrift.Type.LIST, 12);
       output.writeListBegin(Thrift.Type.STRING, this.notices.length);
-      for (let iter364 in this.notices) {
-        if (this.notices.hasOwnProperty(iter364)) {
-          iter364 = this.notices[iter364];
-          output.writeString(iter364);
+      for (let iter369 in this.notices) {
+        if (this.notices.hasOwnProperty(iter369)) {
+          iter369 = this.notices[iter369];
+          output.writeString(iter369);
         }
       }
       output.writeListEnd();
@@ -12369,12 +12488,12 @@ const StabilizeRequest = module.exports.StabilizeRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.peers = [];
-          const _rtmp3366 = input.readListBegin();
-          const _size365 = _rtmp3366.size || 0;
-          for (let _i367 = 0; _i367 < _size365; ++_i367) {
-            let elem368 = null;
-            elem368 = input.readString();
-            this.peers.push(elem368);
+          const _rtmp3371 = input.readListBegin();
+          const _size370 = _rtmp3371.size || 0;
+          for (let _i372 = 0; _i372 < _size370; ++_i372) {
+            let elem373 = null;
+            elem373 = input.readString();
+            this.peers.push(elem373);
           }
           input.readListEnd();
         } else {
@@ -12409,10 +12528,10 @@ const StabilizeRequest = module.exports.StabilizeRequest = class {
     if (this.peers !== null && this.peers !== undefined) {
       output.writeFieldBegin('peers', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRING, this.peers.length);
-      for (let iter369 in this.peers) {
-        if (this.peers.hasOwnProperty(iter369)) {
-          iter369 = this.peers[iter369];
-          output.writeString(iter369);
+      for (let iter374 in this.peers) {
+        if (this.peers.hasOwnProperty(iter374)) {
+          iter374 = this.peers[iter374];
+          output.writeString(iter374);
         }
       }
       output.writeListEnd();
@@ -12566,13 +12685,13 @@ const StabilizeReply = module.exports.StabilizeReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.outcomes = [];
-          const _rtmp3371 = input.readListBegin();
-          const _size370 = _rtmp3371.size || 0;
-          for (let _i372 = 0; _i372 < _size370; ++_i372) {
-            let elem373 = null;
-            elem373 = new ttypes.PullOutcome();
-            elem373.read(input);
-            this.outcomes.push(elem373);
+          const _rtmp3376 = input.readListBegin();
+          const _size375 = _rtmp3376.size || 0;
+          for (let _i377 = 0; _i377 < _size375; ++_i377) {
+            let elem378 = null;
+            elem378 = new ttypes.PullOutcome();
+            elem378.read(input);
+            this.outcomes.push(elem378);
           }
           input.readListEnd();
         } else {
@@ -12582,13 +12701,13 @@ const StabilizeReply = module.exports.StabilizeReply = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3375 = input.readListBegin();
-          const _size374 = _rtmp3375.size || 0;
-          for (let _i376 = 0; _i376 < _size374; ++_i376) {
-            let elem377 = null;
-            elem377 = new ttypes.VectorEntry();
-            elem377.read(input);
-            this.seen.push(elem377);
+          const _rtmp3380 = input.readListBegin();
+          const _size379 = _rtmp3380.size || 0;
+          for (let _i381 = 0; _i381 < _size379; ++_i381) {
+            let elem382 = null;
+            elem382 = new ttypes.VectorEntry();
+            elem382.read(input);
+            this.seen.push(elem382);
           }
           input.readListEnd();
         } else {
@@ -12609,10 +12728,10 @@ const StabilizeReply = module.exports.StabilizeReply = class {
     if (this.outcomes !== null && this.outcomes !== undefined) {
       output.writeFieldBegin('outcomes', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.outcomes.length);
-      for (let iter378 in this.outcomes) {
-        if (this.outcomes.hasOwnProperty(iter378)) {
-          iter378 = this.outcomes[iter378];
-          iter378.write(output);
+      for (let iter383 in this.outcomes) {
+        if (this.outcomes.hasOwnProperty(iter383)) {
+          iter383 = this.outcomes[iter383];
+          iter383.write(output);
         }
       }
       output.writeListEnd();
@@ -12621,10 +12740,10 @@ const StabilizeReply = module.exports.StabilizeReply = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter379 in this.seen) {
-        if (this.seen.hasOwnProperty(iter379)) {
-          iter379 = this.seen[iter379];
-          iter379.write(output);
+      for (let iter384 in this.seen) {
+        if (this.seen.hasOwnProperty(iter384)) {
+          iter384 = this.seen[iter384];
+          iter384.write(output);
         }
       }
       output.writeListEnd();
@@ -12803,13 +12922,13 @@ const StoreReply = module.exports.StoreReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.entries = [];
-          const _rtmp3381 = input.readListBegin();
-          const _size380 = _rtmp3381.size || 0;
-          for (let _i382 = 0; _i382 < _size380; ++_i382) {
-            let elem383 = null;
-            elem383 = new ttypes.StoreEntry();
-            elem383.read(input);
-            this.entries.push(elem383);
+          const _rtmp3386 = input.readListBegin();
+          const _size385 = _rtmp3386.size || 0;
+          for (let _i387 = 0; _i387 < _size385; ++_i387) {
+            let elem388 = null;
+            elem388 = new ttypes.StoreEntry();
+            elem388.read(input);
+            this.entries.push(elem388);
           }
           input.readListEnd();
         } else {
@@ -12837,10 +12956,10 @@ const StoreReply = module.exports.StoreReply = class {
     if (this.entries !== null && this.entries !== undefined) {
       output.writeFieldBegin('entries', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.entries.length);
-      for (let iter384 in this.entries) {
-        if (this.entries.hasOwnProperty(iter384)) {
-          iter384 = this.entries[iter384];
-          iter384.write(output);
+      for (let iter389 in this.entries) {
+        if (this.entries.hasOwnProperty(iter389)) {
+          iter389 = this.entries[iter389];
+          iter389.write(output);
         }
       }
       output.writeListEnd();
@@ -13129,13 +13248,13 @@ const LogReply = module.exports.LogReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.entries = [];
-          const _rtmp3386 = input.readListBegin();
-          const _size385 = _rtmp3386.size || 0;
-          for (let _i387 = 0; _i387 < _size385; ++_i387) {
-            let elem388 = null;
-            elem388 = new ttypes.LogEntry();
-            elem388.read(input);
-            this.entries.push(elem388);
+          const _rtmp3391 = input.readListBegin();
+          const _size390 = _rtmp3391.size || 0;
+          for (let _i392 = 0; _i392 < _size390; ++_i392) {
+            let elem393 = null;
+            elem393 = new ttypes.LogEntry();
+            elem393.read(input);
+            this.entries.push(elem393);
           }
           input.readListEnd();
         } else {
@@ -13163,10 +13282,10 @@ const LogReply = module.exports.LogReply = class {
     if (this.entries !== null && this.entries !== undefined) {
       output.writeFieldBegin('entries', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.entries.length);
-      for (let iter389 in this.entries) {
-        if (this.entries.hasOwnProperty(iter389)) {
-          iter389 = this.entries[iter389];
-          iter389.write(output);
+      for (let iter394 in this.entries) {
+        if (this.entries.hasOwnProperty(iter394)) {
+          iter394 = this.entries[iter394];
+          iter394.write(output);
         }
       }
       output.writeListEnd();
@@ -13232,13 +13351,13 @@ const ExportRequest = module.exports.ExportRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.since = [];
-          const _rtmp3391 = input.readListBegin();
-          const _size390 = _rtmp3391.size || 0;
-          for (let _i392 = 0; _i392 < _size390; ++_i392) {
-            let elem393 = null;
-            elem393 = new ttypes.VectorEntry();
-            elem393.read(input);
-            this.since.push(elem393);
+          const _rtmp3396 = input.readListBegin();
+          const _size395 = _rtmp3396.size || 0;
+          for (let _i397 = 0; _i397 < _size395; ++_i397) {
+            let elem398 = null;
+            elem398 = new ttypes.VectorEntry();
+            elem398.read(input);
+            this.since.push(elem398);
           }
           input.readListEnd();
         } else {
@@ -13296,10 +13415,10 @@ const ExportRequest = module.exports.ExportRequest = class {
     if (this.since !== null && this.since !== undefined) {
       output.writeFieldBegin('since', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.since.length);
-      for (let iter394 in this.since) {
-        if (this.since.hasOwnProperty(iter394)) {
-          iter394 = this.since[iter394];
-          iter394.write(output);
+      for (let iter399 in this.since) {
+        if (this.since.hasOwnProperty(iter399)) {
+          iter399 = this.since[iter399];
+          iter399.write(output);
         }
       }
       output.writeListEnd();
@@ -13470,13 +13589,13 @@ const ImportRequest = module.exports.ImportRequest = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.since = [];
-          const _rtmp3396 = input.readListBegin();
-          const _size395 = _rtmp3396.size || 0;
-          for (let _i397 = 0; _i397 < _size395; ++_i397) {
-            let elem398 = null;
-            elem398 = new ttypes.VectorEntry();
-            elem398.read(input);
-            this.since.push(elem398);
+          const _rtmp3401 = input.readListBegin();
+          const _size400 = _rtmp3401.size || 0;
+          for (let _i402 = 0; _i402 < _size400; ++_i402) {
+            let elem403 = null;
+            elem403 = new ttypes.VectorEntry();
+            elem403.read(input);
+            this.since.push(elem403);
           }
           input.readListEnd();
         } else {
@@ -13486,13 +13605,13 @@ const ImportRequest = module.exports.ImportRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3400 = input.readListBegin();
-          const _size399 = _rtmp3400.size || 0;
-          for (let _i401 = 0; _i401 < _size399; ++_i401) {
-            let elem402 = null;
-            elem402 = new ttypes.VectorEntry();
-            elem402.read(input);
-            this.seen.push(elem402);
+          const _rtmp3405 = input.readListBegin();
+          const _size404 = _rtmp3405.size || 0;
+          for (let _i406 = 0; _i406 < _size404; ++_i406) {
+            let elem407 = null;
+            elem407 = new ttypes.VectorEntry();
+            elem407.read(input);
+            this.seen.push(elem407);
           }
           input.readListEnd();
         } else {
@@ -13530,10 +13649,10 @@ const ImportRequest = module.exports.ImportRequest = class {
     if (this.since !== null && this.since !== undefined) {
       output.writeFieldBegin('since', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.since.length);
-      for (let iter403 in this.since) {
-        if (this.since.hasOwnProperty(iter403)) {
-          iter403 = this.since[iter403];
-          iter403.write(output);
+      for (let iter408 in this.since) {
+        if (this.since.hasOwnProperty(iter408)) {
+          iter408 = this.since[iter408];
+          iter408.write(output);
         }
       }
       output.writeListEnd();
@@ -13542,10 +13661,10 @@ const ImportRequest = module.exports.ImportRequest = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter404 in this.seen) {
-        if (this.seen.hasOwnProperty(iter404)) {
-          iter404 = this.seen[iter404];
-          iter404.write(output);
+      for (let iter409 in this.seen) {
+        if (this.seen.hasOwnProperty(iter409)) {
+          iter409 = this.seen[iter409];
+          iter409.write(output);
         }
       }
       output.writeListEnd();
@@ -13772,13 +13891,13 @@ const BundleHead = module.exports.BundleHead = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.since = [];
-          const _rtmp3406 = input.readListBegin();
-          const _size405 = _rtmp3406.size || 0;
-          for (let _i407 = 0; _i407 < _size405; ++_i407) {
-            let elem408 = null;
-            elem408 = new ttypes.VectorEntry();
-            elem408.read(input);
-            this.since.push(elem408);
+          const _rtmp3411 = input.readListBegin();
+          const _size410 = _rtmp3411.size || 0;
+          for (let _i412 = 0; _i412 < _size410; ++_i412) {
+            let elem413 = null;
+            elem413 = new ttypes.VectorEntry();
+            elem413.read(input);
+            this.since.push(elem413);
           }
           input.readListEnd();
         } else {
@@ -13809,10 +13928,10 @@ const BundleHead = module.exports.BundleHead = class {
     if (this.since !== null && this.since !== undefined) {
       output.writeFieldBegin('since', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.since.length);
-      for (let iter409 in this.since) {
-        if (this.since.hasOwnProperty(iter409)) {
-          iter409 = this.since[iter409];
-          iter409.write(output);
+      for (let iter414 in this.since) {
+        if (this.since.hasOwnProperty(iter414)) {
+          iter414 = this.since[iter414];
+          iter414.write(output);
         }
       }
       output.writeListEnd();
@@ -13855,12 +13974,12 @@ const BundleSignature = module.exports.BundleSignature = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.certificates = [];
-          const _rtmp3411 = input.readListBegin();
-          const _size410 = _rtmp3411.size || 0;
-          for (let _i412 = 0; _i412 < _size410; ++_i412) {
-            let elem413 = null;
-            elem413 = input.readBinary();
-            this.certificates.push(elem413);
+          const _rtmp3416 = input.readListBegin();
+          const _size415 = _rtmp3416.size || 0;
+          for (let _i417 = 0; _i417 < _size415; ++_i417) {
+            let elem418 = null;
+            elem418 = input.readBinary();
+            this.certificates.push(elem418);
           }
           input.readListEnd();
         } else {
@@ -13888,10 +14007,10 @@ const BundleSignature = module.exports.BundleSignature = class {
     if (this.certificates !== null && this.certificates !== undefined) {
       output.writeFieldBegin('certificates', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRING, this.certificates.length);
-      for (let iter414 in this.certificates) {
-        if (this.certificates.hasOwnProperty(iter414)) {
-          iter414 = this.certificates[iter414];
-          output.writeBinary(iter414);
+      for (let iter419 in this.certificates) {
+        if (this.certificates.hasOwnProperty(iter419)) {
+          iter419 = this.certificates[iter419];
+          output.writeBinary(iter419);
         }
       }
       output.writeListEnd();
@@ -14195,13 +14314,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3416 = input.readListBegin();
-          const _size415 = _rtmp3416.size || 0;
-          for (let _i417 = 0; _i417 < _size415; ++_i417) {
-            let elem418 = null;
-            elem418 = new ttypes.VectorEntry();
-            elem418.read(input);
-            this.seen.push(elem418);
+          const _rtmp3421 = input.readListBegin();
+          const _size420 = _rtmp3421.size || 0;
+          for (let _i422 = 0; _i422 < _size420; ++_i422) {
+            let elem423 = null;
+            elem423 = new ttypes.VectorEntry();
+            elem423.read(input);
+            this.seen.push(elem423);
           }
           input.readListEnd();
         } else {
@@ -14234,13 +14353,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.replaced = [];
-          const _rtmp3420 = input.readListBegin();
-          const _size419 = _rtmp3420.size || 0;
-          for (let _i421 = 0; _i421 < _size419; ++_i421) {
-            let elem422 = null;
-            elem422 = new ttypes.VectorEntry();
-            elem422.read(input);
-            this.replaced.push(elem422);
+          const _rtmp3425 = input.readListBegin();
+          const _size424 = _rtmp3425.size || 0;
+          for (let _i426 = 0; _i426 < _size424; ++_i426) {
+            let elem427 = null;
+            elem427 = new ttypes.VectorEntry();
+            elem427.read(input);
+            this.replaced.push(elem427);
           }
           input.readListEnd();
         } else {
@@ -14265,13 +14384,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 8:
         if (ftype == Thrift.Type.LIST) {
           this.corrections = [];
-          const _rtmp3424 = input.readListBegin();
-          const _size423 = _rtmp3424.size || 0;
-          for (let _i425 = 0; _i425 < _size423; ++_i425) {
-            let elem426 = null;
-            elem426 = new ttypes.Correction();
-            elem426.read(input);
-            this.corrections.push(elem426);
+          const _rtmp3429 = input.readListBegin();
+          const _size428 = _rtmp3429.size || 0;
+          for (let _i430 = 0; _i430 < _size428; ++_i430) {
+            let elem431 = null;
+            elem431 = new ttypes.Correction();
+            elem431.read(input);
+            this.corrections.push(elem431);
           }
           input.readListEnd();
         } else {
@@ -14281,13 +14400,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 9:
         if (ftype == Thrift.Type.LIST) {
           this.starts = [];
-          const _rtmp3428 = input.readListBegin();
-          const _size427 = _rtmp3428.size || 0;
-          for (let _i429 = 0; _i429 < _size427; ++_i429) {
-            let elem430 = null;
-            elem430 = new ttypes.OriginStarts();
-            elem430.read(input);
-            this.starts.push(elem430);
+          const _rtmp3433 = input.readListBegin();
+          const _size432 = _rtmp3433.size || 0;
+          for (let _i434 = 0; _i434 < _size432; ++_i434) {
+            let elem435 = null;
+            elem435 = new ttypes.OriginStarts();
+            elem435.read(input);
+            this.starts.push(elem435);
           }
           input.readListEnd();
         } else {
@@ -14297,13 +14416,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 10:
         if (ftype == Thrift.Type.LIST) {
           this.forks = [];
-          const _rtmp3432 = input.readListBegin();
-          const _size431 = _rtmp3432.size || 0;
-          for (let _i433 = 0; _i433 < _size431; ++_i433) {
-            let elem434 = null;
-            elem434 = new ttypes.Fork();
-            elem434.read(input);
-            this.forks.push(elem434);
+          const _rtmp3437 = input.readListBegin();
+          const _size436 = _rtmp3437.size || 0;
+          for (let _i438 = 0; _i438 < _size436; ++_i438) {
+            let elem439 = null;
+            elem439 = new ttypes.Fork();
+            elem439.read(input);
+            this.forks.push(elem439);
           }
           input.readListEnd();
         } else {
@@ -14313,13 +14432,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 11:
         if (ftype == Thrift.Type.LIST) {
           this.gaps = [];
-          const _rtmp3436 = input.readListBegin();
-          const _size435 = _rtmp3436.size || 0;
-          for (let _i437 = 0; _i437 < _size435; ++_i437) {
-            let elem438 = null;
-            elem438 = new ttypes.Gap();
-            elem438.read(input);
-            this.gaps.push(elem438);
+          const _rtmp3441 = input.readListBegin();
+          const _size440 = _rtmp3441.size || 0;
+          for (let _i442 = 0; _i442 < _size440; ++_i442) {
+            let elem443 = null;
+            elem443 = new ttypes.Gap();
+            elem443.read(input);
+            this.gaps.push(elem443);
           }
           input.readListEnd();
         } else {
@@ -14356,10 +14475,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter439 in this.seen) {
-        if (this.seen.hasOwnProperty(iter439)) {
-          iter439 = this.seen[iter439];
-          iter439.write(output);
+      for (let iter444 in this.seen) {
+        if (this.seen.hasOwnProperty(iter444)) {
+          iter444 = this.seen[iter444];
+          iter444.write(output);
         }
       }
       output.writeListEnd();
@@ -14383,10 +14502,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.replaced !== null && this.replaced !== undefined) {
       output.writeFieldBegin('replaced', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.replaced.length);
-      for (let iter440 in this.replaced) {
-        if (this.replaced.hasOwnProperty(iter440)) {
-          iter440 = this.replaced[iter440];
-          iter440.write(output);
+      for (let iter445 in this.replaced) {
+        if (this.replaced.hasOwnProperty(iter445)) {
+          iter445 = this.replaced[iter445];
+          iter445.write(output);
         }
       }
       output.writeListEnd();
@@ -14405,10 +14524,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.corrections !== null && this.corrections !== undefined) {
       output.writeFieldBegin('corrections', Thrift.Type.LIST, 8);
       output.writeListBegin(Thrift.Type.STRUCT, this.corrections.length);
-      for (let iter441 in this.corrections) {
-        if (this.corrections.hasOwnProperty(iter441)) {
-          iter441 = this.corrections[iter441];
-          iter441.write(output);
+      for (let iter446 in this.corrections) {
+        if (this.corrections.hasOwnProperty(iter446)) {
+          iter446 = this.corrections[iter446];
+          iter446.write(output);
         }
       }
       output.writeListEnd();
@@ -14417,10 +14536,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.starts !== null && this.starts !== undefined) {
       output.writeFieldBegin('starts', Thrift.Type.LIST, 9);
       output.writeListBegin(Thrift.Type.STRUCT, this.starts.length);
-      for (let iter442 in this.starts) {
-        if (this.starts.hasOwnProperty(iter442)) {
-          iter442 = this.starts[iter442];
-          iter442.write(output);
+      for (let iter447 in this.starts) {
+        if (this.starts.hasOwnProperty(iter447)) {
+          iter447 = this.starts[iter447];
+          iter447.write(output);
         }
       }
       output.writeListEnd();
@@ -14429,10 +14548,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.forks !== null && this.forks !== undefined) {
       output.writeFieldBegin('forks', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRUCT, this.forks.length);
-      for (let iter443 in this.forks) {
-        if (this.forks.hasOwnProperty(iter443)) {
-          iter443 = this.forks[iter443];
-          iter443.write(output);
+      for (let iter448 in this.forks) {
+        if (this.forks.hasOwnProperty(iter448)) {
+          iter448 = this.forks[iter448];
+          iter448.write(output);
         }
       }
       output.writeListEnd();
@@ -14441,10 +14560,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.gaps !== null && this.gaps !== undefined) {
       output.writeFieldBegin('gaps', Thrift.Type.LIST, 11);
       output.writeListBegin(Thrift.Type.STRUCT, this.gaps.length);
-      for (let iter444 in this.gaps) {
-        if (this.gaps.hasOwnProperty(iter444)) {
-          iter444 = this.gaps[iter444];
-          iter444.write(output);
+      for (let iter449 in this.gaps) {
+        if (this.gaps.hasOwnProperty(iter449)) {
+          iter449 = this.gaps[iter449];
+          iter449.write(output);
         }
       }
       output.writeListEnd();
@@ -14529,12 +14648,12 @@ const DigestRequest = module.exports.DigestRequest = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.ends = [];
-          const _rtmp3446 = input.readListBegin();
-          const _size445 = _rtmp3446.size || 0;
-          for (let _i447 = 0; _i447 < _size445; ++_i447) {
-            let elem448 = null;
-            elem448 = input.readString();
-            this.ends.push(elem448);
+          const _rtmp3451 = input.readListBegin();
+          const _size450 = _rtmp3451.size || 0;
+          for (let _i452 = 0; _i452 < _size450; ++_i452) {
+            let elem453 = null;
+            elem453 = input.readString();
+            this.ends.push(elem453);
           }
           input.readListEnd();
         } else {
@@ -14586,10 +14705,10 @@ const DigestRequest = module.exports.DigestRequest = class {
     if (this.ends !== null && this.ends !== undefined) {
       output.writeFieldBegin('ends', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRING, this.ends.length);
-      for (let iter449 in this.ends) {
-        if (this.ends.hasOwnProperty(iter449)) {
-          iter449 = this.ends[iter449];
-          output.writeString(iter449);
+      for (let iter454 in this.ends) {
+        if (this.ends.hasOwnProperty(iter454)) {
+          iter454 = this.ends[iter454];
+          output.writeString(iter454);
         }
       }
       output.writeListEnd();
@@ -14653,13 +14772,13 @@ const StoredKey = module.exports.StoredKey = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.writes = [];
-          const _rtmp3451 = input.readListBegin();
-          const _size450 = _rtmp3451.size || 0;
-          for (let _i452 = 0; _i452 < _size450; ++_i452) {
-            let elem453 = null;
-            elem453 = new ttypes.VectorEntry();
-            elem453.read(input);
-            this.writes.push(elem453);
+          const _rtmp3456 = input.readListBegin();
+          const _size455 = _rtmp3456.size || 0;
+          for (let _i457 = 0; _i457 < _size455; ++_i457) {
+            let elem458 = null;
+            elem458 = new ttypes.VectorEntry();
+            elem458.read(input);
+            this.writes.push(elem458);
           }
           input.readListEnd();
         } else {
@@ -14685,10 +14804,10 @@ const StoredKey = module.exports.StoredKey = class {
     if (this.writes !== null && this.writes !== undefined) {
       output.writeFieldBegin('writes', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.writes.length);
-      for (let iter454 in this.writes) {
-        if (this.writes.hasOwnProperty(iter454)) {
-          iter454 = this.writes[iter454];
-          iter454.write(output);
+      for (let iter459 in this.writes) {
+        if (this.writes.hasOwnProperty(iter459)) {
+          iter459 = this.writes[iter459];
+          iter459.write(output);
         }
       }
       output.writeListEnd();
@@ -14839,13 +14958,13 @@ const DigestReply = module.exports.DigestReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.ranges = [];
-          const _rtmp3456 = input.readListBegin();
-          const _size455 = _rtmp3456.size || 0;
-          for (let _i457 = 0; _i457 < _size455; ++_i457) {
-            let elem458 = null;
-            elem458 = new ttypes.RangeDigest();
-            elem458.read(input);
-            this.ranges.push(elem458);
+          const _rtmp3461 = input.readListBegin();
+          const _size460 = _rtmp3461.size || 0;
+          for (let _i462 = 0; _i462 < _size460; ++_i462) {
+            let elem463 = null;
+            elem463 = new ttypes.RangeDigest();
+            elem463.read(input);
+            this.ranges.push(elem463);
           }
           input.readListEnd();
         } else {
@@ -14855,13 +14974,13 @@ const DigestReply = module.exports.DigestReply = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3460 = input.readListBegin();
-          const _size459 = _rtmp3460.size || 0;
-          for (let _i461 = 0; _i461 < _size459; ++_i461) {
-            let elem462 = null;
-            elem462 = new ttypes.VectorEntry();
-            elem462.read(input);
-            this.seen.push(elem462);
+          const _rtmp3465 = input.readListBegin();
+          const _size464 = _rtmp3465.size || 0;
+          for (let _i466 = 0; _i466 < _size464; ++_i466) {
+            let elem467 = null;
+            elem467 = new ttypes.VectorEntry();
+            elem467.read(input);
+            this.seen.push(elem467);
           }
           input.readListEnd();
         } else {
@@ -14889,10 +15008,10 @@ const DigestReply = module.exports.DigestReply = class {
     if (this.ranges !== null && this.ranges !== undefined) {
       output.writeFieldBegin('ranges', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.ranges.length);
-      for (let iter463 in this.ranges) {
-        if (this.ranges.hasOwnProperty(iter463)) {
-          iter463 = this.ranges[iter463];
-          iter463.write(output);
+      for (let iter468 in this.ranges) {
+        if (this.ranges.hasOwnProperty(iter468)) {
+          iter468 = this.ranges[iter468];
+          iter468.write(output);
         }
       }
       output.writeListEnd();
@@ -14901,10 +15020,10 @@ const DigestReply = module.exports.DigestReply = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter464 in this.seen) {
-        if (this.seen.hasOwnProperty(iter464)) {
-          iter464 = this.seen[iter464];
-          iter464.write(output);
+      for (let iter469 in this.seen) {
+        if (this.seen.hasOwnProperty(iter469)) {
+          iter469 = this.seen[iter469];
+          iter469.write(output);
         }
       }
       output.writeListEnd();
@@ -15633,13 +15752,13 @@ const ChangeRequest = module.exports.ChangeRequest = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.changes = [];
-          const _rtmp3466 = input.readListBegin();
-          const _size465 = _rtmp3466.size || 0;
-          for (let _i467 = 0; _i467 < _size465; ++_i467) {
-            let elem468 = null;
-            elem468 = new ttypes.NodeChange();
-            elem468.read(input);
-            this.changes.push(elem468);
+          const _rtmp3471 = input.readListBegin();
+          const _size470 = _rtmp3471.size || 0;
+          for (let _i472 = 0; _i472 < _size470; ++_i472) {
+            let elem473 = null;
+            elem473 = new ttypes.NodeChange();
+            elem473.read(input);
+            this.changes.push(elem473);
           }
           input.readListEnd();
         } else {
@@ -15687,10 +15806,10 @@ const ChangeRequest = module.exports.ChangeRequest = class {
     if (this.changes !== null && this.changes !== undefined) {
       output.writeFieldBegin('changes', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.changes.length);
-      for (let iter469 in this.changes) {
-        if (this.changes.hasOwnProperty(iter469)) {
-          iter469 = this.changes[iter469];
-          iter469.write(output);
+      for (let iter474 in this.changes) {
+        if (this.changes.hasOwnProperty(iter474)) {
+          iter474 = this.changes[iter474];
+          iter474.write(output);
         }
       }
       output.writeListEnd();
@@ -15905,13 +16024,13 @@ const ChangeReply = module.exports.ChangeReply = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.nodes = [];
-          const _rtmp3471 = input.readListBegin();
-          const _size470 = _rtmp3471.size || 0;
-          for (let _i472 = 0; _i472 < _size470; ++_i472) {
-            let elem473 = null;
-            elem473 = new ttypes.ChangedNode();
-            elem473.read(input);
-            this.nodes.push(elem473);
+          const _rtmp3476 = input.readListBegin();
+          const _size475 = _rtmp3476.size || 0;
+          for (let _i477 = 0; _i477 < _size475; ++_i477) {
+            let elem478 = null;
+            elem478 = new ttypes.ChangedNode();
+            elem478.read(input);
+            this.nodes.push(elem478);
           }
           input.readListEnd();
         } else {
@@ -15945,10 +16064,10 @@ const ChangeReply = module.exports.ChangeReply = class {
     if (this.nodes !== null && this.nodes !== undefined) {
       output.writeFieldBegin('nodes', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.nodes.length);
-      for (let iter474 in this.nodes) {
-        if (this.nodes.hasOwnProperty(iter474)) {
-          iter474 = this.nodes[iter474];
-          iter474.write(output);
+      for (let iter479 in this.nodes) {
+        if (this.nodes.hasOwnProperty(iter479)) {
+          iter479 = this.nodes[iter479];
+          iter479.write(output);
         }
       }
       output.writeListEnd();
@@ -15996,13 +16115,13 @@ const ChangeManyRequest = module.exports.ChangeManyRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.requests = [];
-          const _rtmp3476 = input.readListBegin();
-          const _size475 = _rtmp3476.size || 0;
-          for (let _i477 = 0; _i477 < _size475; ++_i477) {
-            let elem478 = null;
-            elem478 = new ttypes.ChangeRequest();
-            elem478.read(input);
-            this.requests.push(elem478);
+          const _rtmp3481 = input.readListBegin();
+          const _size480 = _rtmp3481.size || 0;
+          for (let _i482 = 0; _i482 < _size480; ++_i482) {
+            let elem483 = null;
+            elem483 = new ttypes.ChangeRequest();
+            elem483.read(input);
+            this.requests.push(elem483);
           }
           input.readListEnd();
         } else {
@@ -16030,10 +16149,10 @@ const ChangeManyRequest = module.exports.ChangeManyRequest = class {
     if (this.requests !== null && this.requests !== undefined) {
       output.writeFieldBegin('requests', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.requests.length);
-      for (let iter479 in this.requests) {
-        if (this.requests.hasOwnProperty(iter479)) {
-          iter479 = this.requests[iter479];
-          iter479.write(output);
+      for (let iter484 in this.requests) {
+        if (this.requests.hasOwnProperty(iter484)) {
+          iter484 = this.requests[iter484];
+          iter484.write(output);
         }
       }
       output.writeListEnd();
@@ -16075,13 +16194,13 @@ const ChangeManyReply = module.exports.ChangeManyReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.replies = [];
-          const _rtmp3481 = input.readListBegin();
-          const _size480 = _rtmp3481.size || 0;
-          for (let _i482 = 0; _i482 < _size480; ++_i482) {
-            let elem483 = null;
-            elem483 = new ttypes.ChangeReply();
-            elem483.read(input);
-            this.replies.push(elem483);
+          const _rtmp3486 = input.readListBegin();
+          const _size485 = _rtmp3486.size || 0;
+          for (let _i487 = 0; _i487 < _size485; ++_i487) {
+            let elem488 = null;
+            elem488 = new ttypes.ChangeReply();
+            elem488.read(input);
+            this.replies.push(elem488);
           }
           input.readListEnd();
         } else {
@@ -16105,10 +16224,10 @@ const ChangeManyReply = module.exports.ChangeManyReply = class {
     if (this.replies !== null && this.replies !== undefined) {
       output.writeFieldBegin('replies', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.replies.length);
-      for (let iter484 in this.replies) {
-        if (this.replies.hasOwnProperty(iter484)) {
-          iter484 = this.replies[iter484];
-          iter484.write(output);
+      for (let iter489 in this.replies) {
+        if (this.replies.hasOwnProperty(iter489)) {
+          iter489 = this.replies[iter489];
+          iter489.write(output);
         }
       }
       output.writeListEnd();
@@ -16729,12 +16848,12 @@ const NodeReply = module.exports.NodeReply = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.children = [];
-          const _rtmp3486 = input.readListBegin();
-          const _size485 = _rtmp3486.size || 0;
-          for (let _i487 = 0; _i487 < _size485; ++_i487) {
-            let elem488 = null;
-            elem488 = input.readString();
-            this.children.push(elem488);
+          const _rtmp3491 = input.readListBegin();
+          const _size490 = _rtmp3491.size || 0;
+          for (let _i492 = 0; _i492 < _size490; ++_i492) {
+            let elem493 = null;
+            elem493 = input.readString();
+            this.children.push(elem493);
           }
           input.readListEnd();
         } else {
@@ -16758,13 +16877,13 @@ const NodeReply = module.exports.NodeReply = class {
         case 10:
         if (ftype == Thrift.Type.LIST) {
           this.nodes = [];
-          const _rtmp3490 = input.readListBegin();
-          const _size489 = _rtmp3490.size || 0;
-          for (let _i491 = 0; _i491 < _size489; ++_i491) {
-            let elem492 = null;
-            elem492 = new ttypes.ListedNode();
-            elem492.read(input);
-            this.nodes.push(elem492);
+          const _rtmp3495 = input.readListBegin();
+          const _size494 = _rtmp3495.size || 0;
+          for (let _i496 = 0; _i496 < _size494; ++_i496) {
+            let elem497 = null;
+            elem497 = new ttypes.ListedNode();
+            elem497.read(input);
+            this.nodes.push(elem497);
           }
           input.readListEnd();
         } else {
@@ -16815,10 +16934,10 @@ const NodeReply = module.exports.NodeReply = class {
     if (this.children !== null && this.children !== undefined) {
       output.writeFieldBegin('children', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRING, this.children.length);
-      for (let iter493 in this.children) {
-        if (this.children.hasOwnProperty(iter493)) {
-          iter493 = this.children[iter493];
-          output.writeString(iter493);
+      for (let iter498 in this.children) {
+        if (this.children.hasOwnProperty(iter498)) {
+          iter498 = this.children[iter498];
+          output.writeString(iter498);
         }
       }
       output.writeListEnd();
@@ -16837,10 +16956,10 @@ const NodeReply = module.exports.NodeReply = class {
     if (this.nodes !== null && this.nodes !== undefined) {
       output.writeFieldBegin('nodes', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRUCT, this.nodes.length);
-      for (let iter494 in this.nodes) {
-        if (this.nodes.hasOwnProperty(iter494)) {
-          iter494 = this.nodes[iter494];
-          iter494.write(output);
+      for (let iter499 in this.nodes) {
+        if (this.nodes.hasOwnProperty(iter499)) {
+          iter499 = this.nodes[iter499];
+          iter499.write(output);
         }
       }
       output.writeListEnd();
@@ -17135,13 +17254,13 @@ const WatchNodesReply = module.exports.WatchNodesReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.events = [];
-          const _rtmp3496 = input.readListBegin();
-          const _size495 = _rtmp3496.size || 0;
-          for (let _i497 = 0; _i497 < _size495; ++_i497) {
-            let elem498 = null;
-            elem498 = new ttypes.NodeEvent();
-            elem498.read(input);
-            this.events.push(elem498);
+          const _rtmp3501 = input.readListBegin();
+          const _size500 = _rtmp3501.size || 0;
+          for (let _i502 = 0; _i502 < _size500; ++_i502) {
+            let elem503 = null;
+            elem503 = new ttypes.NodeEvent();
+            elem503.read(input);
+            this.events.push(elem503);
           }
           input.readListEnd();
         } else {
@@ -17183,10 +17302,10 @@ const WatchNodesReply = module.exports.WatchNodesReply = class {
     if (this.events !== null && this.events !== undefined) {
       output.writeFieldBegin('events', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.events.length);
-      for (let iter499 in this.events) {
-        if (this.events.hasOwnProperty(iter499)) {
-          iter499 = this.events[iter499];
-          iter499.write(output);
+      for (let iter504 in this.events) {
+        if (this.events.hasOwnProperty(iter504)) {
+          iter504 = this.events[iter504];
+          iter504.write(output);
         }
       }
       output.writeListEnd();
@@ -17656,12 +17775,12 @@ const PostgresState = module.exports.PostgresState = class {
         case 13:
         if (ftype == Thrift.Type.LIST) {
           this.pendingRestart = [];
-          const _rtmp3501 = input.readListBegin();
-          const _size500 = _rtmp3501.size || 0;
-          for (let _i502 = 0; _i502 < _size500; ++_i502) {
-            let elem503 = null;
-            elem503 = input.readString();
-            this.pendingRestart.push(elem503);
+          const _rtmp3506 = input.readListBegin();
+          const _size505 = _rtmp3506.size || 0;
+          for (let _i507 = 0; _i507 < _size505; ++_i507) {
+            let elem508 = null;
+            elem508 = input.readString();
+            this.pendingRestart.push(elem508);
           }
           input.readListEnd();
         } else {
@@ -17678,12 +17797,12 @@ const PostgresState = module.exports.PostgresState = class {
         case 15:
         if (ftype == Thrift.Type.LIST) {
           this.voters = [];
-          const _rtmp3505 = input.readListBegin();
-          const _size504 = _rtmp3505.size || 0;
-          for (let _i506 = 0; _i506 < _size504; ++_i506) {
-            let elem507 = null;
-            elem507 = input.readI64();
-            this.voters.push(elem507);
+          const _rtmp3510 = input.readListBegin();
+          const _size509 = _rtmp3510.size || 0;
+          for (let _i511 = 0; _i511 < _size509; ++_i511) {
+            let elem512 = null;
+            elem512 = input.readI64();
+            this.voters.push(elem512);
           }
           input.readListEnd();
         } else {
@@ -17708,12 +17827,12 @@ const PostgresState = module.exports.PostgresState = class {
         case 18:
         if (ftype == Thrift.Type.LIST) {
           this.setAside = [];
-          const _rtmp3509 = input.readListBegin();
-          const _size508 = _rtmp3509.size || 0;
-          for (let _i510 = 0; _i510 < _size508; ++_i510) {
-            let elem511 = null;
-            elem511 = input.readString();
-            this.setAside.push(elem511);
+          const _rtmp3514 = input.readListBegin();
+          const _size513 = _rtmp3514.size || 0;
+          for (let _i515 = 0; _i515 < _size513; ++_i515) {
+            let elem516 = null;
+            elem516 = input.readString();
+            this.setAside.push(elem516);
           }
           input.readListEnd();
         } else {
@@ -17794,10 +17913,10 @@ const PostgresState = module.exports.PostgresState = class {
     if (this.pendingRestart !== null && this.pendingRestart !== undefined) {
       output.writeFieldBegin('pendingRestart', Thrift.Type.LIST, 13);
       output.writeListBegin(Thrift.Type.STRING, this.pendingRestart.length);
-      for (let iter512 in this.pendingRestart) {
-        if (this.pendingRestart.hasOwnProperty(iter512)) {
-          iter512 = this.pendingRestart[iter512];
-          output.writeString(iter512);
+      for (let iter517 in this.pendingRestart) {
+        if (this.pendingRestart.hasOwnProperty(iter517)) {
+          iter517 = this.pendingRestart[iter517];
+          output.writeString(iter517);
         }
       }
       output.writeListEnd();
@@ -17811,10 +17930,10 @@ const PostgresState = module.exports.PostgresState = class {
     if (this.voters !== null && this.voters !== undefined) {
       output.writeFieldBegin('voters', Thrift.Type.LIST, 15);
       output.writeListBegin(Thrift.Type.I64, this.voters.length);
-      for (let iter513 in this.voters) {
-        if (this.voters.hasOwnProperty(iter513)) {
-          iter513 = this.voters[iter513];
-          output.writeI64(iter513);
+      for (let iter518 in this.voters) {
+        if (this.voters.hasOwnProperty(iter518)) {
+          iter518 = this.voters[iter518];
+          output.writeI64(iter518);
         }
       }
       output.writeListEnd();
@@ -17833,10 +17952,10 @@ const PostgresState = module.exports.PostgresState = class {
     if (this.setAside !== null && this.setAside !== undefined) {
       output.writeFieldBegin('setAside', Thrift.Type.LIST, 18);
       output.writeListBegin(Thrift.Type.STRING, this.setAside.length);
-      for (let iter514 in this.setAside) {
-        if (this.setAside.hasOwnProperty(iter514)) {
-          iter514 = this.setAside[iter514];
-          output.writeString(iter514);
+      for (let iter519 in this.setAside) {
+        if (this.setAside.hasOwnProperty(iter519)) {
+          iter519 = this.setAside[iter519];
+          output.writeString(iter519);
         }
       }
       output.writeListEnd();
@@ -17997,13 +18116,13 @@ const DormantState = module.exports.DormantState = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3516 = input.readListBegin();
-          const _size515 = _rtmp3516.size || 0;
-          for (let _i517 = 0; _i517 < _size515; ++_i517) {
-            let elem518 = null;
-            elem518 = new ttypes.GroupMember();
-            elem518.read(input);
-            this.members.push(elem518);
+          const _rtmp3521 = input.readListBegin();
+          const _size520 = _rtmp3521.size || 0;
+          for (let _i522 = 0; _i522 < _size520; ++_i522) {
+            let elem523 = null;
+            elem523 = new ttypes.GroupMember();
+            elem523.read(input);
+            this.members.push(elem523);
           }
           input.readListEnd();
         } else {
@@ -18060,10 +18179,10 @@ const DormantState = module.exports.DormantState = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter519 in this.members) {
-        if (this.members.hasOwnProperty(iter519)) {
-          iter519 = this.members[iter519];
-          iter519.write(output);
+      for (let iter524 in this.members) {
+        if (this.members.hasOwnProperty(iter524)) {
+          iter524 = this.members[iter524];
+          iter524.write(output);
         }
       }
       output.writeListEnd();
@@ -18226,12 +18345,12 @@ const GroupLineage = module.exports.GroupLineage = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.ancestors = [];
-          const _rtmp3521 = input.readListBegin();
-          const _size520 = _rtmp3521.size || 0;
-          for (let _i522 = 0; _i522 < _size520; ++_i522) {
-            let elem523 = null;
-            elem523 = input.readString();
-            this.ancestors.push(elem523);
+          const _rtmp3526 = input.readListBegin();
+          const _size525 = _rtmp3526.size || 0;
+          for (let _i527 = 0; _i527 < _size525; ++_i527) {
+            let elem528 = null;
+            elem528 = input.readString();
+            this.ancestors.push(elem528);
           }
           input.readListEnd();
         } else {
@@ -18262,10 +18381,10 @@ const GroupLineage = module.exports.GroupLineage = class {
     if (this.ancestors !== null && this.ancestors !== undefined) {
       output.writeFieldBegin('ancestors', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRING, this.ancestors.length);
-      for (let iter524 in this.ancestors) {
-        if (this.ancestors.hasOwnProperty(iter524)) {
-          iter524 = this.ancestors[iter524];
-          output.writeString(iter524);
+      for (let iter529 in this.ancestors) {
+        if (this.ancestors.hasOwnProperty(iter529)) {
+          iter529 = this.ancestors[iter529];
+          output.writeString(iter529);
         }
       }
       output.writeListEnd();
@@ -18416,13 +18535,13 @@ const GroupState = module.exports.GroupState = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3526 = input.readListBegin();
-          const _size525 = _rtmp3526.size || 0;
-          for (let _i527 = 0; _i527 < _size525; ++_i527) {
-            let elem528 = null;
-            elem528 = new ttypes.GroupMember();
-            elem528.read(input);
-            this.members.push(elem528);
+          const _rtmp3531 = input.readListBegin();
+          const _size530 = _rtmp3531.size || 0;
+          for (let _i532 = 0; _i532 < _size530; ++_i532) {
+            let elem533 = null;
+            elem533 = new ttypes.GroupMember();
+            elem533.read(input);
+            this.members.push(elem533);
           }
           input.readListEnd();
         } else {
@@ -18439,13 +18558,13 @@ const GroupState = module.exports.GroupState = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.progress = [];
-          const _rtmp3530 = input.readListBegin();
-          const _size529 = _rtmp3530.size || 0;
-          for (let _i531 = 0; _i531 < _size529; ++_i531) {
-            let elem532 = null;
-            elem532 = new ttypes.MemberProgress();
-            elem532.read(input);
-            this.progress.push(elem532);
+          const _rtmp3535 = input.readListBegin();
+          const _size534 = _rtmp3535.size || 0;
+          for (let _i536 = 0; _i536 < _size534; ++_i536) {
+            let elem537 = null;
+            elem537 = new ttypes.MemberProgress();
+            elem537.read(input);
+            this.progress.push(elem537);
           }
           input.readListEnd();
         } else {
@@ -18491,12 +18610,12 @@ const GroupState = module.exports.GroupState = class {
         case 13:
         if (ftype == Thrift.Type.LIST) {
           this.copying = [];
-          const _rtmp3534 = input.readListBegin();
-          const _size533 = _rtmp3534.size || 0;
-          for (let _i535 = 0; _i535 < _size533; ++_i535) {
-            let elem536 = null;
-            elem536 = input.readString();
-            this.copying.push(elem536);
+          const _rtmp3539 = input.readListBegin();
+          const _size538 = _rtmp3539.size || 0;
+          for (let _i540 = 0; _i540 < _size538; ++_i540) {
+            let elem541 = null;
+            elem541 = input.readString();
+            this.copying.push(elem541);
           }
           input.readListEnd();
         } else {
@@ -18596,10 +18715,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter537 in this.members) {
-        if (this.members.hasOwnProperty(iter537)) {
-          iter537 = this.members[iter537];
-          iter537.write(output);
+      for (let iter542 in this.members) {
+        if (this.members.hasOwnProperty(iter542)) {
+          iter542 = this.members[iter542];
+          iter542.write(output);
         }
       }
       output.writeListEnd();
@@ -18613,10 +18732,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.progress !== null && this.progress !== undefined) {
       output.writeFieldBegin('progress', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.progress.length);
-      for (let iter538 in this.progress) {
-        if (this.progress.hasOwnProperty(iter538)) {
-          iter538 = this.progress[iter538];
-          iter538.write(output);
+      for (let iter543 in this.progress) {
+        if (this.progress.hasOwnProperty(iter543)) {
+          iter543 = this.progress[iter543];
+          iter543.write(output);
         }
       }
       output.writeListEnd();
@@ -18650,10 +18769,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.copying !== null && this.copying !== undefined) {
       output.writeFieldBegin('copying', Thrift.Type.LIST, 13);
       output.writeListBegin(Thrift.Type.STRING, this.copying.length);
-      for (let iter539 in this.copying) {
-        if (this.copying.hasOwnProperty(iter539)) {
-          iter539 = this.copying[iter539];
-          output.writeString(iter539);
+      for (let iter544 in this.copying) {
+        if (this.copying.hasOwnProperty(iter544)) {
+          iter544 = this.copying[iter544];
+          output.writeString(iter544);
         }
       }
       output.writeListEnd();
@@ -18773,13 +18892,13 @@ const FoundRequest = module.exports.FoundRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3541 = input.readListBegin();
-          const _size540 = _rtmp3541.size || 0;
-          for (let _i542 = 0; _i542 < _size540; ++_i542) {
-            let elem543 = null;
-            elem543 = new ttypes.GroupMember();
-            elem543.read(input);
-            this.members.push(elem543);
+          const _rtmp3546 = input.readListBegin();
+          const _size545 = _rtmp3546.size || 0;
+          for (let _i547 = 0; _i547 < _size545; ++_i547) {
+            let elem548 = null;
+            elem548 = new ttypes.GroupMember();
+            elem548.read(input);
+            this.members.push(elem548);
           }
           input.readListEnd();
         } else {
@@ -18822,10 +18941,10 @@ const FoundRequest = module.exports.FoundRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter544 in this.members) {
-        if (this.members.hasOwnProperty(iter544)) {
-          iter544 = this.members[iter544];
-          iter544.write(output);
+      for (let iter549 in this.members) {
+        if (this.members.hasOwnProperty(iter549)) {
+          iter549 = this.members[iter549];
+          iter549.write(output);
         }
       }
       output.writeListEnd();
@@ -18867,13 +18986,13 @@ const MembersRequest = module.exports.MembersRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3546 = input.readListBegin();
-          const _size545 = _rtmp3546.size || 0;
-          for (let _i547 = 0; _i547 < _size545; ++_i547) {
-            let elem548 = null;
-            elem548 = new ttypes.GroupMember();
-            elem548.read(input);
-            this.members.push(elem548);
+          const _rtmp3551 = input.readListBegin();
+          const _size550 = _rtmp3551.size || 0;
+          for (let _i552 = 0; _i552 < _size550; ++_i552) {
+            let elem553 = null;
+            elem553 = new ttypes.GroupMember();
+            elem553.read(input);
+            this.members.push(elem553);
           }
           input.readListEnd();
         } else {
@@ -18897,10 +19016,10 @@ const MembersRequest = module.exports.MembersRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter549 in this.members) {
-        if (this.members.hasOwnProperty(iter549)) {
-          iter549 = this.members[iter549];
-          iter549.write(output);
+      for (let iter554 in this.members) {
+        if (this.members.hasOwnProperty(iter554)) {
+          iter554 = this.members[iter554];
+          iter554.write(output);
         }
       }
       output.writeListEnd();
@@ -19304,13 +19423,13 @@ const MemberProbe = module.exports.MemberProbe = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.addresses = [];
-          const _rtmp3551 = input.readListBegin();
-          const _size550 = _rtmp3551.size || 0;
-          for (let _i552 = 0; _i552 < _size550; ++_i552) {
-            let elem553 = null;
-            elem553 = new ttypes.MemberAddress();
-            elem553.read(input);
-            this.addresses.push(elem553);
+          const _rtmp3556 = input.readListBegin();
+          const _size555 = _rtmp3556.size || 0;
+          for (let _i557 = 0; _i557 < _size555; ++_i557) {
+            let elem558 = null;
+            elem558 = new ttypes.MemberAddress();
+            elem558.read(input);
+            this.addresses.push(elem558);
           }
           input.readListEnd();
         } else {
@@ -19320,12 +19439,12 @@ const MemberProbe = module.exports.MemberProbe = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.unreachable = [];
-          const _rtmp3555 = input.readListBegin();
-          const _size554 = _rtmp3555.size || 0;
-          for (let _i556 = 0; _i556 < _size554; ++_i556) {
-            let elem557 = null;
-            elem557 = input.readI64();
-            this.unreachable.push(elem557);
+          const _rtmp3560 = input.readListBegin();
+          const _size559 = _rtmp3560.size || 0;
+          for (let _i561 = 0; _i561 < _size559; ++_i561) {
+            let elem562 = null;
+            elem562 = input.readI64();
+            this.unreachable.push(elem562);
           }
           input.readListEnd();
         } else {
@@ -19372,10 +19491,10 @@ const MemberProbe = module.exports.MemberProbe = class {
     if (this.addresses !== null && this.addresses !== undefined) {
       output.writeFieldBegin('addresses', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.addresses.length);
-      for (let iter558 in this.addresses) {
-        if (this.addresses.hasOwnProperty(iter558)) {
-          iter558 = this.addresses[iter558];
-          iter558.write(output);
+      for (let iter563 in this.addresses) {
+        if (this.addresses.hasOwnProperty(iter563)) {
+          iter563 = this.addresses[iter563];
+          iter563.write(output);
         }
       }
       output.writeListEnd();
@@ -19384,10 +19503,10 @@ const MemberProbe = module.exports.MemberProbe = class {
     if (this.unreachable !== null && this.unreachable !== undefined) {
       output.writeFieldBegin('unreachable', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.I64, this.unreachable.length);
-      for (let iter559 in this.unreachable) {
-        if (this.unreachable.hasOwnProperty(iter559)) {
-          iter559 = this.unreachable[iter559];
-          output.writeI64(iter559);
+      for (let iter564 in this.unreachable) {
+        if (this.unreachable.hasOwnProperty(iter564)) {
+          iter564 = this.unreachable[iter564];
+          output.writeI64(iter564);
         }
       }
       output.writeListEnd();
@@ -19512,12 +19631,12 @@ const TellRequest = module.exports.TellRequest = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.ancestors = [];
-          const _rtmp3561 = input.readListBegin();
-          const _size560 = _rtmp3561.size || 0;
-          for (let _i562 = 0; _i562 < _size560; ++_i562) {
-            let elem563 = null;
-            elem563 = input.readString();
-            this.ancestors.push(elem563);
+          const _rtmp3566 = input.readListBegin();
+          const _size565 = _rtmp3566.size || 0;
+          for (let _i567 = 0; _i567 < _size565; ++_i567) {
+            let elem568 = null;
+            elem568 = input.readString();
+            this.ancestors.push(elem568);
           }
           input.readListEnd();
         } else {
@@ -19568,10 +19687,10 @@ const TellRequest = module.exports.TellRequest = class {
     if (this.ancestors !== null && this.ancestors !== undefined) {
       output.writeFieldBegin('ancestors', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRING, this.ancestors.length);
-      for (let iter564 in this.ancestors) {
-        if (this.ancestors.hasOwnProperty(iter564)) {
-          iter564 = this.ancestors[iter564];
-          output.writeString(iter564);
+      for (let iter569 in this.ancestors) {
+        if (this.ancestors.hasOwnProperty(iter569)) {
+          iter569 = this.ancestors[iter569];
+          output.writeString(iter569);
         }
       }
       output.writeListEnd();
@@ -19736,13 +19855,13 @@ const ResumeRequest = module.exports.ResumeRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3566 = input.readListBegin();
-          const _size565 = _rtmp3566.size || 0;
-          for (let _i567 = 0; _i567 < _size565; ++_i567) {
-            let elem568 = null;
-            elem568 = new ttypes.GroupMember();
-            elem568.read(input);
-            this.members.push(elem568);
+          const _rtmp3571 = input.readListBegin();
+          const _size570 = _rtmp3571.size || 0;
+          for (let _i572 = 0; _i572 < _size570; ++_i572) {
+            let elem573 = null;
+            elem573 = new ttypes.GroupMember();
+            elem573.read(input);
+            this.members.push(elem573);
           }
           input.readListEnd();
         } else {
@@ -19785,10 +19904,10 @@ const ResumeRequest = module.exports.ResumeRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter569 in this.members) {
-        if (this.members.hasOwnProperty(iter569)) {
-          iter569 = this.members[iter569];
-          iter569.write(output);
+      for (let iter574 in this.members) {
+        if (this.members.hasOwnProperty(iter574)) {
+          iter574 = this.members[iter574];
+          iter574.write(output);
         }
       }
       output.writeListEnd();
@@ -20635,13 +20754,13 @@ const SqlAnswer = module.exports.SqlAnswer = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.columns = [];
-          const _rtmp3571 = input.readListBegin();
-          const _size570 = _rtmp3571.size || 0;
-          for (let _i572 = 0; _i572 < _size570; ++_i572) {
-            let elem573 = null;
-            elem573 = new ttypes.SqlColumn();
-            elem573.read(input);
-            this.columns.push(elem573);
+          const _rtmp3576 = input.readListBegin();
+          const _size575 = _rtmp3576.size || 0;
+          for (let _i577 = 0; _i577 < _size575; ++_i577) {
+            let elem578 = null;
+            elem578 = new ttypes.SqlColumn();
+            elem578.read(input);
+            this.columns.push(elem578);
           }
           input.readListEnd();
         } else {
@@ -20651,21 +20770,21 @@ const SqlAnswer = module.exports.SqlAnswer = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.rows = [];
-          const _rtmp3575 = input.readListBegin();
-          const _size574 = _rtmp3575.size || 0;
-          for (let _i576 = 0; _i576 < _size574; ++_i576) {
-            let elem577 = null;
-            elem577 = [];
-            const _rtmp3579 = input.readListBegin();
-            const _size578 = _rtmp3579.size || 0;
-            for (let _i580 = 0; _i580 < _size578; ++_i580) {
-              let elem581 = null;
-              elem581 = new ttypes.SqlValue();
-              elem581.read(input);
-              elem577.push(elem581);
+          const _rtmp3580 = input.readListBegin();
+          const _size579 = _rtmp3580.size || 0;
+          for (let _i581 = 0; _i581 < _size579; ++_i581) {
+            let elem582 = null;
+            elem582 = [];
+            const _rtmp3584 = input.readListBegin();
+            const _size583 = _rtmp3584.size || 0;
+            for (let _i585 = 0; _i585 < _size583; ++_i585) {
+              let elem586 = null;
+              elem586 = new ttypes.SqlValue();
+              elem586.read(input);
+              elem582.push(elem586);
             }
             input.readListEnd();
-            this.rows.push(elem577);
+            this.rows.push(elem582);
           }
           input.readListEnd();
         } else {
@@ -20716,10 +20835,10 @@ const SqlAnswer = module.exports.SqlAnswer = class {
     if (this.columns !== null && this.columns !== undefined) {
       output.writeFieldBegin('columns', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.columns.length);
-      for (let iter582 in this.columns) {
-        if (this.columns.hasOwnProperty(iter582)) {
-          iter582 = this.columns[iter582];
-          iter582.write(output);
+      for (let iter587 in this.columns) {
+        if (this.columns.hasOwnProperty(iter587)) {
+          iter587 = this.columns[iter587];
+          iter587.write(output);
         }
       }
       output.writeListEnd();
@@ -20728,14 +20847,14 @@ const SqlAnswer = module.exports.SqlAnswer = class {
     if (this.rows !== null && this.rows !== undefined) {
       output.writeFieldBegin('rows', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.LIST, this.rows.length);
-      for (let iter583 in this.rows) {
-        if (this.rows.hasOwnProperty(iter583)) {
-          iter583 = this.rows[iter583];
-          output.writeListBegin(Thrift.Type.STRUCT, iter583.length);
-          for (let iter584 in iter583) {
-            if (iter583.hasOwnProperty(iter584)) {
-              iter584 = iter583[iter584];
-              iter584.write(output);
+      for (let iter588 in this.rows) {
+        if (this.rows.hasOwnProperty(iter588)) {
+          iter588 = this.rows[iter588];
+          output.writeListBegin(Thrift.Type.STRUCT, iter588.length);
+          for (let iter589 in iter588) {
+            if (iter588.hasOwnProperty(iter589)) {
+              iter589 = iter588[iter589];
+              iter589.write(output);
             }
           }
           output.writeListEnd();
@@ -20890,13 +21009,13 @@ const SqlRequest = module.exports.SqlRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.parameters = [];
-          const _rtmp3586 = input.readListBegin();
-          const _size585 = _rtmp3586.size || 0;
-          for (let _i587 = 0; _i587 < _size585; ++_i587) {
-            let elem588 = null;
-            elem588 = new ttypes.SqlParameter();
-            elem588.read(input);
-            this.parameters.push(elem588);
+          const _rtmp3591 = input.readListBegin();
+          const _size590 = _rtmp3591.size || 0;
+          for (let _i592 = 0; _i592 < _size590; ++_i592) {
+            let elem593 = null;
+            elem593 = new ttypes.SqlParameter();
+            elem593.read(input);
+            this.parameters.push(elem593);
           }
           input.readListEnd();
         } else {
@@ -21017,10 +21136,10 @@ const SqlRequest = module.exports.SqlRequest = class {
     if (this.parameters !== null && this.parameters !== undefined) {
       output.writeFieldBegin('parameters', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.parameters.length);
-      for (let iter589 in this.parameters) {
-        if (this.parameters.hasOwnProperty(iter589)) {
-          iter589 = this.parameters[iter589];
-          iter589.write(output);
+      for (let iter594 in this.parameters) {
+        if (this.parameters.hasOwnProperty(iter594)) {
+          iter594 = this.parameters[iter594];
+          iter594.write(output);
         }
       }
       output.writeListEnd();
@@ -21549,13 +21668,13 @@ const SqlDatabases = module.exports.SqlDatabases = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.databases = [];
-          const _rtmp3591 = input.readListBegin();
-          const _size590 = _rtmp3591.size || 0;
-          for (let _i592 = 0; _i592 < _size590; ++_i592) {
-            let elem593 = null;
-            elem593 = new ttypes.SqlDatabaseState();
-            elem593.read(input);
-            this.databases.push(elem593);
+          const _rtmp3596 = input.readListBegin();
+          const _size595 = _rtmp3596.size || 0;
+          for (let _i597 = 0; _i597 < _size595; ++_i597) {
+            let elem598 = null;
+            elem598 = new ttypes.SqlDatabaseState();
+            elem598.read(input);
+            this.databases.push(elem598);
           }
           input.readListEnd();
         } else {
@@ -21579,10 +21698,10 @@ const SqlDatabases = module.exports.SqlDatabases = class {
     if (this.databases !== null && this.databases !== undefined) {
       output.writeFieldBegin('databases', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.databases.length);
-      for (let iter594 in this.databases) {
-        if (this.databases.hasOwnProperty(iter594)) {
-          iter594 = this.databases[iter594];
-          iter594.write(output);
+      for (let iter599 in this.databases) {
+        if (this.databases.hasOwnProperty(iter599)) {
+          iter599 = this.databases[iter599];
+          iter599.write(output);
         }
       }
       output.writeListEnd();

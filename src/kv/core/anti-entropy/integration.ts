@@ -8,7 +8,7 @@ import type { ClockCorrection } from '../membership/clock-correction.js';
 import { Corrections, withoutRepeated } from '../membership/corrections.js';
 import { ForkResolver } from '../membership/forks.js';
 import { branchOf } from '../membership/lineage.js';
-import { dropWrites } from '../membership/restamp.js';
+import { correctedTime, dropWrites } from '../membership/restamp.js';
 import { mayBeCompacted, restampedBase } from '../membership/restamped-bases.js';
 import { postponing, replaceBases, rewriteBase } from '../membership/rewrite.js';
 import {
@@ -275,12 +275,12 @@ export class Integration<Op, Value> {
 
   #restampBases(correction: Correction): void {
     const { log } = this.#parts;
-    const { origin, least = 0, by = 0, moved } = correction;
+    const { origin, least = 0, moved } = correction;
     if (moved === undefined || !mayBeCompacted(correction, log.baseTime)) return;
     replaceBases(log, (base) => restampedBase(base, correction, log.rules));
     // Sessions that read these bases must not wait for copies that may never come.
     const last = Math.min(log.baseVector.get(origin), moved.runs.at(-1)?.last ?? 0);
-    if (last > least) log.replaced.raise(moved.origin, last - by);
+    if (last > least) log.replaced.raise(moved.origin, correctedTime(correction, last));
     this.#resetTransfers();
   }
 

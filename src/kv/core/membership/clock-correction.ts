@@ -4,7 +4,7 @@ import { acceptTimeSpan, HYBRID_TICKS_PER_MS } from '../clock.js';
 import { iterable } from '../compaction/archive.js';
 import type { ClockSkip, Correction, PullBatch, PullRequest } from '../messages/messages.js';
 import type { CoreParts } from '../parts.js';
-import { recordingRuns, type Shift } from './restamp.js';
+import { type Move, recordingRuns } from './restamp.js';
 import { postponing, rewriteAll } from './rewrite.js';
 import { skipping } from './starts.js';
 
@@ -16,9 +16,6 @@ const MARGIN_MS = 7 * 86_400_000;
 const PEERS_WAIT_MS = 30_000;
 
 const span = (ms: number): number => acceptTimeSpan('hybrid', ms);
-
-/** Moves the writes of an origin after an accept time to a new origin, with corrected stamps. Returns that. */
-type Move = (origin: Origin, after: number, shift: Shift) => Origin;
 
 /**
  * Detects that this replica's clock was wrong, and corrects the stamps that it issued meanwhile. Being ahead of the
@@ -123,8 +120,7 @@ export class ClockCorrection<Op, Value> {
       const first = log.first(origin, threshold)?.acceptTime ?? upTo;
       // A vector that ends where a start skipped would look like another branch.
       const after = skipping(log.lineage.startsOf(origin), threshold)?.after ?? threshold;
-      const shift = { by, now: time, span, floor };
-      const moved = recordingRuns(log, origin, after, time, () => move(origin, after, shift));
+      const moved = recordingRuns(log, origin, after, { by, now: time, span, floor }, move);
       corrections.add({ origin, after, upTo, least: Math.max(threshold, first - span(MARGIN_MS)), by, ...moved });
     }
     clock.reset(this.highestTime);
@@ -162,7 +158,7 @@ export class ClockCorrection<Op, Value> {
     const [by, upTo, time] = [-span(wall.setBy), span(wall.unsetTimes.to), span(wall.at(now))];
     for (const origin of this.#unsetOrigins) {
       const after = skipping(log.lineage.startsOf(origin), this.#unsetAfter)?.after ?? this.#unsetAfter;
-      const moved = recordingRuns(log, origin, after, time, () => move(origin, after, { by, now: time, span, upTo }));
+      const moved = recordingRuns(log, origin, after, { by, now: time, span, upTo }, move);
       corrections.add({ origin, after, upTo, least: this.#unsetAfter, by: 0, ...moved });
     }
     wall.setBy = 0;

@@ -7,7 +7,7 @@ import { WRONG_MS } from '../clock.js';
 import { iterable } from '../compaction/archive.js';
 import { positionOf } from '../log/key-history.js';
 import type { WriteLog } from '../log/write-log.js';
-import type { Correction } from '../messages/messages.js';
+import type { Correction, RangeShift } from '../messages/messages.js';
 import { type AcceptStamp, marked, type Write, withCausality, withOperation } from '../write.js';
 import { skipping, UNKNOWN } from './starts.js';
 
@@ -19,6 +19,8 @@ import { skipping, UNKNOWN } from './starts.js';
 
 /** A correction lists at most this many of its last runs. Every batch has all corrections. */
 const RUNS_MAX = 32;
+/** It lists at most this many shifts. It keeps the first, which peers compact first. */
+const SHIFTS_MAX = 64;
 
 /** How far a wrong clock is ahead at the accept time `now`, and the conversion of milliseconds to accept time. */
 export interface Shift {
@@ -30,6 +32,9 @@ export interface Shift {
   /** For a clock that was behind, the accept time from which it was right. */
   readonly upTo?: number;
 }
+
+/** Moves the writes of an origin after an accept time to a new origin, with corrected stamps. Returns that. */
+export type Move = (origin: Origin, after: number, shift: Shift) => Origin;
 
 /** An origin for the writes of `origin` that no replica runs under. `salt` distinguishes it from that of a copy. */
 export function freshOrigin(origin: Origin, salt: string): Origin {
@@ -102,14 +107,14 @@ export function recordingRuns<Op, Value>(
   log: WriteLog<Op, Value>,
   origin: Origin,
   after: number,
-  at: number,
-  move: () => Origin,
+  shift: Shift,
+  move: Move,
 ): Pick<Correction, 'moved'> {
   const timesOf = (of: Origin, from: number): readonly number[] => [
     ...new Set(Array.from(iterable(log.storage.run(of, from, Number.POSITIVE_INFINITY)), (it) => it.acceptTime)),
   ];
   const [starts, claimed, before] = [log.lineage.startsOf(origin), log.seen.get(origin), timesOf(origin, after)];
-  const to = move();
+  const to = move(origin, after, shift);
   const moved = timesOf(to, 0);
   const runs = starts
     .map(({ id, first }, i) => {
@@ -120,7 +125,29 @@ export function recordingRuns<Op, Value>(
     .filter(({ first, last }) => first <= last);
   const isListed = claimed <= after || (before[0] ?? claimed) >= (runs[0]?.first ?? TIME_MAX);
   const isComplete = isListed && runs.every(({ id }) => id !== UNKNOWN);
-  return isComplete ? { moved: { origin: to, at, runs: runs.slice(-RUNS_MAX) } } : {};
+  if (!isComplete) return {};
+  const shifts = shift.by > 0 ? shiftsOf(before, moved, shift.by).slice(0, SHIFTS_MAX) : [];
+  return { moved: { origin: to, at: shift.now, runs: runs.slice(-RUNS_MAX), ...(shifts.length > 0 && { shifts }) } };
+}
+
+/** The ranges of the accept times `before` that moved back by less than `usual`, to those in `after`. */
+function shiftsOf(before: readonly number[], after: readonly number[], usual: number): readonly RangeShift[] {
+  const ranges: { first: number; last: number; by: number }[] = [];
+  for (const [i, time] of before.entries()) {
+    const [by, range] = [time - (after[i] as number), ranges.at(-1)];
+    if (range?.by === by) range.last = time;
+    else ranges.push({ first: time, last: time, by });
+  }
+  return ranges.filter(({ by }) => by < usual);
+}
+
+/**
+ * The accept time to which a correction has moved a wrong one. Beyond the listed shifts it may be too early, but never too
+ * late: a base would then cover writes that it lacks.
+ */
+export function correctedTime({ by = 0, moved }: Correction, time: number): number {
+  const range = moved?.shifts?.findLast(({ first }) => first <= time);
+  return Math.max(1, time - by, range === undefined ? 0 : Math.min(time, range.last) - range.by);
 }
 
 /**

@@ -5,7 +5,7 @@ import { withoutTrail } from '../compaction/trail.js';
 import type { KeyRules } from '../log/key-rules.js';
 import type { Correction, RestampedRun } from '../messages/messages.js';
 import type { Draft, Write } from '../write.js';
-import { restamped } from './restamp.js';
+import { correctedTime, restamped } from './restamp.js';
 import { type Rewrite, rewriteBase } from './rewrite.js';
 
 /*
@@ -13,11 +13,11 @@ import { type Rewrite, rewriteBase } from './rewrite.js';
  * writes would win against all later writes of that replica, so they are moved back too.
  */
 
-/** The stamps of `origin` in `runs` move back by `by`, and to the origin `to`. */
+/** The stamps of `origin` in `runs` move `back`, and to the origin `to`. */
 interface Move {
   readonly origin: Origin;
   readonly runs: readonly RestampedRun[];
-  readonly by: number;
+  readonly back: (acceptTime: number) => number;
   readonly to: Origin;
 }
 
@@ -30,17 +30,19 @@ export function mayBeCompacted({ origin, least = 0, by = 0, moved }: Correction,
 /** Returns the base with the stamps that the correction gave the copies of its writes. */
 export function restampedBase<Op, Value>(
   base: Write<Op>,
-  { origin, by = 0, moved }: Correction,
+  correction: Correction,
   rules: KeyRules<Op, Value>,
 ): Write<Op> {
+  const { origin, moved } = correction;
   if (moved === undefined) return base;
-  const move = { origin, runs: moved.runs, by, to: moved.origin };
+  const back = (acceptTime: number): number => correctedTime(correction, acceptTime);
+  const move = { origin, runs: moved.runs, back, to: moved.origin };
   const result = rewriteBase(base, moving(move, rules), rules);
   const retries = base.summary?.repeats.filter((stamp) => isMovedBy(move, stamp)) ?? [];
   // A restamped retry becomes the first copy, and cancels the one in the trail. If a later write of its origin is in the
   // base, the floor covers the retry without its effect, now or once that write is folded.
   const isCovered = ({ acceptTime }: Anchor): boolean =>
-    result.summary?.shares.some((share) => share.origin === move.to && share.acceptTime >= acceptTime - by) === true;
+    result.summary?.shares.some((share) => share.origin === move.to && share.acceptTime >= back(acceptTime)) === true;
   return retries.some(isCovered) ? withoutTrail(result) : result;
 }
 
@@ -51,11 +53,12 @@ function isMovedBy({ origin, runs }: Move, stamp: Anchor): boolean {
 
 function moving<Op, Value>(move: Move, rules: KeyRules<Op, Value>): Rewrite<Op> {
   const isWrong = (stamp: Anchor): boolean => isMovedBy(move, stamp);
-  const back = (time: number): number => Math.max(1, time - move.by);
+  const { back } = move;
+  const errorAt = ({ acceptTime, written = acceptTime }: Anchor): number => written - back(written);
   const corrected = <Stamp extends Anchor>(stamp: Stamp): Stamp => {
     if (!isWrong(stamp)) return stamp;
     const written = stamp.written === undefined ? {} : { written: back(stamp.written) };
-    return { ...stamp, origin: move.to, acceptTime: back(stamp.acceptTime), ...written };
+    return { ...stamp, origin: move.to, acceptTime: stamp.acceptTime - errorAt(stamp), ...written };
   };
   // Operations that move to before the anchor still count, in their old order. If the share stayed, the rest would count twice.
   const correctedShare = (share: Share, anchor: Anchor | null): Share => {
@@ -76,8 +79,8 @@ function moving<Op, Value>(move: Move, rules: KeyRules<Op, Value>): Rewrite<Op> 
     if (summary !== undefined && !isMovable(summary)) return write;
     const draft: Draft<Op> = restamped(write, corrected);
     // The write that set the value has set its expiry too.
-    if (isWrong(summary?.anchor ?? (summary && firstOf(summary, rules.order)) ?? write))
-      draft.operation = rules.machine.postponed(write.operation, move.by, -move.by);
+    const setter = summary?.anchor ?? (summary && firstOf(summary, rules.order)) ?? write;
+    if (isWrong(setter)) draft.operation = rules.machine.postponed(write.operation, errorAt(setter), -errorAt(setter));
     if (summary === undefined) return draft;
     const anchor = summary.anchor && corrected(summary.anchor);
     return {

@@ -261,6 +261,15 @@ export interface Restamping {
   /** The accept time that the corrected clock showed. */
   readonly at: number;
   readonly runs: readonly RestampedRun[];
+  /** Ascending. Absent if every write moved by the `by` of the correction. */
+  readonly shifts?: readonly RangeShift[];
+}
+
+/** The writes between these wrong accept times, inclusive, moved back by `by`. That is less than the others did. */
+export interface RangeShift {
+  readonly first: number;
+  readonly last: number;
+  readonly by: number;
 }
 
 export interface RestampedRun {

@@ -1,6 +1,7 @@
 import { type ClientId, originOf, type ReplicaId } from '../../../src/base/ids.js';
 import { ARCHIVE_KEYS } from '../../../src/base/limits.js';
 import { unfold } from '../../../src/kv/core/compaction/trail.js';
+import { renamedStamp } from '../../../src/kv/core/membership/rewrite.js';
 import { Replica } from '../../../src/kv/core/replica.js';
 import { VersionVector } from '../../../src/kv/core/version-vector.js';
 import type { AcceptStamp } from '../../../src/kv/core/write.js';
@@ -308,7 +309,7 @@ export class OperatorCluster {
 
   /** Records which of the writes that the machine lacks can no longer take their place there. */
   #noteCompacted(machine: Machine): void {
-    const { storage, has } = machine;
+    const { storage, replica, has } = machine;
     const { baseVector, compaction } = storage.loadState() ?? {};
     if (baseVector === undefined) return;
     // Copies that are further apart than the retry window are recognized only if the first is there when one is restamped.
@@ -326,13 +327,17 @@ export class OperatorCluster {
     const isPending = (copy: Copy): boolean => this.world.trailBytesMax !== undefined && !baseVector.includes(copy);
     const missing = this.written.flatMap(({ copies }) => copies).filter((copy) => !has.has(copy) || isPending(copy));
     const folded = new Map(this.story.keys.map((key) => [key, missing.length && foldedUpToAt(storage, key)]));
+    // A fork gives the copies on the machine's own branch another origin.
+    const isCompacted = (copy: Copy): boolean =>
+      baseVector.includes(copy) ||
+      (has.has(copy) && replica.forks.some((fork) => baseVector.includes(renamedStamp(copy, fork.origin, fork))));
     for (const copy of missing) {
       const { key, copies } = copy.write;
       const foldedUpTo = folded.get(key);
       if (foldedUpTo >= copy.acceptTime) copy.isLate = true;
       const passes = (it: Copy): boolean => it !== copy && it.acceptTime >= copy.acceptTime && baseVector.includes(it);
       copy.isPassed ||= this.on(key).some((write) => write.copies.some(passes));
-      for (const other of copies.filter((it) => it !== copy && baseVector.includes(it))) {
+      for (const other of copies.filter((it) => it !== copy && isCompacted(it))) {
         copy.isOvertaken = true;
         if (foldedUpTo >= other.acceptTime || this.on(key).some(({ operation }) => kvMachine.isBlind(operation)))
           copy.isRepeated = true;

@@ -292,7 +292,10 @@ export class Replica<Op, Value> {
     const refusal = this.refusalOf(request);
     // Stamps that only the requester's unfinished transfer knows of are in no batch that this replica pulls.
     const target = request.resume?.target.get(this.origin) ?? 0;
-    const isReverted = refusal?.code === 'ERR_FORGED_STAMPS' && target > this.lastOwn && target <= this.reading(now);
+    // Nor does it get a batch from a requester whose disk went back too, since that refuses its requests in turn.
+    const isMutual = this.#log.seen.get(request.from) > request.seen.get(request.from);
+    const claimed = isMutual ? Math.max(target, request.seen.get(this.origin)) : target;
+    const isReverted = refusal?.code === 'ERR_FORGED_STAMPS' && claimed > this.lastOwn && claimed <= this.reading(now);
     if (isReverted && isTrusted) this.fence(refusal.message);
     // A logical clock cannot tell them from forged ones. Refused, the requester would ask for them until the next write.
     else if (

@@ -86,8 +86,15 @@ export class Reader<Op, Value> {
     this.#conflicts = new Conflicts({ log, walk, isBehind, namesOverwritten: (origin) => members.isCurrent(origin) });
   }
 
-  /** The session's unmet needs. While the replica is catching up, its claims have gaps and it meets none. */
+  /** The unmet needs of a read. A put that a correction has dropped may have pruned any write that the session has seen. */
   missing(needs: VersionVector | null, key?: string): VersionVector | null {
+    return needs !== null && needs.size > 0 && this.#parts.integration.awaitsRestamped
+      ? needs
+      : this.#unclaimed(needs, key);
+  }
+
+  /** The needs that the claims do not meet. While the replica is catching up, they have gaps and meet none. */
+  #unclaimed(needs: VersionVector | null, key?: string): VersionVector | null {
     const { integration, log, gaps } = this.#parts;
     if (needs === null || needs.size === 0) return null;
     if (integration.isBehind) return needs;
@@ -110,9 +117,17 @@ export class Reader<Op, Value> {
     return unmet.length === 0 ? null : new VersionVector(unmet);
   }
 
-  /** The reply to a request whose needs are not met; null if they are. */
+  /** The reply to a read whose needs are not met; null if they are. */
   unmet(needs: VersionVector | null, key?: string): MissingReply | null {
-    const missing = this.missing(needs, key);
+    return this.#replyOf(this.missing(needs, key));
+  }
+
+  /** Like `unmet`. A write only has to follow the stamps that its session has seen, whatever the keys show. */
+  unmetForWrite(needs: VersionVector | null): MissingReply | null {
+    return this.#replyOf(this.#unclaimed(needs));
+  }
+
+  #replyOf(missing: VersionVector | null): MissingReply | null {
     if (missing === null) return null;
     return this.isLost(missing) ? { kind: 'missing', missing, lost: true } : { kind: 'missing', missing };
   }
@@ -120,8 +135,8 @@ export class Reader<Op, Value> {
   /** True if the unmet needs can never be met, unless an ended origin returns. One lost write is enough for that. */
   isLost(missing: VersionVector): boolean {
     const { log, members, clock, integration } = this.#parts;
-    // During a snapshot transfer, the missing writes may be in its pages.
-    if (integration.awaited !== null) return false;
+    // During a snapshot transfer, the missing writes may be in its pages. After a correction, they may be on their way.
+    if (integration.awaited !== null || integration.awaitsRestamped) return false;
     if ([...missing.entries()].some(([origin, time]) => this.#isLostInRevert(origin, time))) return true;
     // An origin that nobody knows may belong to a replica that is yet to be linked, so only ended ones count. Writes
     // that were received but not claimed are not lost: compaction claims them.

@@ -218,7 +218,7 @@ export class Replica<Op, Value> {
   accept(request: Submission<Op>, now: number): WriteReply | Refused {
     if (this.copied !== null && this.#acceptor.movedTo === null) return refused('ERR_COPIED', this.copied);
     this.#observe(now);
-    return this.reader.unmet(request.needs) ?? this.#acceptor.accept(request, now);
+    return this.reader.unmetForWrite(request.needs) ?? this.#acceptor.accept(request, now);
   }
 
   #observe(now: number): void {

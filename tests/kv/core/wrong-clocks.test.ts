@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { correctedTime } from '../../../src/kv/core/membership/restamp.js';
 import { mayBeCompacted } from '../../../src/kv/core/membership/restamped-bases.js';
+import { VersionVector } from '../../../src/kv/core/version-vector.js';
 import { DAY, DELETE, increment, lasting, MINUTE, put, Site, Sites } from './sites.js';
 
 /* A wrong clock loses and hides nothing. */
@@ -108,10 +109,11 @@ describe('a shop whose machines share a wrong clock', () => {
   test.each([
     ['they arrive', ({ a, b }) => b.pull(a), 'absent'],
     ['it has waited for them', ({ b, sites }) => sites.run([b], MINUTE), 'old'],
-  ])('shows followers no state without the restamped writes until %s', (_, end, value) => {
+  ])('shows followers and sessions no state without the restamped writes until %s', (_, end, value) => {
     const sites = new Sites();
     const [a, b] = sites.cluster('a', 'b');
-    b.write('k', put('old'));
+    const old = b.write('k', put('old'));
+    const needs = new VersionVector([[old.origin, old.acceptTime]]);
     sites.run([a, b]);
     for (const site of [a, b]) boot(site, 10 * YEAR);
     a.write('k', DELETE);
@@ -123,8 +125,11 @@ describe('a shop whose machines share a wrong clock', () => {
     }
     b.pullSome(a, 1);
     expect([b.get('k'), b.replica.reader.claimed.isReadable]).toEqual(['old', false]);
+    expect(b.replica.read({ key: 'k', needs }, b.now)).toEqual({ kind: 'missing', missing: needs });
+    expect(b.replica.reader.unmetForWrite(needs)).toBeNull();
     end({ a, b, sites });
     expect([b.get('k'), b.replica.reader.claimed.isReadable]).toEqual([value, true]);
+    expect(b.replica.reader.unmet(needs)).toBeNull();
   });
 
   test('corrects the writes that one machine has compacted while their own was off', () => {

@@ -290,26 +290,29 @@ export class Replica<Op, Value> {
     this.#observe(now);
     const isTrusted = request.from !== NOBODY && this.limitsOf(replicaIdOf(request.from)) === null;
     const refusal = this.refusalOf(request);
-    // Stamps that only the requester's unfinished transfer knows of are in no batch that this replica pulls.
-    const target = request.resume?.target.get(this.origin) ?? 0;
-    // Nor does it get a batch from a requester whose disk went back too, since that refuses its requests in turn.
-    const isMutual = this.#log.seen.get(request.from) > request.seen.get(request.from);
-    const claimed = isMutual ? Math.max(target, request.seen.get(this.origin)) : target;
-    const isReverted = refusal?.code === 'ERR_FORGED_STAMPS' && claimed > this.lastOwn && claimed <= this.reading(now);
-    if (isReverted && isTrusted) this.fence(refusal.message);
-    // A logical clock cannot tell them from forged ones. Refused, the requester would ask for them until the next write.
-    else if (
-      refusal?.code === 'ERR_FORGED_STAMPS' &&
-      target > this.lastOwn &&
-      isTrusted &&
-      this.terms.clock === 'logical'
-    )
-      return this.serve({ ...request, resume: null }, now);
+    if (refusal?.code === 'ERR_FORGED_STAMPS' && isTrusted) {
+      const lost = this.#lostOnlyIn(request);
+      if (lost > this.lastOwn && lost <= this.reading(now)) this.fence(refusal.message);
+      // A logical clock cannot tell them from forged ones. Refused, the requester would ask for them until the next write.
+      else if (lost > this.lastOwn && request.resume !== null && this.terms.clock === 'logical')
+        return this.serve({ ...request, resume: null }, now);
+    }
     if (refusal !== null) return refusal;
     if (isTrusted) this.#integration.forks.check(request);
     if (this.copied !== null) return this.refusalOf(request) as Refused;
     if (request.from !== NOBODY) this.#noteClaims(request.from, request.seen, now);
     return this.#responder.serve(request, now);
+  }
+
+  /**
+   * The last stamp of this origin that the request names, unless a pull from the requester would show that it was lost.
+   * A batch is the better witness, because its starts say which writes must move.
+   */
+  #lostOnlyIn({ from, seen, resume }: PullRequest): number {
+    // Stamps that only the requester's unfinished transfer knows of are in none of its batches.
+    if (seen.get(this.origin) <= this.lastOwn) return resume?.target.get(this.origin) ?? 0;
+    // A requester whose disk went back too refuses this replica in turn.
+    return this.#log.seen.get(from) > seen.get(from) ? seen.get(this.origin) : 0;
   }
 
   /** The next request to a peer. It continues that peer's transfer or an interrupted one, or starts a new one. */

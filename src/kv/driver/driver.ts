@@ -316,7 +316,11 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
   pull(request: PullRequest, done: Done<PullBatch<KvOperation>>): void {
     if (this.#outage.ofReads !== null) return done(fail(this.#outage.ofReads));
     const link = this.#linkOf(request, 'a pull');
-    if (link instanceof BaristaError) return done(fail(link));
+    if (link instanceof BaristaError) {
+      // The request may be the only sign that this replica's disk went back. The core judges that when it serves.
+      const isWitness = link.code === 'ERR_FORGED_STAMPS' && this.#links.has(replicaIdOf(request.from));
+      return isWitness ? this.#serve(request, done) : done(fail(link));
+    }
     link.asked();
     if (request.ahead === true) {
       const next = link.following(request);

@@ -86,7 +86,8 @@ export function converge(world: World, plan: Plan): number | null {
 
 /** Makes all writes old enough to be compacted, and runs until they are. */
 function ageWrites({ machines, scheduler }: World, { retryWindowMs, antiEntropyMs, compactMs }: Plan): void {
-  for (const { host } of machines.values()) host.skewMs += 2 * retryWindowMs;
+  // Arrivals are recorded in intervals of a sixteenth of the retention, and count from the end of their interval.
+  for (const { host } of machines.values()) host.skewMs += Math.ceil(2 * retryWindowMs * (1 + 1 / 16));
   const compactionMs = COMPACTION_ROUNDS * Math.max(antiEntropyMs, compactMs);
   scheduler.runUntil(scheduler.now + Math.max(ANSWER_MS_MAX, compactionMs), 3_000_000);
 }

@@ -180,12 +180,14 @@ export class ClockCorrection<Op, Value> {
     return from === 0 ? 0 : Math.max(span(from) - 1, log.baseTime, delivery.upTo);
   }
 
-  /** The origins whose claimed stamps are wrong: those of this replica, and those of others. */
+  /** The origins with wrong stamps: those that this replica can move, and the others. It cannot move unclaimed writes. */
   #wrongOrigins(now: number): { readonly own: readonly Origin[]; readonly others: readonly Origin[] } {
     const { self, log, clock } = this.#parts;
     const limit = clock.wallLimit(now);
-    const all = [...log.seen.entries()].filter(([, time]) => time > limit).map(([origin]) => origin);
-    return { own: all.filter((it) => isSameReplica(it, self)), others: all.filter((it) => !isSameReplica(it, self)) };
+    const claimed = [...log.seen.entries()].filter(([, time]) => time > limit).map(([origin]) => origin);
+    const own = claimed.filter((it) => isSameReplica(it, self));
+    const logged = [...log.storage.origins()].filter((it) => log.first(it, limit) !== undefined);
+    return { own, others: [...new Set([...claimed, ...logged])].filter((it) => !own.includes(it)) };
   }
 
   /** True if a peer has wrong stamps of this replica, and has not said since the start whether it compacted them. */

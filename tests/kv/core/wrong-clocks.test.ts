@@ -468,14 +468,14 @@ test('a correction cannot move compacted writes to the origin of another replica
   expect(['till~0#7', 'office#1'].map((origin) => mayBeCompacted(movedTo(origin), 5))).toEqual([true, false]);
 });
 
-test('a correction gives each wrong stamp the shift of its range, and keeps the order of unlisted ones', () => {
+test('a correction gives each wrong stamp the shift of its range, and an unlisted one the whole error', () => {
   const shifts = [
     { first: 1_010, last: 1_020, by: 500 },
     { first: 1_030, last: 1_030, by: 509 },
   ];
   const times = [1_005, 1_010, 1_020, 1_030, 1_040, 1_600];
   expect(times.map((time) => correctedTime({ by: 1_000, moved: { shifts } }, time))).toEqual([
-    5, 510, 520, 521, 521, 600,
+    5, 510, 520, 521, 40, 600,
   ]);
   expect(times.map((time) => correctedTime({ by: 1_000, moved: {} }, time))).toEqual([5, 10, 20, 30, 40, 600]);
 });

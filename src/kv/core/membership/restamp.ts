@@ -142,12 +142,12 @@ function shiftsOf(before: readonly number[], after: readonly number[], usual: nu
 }
 
 /**
- * The accept time to which a correction has moved a wrong one. Beyond the listed shifts it may be too early, but never too
- * late: a base would then cover writes that it lacks.
+ * The accept time to which a correction has moved a wrong one. For an unlisted write it may be too early. A later
+ * guess could be the stamp of another write, or make a base cover writes that it lacks.
  */
 export function correctedTime({ by = 0, moved }: Correction, time: number): number {
-  const range = moved?.shifts?.findLast(({ first }) => first <= time);
-  return Math.max(1, time - by, range === undefined ? 0 : Math.min(time, range.last) - range.by);
+  const range = moved?.shifts?.find(({ first, last }) => first <= time && time <= last);
+  return Math.max(1, time - (range?.by ?? by));
 }
 
 /**

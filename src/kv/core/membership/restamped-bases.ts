@@ -63,7 +63,9 @@ function moving<Op, Value>(move: Move, rules: KeyRules<Op, Value>): Rewrite<Op> 
   // Operations that move to before the anchor still count, in their old order. If the share stayed, the rest would count twice.
   const correctedShare = (share: Share, anchor: Anchor | null): Share => {
     const { restarts: _, ...whole } = corrected(share);
-    return isWrong(share) ? { ...whole, first: Math.max(back(share.first), (anchor?.acceptTime ?? 0) + 1) } : share;
+    // The last operation moves further than the first if the correction does not list its shift.
+    const first = Math.min(back(share.first), whole.acceptTime);
+    return isWrong(share) ? { ...whole, first: Math.max(first, (anchor?.acceptTime ?? 0) + 1) } : share;
   };
   // A share has only a sum, so it moves whole or not at all. It must also end after the anchor.
   const isMovable = ({ anchor, shares }: Summary): boolean => {

@@ -1,4 +1,5 @@
 import { baseIdOf, replicaIdOf } from '../../base/ids.js';
+import { INTERVALS } from '../../kv/core/compaction/retention.js';
 import { ClockKeeper } from './clock-keeper.js';
 import { shownOf } from './observe.js';
 import type { Plan } from './plan.js';
@@ -86,8 +87,8 @@ export function converge(world: World, plan: Plan): number | null {
 
 /** Makes all writes old enough to be compacted, and runs until they are. */
 function ageWrites({ machines, scheduler }: World, { retryWindowMs, antiEntropyMs, compactMs }: Plan): void {
-  // Arrivals are recorded in intervals of a sixteenth of the retention, and count from the end of their interval.
-  for (const { host } of machines.values()) host.skewMs += Math.ceil(2 * retryWindowMs * (1 + 1 / 16));
+  // Arrivals are recorded in intervals of the retention, and count from the end of their interval.
+  for (const { host } of machines.values()) host.skewMs += Math.ceil(2 * retryWindowMs * (1 + 1 / INTERVALS));
   const compactionMs = COMPACTION_ROUNDS * Math.max(antiEntropyMs, compactMs);
   scheduler.runUntil(scheduler.now + Math.max(ANSWER_MS_MAX, compactionMs), 3_000_000);
 }

@@ -8,7 +8,7 @@ interface Mark {
 }
 
 /** The number of intervals into which a period is divided. A write is retained for up to one interval longer. */
-const INTERVALS = 16;
+export const INTERVALS = 16;
 
 /** The horizon of a cluster that an earlier edition created. It overrides the default of a new replica. */
 export const INHERITED_HORIZON: Horizon = { ms: null, setAt: 1 };

@@ -14,7 +14,7 @@ import { type Rewrite, rewriteBase } from './rewrite.js';
  */
 
 /** The stamps of `origin` in `runs` move `back`, and to the origin `to`. */
-interface Move {
+interface MovedRuns {
   readonly origin: Origin;
   readonly runs: readonly RestampedRun[];
   readonly back: (acceptTime: number) => number;
@@ -46,12 +46,12 @@ export function restampedBase<Op, Value>(
   return retries.some(isCovered) ? withoutTrail(result) : result;
 }
 
-function isMovedBy({ origin, runs }: Move, stamp: Anchor): boolean {
+function isMovedBy({ origin, runs }: MovedRuns, stamp: Anchor): boolean {
   const time = stamp.written ?? stamp.acceptTime;
   return stamp.origin === origin && runs.some(({ first, last }) => first <= time && time <= last);
 }
 
-function moving<Op, Value>(move: Move, rules: KeyRules<Op, Value>): Rewrite<Op> {
+function moving<Op, Value>(move: MovedRuns, rules: KeyRules<Op, Value>): Rewrite<Op> {
   const isWrong = (stamp: Anchor): boolean => isMovedBy(move, stamp);
   const { back } = move;
   const errorAt = ({ acceptTime, written = acceptTime }: Anchor): number => written - back(written);

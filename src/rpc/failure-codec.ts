@@ -1,6 +1,6 @@
 import { BaristaError, type ErrorCode, type ErrorReason, isErrorCode, isErrorReason } from '../base/errors.js';
 import { NOT_INITIALIZED } from '../group/host/calls.js';
-import { TAKES_LONGER } from '../group/machine/sql-values.js';
+import { RESULT_LOST, TAKES_LONGER } from '../group/machine/sql-values.js';
 import { ExceptionType } from '../net/thrift.js';
 import { type Codec, structOf } from './codec.js';
 import { errorCodeText, exceptionType, message } from './schema.js';
@@ -21,13 +21,14 @@ export const failure: Codec<BaristaError> = structOf<BaristaError>('Failure')
   );
 
 /**
- * Decodes the reason. Servers of release 0.1.0 send none, so it is inferred from two of their fixed messages, but never
- * from text that a user controls, such as that of ERR_SQL.
+ * Decodes the reason. Where earlier releases send none, it is inferred from their fixed messages, but never from
+ * text that a user controls, such as that of ERR_SQL.
  */
 function reasonOf(code: ErrorCode, text: string, reason: string | null): ErrorReason | undefined {
   if (reason !== null) return isErrorReason(reason) ? reason : undefined;
   if (code === 'ERR_GROUP' && text.endsWith(NOT_INITIALIZED)) return 'not-bootstrapped';
   if ((code === 'ERR_SQL_BUSY' || code === 'ERR_OUTCOME') && text === TAKES_LONGER) return 'still-executing';
+  if (code === 'ERR_OUTCOME' && text === RESULT_LOST) return 'result-lost';
   return undefined;
 }
 

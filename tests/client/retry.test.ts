@@ -84,6 +84,13 @@ describe('a statement', () => {
     expect([step.error.code, retry.isOutcomeUnknown(step.error)]).toEqual([code, isUnknown]);
   });
 
+  test('fails at once if it was applied and its result is lost', () => {
+    const retry = statement();
+    const refused = retry.received(fail(error('ERR_OUTCOME', { reason: 'result-lost' })));
+    const step = retry.afterRound(refused, { leftMs: 9_000, elapsedMs: 1_000 });
+    expect(step).toMatchObject({ kind: 'fail', error: { reason: 'result-lost' }, afterMs: 0 });
+  });
+
   test('waits for a group that is not bootstrapped, but not for a replica outside any group', () => {
     const stepFor = (refusal) => statement().afterRound(succeed({ refusal }), { leftMs: 9_000, elapsedMs: 1_000 }).kind;
     expect(stepFor(error('ERR_GROUP', { reason: 'not-bootstrapped' }))).toBe('wait');

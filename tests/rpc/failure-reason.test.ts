@@ -18,6 +18,7 @@ test('a reason of a later release is ignored', () => {
 
 test.each([
   ['ERR_SQL_BUSY', 'the statement takes longer than it may', 'still-executing'],
+  ['ERR_OUTCOME', 'the request was executed, but its result is no longer available', 'result-lost'],
   ['ERR_GROUP', 'group shop is not founded here yet', 'not-bootstrapped'],
   ['ERR_SQL', 'the statement takes longer than it may', undefined],
   ['ERR_SQL', 'no such table: group shop is not founded here yet', undefined],

@@ -4,7 +4,7 @@ import { logicError, type SqlValue } from '../../group/machine/sql-values.js';
 import { anySignal } from '../any-signal.js';
 import { TIMEOUT_MS, TIMEOUT_MS_MAX } from '../session/limits.js';
 import type { SqlDatabase, SqlOptions, SqlResult, SqlTransaction } from './sql.js';
-import { SqlError, SqlOutcomeError } from './sql-error.js';
+import { isResultLost, SqlError, SqlOutcomeError } from './sql-error.js';
 import { SESSION, type SessionOptions, SqlSession } from './sql-session.js';
 
 /** The statements that a connection may have to handle itself. */
@@ -189,11 +189,12 @@ export class SqlConnection {
   }
 
   async #outcomeOf(unknown: SqlOutcomeError, signal: AbortSignal): Promise<SqlResult> {
-    for (let cause: unknown = unknown.cause; codeOf(cause) === 'ERR_OUTCOME' && !signal.aborted; ) {
+    for (let cause: unknown = unknown.cause; isUndecided(cause) && !signal.aborted; ) {
       try {
         return await unknown.retry({ timeoutMs: this.#timeoutMs, signal });
       } catch (thrown) {
         if (thrown instanceof SqlError) throw thrown;
+        if (isResultLost(thrown)) throw new SqlOutcomeError(thrown, unknown.retry);
         cause = thrown;
       }
     }
@@ -343,4 +344,9 @@ async function atOffset(offset: number, work: () => Promise<unknown>): Promise<v
 
 function codeOf(thrown: unknown): string {
   return thrown instanceof BaristaError ? thrown.code : '';
+}
+
+/** True if a retry of the write may yet return its result. */
+function isUndecided(thrown: unknown): boolean {
+  return codeOf(thrown) === 'ERR_OUTCOME' && !isResultLost(thrown);
 }

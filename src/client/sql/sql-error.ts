@@ -17,6 +17,8 @@ export class SqlError extends BaristaError implements SqlFailure {
   }
 }
 
+const LOST_ADVICE = 'Do not repeat the write. Query the rows that it changed.';
+
 /**
  * A write got no reply: it may have taken effect, or still may. `retry` resends the same request, which is applied at
  * most once. Its result therefore reveals the outcome, including the rows of `returning`.
@@ -25,7 +27,14 @@ export class SqlOutcomeError extends BaristaError {
   readonly retry: (options?: GroupCallOptions) => Promise<SqlResult>;
 
   constructor(cause: BaristaError, retry: (options?: GroupCallOptions) => Promise<SqlResult>) {
-    super('ERR_OUTCOME', `the outcome is unknown: ${cause.message}`, { cause });
+    const isLost = cause.reason === 'result-lost';
+    const message = isLost ? cause.message : `the outcome is unknown: ${cause.message}`;
+    super('ERR_OUTCOME', message, isLost ? { cause, reason: 'result-lost', advice: LOST_ADVICE } : { cause });
     this.retry = retry;
   }
+}
+
+/** True if a write was applied, and no retry can return its result. */
+export function isResultLost(thrown: unknown): thrown is BaristaError {
+  return thrown instanceof BaristaError && thrown.reason === 'result-lost';
 }

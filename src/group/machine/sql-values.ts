@@ -42,6 +42,8 @@ export const UNENDED: SqlFailure = logicError(
 
 /** The message for a query that exceeds its time limit. Clients of release 0.1.0 match it. */
 export const TAKES_LONGER = 'the statement takes longer than it may';
+/** Do not reword it: clients recognize it in the replies of releases that send no reason for it. */
+export const RESULT_LOST = 'the request was executed, but its result is no longer available';
 
 /** The failure of a call that needs the state of a session which the leader does not have. */
 export const SESSION_LOST: SqlFailure = logicError(

@@ -59,6 +59,11 @@ export class JoinedCalls<T> {
     return this.#clients.get(client)?.get(clientTime) !== undefined;
   }
 
+  /** The outcome that is kept for a retry of the call; null if there is none. */
+  keptFor({ client, clientTime }: CallName): Outcome<T> | null {
+    return this.#clients.get(client)?.get(clientTime)?.outcome ?? null;
+  }
+
   #callsOf(client: string): RingMap<Call<T>> {
     const known = this.#clients.get(client);
     if (known !== undefined) return known;

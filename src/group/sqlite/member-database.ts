@@ -15,6 +15,7 @@ import {
   errcodeOf,
   logicError,
   NO_ANSWER,
+  RESULT_LOST,
 } from '../machine/sql-values.js';
 import { DatabaseChecks } from './database-checks.js';
 import { DatabaseCopier } from './database-copier.js';
@@ -306,14 +307,15 @@ export class MemberDatabase {
   }
 
   /** The cached outcome of a request; null if this member does not know of its execution. */
-  #remembered({ client, clientTime }: SqlRequest): Outcome<SqlReply> | null {
-    const remembered = this.#parts.host.sql.answerTo(client, clientTime);
+  #remembered(request: SqlRequest): Outcome<SqlReply> | null {
+    const remembered = this.#parts.host.sql.answerTo(request.client, request.clientTime);
     if (remembered === undefined) return null;
-    if (remembered !== 'forgotten' && remembered.answer !== null) {
-      const { index, answer } = remembered;
-      return Buffer.compare(answer, OVER) === 0 ? fail(noTransaction()) : succeed({ index, answer });
-    }
-    return fail(new BaristaError('ERR_OUTCOME', 'the request was executed, but its result is no longer available'));
+    if (remembered === 'forgotten') return fail(resultLost());
+    const { index, answer } = remembered;
+    if (answer !== null) return Buffer.compare(answer, OVER) === 0 ? fail(noTransaction()) : succeed({ index, answer });
+    // The result is too large for the log. It is still here if the write committed between two attempts of its client.
+    const kept = this.#calls.keptFor(request);
+    return kept?.ok === true && kept.value.index >= index ? kept : fail(resultLost());
   }
 
   #isOpen({ client, transaction }: SqlRequest): boolean {
@@ -578,6 +580,10 @@ function commandFor(request: SqlRequest, chunkFile: string | undefined): NewComm
 
 function stillExecuting(): BaristaError {
   return new BaristaError('ERR_OUTCOME', 'the statement is still executing');
+}
+
+function resultLost(): BaristaError {
+  return new BaristaError('ERR_OUTCOME', RESULT_LOST, { reason: 'result-lost' });
 }
 
 /** Do not reword the message: it is part of `OVER`, which is stored in the log and compared byte for byte. */

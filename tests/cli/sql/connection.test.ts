@@ -30,6 +30,21 @@ test('a slow write is awaited, and not executed again', async () => {
   expect(asked).toBe(3);
 });
 
+test.each([0, 2])('a write whose result is lost after %i retries is reported as applied', async (retries) => {
+  let asked = 0;
+  const refusal = () =>
+    asked < retries ? busy() : new BaristaError('ERR_OUTCOME', 'it was executed', { reason: 'result-lost' });
+  const retry = async () => {
+    throw ++asked > retries ? new Error('asked again') : refusal();
+  };
+  const connection = new SqlConnection({ query: () => Promise.reject(new SqlOutcomeError(refusal(), retry)) }, {});
+  await expect(connection.query('delete from t returning *')).rejects.toMatchObject({
+    reason: 'result-lost',
+    message: 'it was executed',
+  });
+  expect(asked).toBe(retries);
+});
+
 test('an SQLite error is sent once, whatever its message says', async () => {
   let sent = 0;
   const query = async () => {

@@ -103,6 +103,26 @@ test('a request that is retried before it is committed is applied once', async (
   expect((await write(request('select count(*) from t'))).rows).toEqual([[1]]);
 });
 
+const LARGE = "insert into t values (1) returning printf('%020000d', v)";
+
+test('a write that commits between two attempts returns its rows, also if they are too large for the log', async () => {
+  await agreed(request('create table t(v)'));
+  const insert = request(LARGE, { budgetMs: 1 });
+  await expect(write(insert)).rejects.toMatchObject({ code: 'ERR_OUTCOME' });
+  await until(() => proposed.length > 0);
+  agree();
+  expect((await write({ ...insert, isAgain: true })).rows).toEqual([['1'.padStart(20_000, '0')]]);
+  expect((await write(request('select count(*) from t'))).rows).toEqual([[1]]);
+});
+
+test('a retry after a large result was sent learns that the write was applied', async () => {
+  await agreed(request('create table t(v)'));
+  const insert = request(LARGE);
+  await agreed(insert);
+  await expect(write({ ...insert, isAgain: true })).rejects.toMatchObject({ reason: 'result-lost' });
+  expect((await write(request('select count(*) from t'))).rows).toEqual([[1]]);
+});
+
 test('a delayed statement of a transaction is not executed once its client has moved on', async () => {
   await agreed(request('create table t(v)'));
   const begin = request('', { kind: 'begin' });

@@ -10,7 +10,8 @@ import { describeState, type State } from './state.js';
  * them show the same values, and final states have equal vectors. An inexact value may differ until the final states.
  */
 export function checkConvergence({ states }: Recording, excuses: Excuses, findings: Findings): void {
-  const bySeen = new Map<string, State>();
+  const earliest = new Map<string, State>();
+  const earliestFinal = new Map<string, State>();
   let final: State | null = null;
   for (const state of states) {
     if (state.final) {
@@ -26,22 +27,38 @@ export function checkConvergence({ states }: Recording, excuses: Excuses, findin
     }
     const isExact = [...state.log, ...state.store].every((stamped) => covers(state.seen, stamped));
     if (!isExact) continue;
-    const name = nameClaims(state.seen);
-    const same = bySeen.get(name);
-    if (same === undefined || (state.final && !same.final)) bySeen.set(name, state);
+    const same = earliestLike(state, earliest);
+    const sameFinal = state.final ? earliestLike(state, earliestFinal) : undefined;
     if (same === undefined) continue;
     findings.looked('convergence');
-    const excuseOf = (key: string): Excuse | null => {
-      if (same.final && state.final) return null;
-      return excuses.ofValue(key, (stamped) => covers(state.seen, stamped), Math.max(same.at, state.at));
-    };
-    const differences = differencesOf(same, state);
-    const [key, difference] = differences.find(([it]) => excuseOf(it) === null) ?? differences[0] ?? [];
-    if (key === undefined) continue;
-    findings.judge('convergence', excuseOf(key), () => {
-      return `${describeState(same)} and ${describeState(state)} hold the same writes, and differ: ${difference}`;
-    });
+    // Nothing excuses a difference between final states, so that one is reported first.
+    const other = sameFinal !== undefined && differencesOf(sameFinal, state).length > 0 ? sameFinal : same;
+    compare(other, state, excuses, findings);
   }
+}
+
+/**
+ * Returns the state with the same claims whose clock is earliest so far, and then records `state`. Comparing with any
+ * other would miss a difference in a value that has expired there.
+ */
+function earliestLike(state: State, bySeen: Map<string, State>): State | undefined {
+  const name = nameClaims(state.seen);
+  const same = bySeen.get(name);
+  if (same === undefined || state.asOf[1] < same.asOf[1]) bySeen.set(name, state);
+  return same;
+}
+
+function compare(same: State, state: State, excuses: Excuses, findings: Findings): void {
+  const excuseOf = (key: string): Excuse | null => {
+    if (same.final && state.final) return null;
+    return excuses.ofValue(key, (stamped) => covers(state.seen, stamped), Math.max(same.at, state.at));
+  };
+  const differences = differencesOf(same, state);
+  const [key, difference] = differences.find(([it]) => excuseOf(it) === null) ?? differences[0] ?? [];
+  if (key === undefined) return;
+  findings.judge('convergence', excuseOf(key), () => {
+    return `${describeState(same)} and ${describeState(state)} hold the same writes, and differ: ${difference}`;
+  });
 }
 
 function nameClaims(claims: Claims): string {

@@ -76,6 +76,14 @@ describe('a value with a time to live', () => {
     expect([both(5, 6).broken(), both(3, 4).broken()]).toEqual([[], ['oracle', 'convergence']]);
   });
 
+  test('that has expired in one state does not hide a difference between two others', () => {
+    const states = written()
+      .state({ replica: 'c', seen: [A1], base: 2, ...at(9) })
+      .state({ seen: [A1], base: 2, store: [['k', 'x', A1, 6]], ...at(3) })
+      .state({ replica: 'b', seen: [A1], base: 2, ...at(4) });
+    expect(states.broken()).toEqual(['oracle', 'convergence']);
+  });
+
   test('is absent for writes after its expiry, and keeps its expiry when earlier writes change it', () => {
     const add = { change: 'increment' } as const;
     const counted = (stamp: Stamp, shown: string, time: number, expires?: number): Story => {

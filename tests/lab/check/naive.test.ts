@@ -6,9 +6,10 @@ import { CHECKS, type CheckName } from '../../../src/lab/check/report.js';
 import { searchLength } from '../../support/length.js';
 import { makeGarbage } from './garbage-history.js';
 import { mutate } from './mutation.js';
-import { checkNaively } from './naive.js';
+import { checkNaively, hasDoubleName } from './naive.js';
 import { NaiveFacts } from './naive-facts.js';
 import { playHistory } from './played-history.js';
+import { A1, story } from './story.js';
 
 const PLAYED = searchLength('BARISTA_HISTORIES', 30, 600);
 const FIRST_SEED = Number(process.env['BARISTA_FIRST_SEED'] ?? 1);
@@ -24,9 +25,11 @@ function compare(history: History, seed: string): void {
   const report = checkHistory(history);
   const broken = new Set(report.checks.filter(({ violations }) => violations > 0).map(({ check }) => check));
   const naive = checkNaively(history);
-  const naming: readonly CheckName[] = ['operations', 'stamps'];
+  const facts = new NaiveFacts(history);
+  // Whether a stamp has two owners is ambiguous too, once a name does not identify its operation.
+  const naming: readonly CheckName[] = hasDoubleName(facts) ? ['operations'] : ['operations', 'stamps'];
   const isClear = naming.every((check) => naive.get(check) !== true);
-  const compared = isClear && !new NaiveFacts(history).hasRestamped ? CHECKS : naming;
+  const compared = isClear && !facts.hasRestamped ? CHECKS : naming;
   const verdict = (isBroken: (check: CheckName) => boolean): string => compared.filter(isBroken).join(' ');
   expect(
     `${seed}: ${verdict((check) => broken.has(check))}`,
@@ -56,6 +59,13 @@ describe('the fast checks and the naive ones agree', () => {
 
   test('on random histories', { timeout: 600_000 }, () => {
     for (let seed = FIRST_SEED; seed < FIRST_SEED + 4 * PLAYED; seed++) compare(makeGarbage(seed), `${seed}`);
+  });
+
+  test('on a stamp that two clients received', () => {
+    const header = { type: 'history', version: 1, tieBreak: 'higher', retryWindow: 1_000 } as const;
+    for (const key of ['k', 'l']) {
+      compare({ header, events: story().write('c', 'k', 'x', A1).write('d', key, 'y', A1).events }, key);
+    }
   });
 
   test('on histories that made each check fail at least once', () => {

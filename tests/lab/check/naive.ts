@@ -51,14 +51,19 @@ export function checkNaively(history: History): ReadonlyMap<CheckName, boolean> 
   ]);
 }
 
-/** Names, answers and sightings that cannot all be true. */
-function naiveOperations({ events, writes, reads, operations, sightings }: NaiveFacts): boolean {
+/** True if one name denotes two operations. */
+export function hasDoubleName({ events, writes }: NaiveFacts): boolean {
   const named = [...writes, ...events.flatMap((event) => (event.type === 'state' ? event.log : []))];
-  const isDouble = named.some((a) =>
+  return named.some((a) =>
     named.some(
       (b) => isSameName(a, b) && (a.key !== b.key || a.value !== b.value || a.ttl !== b.ttl || a.part !== b.part),
     ),
   );
+}
+
+/** Names, answers and sightings that cannot all be true. */
+function naiveOperations(facts: NaiveFacts): boolean {
+  const { events, writes, reads, operations, sightings } = facts;
   const isUnasked = operations.some((it) => it.tries.length === 0 || (!mayBeThere(it) && it.stamps.length > 0));
   const isUnwritten = sightings.some(
     ({ stamp, key, value }) =>
@@ -86,7 +91,7 @@ function naiveOperations({ events, writes, reads, operations, sightings }: Naive
         !writes.slice(0, later).some((c) => c.client === b.client && c.clientTime === b.clientTime),
     ),
   );
-  return isDouble || isUnasked || isUnwritten || isEarly || isOverlapping || isBack;
+  return hasDoubleName(facts) || isUnasked || isUnwritten || isEarly || isOverlapping || isBack;
 }
 
 function naiveStamps(facts: NaiveFacts): boolean {

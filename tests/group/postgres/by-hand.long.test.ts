@@ -1,4 +1,4 @@
-import { existsSync, readdirSync, rmSync } from 'node:fs';
+import { appendFileSync, existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { execa } from 'execa';
 import { describe, expect, test } from 'vitest';
@@ -66,6 +66,26 @@ describe.skipIf(MISSING !== null)('by hand', () => {
     await members.untilAllServe();
     for (const id of [odd, good]) expect(await members.query(id, ROWS, HERE)).toEqual([[100, 1]]);
     expect(await members.notices()).not.toContain('by hand');
+    await deleteSetAside(members, odd, /^PG_VERSION$/);
+  });
+
+  test('a restore is noticed also if it replaces a new copy that has never run', async () => {
+    const members = await begun();
+    const [, odd] = await members.roles();
+    const [data, copy] = [members.dataOf(odd), join(members.newFolder(), 'copy')];
+    await members.stop(odd);
+    await execa('cp', ['-a', data, copy]);
+    // The member copies the database after an interrupted rewind, and this setting keeps the copy from starting.
+    writeFileSync(join(data, '../standing.json'), '{"followed":0,"counts":false,"rewindsTo":1}');
+    appendFileSync(join(data, 'postgresql.conf'), "work_mem = 'plenty'\n");
+    await members.restart(odd);
+    await expect.poll(() => members.notices(), SOON).toMatch(new RegExp(`^${odd}: .*PostgreSQL has exited`, 'm'));
+    await members.stop(odd);
+    rmSync(data, { recursive: true });
+    await execa('mv', [copy, data]);
+    await members.restart(odd);
+    await members.untilAllServe();
+    expect(members.said.join('\n')).toContain('restored by hand');
     await deleteSetAside(members, odd, /^PG_VERSION$/);
   });
 

@@ -11,8 +11,7 @@ export type Origin = 'own' | 'extended' | 'foreign';
  * one writer, and a member counts towards an election only if it still has all that it acknowledged.
  */
 export function originOf({ role, followed, floor }: DataStatus, found: Inspection): Origin {
-  // Without a role, the data has just been copied, rewound or adopted, or an earlier version has run it.
-  if (role !== undefined && found.isReplaced) return 'foreign';
+  if (found.isReplaced) return 'foreign';
   if (role === 'standby' && found.hasLeftRecovery) return 'foreign';
   if (!found.wasStartedByHand) return 'own';
   if (found.timeline > Math.max(followed, floor?.timeline ?? 0)) return 'foreign';

@@ -70,6 +70,8 @@ export interface Group {
 export interface DataStatus {
   /** The timeline that the data last came from; 0 while a rewind is overwriting it. */
   readonly followed: number;
+  /** While `followed` is 0: the timeline of the primary that the rewind reads. */
+  readonly rewindsTo?: number | undefined;
   /** False from the start of a rewind until the data is consistent again. Meanwhile the member acknowledges no commits. */
   readonly counts: boolean;
   /** The member has had the WAL up to here, and never reports less. */
@@ -89,7 +91,7 @@ export interface Inspection {
   /** True if the last server on it accepted writes. */
   readonly hasLeftRecovery: boolean;
   readonly wasStartedByHand: boolean;
-  /** True if it is not the directory that this member last ran, but a backup or another member's copy. */
+  /** True if it is not the directory that this member last ran or built, but a backup or another member's copy. */
   readonly isReplaced: boolean;
   /** The newest timeline whose history it has. */
   readonly timeline: number;

@@ -241,7 +241,9 @@ export class Standby {
     const fences = this.#fences;
     // After a rescue, this member may have commits that the new primary lacks.
     const isOwn = dataStatus !== null && (dataStatus.group ?? view.id) === view.id;
-    const keepsAll = !isOwn || dataStatus.hasManualWrites === true;
+    // An interrupted rewind may have brought commits of a former primary.
+    const isRewoundToOther = dataStatus?.followed === 0 && dataStatus.rewindsTo !== upstream.timeline;
+    const keepsAll = !isOwn || dataStatus.hasManualWrites === true || isRewoundToOther;
     // Commits after the fork were not acknowledged, unless they did not wait for the standbys or a disk lost them.
     const [, fork = 0] = upstream.history.find(([ancestor]) => ancestor === diverged?.timeline) ?? [];
     const hasCommits = diverged !== null && (yield* call<boolean>((done) => server.hasCommits(fork, diverged, done)));
@@ -256,7 +258,7 @@ export class Standby {
     const owner = { generation: record.generation, group: view.id, member: view.self };
     if (rewinds) {
       log.info({}, 'this member has WAL that the new primary does not have: rewinding');
-      server.save({ ...owner, followed: 0, counts: false, floor: position });
+      server.save({ ...owner, followed: 0, rewindsTo: timeline, counts: false, floor: position });
       yield* call<void>((done) => server.rewind(upstream, done));
       server.save({ ...owner, followed: timeline, counts: false, floor: position });
     } else {

@@ -7,6 +7,8 @@ import type { Inspection } from '../failover/ports.js';
 import { clusterState } from './control-file.js';
 import { SOCKETS_PREFIX, type Workspace } from './workspace.js';
 
+const STAMP_FILE = 'barista.stamp';
+
 /**
  * Finds out whether anyone but Barista has run or replaced the data directory.
  *
@@ -19,11 +21,14 @@ export class Custody {
 
   constructor(workspace: Workspace) {
     this.#workspace = workspace;
-    this.#inside = join(workspace.data, 'barista.stamp');
+    this.#inside = join(workspace.data, STAMP_FILE);
   }
 
-  /** `timeline` is the newest that has a history. No server may be running. */
-  inspect(timeline: number): Inspection {
+  /**
+   * `timeline` is the newest that has a history. Until the data `hasRun`, the label of a backup may be that of this
+   * member's own copy or rewind. No server may be running.
+   */
+  inspect(timeline: number, hasRun: boolean): Inspection {
     const { data } = this.#workspace;
     const state = clusterState(data);
     // PostgreSQL stores its command line at each start. That of every version of Barista names its folder for sockets.
@@ -31,7 +36,7 @@ export class Custody {
     return {
       hasLeftRecovery: state === 'in production' || state === 'shutting down' || state === 'shut down',
       wasStartedByHand: command !== '' && !command.includes(SOCKETS_PREFIX),
-      isReplaced: !this.isStamped || existsSync(join(data, 'backup_label')),
+      isReplaced: !this.isStamped || (hasRun && existsSync(join(data, 'backup_label'))),
       timeline,
     };
   }
@@ -39,6 +44,12 @@ export class Custody {
   /** True if the directory has the current stamp, or if there is none yet. */
   get isStamped(): boolean {
     return textOf(this.#inside).includes(textOf(this.#workspace.stampFile));
+  }
+
+  /** Gives the current stamp to a directory that is about to replace the data. */
+  stamp(staged: string): void {
+    this.#workspace.write(join(staged, STAMP_FILE), textOf(this.#workspace.stampFile));
+    syncDirectory(staged);
   }
 
   /** The directory also keeps the previous stamp, which stays the current one after a crash between the two writes. */

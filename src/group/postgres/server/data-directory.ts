@@ -15,6 +15,7 @@ import type { Log } from '../../../base/log.js';
 import { syncDirectory } from '../../../disk/node/directory.js';
 import { replaceFile } from '../../../disk/node/replace-file.js';
 import type { DataStatus } from '../failover/ports.js';
+import type { Custody } from './custody.js';
 import type { Workspace } from './workspace.js';
 
 /** The folder beside `data` in which its replacement is built. */
@@ -50,14 +51,16 @@ interface Swap {
  */
 export class DataDirectory {
   readonly #workspace: Workspace;
+  readonly #custody: Custody;
   readonly #log: Log;
   readonly #statusFile: string;
   readonly #swapFile: string;
   #dataStatus: DataStatus | null = null;
   #setAside: { readonly paths: readonly string[]; readonly until: number } = { paths: [], until: 0 };
 
-  constructor(workspace: Workspace, log: Log) {
+  constructor(workspace: Workspace, custody: Custody, log: Log) {
     this.#workspace = workspace;
+    this.#custody = custody;
     this.#log = log;
     this.#statusFile = join(workspace.folder, 'standing.json');
     this.#swapFile = join(workspace.folder, 'swap.json');
@@ -119,6 +122,7 @@ export class DataDirectory {
 
   /** Replaces the data by the staged data, which must be durable. */
   async swap(dataStatus: DataStatus, externals: readonly External[], keepsOld: boolean): Promise<void> {
+    this.#custody.stamp(join(this.#workspace.folder, STAGED));
     const suffix = suffixOfNow();
     replaceFile(
       this.#swapFile,

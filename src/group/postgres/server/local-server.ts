@@ -116,10 +116,10 @@ export class LocalServer implements Server {
   constructor({ workspace, direct, locate, secure, log, onUnreplicatedCommit }: LocalServerParts) {
     this.#workspace = workspace;
     this.#log = log;
-    this.#directory = new DataDirectory(workspace, log);
+    this.#custody = new Custody(workspace);
+    this.#directory = new DataDirectory(workspace, this.#custody, log);
     this.#configuration = new Configuration(workspace, direct.isSecure);
     this.#timelines = new TimelineFiles(workspace);
-    this.#custody = new Custody(workspace);
     this.#linkedFiles = new LinkedFiles(workspace);
     this.#direct = new DirectPort(workspace, direct);
     this.#source = new WalSource(workspace, this.#direct, locate, secure, log);
@@ -140,7 +140,7 @@ export class LocalServer implements Server {
     this.#serverLog.close();
     try {
       // A copy that was taken while the server ran must not pass for the final state.
-      if (this.dataStatus?.role !== undefined && this.#custody.isStamped) this.#custody.renewStamp();
+      if (this.dataStatus !== null && this.#custody.isStamped) this.#custody.renewStamp();
     } catch {
       // The last stamp stays valid.
     }
@@ -224,6 +224,7 @@ export class LocalServer implements Server {
       await adoptDatabase(this.#workspace, this.#linkedFiles, () => this.#prepare(this.#pinnedFor(null)), this.#log);
       // The target of a point-in-time recovery has been reached, and would stop a standby.
       this.takeSettings(this.settings.replaceAll(/^[ \t]*(?:recovery_target|restore_command).*\n?/gim, ''));
+      this.#custody.renewStamp();
       this.save(dataStatus);
     });
   }
@@ -262,13 +263,17 @@ export class LocalServer implements Server {
   inspect(done: Done<Inspection>): void {
     perform(done, async () => {
       await stopOrphan(this.#workspace.data);
-      return this.#custody.inspect(this.#timelines.newest);
+      return this.#custody.inspect(this.#timelines.newest, this.dataStatus?.role !== undefined);
     });
   }
 
   rewind(upstream: Upstream, done: Done<void>): void {
     this.#source.openForTools(upstream);
-    perform(done, () => this.#rebuild.rewind(upstream.timeline).catch(blamePrimary));
+    perform(done, async () => {
+      await this.#rebuild.rewind(upstream.timeline).catch(blamePrimary);
+      // The rewind has brought the primary's stamp.
+      this.#custody.renewStamp();
+    });
   }
 
   trim(timeline: number): void {

@@ -177,15 +177,20 @@ export class ModelServer implements Server {
 
   takeSettings(): void {}
 
+  #stamped(data: Database): Database {
+    return Object.assign(data, { stamp: this.#machine.stamp });
+  }
+
   create(dataStatus: DataStatus, done: Done<void>): void {
     const clear = (): undefined => void Object.assign(this.#machine, { data: null, dataStatus: null });
-    const initdb = (): undefined => void Object.assign(this.#machine, { data: this.#world.initdb(), dataStatus });
+    const initdb = (): undefined =>
+      void Object.assign(this.#machine, { data: this.#stamped(this.#world.initdb()), dataStatus });
     this.#perform('initdb', done, [clear, initdb], () => undefined);
   }
 
   adopt(dataStatus: DataStatus, done: Done<void>): void {
     const recover = (): boolean => {
-      if (this.hasData) this.#data.wasStartedByHand = false;
+      if (this.hasData) this.#stamped(this.#data).wasStartedByHand = false;
       return this.hasData;
     };
     this.#perform('adopt', done, [recover, () => void this.save(dataStatus)], () => undefined);
@@ -197,7 +202,7 @@ export class ModelServer implements Server {
     let copy: Database | null = null;
     const read = (): boolean => {
       const primary = fences === this.#fences ? this.#reach(upstream) : null;
-      copy = primary === null ? null : primary.#data.clone();
+      copy = primary === null ? null : this.#stamped(primary.#data.clone());
       return copy !== null;
     };
     const swap = (): undefined => {
@@ -235,7 +240,7 @@ export class ModelServer implements Server {
     const destroy = (): undefined => void Object.assign(this.#data, { isDamaged: true });
     const overwrite = (): boolean => {
       const primary = fences === this.#fences ? this.#reach(upstream) : null;
-      if (primary !== null) this.#machine.data = primary.#data.rewound(this.#world.random.below(3));
+      if (primary !== null) this.#machine.data = this.#stamped(primary.#data.rewound(this.#world.random.below(3)));
       return primary !== null;
     };
     this.#perform('rewind', done, [destroy, overwrite], () => undefined);

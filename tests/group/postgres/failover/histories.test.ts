@@ -38,6 +38,14 @@ test('more WAL of an older timeline does not win an election', () => {
   expect(playFailovers(198).violation).toBeNull();
 });
 
+test.each([251290162, 700010803])('a restore by hand is noticed before a new copy has run (%i)', (seed) => {
+  expect(playFailovers(seed).violation).toBeNull();
+});
+
+test.each([700005934, 700013123])("an interrupted rewind keeps a former primary's commits (%i)", (seed) => {
+  expect(playFailovers(seed).violation).toBeNull();
+});
+
 test('a seed replays its history', () => {
   const [first, second] = [[], []];
   for (const lines of [first, second]) playFailovers(7, (line) => lines.push(line));

@@ -15,8 +15,10 @@ import type { Admin, GroupCaller, ScriptConnection, World } from './world.js';
 const SETTLE_MS = 30_000;
 /** Milliseconds between polls. */
 const POLL_MS = 25;
-/** Milliseconds that a member may take to report its state. */
-const STATE_MS = 2_000;
+/** Milliseconds that a running member may take to reply. Its initialization waits for the disk. */
+const REPLY_MS = 10_000;
+/** Milliseconds for a request that is repeated if it fails, and the margin beyond a request's own budget. */
+const ROUND_MS = 2_000;
 /**
  * The timeout for a request that cannot succeed: at a server without a leader, which retries until then and rejects it,
  * or at a paused one. A paused server is sent its unanswered requests again when it resumes.
@@ -94,7 +96,7 @@ export class ScriptedGroup {
       replica: id,
       address,
     }));
-    const states = await Promise.all(servers.map(({ admin }) => this.#ask(admin, 'groupState', undefined, STATE_MS)));
+    const states = await Promise.all(servers.map(({ admin }) => this.#ask(admin, 'groupState', undefined, REPLY_MS)));
     const taken = servers.find((_, i) => states[i]?.id !== null);
     if (taken !== undefined) {
       const advice = 'A script has one group. Initialize it with servers that are not in a group.';
@@ -102,7 +104,7 @@ export class ScriptedGroup {
     }
     for (const [i, { admin }] of servers.entries()) {
       const group = states[i]?.group ?? '';
-      await this.#ask(admin, 'found', { group, id: group, number: i + 1, members }, STATE_MS);
+      await this.#ask(admin, 'found', { group, id: group, number: i + 1, members }, REPLY_MS);
     }
     this.#members = servers.map(({ id }) => id);
     this.#leader = this.#members[0] ?? null;
@@ -125,7 +127,7 @@ export class ScriptedGroup {
   async nodesAt(id: string, space: Space): Promise<readonly StoredNode[]> {
     const server = await this.#settleWith(id);
     const read = (path: string): Promise<NodeReply> =>
-      this.#ask(server.admin, 'readNode', { space, path, at: 'here', budgetMs: STATE_MS }, STATE_MS);
+      this.#ask(server.admin, 'readNode', { space, path, at: 'here', budgetMs: REPLY_MS }, REPLY_MS);
     const nodes: StoredNode[] = [];
     const visit = async (path: string): Promise<void> => {
       const { node, children } = await read(path);
@@ -144,7 +146,7 @@ export class ScriptedGroup {
       const all: WatchedEvent[] = [];
       for (let after = FIRST; ; ) {
         const watched = { space, path: space === 'keys' ? '' : '/', isDeep: true, after, budgetMs: 0 };
-        const reply = await this.#ask(server.admin, 'watchNodes', watched, STATE_MS);
+        const reply = await this.#ask(server.admin, 'watchNodes', watched, REPLY_MS);
         if (reply.kind === 'missed') {
           throw new BaristaError('ERR_FOLDED', `server ${server.id} has compacted the earliest changes`);
         }
@@ -226,7 +228,7 @@ export class ScriptedGroup {
     this.#unacknowledged = this.#unacknowledged.filter((late) => !due.includes(late));
     for (const { admin, command } of due) {
       const again = { ...command, budgetMs: this.#timeoutMs };
-      await this.#ask(admin, 'agree', again, this.#timeoutMs + STATE_MS).catch(() => undefined);
+      await this.#ask(admin, 'agree', again, this.#timeoutMs + ROUND_MS).catch(() => undefined);
     }
     return due.length > 0;
   }
@@ -261,7 +263,7 @@ export class ScriptedGroup {
   ): Promise<boolean> {
     const admin = servers.find(({ id }) => id === leader)?.admin;
     if (admin === undefined) return false;
-    const committed = await this.#ask(admin, 'confirm', undefined, STATE_MS).catch(() => Number.POSITIVE_INFINITY);
+    const committed = await this.#ask(admin, 'confirm', undefined, ROUND_MS).catch(() => Number.POSITIVE_INFINITY);
     return [...states].every(([id, { applied }]) => !reachesLeader(id) || applied >= committed);
   }
 
@@ -279,14 +281,14 @@ export class ScriptedGroup {
         : [...states.keys()].find((other) => isLinked(id, other) && isLinked(other, to));
       const number = next === undefined ? null : (states.get(next)?.number ?? null);
       // It may have lost the leadership by now.
-      if (number !== null) await this.#ask(admin, 'handOver', number, STATE_MS).catch(() => undefined);
+      if (number !== null) await this.#ask(admin, 'handOver', number, ROUND_MS).catch(() => undefined);
     }
   }
 
   async #statesOf(servers: readonly RunningServer[]): Promise<ReadonlyMap<string, GroupStatus>> {
     const members = servers.filter(({ id }) => this.#members.includes(id));
     const answers = await Promise.all(
-      members.map(({ admin }) => this.#ask(admin, 'groupState', undefined, STATE_MS).catch(() => null)),
+      members.map(({ admin }) => this.#ask(admin, 'groupState', undefined, REPLY_MS).catch(() => null)),
     );
     return new Map(
       members.flatMap(({ id }, i) => {
@@ -341,7 +343,7 @@ export class ScriptedGroup {
     let step = failover.round([...connections], UNTIMED);
     while (step.kind === 'send') {
       const [id, connection] = step.to;
-      const timeoutMs = running.has(id) ? this.#timeoutMs + STATE_MS : Math.min(REFUSED_MS, this.#timeoutMs);
+      const timeoutMs = running.has(id) ? this.#timeoutMs + ROUND_MS : Math.min(REFUSED_MS, this.#timeoutMs);
       const outcome = await this.#ask(connection, name, request, timeoutMs).then(succeed, (thrown) =>
         fail<Reply>(toBaristaError(thrown)),
       );

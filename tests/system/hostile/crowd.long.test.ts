@@ -15,6 +15,8 @@ test('for a minute, fast clients are served beside 2,000 that are slow or silent
   const target = await startTarget();
   const crowd = await openCrowd(target.address, 2_000);
   onTestFinished(() => crowd.close());
+  // The server accepts connections in order, so the whole crowd is connected once a later one is served.
+  await callOnce(target.address, getFrame('small'));
   const { times, failed } = await fastClients(target.address, 32, 20, 60_000);
   expect(failed).toBe(0);
   expect(times.length).toBeGreaterThan(1_000);

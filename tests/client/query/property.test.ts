@@ -12,6 +12,8 @@ import { isLong } from '../../support/length.js';
 import { compare, declareIndexes, KEYS, key, naive, query, value } from './naive.js';
 
 const numRuns = isLong ? 1_500 : 40;
+/** The long run computes for over a minute on an idle core, and shares that core with other suites. */
+const PATIENT = { timeout: 1_800_000 };
 const ignore = () => undefined;
 
 test('index values are ordered by kind, and then by number, code point or element', () => {
@@ -119,69 +121,77 @@ function parsed(text) {
   return text === '{' ? undefined : JSON.parse(text);
 }
 
-test('queries on a device equal a recomputation, through conflicts, refusals, expiry, unfollow and revocation', async () => {
-  const check = async (queries, steps) => {
-    const world = new World();
-    const [there] = await world.cluster('a');
-    const device = await world.device([there], { follow: ['order/'] });
-    await device.sync();
-    const reconnect = (grant) => async () => {
-      await device.offline();
-      there.grant = { read: [''], write: [''], expiresAt: null, ...grant };
+test(
+  'queries on a device equal a recomputation, through conflicts, refusals, expiry, unfollow and revocation',
+  PATIENT,
+  async () => {
+    const check = async (queries, steps) => {
+      const world = new World();
+      const [there] = await world.cluster('a');
+      const device = await world.device([there], { follow: ['order/'] });
       await device.sync();
+      const reconnect = (grant) => async () => {
+        await device.offline();
+        there.grant = { read: [''], write: [''], expiresAt: null, ...grant };
+        await device.sync();
+      };
+      const hazards = [
+        reconnect({ write: [] }),
+        () => device.unfollow('order/'),
+        () => device.follow('order/').then(reconnect({})),
+        reconnect({ read: [] }),
+        reconnect({}),
+      ];
+      let hazard = steps.length;
+      const rowsNow = () =>
+        device
+          .collection('order/')
+          .scan()
+          .toArray()
+          .then(
+            (rows) => rows.map((row) => ({ ...row, value: parsed(row.value) })),
+            ({ code }) => code,
+          );
+      const actions = {
+        sync: device.sync,
+        cut: device.offline,
+        hazard: () => hazards[hazard++ % hazards.length](),
+        settle: () => world.pass(30),
+      };
+      await play(world, { store: device, there, rowsNow, ...actions }, queries, steps);
+      await device.close();
     };
-    const hazards = [
-      reconnect({ write: [] }),
-      () => device.unfollow('order/'),
-      () => device.follow('order/').then(reconnect({})),
-      reconnect({ read: [] }),
-      reconnect({}),
-    ];
-    let hazard = steps.length;
-    const rowsNow = () =>
-      device
-        .collection('order/')
-        .scan()
-        .toArray()
-        .then(
-          (rows) => rows.map((row) => ({ ...row, value: parsed(row.value) })),
-          ({ code }) => code,
-        );
-    const actions = {
-      sync: device.sync,
-      cut: device.offline,
-      hazard: () => hazards[hazard++ % hazards.length](),
-      settle: () => world.pass(30),
-    };
-    await play(world, { store: device, there, rowsNow, ...actions }, queries, steps);
-    await device.close();
-  };
-  await fc.assert(fc.asyncProperty(...runs, check), { numRuns });
-});
+    await fc.assert(fc.asyncProperty(...runs, check), { numRuns });
+  },
+);
 
-test('queries on a replica equal a recomputation, through partial transfers, conflicts, expiry and compaction', async () => {
-  const check = async (queries, steps) => {
-    const world = new World();
-    const [here, there] = await world.cluster('a', 'b');
-    const source = new ReplicaSource(here.driver.feeds);
-    const route = new LocalRoute('test', withAnswers(here.driver, {}), undefined, new Queries(source));
-    const { claimed } = here.core.reader;
-    const rowsNow = () =>
-      KEYS.flatMap((key) => {
-        const found = claimed.read(`order/${key}`, claimed.entryOf(`order/${key}`), Date.now());
-        return found === null ? [] : { key, value: parsed(Buffer.from(found.value).toString()), pending: false };
-      });
-    const actions = {
-      sync: () => world.exchange(here, there),
-      cut: () => here.pull(there, { writesMax: 1, batches: 1 }),
-      hazard: () => world.compact([here, there]).then(() => world.pass(5_000)),
-      settle: async () => {
-        await world.pass(5);
-        for (let i = 0; i < 3; i++) await new Promise((resolve) => setImmediate(resolve));
-      },
+test(
+  'queries on a replica equal a recomputation, through partial transfers, conflicts, expiry and compaction',
+  PATIENT,
+  async () => {
+    const check = async (queries, steps) => {
+      const world = new World();
+      const [here, there] = await world.cluster('a', 'b');
+      const source = new ReplicaSource(here.driver.feeds);
+      const route = new LocalRoute('test', withAnswers(here.driver, {}), undefined, new Queries(source));
+      const { claimed } = here.core.reader;
+      const rowsNow = () =>
+        KEYS.flatMap((key) => {
+          const found = claimed.read(`order/${key}`, claimed.entryOf(`order/${key}`), Date.now());
+          return found === null ? [] : { key, value: parsed(Buffer.from(found.value).toString()), pending: false };
+        });
+      const actions = {
+        sync: () => world.exchange(here, there),
+        cut: () => here.pull(there, { writesMax: 1, batches: 1 }),
+        hazard: () => world.compact([here, there]).then(() => world.pass(5_000)),
+        settle: async () => {
+          await world.pass(5);
+          for (let i = 0; i < 3; i++) await new Promise((resolve) => setImmediate(resolve));
+        },
+      };
+      await play(world, { store: openSession(route, {}), there, rowsNow, ...actions }, queries, steps);
+      await route.close();
     };
-    await play(world, { store: openSession(route, {}), there, rowsNow, ...actions }, queries, steps);
-    await route.close();
-  };
-  await fc.assert(fc.asyncProperty(...runs, check), { numRuns });
-});
+    await fc.assert(fc.asyncProperty(...runs, check), { numRuns });
+  },
+);

@@ -31,7 +31,7 @@ test('a member does not rewind the only other copy of a commit', () => {
 });
 
 test('a member that crashes while it announces a new database does not create a second one', () => {
-  expect(playFailovers(491).violation).toBeNull();
+  expect(playFailovers(8998).violation).toBeNull();
 });
 
 test('more WAL of an older timeline does not win an election', () => {

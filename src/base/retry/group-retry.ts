@@ -148,8 +148,7 @@ export class GroupRetry<Request extends object, Reply> {
 
   #refused(refusal: BaristaError, { leftMs, elapsedMs }: CallTime): GroupStep<Reply> {
     const { pin, what } = this.#rules;
-    const error = refusal.told(`${what}: ${refusal.message}`);
-    if (refusal.reason === 'result-lost') return { kind: 'fail', error, afterMs: 0 };
+    const isFinal = refusal.reason === 'result-lost';
     this.#previous = refusal;
     if (pin !== undefined && this.#wasUnpinned) {
       // A refusal does not pin the member. But another member would have to restart a long query.
@@ -161,9 +160,10 @@ export class GroupRetry<Request extends object, Reply> {
     const ms = isBootstrapping ? BOOTSTRAP_PAUSE_MS : isStalled ? WATCH_PAUSE_MS : PAUSE_MS;
     const neededMs = isBootstrapping ? ms + BOOTSTRAP_ROUND_MS_MIN : Math.max(ms, this.#isSql ? STATEMENT_MS_MIN : 0);
     const hasNoMember = isFromNonMember(refusal) && elapsedMs >= NO_MEMBER_MS;
-    if (!hasNoMember && leftMs > neededMs) return { kind: 'wait', ms };
+    if (!isFinal && !hasNoMember && leftMs > neededMs) return { kind: 'wait', ms };
     // Members drop a queued statement at the deadline. Only then is it certain that the statement never starts.
-    const afterMs = this.#isSql && this.#mayBeQueued ? leftMs : 0;
+    const afterMs = this.#isSql && this.#mayBeQueued && !isFinal ? leftMs : 0;
+    const error = refusal.told(`${what}: ${refusal.message}`);
     if (error.code !== 'ERR_SQL_BUSY' || this.#unresolved === 0 || this.#isRead)
       return { kind: 'fail', error, afterMs };
     // This attempt has not started, but an earlier, unanswered one may still execute.

@@ -95,3 +95,19 @@ test('an interrupted transfer is claimed a horizon after its last write arrived,
   pullOne();
   expect([compactAt(150_000), compactAt(250_000)]).toEqual([false, true]);
 });
+
+test('the holder of an orphaned write attests no later time until it has claimed the write', () => {
+  const { a, c, b2 } = leaveOrphan();
+  const attested = () => {
+    const { report } = serve(a, c.nextPull(a.id, { ...LIMITS, report: true }), LATER);
+    return report.attestations.find(({ origin }) => origin === a.origin).held;
+  };
+  for (const replica of [a, c]) replica.meet(b2.origin);
+  exchange([a, c, b2], LATER);
+  const unclaimed = attested();
+  fold(a, LATER);
+  exchange([a, c, b2], LATER);
+  const orphan = a.seen().get('b#1' as Origin);
+  expect(unclaimed).toBe(orphan);
+  expect(attested()).toBeGreaterThan(orphan);
+});

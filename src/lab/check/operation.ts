@@ -36,6 +36,8 @@ export interface Operation {
   repeated: boolean;
   /** The latest write, in total order, that its client had read or written before. */
   after: StampedWrite | null;
+  /** True if the history shows it under any stamp, even one that belongs to another operation. */
+  isStamped: boolean;
   /** Every stamp of the operation that the history shows. */
   readonly stampedWrites: StampedWrite[];
   /** True for a part of a batch. The other parts have the same client and client time, and other keys. */

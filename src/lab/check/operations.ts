@@ -9,10 +9,10 @@ import type { Findings } from './report.js';
  */
 export function checkOperations({ operations, keys, clients }: Recording, findings: Findings): void {
   for (const operation of operations) {
-    const { outcome, stampedWrites } = operation;
+    const { outcome, isStamped } = operation;
     if (outcome === null) {
       findings.violated('operations', () => `no client sent ${describeOperation(operation)}, but a replica holds it`);
-    } else if (!mayBeWritten(outcome) && stampedWrites.length > 0) {
+    } else if (!mayBeWritten(outcome) && isStamped) {
       findings.violated(
         'operations',
         () => `${describeOperation(operation)} is there, though it was refused (${outcome})`,

@@ -355,6 +355,7 @@ export class Recording {
         accepted: null,
         repeated: false,
         after: null,
+        isStamped: false,
         stampedWrites: [],
         isPart,
       };
@@ -441,6 +442,7 @@ export class Recording {
 
   /** Records that `stamped` is a stamp of `operation`. */
   #assignStamp(operation: Operation, stamped: StampedWrite): void {
+    operation.isStamped = true;
     if (stamped.operation === operation) return;
     if (stamped.operation === null) {
       if (!stamped.isShown && (stamped.value !== operation.value || stamped.change !== operation.change)) return;

@@ -9,7 +9,7 @@ import { mutate } from './mutation.js';
 import { checkNaively, hasDoubleName } from './naive.js';
 import { NaiveFacts } from './naive-facts.js';
 import { playHistory } from './played-history.js';
-import { A1, story } from './story.js';
+import { A1, logged, story } from './story.js';
 
 const PLAYED = searchLength('BARISTA_HISTORIES', 30, 600);
 const FIRST_SEED = Number(process.env['BARISTA_FIRST_SEED'] ?? 1);
@@ -66,6 +66,15 @@ describe('the fast checks and the naive ones agree', () => {
     for (const key of ['k', 'l']) {
       compare({ header, events: story().write('c', 'k', 'x', A1).write('d', key, 'y', A1).events }, key);
     }
+  });
+
+  test('on a refused write that a log holds under the stamp of another', () => {
+    const header = { type: 'history', version: 1, tieBreak: 'higher', retryWindow: 1_000 } as const;
+    const { events } = story()
+      .write('c', 'k', 'x', A1)
+      .write('c', 'k', 'y', null, { outcome: 'failed' })
+      .state({ seen: [A1], log: [logged(A1, 'c:2', 'k', 'y')], store: [['k', 'y', A1]] });
+    compare({ header, events }, 'refused');
   });
 
   test('on histories that made each check fail at least once', () => {

@@ -69,7 +69,7 @@ export class BundleHandler<Op> implements BundleService<Op> {
 }
 
 /** Checks that the bundle is of this cluster and consistent. 'nothing': it is the replica's own, and adds nothing. */
-function checkOffer<Op>(
+export function checkOffer<Op>(
   { terms, from, since, seen }: BundleOffer,
   replica: Replica<Op, unknown>,
 ): BaristaError | 'nothing' | null {

@@ -137,6 +137,19 @@ describe('a bundle', () => {
     expect(['k', 'l', 'm'].map((key) => world.has(a, key))).toEqual([true, true, true]);
   });
 
+  test('brings together two replicas that have retired each other', () => {
+    const { world, a, b } = strangers();
+    const exchange = () => [imported(world, b, bundleOf(a)), imported(world, a, bundleOf(b))];
+    exchange();
+    world.put(a, 'k');
+    world.put(b, 'l');
+    expect(world.answer<void>((answer) => a.line.retire({ id: b.id }, 1_000, answer))).toEqual(done);
+    expect(world.answer<void>((answer) => b.line.retire({ id: a.id }, 1_000, answer))).toEqual(done);
+    expect(exchange()).toEqual([done, done]);
+    expect([world.has(a, 'l'), world.has(b, 'k')]).toEqual([true, true]);
+    expect([world.status(a).origin, world.status(b).origin]).toEqual(['a#2', 'b#2']);
+  });
+
   test('resumes after an interrupted import', () => {
     const { world, a, b } = strangers();
     for (let i = 0; i < 5_000; i++) world.put(a, `k${i}`);

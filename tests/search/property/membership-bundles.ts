@@ -6,6 +6,7 @@ import { BundlePeer } from '../../../src/client/bundle/bundle-peer.js';
 import { type ExportResult, exportBundle } from '../../../src/client/bundle/export.js';
 import type { PullBatch, PullRequest } from '../../../src/kv/core/messages/messages.js';
 import { VersionVector } from '../../../src/kv/core/version-vector.js';
+import { checkOffer } from '../../../src/kv/driver/bundle-handler.js';
 import type { KvOperation } from '../../../src/kv/machine/kv.js';
 import { sourceOf } from '../../client/bundle/bare-replica.js';
 import { good, MemorySink, now, opened } from '../../client/bundle/memory.js';
@@ -73,9 +74,8 @@ export class Bundles {
   /** A bundle of the peer that `node` may take, if there is one: the last or any. */
   wayFrom(peer: Node, node: Node, which: 'last' | 'any'): BundlePeer | null {
     const fitting = this.#lying.filter(({ bundle: { head, end } }) => {
-      const offer = { terms: head.terms, from: head.from, to: node.id, fresh: end.seen };
-      if (replicaIdOf(head.from) !== peer.id || !node.replica.seen().dominates(head.since)) return false;
-      return node.replica.refusalOf(offer) === null;
+      const offer = { terms: head.terms, from: head.from, since: head.since, seen: end.seen };
+      return replicaIdOf(head.from) === peer.id && checkOffer(offer, node.replica) === null;
     });
     const at = which === 'last' ? fitting.length - 1 : this.#random.below(Math.max(fitting.length, 1));
     const found = fitting[at]?.peer ?? null;

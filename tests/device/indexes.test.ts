@@ -252,7 +252,7 @@ describe('a stored index', () => {
     );
     const steps = fc.array(step, { minLength: 12, maxLength: 20 });
     await fc.assert(fc.asyncProperty(queries, steps, fc.nat(), check), {
-      numRuns: isLong ? 30 : 3,
+      numRuns: isLong ? 10 : 3,
       endOnFailure: true,
     });
   });

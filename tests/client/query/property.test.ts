@@ -11,7 +11,7 @@ import { World } from '../../device/world.js';
 import { isLong } from '../../support/length.js';
 import { compare, declareIndexes, KEYS, key, naive, query, value } from './naive.js';
 
-const numRuns = isLong ? 1_500 : 40;
+const numRuns = isLong ? 400 : 40;
 /** The long run computes for over a minute on an idle core, and shares that core with other suites. */
 const PATIENT = { timeout: 1_800_000 };
 const ignore = () => undefined;

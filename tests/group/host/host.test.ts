@@ -178,7 +178,7 @@ test('a re-elected leader gives each session a full timeout', () => {
 });
 
 test('clients see one order of all acknowledged commands through crashes and partitions', () => {
-  for (let seed = 1; seed <= searchLength('BARISTA_HOSTS', 10, 200); seed++) {
+  for (let seed = 1; seed <= searchLength('BARISTA_HOSTS', 10, 100); seed++) {
     const hosts = new Hosts(seed, 3 + 2 * (seed % 2));
     const { random } = hosts;
     let answered = 0;

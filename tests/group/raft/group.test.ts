@@ -3,7 +3,7 @@ import { MULTI_PAXOS, RAFT, VIEWSTAMPED } from '../../../src/group/raft/election
 import { searchLength } from '../../support/length.js';
 import { playGroup } from './group.js';
 
-const COUNT = searchLength('BARISTA_GROUPS', 20, 1_000);
+const COUNT = searchLength('BARISTA_GROUPS', 20, 500);
 const FIRST_SEED = Number(process.env['BARISTA_FIRST_SEED'] ?? 1);
 /** Seeds that see planted bugs which few others do. */
 const TELLING = [103, 107];

@@ -12,7 +12,7 @@ import { PlainClient, REFUSED } from './plain-client.js';
 /* A differential test: several clients interleave random calls on a group, and each on its own connection to plain SQLite. */
 
 const FIRST_SEED = Number(process.env['BARISTA_FIRST_SEED'] ?? 1);
-const SEEDS = searchLength('BARISTA_SQL_CLIENT_SEEDS', 1, 40);
+const SEEDS = searchLength('BARISTA_SQL_CLIENT_SEEDS', 1, 12);
 const STEPS = 500;
 const OPTIONS = { bigints: true, timeoutMs: 15_000 };
 

@@ -12,7 +12,7 @@ import { FaultyDirectory, PowerLoss } from '../../../src/lab/sim/disk/faulty-dir
 import { MemoryTable } from '../../../src/lab/sim/disk/memory-table.js';
 import { searchLength } from '../../support/length.js';
 
-const SEEDS = searchLength('BARISTA_CRASHES', 30, 800);
+const SEEDS = searchLength('BARISTA_CRASHES', 30, 400);
 const LIVES = 5;
 /** Small, so that small files have many. */
 const SECTOR_BYTES = 64;

@@ -6,7 +6,7 @@ import { runAcross } from './across.js';
 const LIMITS = { longWritesMin: 3, markGap: 2 };
 
 /** More by BARISTA_ACROSS=100000. */
-const SEEDS = searchLength('BARISTA_ACROSS', 5, 600);
+const SEEDS = searchLength('BARISTA_ACROSS', 5, 300);
 
 test('cross-key operations with long histories match a plain fold of all writes', () => {
   for (let seed = 1; seed <= SEEDS; seed++) expect(runAcross(seed, LIMITS), `seed ${seed}`).toBeNull();

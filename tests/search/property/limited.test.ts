@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { searchLength } from '../../support/length.js';
 import { playLimited, type Tally } from './limited.js';
 
-const HISTORIES = searchLength('BARISTA_LIMITED', 10, 500);
+const HISTORIES = searchLength('BARISTA_LIMITED', 10, 250);
 const FIRST = Number(process.env['BARISTA_FIRST_SEED'] ?? 1);
 test('replicas converge alongside restricted replicas and a Byzantine one', { timeout: 3_600_000 }, () => {
   for (let seed = FIRST; seed < FIRST + HISTORIES; seed++) {

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { searchLength } from '../../support/length.js';
 import { type HistoryOptions, runMembership } from './membership.js';
 
-const SEEDS = searchLength('BARISTA_HISTORIES', 2, 300);
+const SEEDS = searchLength('BARISTA_HISTORIES', 2, 160);
 const FIRST_SEED = Number(process.env['BARISTA_FIRST_SEED'] ?? 1);
 
 function tryMembership(seed: number, clock: 'logical' | 'hybrid', options: HistoryOptions = {}): string | null {

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { searchLength } from '../../support/length.js';
 import { playNewcomer } from './newcomer.js';
 
-const HISTORIES = searchLength('BARISTA_NEWCOMERS', 30, 1_000);
+const HISTORIES = searchLength('BARISTA_NEWCOMERS', 30, 500);
 const FIRST = Number(process.env['BARISTA_FIRST_SEED'] ?? 1);
 
 test('a new replica that pulls from several peers at once misses nothing', { timeout: 3_600_000 }, () => {

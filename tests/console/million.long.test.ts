@@ -12,7 +12,9 @@ test('keys and conflicts are found among a million keys', async ({ annotate }) =
     await session.batch(Array.from({ length: 100 }, (_, i) => ({ kind: 'put', key: keyOf(n + i), value: 'tea' })));
   await session.put('stock/tea', '1');
   await replica.session().putIfAbsent(keyOf(999_999), 'coffee');
-  const call = await caller((await running(['console', '--at', `127.0.0.1:${replica.address.port}`])).first.console);
+  // The replica pauses for over a second at this size, and for much longer on a busy machine.
+  const args = ['console', '--at', `127.0.0.1:${replica.address.port}`, '--timeout', '2m'];
+  const call = await caller((await running(args)).first.console);
   const keysOf = async (name, prefix, from = '') => {
     const began = performance.now();
     const { rows, next } = await call(name, { at: 's', prefix, from, folders: true });

@@ -1,4 +1,5 @@
 import type { Done } from '../../base/outcome.js';
+import type { BundleOffer } from '../../kv/core/messages/bundle.js';
 import type { BundleService } from '../../kv/core/ports.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import type { Bundle } from './bundle.js';
@@ -13,6 +14,10 @@ export type BundleTarget = Pick<BundleService<KvOperation>, 'pullThrough'>;
  * differs, or if the bundle builds on writes that the replica is missing (ERR_BUNDLE_GAP).
  */
 export function importBundle(target: BundleTarget, bundle: Bundle, done: Done<void>): void {
-  const { terms, from, since } = bundle.head;
-  target.pullThrough({ terms, from, since, seen: bundle.end.seen }, new BundlePeer(bundle), done);
+  target.pullThrough(offerOf(bundle), new BundlePeer(bundle), done);
+}
+
+/** What a replica checks before it imports the bundle. */
+export function offerOf({ head: { terms, from, since }, end }: Bundle): BundleOffer {
+  return { terms, from, since, seen: end.seen };
 }

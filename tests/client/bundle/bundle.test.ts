@@ -5,7 +5,7 @@ import { fail, type Outcome } from '../../../src/base/outcome.js';
 import type { Bundle } from '../../../src/client/bundle/bundle.js';
 import { BundlePeer } from '../../../src/client/bundle/bundle-peer.js';
 import { makeBlock, START } from '../../../src/client/bundle/format.js';
-import { importBundle } from '../../../src/client/bundle/import.js';
+import { importBundle, offerOf } from '../../../src/client/bundle/import.js';
 import type { ImportReply } from '../../../src/kv/core/messages/bundle.js';
 import type { PullBatch } from '../../../src/kv/core/messages/messages.js';
 import { VersionVector } from '../../../src/kv/core/version-vector.js';
@@ -15,10 +15,6 @@ import { type Node, TERMS, World } from '../../kv/driver/world.js';
 import { good, made, now, opened } from './memory.js';
 
 const done = { ok: true, value: undefined };
-
-function offerOf({ head, end }: Bundle) {
-  return { ...head, seen: end.seen };
-}
 
 /** Two replicas that have never synced. */
 function strangers(): { readonly world: World; readonly a: Node; readonly b: Node } {

@@ -4,6 +4,7 @@ import type { Random } from '../../../src/base/random.js';
 import type { Bundle } from '../../../src/client/bundle/bundle.js';
 import { BundlePeer } from '../../../src/client/bundle/bundle-peer.js';
 import { type ExportResult, exportBundle } from '../../../src/client/bundle/export.js';
+import { offerOf } from '../../../src/client/bundle/import.js';
 import type { PullBatch, PullRequest } from '../../../src/kv/core/messages/messages.js';
 import { VersionVector } from '../../../src/kv/core/version-vector.js';
 import { checkOffer } from '../../../src/kv/driver/bundle-handler.js';
@@ -73,10 +74,9 @@ export class Bundles {
 
   /** A bundle of the peer that `node` may take, if there is one: the last or any. */
   wayFrom(peer: Node, node: Node, which: 'last' | 'any'): BundlePeer | null {
-    const fitting = this.#lying.filter(({ bundle: { head, end } }) => {
-      const offer = { terms: head.terms, from: head.from, since: head.since, seen: end.seen };
-      return replicaIdOf(head.from) === peer.id && checkOffer(offer, node.replica) === null;
-    });
+    const fitting = this.#lying.filter(
+      ({ bundle }) => replicaIdOf(bundle.head.from) === peer.id && checkOffer(offerOf(bundle), node.replica) === null,
+    );
     const at = which === 'last' ? fitting.length - 1 : this.#random.below(Math.max(fitting.length, 1));
     const found = fitting[at]?.peer ?? null;
     if (found !== null) this.taken += 1;

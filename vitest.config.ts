@@ -231,7 +231,7 @@ const compiledModules: Plugin = {
   },
 };
 
-const COMPILED_MODES = ['short', 'slow', 'long', 'portable'];
+const COMPILED_MODES = ['short', 'slow', 'long', 'portable', 'mutants'];
 
 /** Resolves the ORMs in the folder into which scripts/try-orms.sh has installed other versions of them. */
 const otherOrms = (folder: string): Plugin => ({

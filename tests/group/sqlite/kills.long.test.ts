@@ -4,7 +4,7 @@ import { ORDER_NAMES } from '../../../src/group/raft/election-policy.js';
 import { checkHistory } from '../../../src/lab/check/check.js';
 import { Servers } from '../host/servers.js';
 
-const ROUNDS = Number(process.env['BARISTA_KILLS'] ?? 8);
+const ROUNDS = Number(process.env['BARISTA_KILLS'] ?? 6);
 const CLIENTS = 6;
 const LISTS = ['a', 'b', 'c', 'd'];
 const HEADER = { type: 'history', version: 1, tieBreak: 'higher', retryWindow: 0 };

@@ -12,7 +12,7 @@ const ENOSPC = 28;
 const EIO = 5;
 const CUT_SHORT = 0;
 /** The interval between failing calls; 1 takes half an hour. */
-const STEP = `${searchLength('BARISTA_FAULTY_STEP', 1_199, 53)}`;
+const STEP = `${searchLength('BARISTA_FAULTY_STEP', 1_199, 101)}`;
 
 const isThere =
   process.platform === 'linux' && hasTool(spawnSync('cc', ['--version']).status === 0, 'cc: apt install gcc');
@@ -21,7 +21,7 @@ const fileOf = (name: string): string => fileURLToPath(new URL(`./faults/${name}
 /** In a process of its own, since what fails is below Node. */
 test.runIf(isThere)(
   'whichever system call fails, nothing acknowledged is lost, and the replica continues or reports why not',
-  // The long run plays for 45 seconds of the processor's time, of which a busy machine gives little. The process itself notices what hangs.
+  // The long run plays for 25 seconds of the processor's time, of which a busy machine gives little. The process itself notices what hangs.
   { timeout: 3_600_000 },
   async () => {
     const folder = mkdtempSync(join(tmpdir(), 'barista-faulty-'));

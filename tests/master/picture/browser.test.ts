@@ -6,9 +6,10 @@ import { hasChromium, launchChromium } from '../../support/browser.js';
 import { isLong } from '../../support/length.js';
 import { draw, example, run, temporaryFolder } from './draw.js';
 
+/** The large scripts in the long run, and the others in the short run. */
 const SCRIPTS = ['examples', 'tests/scripts'].flatMap((folder) =>
   readdirSync(folder)
-    .filter((name) => name.endsWith('.txt') && (isLong || !/fifty|thousand/.test(name)))
+    .filter((name) => name.endsWith('.txt') && /fifty|thousand/.test(name) === isLong)
     .map((name) => `${folder}/${name}`),
 );
 

@@ -8,7 +8,7 @@ import { formatDuration } from './sim-format.js';
 import { INTERRUPTED_STATUS, onInterrupt, type SimScreen } from './sim-screen.js';
 
 /** The number of states to explore before yielding to the event loop. */
-const SLICE = 5_000;
+const SLICE = 200;
 
 /** Searches all runs of a small world, or shows one run of it. Returns the exit status. */
 export async function runExhaustive(request: ExploreRequest, screen: SimScreen): Promise<number> {

@@ -132,15 +132,17 @@ export function addSimCommand(program: Command, run: (request: SimRequest) => Pr
     const replicas = command.getOptionValueSource('replicas') === 'cli' ? options.replicas : null;
     const { report, seed, largest } = options;
     const order = groupOf(options);
+    const isLimited = command.getOptionValueSource('minutesMax') === 'cli';
+    const exploring = { ...options, minutesMax: (isLimited ? null : options.minutes) ?? options.minutesMax };
     if (report !== undefined) await run({ kind: 'report', file: report, seed, largest });
     else if (options.postgres === true) {
       const { firstSeed = seed, seeds: seedsMax = null, minutes: minutesMax = null } = options;
       await run({ kind: 'failovers', firstSeed, seedsMax, minutesMax });
     } else if (options.exhaustive === true && order !== 'none') {
-      const { statesMax } = options;
+      const { statesMax, minutesMax } = exploring;
       const eventsMax = command.getOptionValueSource('stepsMax') === 'cli' ? options.stepsMax : null;
-      await run({ kind: 'small-groups', order, eventsMax, statesMax });
-    } else await run(options.exhaustive === true ? exploreRequestOf(options, replicas) : requestOf(options));
+      await run({ kind: 'small-groups', order, eventsMax, statesMax, minutesMax });
+    } else await run(options.exhaustive === true ? exploreRequestOf(exploring, replicas) : requestOf(options));
   });
 }
 

@@ -11,6 +11,8 @@ export interface SmallGroupsRequest {
   /** The maximum number of events per run; null uses each world's default. */
   readonly eventsMax: number | null;
   readonly statesMax: number;
+  /** The time limit for all worlds together. */
+  readonly minutesMax: number;
 }
 
 const EVENT_WIDTH = 16;
@@ -18,10 +20,12 @@ const EVENT_WIDTH = 16;
 /** Explores each world, and prints its results. Returns the exit status. */
 export async function runSmallGroups(request: SmallGroupsRequest, screen: SimScreen): Promise<number> {
   let status = 0;
+  const until = performance.now() + request.minutesMax * 60_000;
+  const isTimeUp = (): boolean => performance.now() > until;
   for (const { name, ...world } of SMALL_WORLDS) {
     const eventsMax = request.eventsMax ?? world.eventsMax;
     const order = SEARCHED_ORDERS[request.order];
-    const result = exploreGroup({ ...world, order, eventsMax, statesMax: request.statesMax });
+    const result = exploreGroup({ ...world, order, eventsMax, statesMax: request.statesMax, isTimeUp });
     const { states, transitions, depth, complete, led, agreed, replaced, replacing, violation } = result;
     screen.print(`world 3 members; ${name}`);
     screen.print(

@@ -72,6 +72,8 @@ export interface SmallWorldOptions {
   readonly starts?: readonly SmallWorldStart[];
   readonly eventsMax: number;
   readonly statesMax: number;
+  /** Ends the search early by returning true. */
+  readonly isTimeUp?: () => boolean;
 }
 
 /** An event of a run, and the members after it: the leader, and the epochs of the entries in each log. */
@@ -129,6 +131,7 @@ export function exploreGroup(options: SmallWorldOptions): SmallWorldResult {
       const what = wrongIn(found.world);
       const counts = { states: seen.size, transitions, depth: depth - 1, led, agreed, replaced, replacing };
       if (what !== null) return { ...counts, complete: false, violation: { what, path: pathTo(found) } };
+      if (options.isTimeUp?.() === true) return { ...counts, complete: false, violation: null };
       if (found.world.some(({ leads }) => leads !== null)) led += 1;
       if (found.world.some((history) => history.agreed.some(({ entry }) => entry.endsWith('!')))) agreed += 1;
       if (found.world.some(({ hasLostEntry }) => hasLostEntry)) {

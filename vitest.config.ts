@@ -143,7 +143,8 @@ const isSeeded = (path: string): boolean => /fast-check|BARISTA_\w*SEED/.test(re
 
 /**
  * Whether a mode runs a file. Without `--mode`, Vitest runs the short and the slow tests. The mode `portable` is for
- * macOS: it runs the short and the heavy tests.
+ * macOS: it runs the short and the heavy tests. The mode `compiled` runs the same files as no mode, but faster, and
+ * needs a build.
  */
 function runs(mode: string, path: string): boolean {
   if (mode === 'long') return isLong(path) || hasMore(path) || (isSlow(path) && isSeeded(path));
@@ -231,7 +232,7 @@ const compiledModules: Plugin = {
   },
 };
 
-const COMPILED_MODES = ['short', 'slow', 'long', 'portable', 'mutants'];
+const COMPILED_MODES = ['short', 'slow', 'long', 'portable', 'compiled'];
 
 /** Resolves the ORMs in the folder into which scripts/try-orms.sh has installed other versions of them. */
 const otherOrms = (folder: string): Plugin => ({

@@ -2,7 +2,7 @@
 # Proof beyond the tests: what failed before, every run of small worlds, simulated hours with all faults, some of them over small limits,
 # every planted bug.
 # Needs a build. With --minutes N the simulated hours end after so long, or after one minute if N is less. With --after-tests it
-# leaves out what `npm test` and `npm run test:long` play, too: what failed before, and the small world with faults.
+# leaves out what `npm test` and `npm run test:long` play, too: what failed before, and small worlds, of which they search larger ones.
 # BARISTA_FIRST_SEED is the first seed of the simulated hours.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -42,7 +42,7 @@ small_world() {
 
 small_worlds() {
   small_world --program 'put k, put k' --program 'put k' --fault-count 0
-  [ -n "$after_tests" ] || small_world --program 'put k, put k' --fault-count 1 --fault-kinds cut,crash,lose
+  small_world --program 'put k, put k' --fault-count 1 --fault-kinds cut,crash,lose
 }
 
 simulated_hours() {
@@ -64,7 +64,7 @@ small_limits() {
 made=$(mktemp -d)
 trap 'rm -rf "$made"' EXIT
 [ -n "$after_tests" ] || step 'past failing seeds' past_failures
-step 'exhaustive small worlds' small_worlds
+[ -n "$after_tests" ] || step 'exhaustive small worlds' small_worlds
 step "$seeds seeds of one simulated hour, all faults" simulated_hours
 step 'the same with small limits' small_limits
 step 'devices under all faults' devices

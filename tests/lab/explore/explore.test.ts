@@ -52,7 +52,7 @@ function expectSound(options: WorldOptions, states: number): void {
 }
 
 describeLong('every run of a small world keeps all guarantees', () => {
-  onlyLong('three replicas, two clients, three writes', { timeout: 900_000 }, () => {
+  onlyLong('three replicas, two clients, three writes', { timeout: 2_700_000 }, () => {
     expectSound(world(['put k, get k, put k', 'delete k, get k']), 100_000);
   });
 

@@ -27,8 +27,7 @@ process.env['BARISTA_CLI'] = 'dist/src/cli/main.js';
 const timeout = Number(process.argv[2]) * 1_000;
 const results: TestCase[] = [];
 const vitest = await createVitest('test', {
-  // Imports resolve to the compiled modules, which load faster.
-  mode: 'mutants',
+  mode: 'compiled',
   watch: false,
   bail: 1,
   maxWorkers: 1,

@@ -34,7 +34,7 @@ export class SqlProcess implements RunningDatabase {
     const program = fileURLToPath(import.meta.url.endsWith('.ts') ? BUILT_PROGRAM : PROGRAM);
     // Node would parse these certificates first, and the process uses none.
     const env = { ...process.env, NODE_EXTRA_CA_CERTS: undefined };
-    this.#child = spawn(process.execPath, ['--expose-gc', program, path, part], {
+    this.#child = spawn(process.execPath, [program, path, part], {
       env,
       stdio: ['pipe', 'pipe', 'inherit'],
     });

@@ -1,5 +1,7 @@
 import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import { Worker } from 'node:worker_threads';
 import { executeCommands, openedReport } from './commands.js';
 import { Database } from './database.js';
@@ -23,6 +25,13 @@ process.umask(0o077);
 const WATCH = `const { workerData } = require('node:worker_threads');
 setInterval(() => process.ppid === workerData || process.kill(process.pid, 'SIGKILL'), 1000);`;
 new Worker(WATCH, { eval: true, workerData: process.ppid }).unref();
+
+// Closed connections need garbage collection. As an option of the process, the flag would make V8 reject the cached
+// code of Node's own modules, and the start would take a third longer.
+globalThis.gc ??= ((): void => {
+  setFlagsFromString('--expose-gc');
+  runInNewContext('gc()');
+}) as NodeJS.GCFunction;
 
 process.on('uncaughtException', (thrown) => {
   // The member logs the disk failure.

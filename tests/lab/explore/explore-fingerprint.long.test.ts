@@ -4,6 +4,7 @@ import { Replica } from '../../../src/kv/core/replica.js';
 import { DEFAULT_GUARANTEES } from '../../../src/kv/core/session.js';
 import { VersionVector } from '../../../src/kv/core/version-vector.js';
 import type { KvOperation } from '../../../src/kv/machine/kv.js';
+import type { LiveReplica } from '../../../src/lab/explore/live-replica.js';
 import { Search } from '../../../src/lab/explore/search.js';
 import type { WorldOptions } from '../../../src/lab/explore/world.js';
 
@@ -128,11 +129,13 @@ type Scope = Parameters<Replica<KvOperation, Uint8Array>['fingerprint']>[0];
 function compare(
   replicaCount: number,
   pairsMax: number,
-  cut: (fingerprint: string) => string,
+  cut: ((fingerprint: string) => string) | null,
 ): { pairs: number; differing: string[] } {
+  let uncut = '';
   class Cut extends Replica<KvOperation, Uint8Array> {
     override fingerprint(scope: Scope): string {
-      return cut(super.fingerprint(scope));
+      uncut = super.fingerprint(scope);
+      return (cut ?? String)(uncut);
     }
   }
   const opened: Cut[] = [];
@@ -170,8 +173,18 @@ function compare(
   );
   const stride = Math.ceil(merges.length / pairsMax);
   const looked = merges.filter((_, i) => i % stride === 0);
+  const uncutOf = (replica: LiveReplica): string => {
+    replica.fingerprint(true);
+    return uncut;
+  };
   for (const { state, input, next } of looked) {
     opened.length = 0;
+    // Dumps are slow, so only the pairs that `cut` has merged are dumped.
+    if (cut !== null) {
+      const stepped = replicas.live(state);
+      stepped.step(input);
+      if (uncutOf(stepped) === uncutOf(replicas.live(next))) continue;
+    }
     replicas.live(state).step(input);
     const one = last();
     replicas.live(next);
@@ -182,7 +195,7 @@ function compare(
 }
 
 test('replicas with equal fingerprints are equal in all that they keep', { timeout: 900_000 }, () => {
-  const { pairs, differing } = compare(3, 400, (fingerprint) => fingerprint);
+  const { pairs, differing } = compare(3, 400, null);
   expect(differing).toEqual([]);
   expect(pairs).toBeGreaterThan(100);
 });

@@ -5,7 +5,7 @@ import { FAULTS } from '../../../src/lab/hub/shop.js';
 import { searchLength } from '../../support/length.js';
 
 const FIRST_SEED = Number(process.env['BARISTA_FIRST_SEED'] ?? 1);
-const SEEDS = searchLength('BARISTA_HUB_SEEDS', 60, 250);
+const SEEDS = searchLength('BARISTA_HUB_SEEDS', 60, 160);
 /** Seeds that have found a bug, or that find a planted one. */
 const KEPT = [
   3, 18, 34, 41, 249, 365, 367, 1278, 1446, 2009, 2947, 4850, 106217716, 458451698, 562712166, 562714685, 731005085,

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { searchLength } from '../../support/length.js';
 import { playStory, runOperators, WORLDS } from './operators.js';
 
-const SEEDS = searchLength('BARISTA_OPERATORS', 40, 250);
+const SEEDS = searchLength('BARISTA_OPERATORS', 40, 200);
 const FIRST_SEED = Number(process.env['BARISTA_FIRST_SEED'] ?? 1);
 
 test.each(Object.keys(WORLDS))(

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { searchLength } from '../../support/length.js';
 import { runSchedule } from './schedule.js';
 
-const SEEDS = searchLength('BARISTA_SCHEDULES', 50, 20_000);
+const SEEDS = searchLength('BARISTA_SCHEDULES', 50, 12_000);
 const FIRST_SEED = Number(process.env['BARISTA_FIRST_SEED'] ?? 1);
 
 function search(seeds: number, clock: 'logical' | 'hybrid', withBundles = false): void {

@@ -25,6 +25,10 @@ test('a put that is compacted while the put that overwrote it is unclaimed is li
   expect(runOperators(1017029239, 'away')).toBeNull();
 });
 
+test('a comparison does not bring back a write that its replica has restamped', () => {
+  expect(runOperators(387548040, 'bornWrong')).toBeNull();
+});
+
 test('a snapshot is claimed although the disk of its source goes back, and the two never sync again', () => {
   expect(runOperators(931782154, 'logicalSnapshots')).toBeNull();
   const steps = [

@@ -68,7 +68,7 @@ export class Corrections {
     if (stale.length === 0) return batch;
     const seen = batch.seen.clone();
     for (const { origin, after } of stale) seen.lower(origin, Math.max(after, compacted(origin)));
-    return { ...batch, seen, writes: batch.writes.filter((stamp) => seen.includes(stamp)) };
+    return { ...keeping(batch, (stamp) => seen.includes(stamp)), seen };
   }
 }
 
@@ -77,7 +77,15 @@ export function withoutRepeated<Op>(batch: PullBatch<Op>, runs: readonly Repeate
   if (runs.length === 0) return batch;
   const isRepeated = ({ origin, acceptTime }: AcceptStamp): boolean =>
     runs.some((run) => run.origin === origin && run.after < acceptTime && acceptTime <= run.upTo);
-  return { ...batch, writes: batch.writes.filter((write) => !isRepeated(write)) };
+  return keeping(batch, (write) => !isRepeated(write));
+}
+
+/** Filters the writes of a batch, including those that answer a comparison. */
+function keeping<Op>(batch: PullBatch<Op>, isKept: (stamp: AcceptStamp) => boolean): PullBatch<Op> {
+  const { comparison } = batch;
+  const kept = { ...batch, writes: batch.writes.filter(isKept) };
+  if (comparison?.writes === undefined) return kept;
+  return { ...kept, comparison: { ...comparison, writes: comparison.writes.filter(isKept) } };
 }
 
 function repetitionsIn(all: readonly Correction[]): readonly Repetition[] {

@@ -22,7 +22,22 @@ afterEach(({ task }) => {
 /** Waits until all follow again, and checks that they have the same. */
 async function expectAllTheSame() {
   await members.untilAllServe();
-  await expect.poll(() => members.contents('kept'), { timeout: 20_000 }).toHaveLength(1);
+  await expect.poll(() => members.contents('kept'), { timeout: 120_000 }).toHaveLength(1);
+}
+
+/** Sets whether the primary keeps WAL for members that are behind. */
+async function keepWal(primary, keeps) {
+  await members.query(primary, keeps ? 'alter system reset wal_keep_size' : "alter system set wal_keep_size = '0'");
+  await members.query(primary, 'select pg_reload_conf()');
+}
+
+/** A small database is copied instead. */
+async function makeWorthRewinding(primary) {
+  await members.query(primary, 'create table if not exists large (t text)');
+  await members.query(primary, 'alter table large alter t set storage external');
+  const rows = "select repeat('x', 1000000) from generate_series(1, 270) where not exists (table large)";
+  await members.query(primary, `insert into large ${rows}`);
+  await expectAllTheSame();
 }
 
 test('all members stop together, and restart with all rows', async ({ skip }) => {
@@ -87,14 +102,47 @@ test('a member that was offline beyond WAL retention copies the database again',
   if (MISSING !== null) skip(MISSING);
   const primary = await members.primary();
   const id = members.ids.find((one) => one !== primary);
-  await members.query(primary, "alter system set wal_keep_size = '0'");
-  await members.query(primary, 'select pg_reload_conf()');
+  await keepWal(primary, false);
   members.kill(id);
   for (let n = 0; n < 3; n++) await members.query(primary, 'select pg_switch_wal() from txid_current()');
   await members.query(primary, 'checkpoint');
   await members.query(primary, 'insert into kept values (-2)');
   await members.restart(id);
   await expectAllTheSame();
+  await keepWal(primary, true);
+});
+
+test('a member copies the database if the WAL that its rewind needs is removed', { timeout: 600_000 }, async ({
+  skip,
+}) => {
+  if (MISSING !== null) skip(MISSING);
+  const primary = await members.primary();
+  const id = members.ids.find((one) => one !== primary);
+  await makeWorthRewinding(primary);
+  const session = await members.connect(primary);
+  await members.cutOff(primary, 5_000, async () => {
+    await session.query('set synchronous_commit = local; insert into kept values (-6)').catch(() => undefined);
+    members.kill(primary);
+  });
+  await members.query(id, 'insert into kept values (-7)');
+  await keepWal(id, false);
+  members.said = [];
+  await members.restart(primary);
+  // The rewound data is consistent only with WAL that was written after pg_rewind had listed the files.
+  const switchWal = () => members.query(id, 'select pg_switch_wal() from txid_current()');
+  while (!members.said.some((line) => line.includes('pg_rewind has exited'))) await switchWal();
+  const { child } = members.running.get(primary);
+  child.kill('SIGSTOP');
+  try {
+    for (let n = 0; n < 2; n++) {
+      await switchWal();
+      await members.query(id, 'checkpoint');
+    }
+  } finally {
+    child.kill('SIGCONT');
+  }
+  await expectAllTheSame();
+  await keepWal(id, true);
 });
 
 // Its timeout exceeds that of `untilAllServe`, whose failure names the roles.
@@ -102,10 +150,7 @@ test('a former primary with a large database is rewound', { timeout: 600_000 }, 
   if (MISSING !== null) skip(MISSING);
   const primary = await members.primary();
   const id = members.ids.find((one) => one !== primary);
-  await members.query(primary, 'create table large (t text)');
-  await members.query(primary, 'alter table large alter t set storage external');
-  await members.query(primary, "insert into large select repeat('x', 1000000) from generate_series(1, 270)");
-  await members.untilAllServe();
+  await makeWorthRewinding(primary);
   const rules = join(members.folder, primary, 'postgres/data/pg_ident.conf');
   renameSync(rules, join(members.folder, 'pg_ident.conf'));
   symlinkSync(join(members.folder, 'pg_ident.conf'), rules);

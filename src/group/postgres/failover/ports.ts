@@ -195,7 +195,10 @@ export interface Server {
   /** Streams from the primary. `member` is the name under which commits are acknowledged; null: none are. */
   follow(upstream: Upstream, member: number | null): void;
   standbyStatus(done: Done<StandbyStatus>): void;
-  /** False if the primary has another database, or no longer has the WAL that follows `replayed`. */
+  /**
+   * False if the primary has another database, or no longer has the WAL that follows `replayed`, or the WAL that a
+   * server needs before it can open.
+   */
   canCatchUp(upstream: Upstream, replayed: Lsn, done: Done<boolean>): void;
   /** Promotes a fenced standby to the timeline `config.epoch`. Returns the history of that timeline. */
   promote(config: PrimaryConfig, done: Done<History>): void;

@@ -205,15 +205,17 @@ export class Standby {
     const fences = this.#fences;
     const { isOpen, behind, replayed } = yield* call<StandbyStatus>((done) => server.standbyStatus(done));
     if (fences !== this.#fences) return;
+    // A WAL receiver also counts as streaming between its request and the primary's refusal.
+    const keepsStreaming = behind !== null && this.behind !== null;
     this.behind = behind;
-    if (behind !== null || replayed !== this.#progress.lsn) this.#progress = { lsn: replayed, at: clock.now() };
+    if (keepsStreaming || replayed !== this.#progress.lsn) this.#progress = { lsn: replayed, at: clock.now() };
     if (behind !== null) this.#starts = 0;
     const [, fork = 0] = upstream.history.at(-1) ?? [];
     if (isOpen && replayed > fork && (!dataStatus.counts || dataStatus.floor?.timeline !== upstream.timeline)) {
       const { timeline } = upstream;
       server.save({ ...dataStatus, counts: true, followed: timeline, floor: { timeline, lsn: 0 }, role: 'standby' });
     } else if (isOpen && dataStatus.role !== 'standby') server.save({ ...dataStatus, role: 'standby' });
-    if (!isOpen || clock.now() < this.#progress.at + STALLED_MS) return;
+    if (clock.now() < this.#progress.at + STALLED_MS) return;
     this.#progress = { lsn: replayed, at: clock.now() };
     const canCatchUp = yield* call<boolean>((done) => server.canCatchUp(upstream, replayed, done));
     if (!canCatchUp && fences === this.#fences) yield* this.#rebuild(record, view, null);

@@ -456,7 +456,7 @@ export class LocalServer implements Server {
         await instance?.rowIfOpen(`select pg_last_wal_replay_lsn()::text, pg_get_wal_replay_pause_state() = 'paused',
           (select greatest(coalesce(latest_end_lsn - pg_last_wal_replay_lsn(), 0), 0)::float8 from pg_stat_wal_receiver where ${IS_STREAMING}),
           coalesce(extract(epoch from clock_timestamp() - pg_last_xact_replay_timestamp()) * 1000, 0)::float8`);
-      const [lsn = '', isPaused, bytes = null, ms] = row ?? [];
+      const [lsn = '0/0', isPaused, bytes = null, ms] = row ?? [];
       if (instance !== null) {
         this.#source.observe(instance, bytes !== null);
         if (bytes === null) instance.postmaster.wake();
@@ -484,7 +484,11 @@ export class LocalServer implements Server {
   canCatchUp(_upstream: Upstream, replayed: Lsn, done: Done<boolean>): void {
     perform(done, async () => {
       const instance = this.#running();
-      const [received] = await instance.row('select pg_last_wal_receive_lsn()::text');
+      const row = await instance.rowIfOpen('select pg_last_wal_receive_lsn()::text');
+      // Until its data is consistent, as after a rewind, a server has no clients, and only its log says what it needs.
+      const refused = instance.hasOpened ? null : this.#serverLog.refusedSegment;
+      if (row === null && refused === null) return true;
+      const [received] = row ?? [];
       const primary = await ControlConnection.once(
         this.#rebuild.primary,
         `select (select system_identifier::text from pg_control_system()), pg_size_bytes(current_setting('wal_segment_size')),
@@ -492,9 +496,10 @@ export class LocalServer implements Server {
       ).catch(() => null);
       if (primary === null) return true;
       const [system, segmentBytes, oldest] = primary as readonly [string, string, string];
+      if (refused !== null) return oldest <= refused;
       const oldestLsn =
         Number.parseInt(oldest.slice(0, 8), 16) * 2 ** 32 + Number.parseInt(oldest.slice(8), 16) * Number(segmentBytes);
-      return system === (await systemOf(instance)) && oldestLsn <= Math.max(replayed, parseLsn(`${received ?? ''}`));
+      return system === (await systemOf(instance)) && oldestLsn <= Math.max(replayed, parseLsn(`${received ?? '0/0'}`));
     });
   }
 

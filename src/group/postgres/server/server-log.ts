@@ -43,6 +43,12 @@ export class ServerLog {
     });
   }
 
+  /** The WAL segment that the primary last refused to send, without its timeline; null if there is none. */
+  get refusedSegment(): string | null {
+    const refusals = [...this.tail.matchAll(/requested WAL segment \w{8}(\w{16}) has already been removed/g)];
+    return refusals.at(-1)?.[1] ?? null;
+  }
+
   /** The messages that most likely explain why the server exited. */
   get lastErrors(): string {
     const messagesOf = (pattern: RegExp): readonly string[] =>

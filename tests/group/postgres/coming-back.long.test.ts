@@ -130,7 +130,8 @@ test('a member copies the database if the WAL that its rewind needs is removed',
   await members.restart(primary);
   // The rewound data is consistent only with WAL that was written after pg_rewind had listed the files.
   const switchWal = () => members.query(id, 'select pg_switch_wal() from txid_current()');
-  while (!members.said.some((line) => line.includes('pg_rewind has exited'))) await switchWal();
+  const saidAfterSwitch = () => switchWal().then(() => members.said.join('\n'));
+  await expect.poll(saidAfterSwitch, { timeout: 120_000, interval: 200 }).toContain('pg_rewind has exited');
   const { child } = members.running.get(primary);
   child.kill('SIGSTOP');
   try {

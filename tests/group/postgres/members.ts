@@ -105,9 +105,12 @@ export class Members extends Servers {
   async cutOff(id, ms, meanwhile = () => undefined) {
     if (this.links === null) return this.silence(id, ms);
     this.links.set(id, true);
-    await meanwhile();
-    await pause(ms);
-    this.links.set(id, false);
+    try {
+      await meanwhile();
+      await pause(ms);
+    } finally {
+      this.links.set(id, false);
+    }
   }
 
   /** Suspends a member for a while: it neither sends nor receives. */

@@ -21,7 +21,7 @@ const fileOf = (name: string): string => fileURLToPath(new URL(`./faults/${name}
 /** In a process of its own, since what fails is below Node. */
 test.runIf(isThere)(
   'whichever system call fails, nothing acknowledged is lost, and the replica continues or reports why not',
-  // The long run plays for 25 seconds of the processor's time, of which a busy machine gives little. The process itself notices what hangs.
+  // The long run plays for up to a minute of the processor's time, of which a busy machine gives little. The process itself notices what hangs.
   { timeout: 3_600_000 },
   async () => {
     const folder = mkdtempSync(join(tmpdir(), 'barista-faulty-'));

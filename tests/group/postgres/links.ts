@@ -39,6 +39,7 @@ export class Links {
         from.on('end', () => forward(() => to.end())).on('close', () => forward(() => to.destroy()));
       }
       near.on('close', () => forward(() => this.connections.delete(connection)));
+      this.identify([connection]);
       this.regulate(connection);
     });
     await new Promise((resolve, reject) => {
@@ -47,11 +48,20 @@ export class Links {
     this.servers.set(`${host}:${port}`, server);
   }
 
+  /** Finds the members that opened connections. This is slow, and most connections close before any partition. */
+  identify(connections) {
+    if (this.cut.size === 0) return;
+    // No link forwards meanwhile. On a busy machine, a lookup for each connection takes long enough to cause a failover.
+    const owners = socketOwners(this.members);
+    for (const connection of connections) {
+      const { remoteAddress, remotePort, localAddress, localPort } = connection.near;
+      connection.from ??= owners.get(`${remoteAddress}:${remotePort} ${localAddress}:${localPort}`);
+    }
+  }
+
   /** Lets a connection flow, or holds back its data and its closing: neither side is notified of the partition. */
   regulate(connection) {
     const { to, near, far } = connection;
-    // This is slow, and most connections close before any partition.
-    if (this.cut.size > 0) connection.from ??= ownerOf(near.remotePort, this.members);
     const isCut = connection.from !== to && [connection.from, to].some((id) => this.cut.has(id));
     for (const socket of [near, far]) isCut ? socket.pause() : socket.resume();
     connection.isCut = isCut;
@@ -61,6 +71,7 @@ export class Links {
   set(id, isCut) {
     if (isCut) this.cut.add(id);
     else this.cut.delete(id);
+    this.identify(this.connections);
     for (const connection of this.connections) this.regulate(connection);
   }
 
@@ -76,13 +87,25 @@ export class Links {
   }
 }
 
-/** Returns the id of the member whose process has a connection from a port; null if none has. */
-function ownerOf(port, members) {
-  const end = `:${port.toString(16).toUpperCase().padStart(4, '0')}`;
-  const lines = readFileSync('/proc/net/tcp', 'utf8').split('\n');
-  const inode = lines.map((line) => line.trim().split(/\s+/)).find((words) => words[1]?.endsWith(end))?.[9];
-  const owner = [...members].find(([pid]) => linksOf(`/proc/${pid}/fd`).includes(`socket:[${inode}]`));
-  return owner?.[1] ?? null;
+/**
+ * Returns the ids of the members by the local and remote address of their sockets. The local port alone is ambiguous:
+ * Linux gives one port to connections with different destinations, and keeps closed ones listed for a minute.
+ */
+function socketOwners(members) {
+  const files = new Map([...members].flatMap(([pid, id]) => linksOf(`/proc/${pid}/fd`).map((link) => [link, id])));
+  const owners = new Map();
+  for (const line of readFileSync('/proc/net/tcp', 'utf8').split('\n')) {
+    const words = line.trim().split(/\s+/, 10);
+    const id = files.get(`socket:[${words[9]}]`);
+    if (id !== undefined) owners.set(`${parseAddress(words[1])} ${parseAddress(words[2])}`, id);
+  }
+  return owners;
+}
+
+/** Converts `0100007F:0050` to `127.0.0.1:80`. */
+function parseAddress(text) {
+  const [host, port] = text.split(':');
+  return `${Buffer.from(host, 'hex').reverse().join('.')}:${Number.parseInt(port, 16)}`;
 }
 
 function linksOf(folder) {

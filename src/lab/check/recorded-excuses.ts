@@ -109,7 +109,7 @@ export class RecordedExcuses implements Excuses {
   }
 
   ofNewer(found: StampedWrite, needed: StampedWrite): Excuse | null {
-    return this.#ofReplacing(found, needed) ?? this.#ofLostAndReplaced(needed, found);
+    return this.#ofReplacing(found, needed) ?? this.#ofReplaced(needed, found);
   }
 
   ofUnordered(known: StampedWrite, next: StampedWrite): Excuse | null {
@@ -126,12 +126,19 @@ export class RecordedExcuses implements Excuses {
     return isRestamped(next) ? 'moved' : this.ofUnordered(known, next);
   }
 
-  /** A lost write keeps its wrong timestamp, so `found` counts as later if it follows a write that replaced it. */
-  #ofLostAndReplaced(lost: StampedWrite, found: StampedWrite): Excuse | null {
+  /**
+   * A write that was lost or pruned keeps its wrong timestamp, so `found` counts as later if it follows a write that
+   * replaced it.
+   */
+  #ofReplaced(gone: StampedWrite, found: StampedWrite): Excuse | null {
     const { incidents, order } = this.#recording;
-    if (!incidents.wasOnlyOnLostDisk([lost], lost.operation?.begin ?? 0)) return null;
-    const isReplacement = (it: StampedWrite): boolean => order(it, found) < 0 && this.#ofReplacing(it, lost) !== null;
-    return this.#on(lost.key).some(isReplacement) ? 'lost-disk' : null;
+    const replacements = this.#on(gone.key).filter(
+      (it) => order(it, found) < 0 && this.#ofReplacing(it, gone) !== null,
+    );
+    if (replacements.length === 0) return null;
+    if (incidents.wasOnlyOnLostDisk([gone], gone.operation?.begin ?? 0)) return 'lost-disk';
+    const prunes = (it: StampedWrite): boolean => isRestamped(it) && it.operation?.client === gone.operation?.client;
+    return gone.change === null && replacements.some(prunes) ? 'moved' : null;
   }
 
   /** True if the run is over, and no replica lists a conflict on the key, although none can have been dropped. */

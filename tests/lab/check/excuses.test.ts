@@ -202,16 +202,34 @@ describe('a replica that has moved writes', () => {
     ];
     const judged = (found: Stamp, ...kept: readonly Vector[]) =>
       story('monotonic-reads')
-        .write('c', 'k', 'lost', LOST)
+        .write('e', 'k', 'lost', LOST)
         .read('c', 'k', 'lost', LOST)
         .inner(loss('a', 'lost', ...kept))
         .write('c', 'k', 'new', WRONG)
-        .inner({ type: 'move', after: 0, upTo: WRONG, writes: [logged(CORRECTED, 'c:2', 'k', 'new')] })
+        .inner({ type: 'move', after: 0, upTo: WRONG, writes: [logged(CORRECTED, 'c:1', 'k', 'new')] })
         .write('d', 'k', 'other', found)
         .read('c', 'k', 'other', found)
         .judged();
     expect(judged([3, 'b', 2])).toEqual(['excused: lost-disk']);
     expect([judged([1, 'b', 2]), judged([3, 'b', 2], [LOST])]).toEqual([['monotonic-reads'], ['monotonic-reads']]);
+  });
+
+  test('excuses a read after a pruned write only if the value follows the corrected write that pruned it', () => {
+    const [PRUNED, WRONG, CORRECTED]: readonly Stamp[] = [
+      [8, 'a', 1],
+      [9, 'b', 1],
+      [2, 'b~0', 77],
+    ];
+    const judged = (found: Stamp) =>
+      story('monotonic-reads')
+        .write('c', 'k', 'old', PRUNED)
+        .read('d', 'k', 'old', PRUNED)
+        .write('c', 'k', 'new', WRONG)
+        .inner({ type: 'move', after: 0, upTo: WRONG, writes: [logged(CORRECTED, 'c:2', 'k', 'new')] })
+        .write('e', 'k', 'other', found)
+        .read('d', 'k', 'other', found)
+        .judged();
+    expect([judged([3, 'b', 2]), judged([1, 'b', 2])]).toEqual([['excused: moved'], ['monotonic-reads']]);
   });
 
   test('must not lose one while another disk had it', () => {

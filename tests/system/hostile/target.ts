@@ -1,6 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, mkdtempSync, openSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -237,12 +238,24 @@ export class Target {
   /** Only the baseline connections are left, and memory stayed within its bound. */
   async expectAtRest(growthMbMax = GROWTH_MB_MAX): Promise<void> {
     const fdsAtRest = this.#filesAtRest.length;
-    for (let waited = 0; this.fds > fdsAtRest && waited < PATIENCE_MS; waited += 50) await delay(50);
+    await this.#drainListenQueue();
+    // The count that ends the wait is the one that is judged: a checkpoint may open a file at any moment.
+    let { fds } = this;
+    for (let waited = 0; fds > fdsAtRest && waited < PATIENCE_MS; waited += 50) {
+      await delay(50);
+      fds = this.fds;
+    }
     const opened = describeOpened(this.pid, this.#address.port, this.#filesAtRest);
     const report = ['opened since the baseline:', ...opened, 'log:', this.lastWords()].join('\n');
-    expect(this.fds, report).toBeLessThanOrEqual(fdsAtRest);
+    expect(fds, report).toBeLessThanOrEqual(fdsAtRest);
     expect(this.grownMb, 'MB grown').toBeLessThan(growthMbMax);
     await this.expectAlive();
+  }
+
+  /** Waits until the replica has accepted all earlier connections. It accepts them in order, even those that were reset. */
+  #drainListenQueue(): Promise<unknown> {
+    const last = connect(this.#address).on('error', () => undefined);
+    return new Promise((resolve) => last.on('close', resolve).resume().end());
   }
 
   async #fill(): Promise<void> {

@@ -262,7 +262,7 @@ export default defineConfig(({ mode }) => ({
     include: FILES.filter((path) => runs(mode, path)),
     server: { deps: { external: [/\/dist\/(?:src|master)\//] } },
     globalSetup: ['tests/support/fresh-program.ts', 'tests/support/no-orphans.ts'],
-    setupFiles: ['tests/support/same-cases.ts'],
+    setupFiles: ['tests/support/same-cases.ts', 'tests/support/equal-bytes.ts'],
     provide: { certificates },
     // These timeouts catch only hangs. They exceed the tests' own timeouts, whose failures name the missing event.
     testTimeout: 300_000,

@@ -44,6 +44,8 @@ concurrently() {
   local status=0
   wait "$pid" || status=$?
   trap - EXIT
+  # A Node.js process that is killed leaves an inherited pipe non-blocking, and `cat` fails when that pipe is full.
+  perl -MFcntl -e 'fcntl(STDOUT, F_SETFL, fcntl(STDOUT, F_GETFL, 0) & ~O_NONBLOCK)'
   cat "$output"
   rm -f "$output"
   return "$status"

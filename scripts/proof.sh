@@ -3,7 +3,7 @@
 # every planted bug.
 # Needs a build. With --minutes N the simulated hours end after so long, or after one minute if N is less. With --after-tests it
 # leaves out what `npm test` and `npm run test:long` play, too: what failed before, and small worlds, of which they search larger ones.
-# BARISTA_FIRST_SEED is the first seed of the simulated hours.
+# BARISTA_FIRST_SEED is the first seed of the simulated hours. The scripts of failing seeds stay in .scratch/failing-seeds.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -46,21 +46,23 @@ small_worlds() {
 }
 
 simulated_hours() {
-  barista sim --first-seed "$first" --seeds "$seeds" ${minutes:+--minutes $((minutes > 1 ? minutes : 1))} --clients 8 --shrink-runs 50 --out "$made"
+  barista sim --first-seed "$first" --seeds "$seeds" ${minutes:+--minutes $((minutes > 1 ? minutes : 1))} --clients 8 --shrink-runs 50 --out "$failing"
 }
 
 devices() {
   local limits
   for limits in '' --small-limits; do
-    barista sim --devices 3 $limits --first-seed "$first" --seeds "$seeds" ${minutes:+--minutes 1} --replicas 3 --clients 1 --hours 0.025 --shrink-runs 50 --out "$made"
+    barista sim --devices 3 $limits --first-seed "$first" --seeds "$seeds" ${minutes:+--minutes 1} --replicas 3 --clients 1 --hours 0.025 --shrink-runs 50 --out "$failing"
   done
 }
 
 # What happens from the thousandth write on, from the third: hardly any hour comes so far.
 small_limits() {
-  npm run -s small -- --seeds 16 --hours 0.2 --minutes 0.5 --first-seed $((first + 999)) --clients 8 --shrink-runs 50 --out "$made"
+  npm run -s small -- --seeds 16 --hours 0.2 --minutes 0.5 --first-seed $((first + 999)) --clients 8 --shrink-runs 50 --out "$failing"
 }
 
+failing=.scratch/failing-seeds
+mkdir -p "$failing"
 made=$(mktemp -d)
 trap 'rm -rf "$made"' EXIT
 [ -n "$after_tests" ] || step 'past failing seeds' past_failures

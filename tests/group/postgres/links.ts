@@ -1,5 +1,5 @@
-import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { connect, createServer } from 'node:net';
+import { openFilesOf, tcpSockets } from '../../support/open-files.js';
 
 /**
  * The links between members on this machine. The others reach a member at a host of its own, which forwards connections
@@ -92,32 +92,16 @@ export class Links {
  * Linux gives one port to connections with different destinations, and keeps closed ones listed for a minute.
  */
 function socketOwners(members) {
-  const files = new Map([...members].flatMap(([pid, id]) => linksOf(`/proc/${pid}/fd`).map((link) => [link, id])));
-  const owners = new Map();
-  for (const line of readFileSync('/proc/net/tcp', 'utf8').split('\n')) {
-    const words = line.trim().split(/\s+/, 10);
-    const id = files.get(`socket:[${words[9]}]`);
-    if (id !== undefined) owners.set(`${parseAddress(words[1])} ${parseAddress(words[2])}`, id);
-  }
-  return owners;
+  const files = new Map([...members].flatMap(([pid, id]) => filesIfRunning(pid).map((file) => [file, id])));
+  const owned = tcpSockets().filter(({ file }) => files.has(file));
+  return new Map(owned.map(({ file, local, remote }) => [`${local} ${remote}`, files.get(file)]));
 }
 
-/** Converts `0100007F:0050` to `127.0.0.1:80`. */
-function parseAddress(text) {
-  const [host, port] = text.split(':');
-  return `${Buffer.from(host, 'hex').reverse().join('.')}:${Number.parseInt(port, 16)}`;
-}
-
-function linksOf(folder) {
-  const names = ifThere(() => readdirSync(folder)) ?? [];
-  return names.map((name) => ifThere(() => readlinkSync(`${folder}/${name}`)));
-}
-
-/** Returns null if the process has ended, or has closed the file, meanwhile. */
-function ifThere(read) {
+function filesIfRunning(pid) {
   try {
-    return read();
+    return openFilesOf(pid);
   } catch {
-    return null;
+    // The process has ended meanwhile.
+    return [];
   }
 }

@@ -21,8 +21,8 @@ import type { AcceptStamp } from '../../../src/kv/core/write.js';
 import type { KvOperation } from '../../../src/kv/machine/kv.js';
 import { ReplicaConnection } from '../../../src/rpc/client.js';
 import { CLI } from '../../support/barista.js';
+import { describeOpened, openFilesOf } from '../../support/open-files.js';
 import { freePort } from '../../support/ports.js';
-import { describeOpened, openFilesOf } from './open-files.js';
 
 /* A real replica for hostile input: a process of its own, its data on disk, its heap small. */
 

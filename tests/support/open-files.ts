@@ -1,6 +1,6 @@
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 
-/* The open files and TCP connections of a process, from Linux's /proc, for finding a leak. */
+/* The open files and TCP connections of a process, from Linux's /proc. */
 
 /** In the order of their numbers in /proc/net/tcp, which start at 1. */
 const STATES = [
@@ -64,7 +64,7 @@ function describeEnd(socket: TcpSocket | undefined, ours: ReadonlySet<string>): 
   return `is open in ${ours.has(socket.file) ? 'this test' : 'another process'} (${socket.state})`;
 }
 
-function tcpSockets(): readonly TcpSocket[] {
+export function tcpSockets(): readonly TcpSocket[] {
   const [, ...rows] = readFileSync('/proc/net/tcp', 'utf8').trim().split('\n');
   return rows.map((row) => {
     const [, local = '', remote = '', state = '', queues = '', , , , , inode] = row.trim().split(/\s+/);

@@ -2,13 +2,7 @@ import { once } from 'node:events';
 import { buffer } from 'node:stream/consumers';
 import { expect, test } from 'vitest';
 import { Session } from '../../../src/group/postgres/proxy/session.js';
-import { socketPair } from './sockets.js';
-
-function message(type, content = '') {
-  const header = Buffer.alloc(5, type);
-  header.writeUInt32BE(4 + Buffer.byteLength(content), 1);
-  return Buffer.concat([header, Buffer.from(content)]);
-}
+import { message, socketPair } from './sockets.js';
 
 const query = (text) => message('Q', `${text}\0`);
 const parse = (text, name = '') => message('P', `${name}\0${text}\0\0\0`);

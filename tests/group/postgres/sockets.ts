@@ -10,3 +10,10 @@ export async function socketPair() {
   server.close();
   return [near, far].map((socket) => socket.on('error', () => undefined));
 }
+
+/** Encodes a message of PostgreSQL's protocol. */
+export function message(type, content = '') {
+  const header = Buffer.alloc(5, type);
+  header.writeUInt32BE(4 + Buffer.byteLength(content), 1);
+  return Buffer.concat([header, Buffer.from(content)]);
+}

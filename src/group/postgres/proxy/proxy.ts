@@ -14,6 +14,7 @@ import { OWN_ROLE } from '../server/control-connection.js';
 import type { HostCertificate } from '../server/host-certificate.js';
 import { type Opening, readBytes, readOpening } from './first-message.js';
 import { Gate } from './gate.js';
+import { type LoginResponse, readLoginResponse } from './login-response.js';
 import { answerMember, authenticateMember } from './member-handshake.js';
 import { type FirstMessage, type MemberRequest, writeError, writeStartup } from './messages.js';
 import { ASYNCHRONOUS_COMMIT, Session } from './session.js';
@@ -25,13 +26,16 @@ const WAIT_MS_MAX = 15_000;
 const RETRY_MS = 30;
 /** The milliseconds between two checks of the permissions behind open connections, and of the members. */
 const CHECK_MS = 500;
-/** AuthenticationOk: PostgreSQL's first response to a client that needs no password. */
-const AUTHENTICATED = Buffer.from('R\0\0\0\x08\0\0\0\0', 'latin1');
 /** The most connections of clients and members at a time. PostgreSQL has a limit of its own, max_connections. */
 const CONNECTIONS_MAX = 5_000;
 
 /** A connection option for Barista, as in `options=-cbarista.read=here`. */
 const OPTION = /(?:^|\s)-(?:c\s*|-)barista\.(\S*)/;
+
+/** The startup parameters that select a rule of `pg_hba.conf`. */
+const IDENTIFYING = ['user', 'database', 'replication'];
+/** Those that drivers add, and that do no harm in a session that is closed before its first statement. */
+const HARMLESS = ['application_name', 'client_encoding', 'datestyle', 'timezone', 'extra_float_digits'];
 
 /** This member's PostgreSQL, as the proxy sees it. */
 export interface ProxyBackend {
@@ -173,6 +177,9 @@ export class PostgresProxy {
       // Clients send this in plain text even if their session uses TLS. The request contains a secret key.
       if (first.kind === 'cancel') return this.#cancel(socket, opening.bytes);
       if (first.kind === 'member') return this.#serveMember(socket, first.request, principal);
+      // The messages of another major version have another format, so the proxy could not judge the login.
+      if (first.version >>> 16 !== 3)
+        return void socket.end(writeError('0A000', 'this server supports only protocol 3'));
       const role = first.parameters.get('user') ?? '';
       const refusal = role === OWN_ROLE ? OWN_ROLE_REFUSAL : (tlsAcceptor?.refusalOf(principal, role) ?? null);
       if (refusal !== null) return void socket.end(writeError('28000', refusal.message, refusal.advice));
@@ -200,33 +207,55 @@ export class PostgresProxy {
     // Otherwise writes would succeed only while this member happens to be the primary.
     const readOnly = new Map(parameters).set('options', `${options} -c default_transaction_read_only=on`);
     const startup = isHere ? writeStartup(version, readOnly) : bytes;
+    const trial = needsPassword ? trialOf(version, parameters) : null;
+    if (trial !== null) {
+      const tried = await this.#login(socket, trial, isHere, needsPassword);
+      if (tried === null) return;
+      tried.socket.destroy();
+    }
+    const upstream = await this.#login(socket, startup, isHere, needsPassword);
+    if (upstream === null) return;
+    new Session(socket, upstream.socket, {
+      gate: upstream.gate,
+      isReadOnly: isHere,
+      isAsynchronous: isAsynchronous(bytes),
+    });
+  }
+
+  /**
+   * Sends a startup message to PostgreSQL. Resolves to the connection, with the response still to be read; null if the
+   * client has left or was refused. With `needsPassword`, only a request for credentials admits the client.
+   */
+  async #login(
+    client: Socket,
+    startup: Buffer,
+    isHere: boolean,
+    needsPassword: boolean,
+  ): Promise<UpstreamConnection | null> {
     const until = performance.now() + WAIT_MS_MAX;
-    while (!socket.destroyed) {
+    while (!client.destroyed) {
       const upstream = isHere ? await this.#connectLocal() : await this.#connectPrimary();
-      if (upstream !== null) {
-        upstream.socket.write(startup);
-        // Until PostgreSQL has responded, the client can still be routed to the next primary.
-        const first = await readBytes(upstream.socket, AUTHENTICATED.length, WAIT_MS_MAX);
-        if (first !== null && !(needsPassword && first.equals(AUTHENTICATED))) {
-          upstream.socket.unshift(first);
-          new Session(socket, upstream.socket, {
-            gate: upstream.gate,
-            isReadOnly: isHere,
-            isAsynchronous: isAsynchronous(bytes),
-          });
-          return;
+      upstream?.socket.write(startup);
+      // Until PostgreSQL has responded, the client can still be routed to the next primary.
+      const response = upstream && (await readLoginResponse(upstream.socket, WAIT_MS_MAX));
+      if (upstream !== null && response !== null) {
+        const refusal = loginRefusal(response, needsPassword);
+        if (refusal === null) {
+          upstream.socket.unshift(response.bytes);
+          return upstream;
         }
         upstream.socket.destroy();
-        if (first !== null) {
-          const hint = `${MISSING_CERTIFICATE.advice} Or have pg_hba.conf ask for a password.`;
-          return void socket.end(writeError('28000', MISSING_CERTIFICATE.message, hint));
-        }
+        client.end(refusal);
+        return null;
       }
+      upstream?.socket.destroy();
       if (performance.now() > until || this.#backend.hasDiskFault) {
-        return void socket.end(this.#noPrimary(isHere));
+        client.end(this.#noPrimary(isHere));
+        return null;
       }
       await pause(RETRY_MS);
     }
+    return null;
   }
 
   /** The error for a client that has timed out waiting for a server. */
@@ -330,6 +359,25 @@ export class PostgresProxy {
 }
 
 const OWN_ROLE_REFUSAL = refuse(`role "${OWN_ROLE}" is reserved for Barista`, 'Connect as user=postgres.');
+
+/** Returns the last bytes for a client that gets no session; null if it gets one. */
+function loginRefusal({ kind, bytes }: LoginResponse, needsPassword: boolean): Buffer | null {
+  if (kind === 'error') return bytes;
+  if (kind === 'challenge' || !needsPassword) return null;
+  const hint = `${MISSING_CERTIFICATE.advice} Or have pg_hba.conf ask for a password.`;
+  return writeError('28000', MISSING_CERTIFICATE.message, hint);
+}
+
+/**
+ * Under a `trust` rule, PostgreSQL applies a client's settings before the proxy learns that no password was needed, and
+ * a superuser's settings can load a library. Returns a startup message without them, with which to try the login first;
+ * null if the client's own does no harm.
+ */
+function trialOf(version: number, parameters: ReadonlyMap<string, string>): Buffer | null {
+  const isHarmless = (name: string): boolean => IDENTIFYING.includes(name) || HARMLESS.includes(name.toLowerCase());
+  if ([...parameters.keys()].every(isHarmless)) return null;
+  return writeStartup(version, new Map([...parameters].filter(([name]) => IDENTIFYING.includes(name))));
+}
 
 function isAsynchronous(startup: Buffer): boolean {
   return ASYNCHRONOUS_COMMIT.test(startup.toString('latin1').replaceAll('\0', '='));

@@ -78,8 +78,10 @@ export class DirectPort {
     // A file for each password, so that a standby that is being fenced cannot connect to the next primary.
     const passfile = join(sockets, `password-${createHash('sha256').update(password).digest('hex').slice(0, 8)}`);
     this.#workspace.write(passfile, `*:*:*:${OWN_ROLE}:${password}\n`, false);
+    // Otherwise libpq looks for these files in $HOME, and fails if that is root's.
+    const none = join(sockets, 'none');
     const tls = isSecure
-      ? { sslmode: 'require', channel_binding: 'require', sslrootcert: join(sockets, 'none') }
+      ? { sslmode: 'require', channel_binding: 'require', sslrootcert: none, sslcert: none }
       : { sslmode: 'disable' };
     const fields = { host, port, user: OWN_ROLE, application_name: name, passfile, gssencmode: 'disable', ...tls };
     return Object.entries(fields)

@@ -118,8 +118,12 @@ export class WalSource {
 
   /** Notes whether the standby streams. */
   observe(instance: Instance, isStreaming: boolean): void {
-    if (isStreaming) this.#streamedAt = performance.now();
-    else if (performance.now() > this.#streamedAt + DIRECT_STALL_MS) this.#switchTo(instance, this.relayed);
+    const now = performance.now();
+    if (isStreaming) this.#streamedAt = now;
+    if (now <= this.#streamedAt + DIRECT_STALL_MS || instance.pinned.source === this.relayed) return;
+    this.#switchTo(instance, this.relayed);
+    // The port may accept Barista's trial and still fail the standby, which would then never stay on the relay.
+    this.#attempt.dueAt = now + Math.min(DIRECT_STALL_MS * 2 ** this.#attempt.count, DIRECT_RETRY_MS_MAX);
   }
 
   close(): void {

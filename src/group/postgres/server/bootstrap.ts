@@ -3,6 +3,7 @@ import { dirname, join } from 'node:path';
 import { BaristaError } from '../../../base/errors.js';
 import type { Log } from '../../../base/log.js';
 import type { DataStatus, Server } from '../failover/ports.js';
+import { trustsEveryRule } from './access-rules.js';
 import { DEFAULT_SETTINGS, PINNED_FILE } from './configuration.js';
 import { OWN_ROLE } from './control-connection.js';
 import { clusterState } from './control-file.js';
@@ -137,8 +138,7 @@ function logicalSlotIn(data: string): string | undefined {
 function protectAccess(workspace: Workspace, log: Log): void {
   const path = join(workspace.data, 'pg_hba.conf');
   const text = existsSync(path) ? readFileSync(path, 'latin1') : '';
-  const rules = text.split('\n').filter((line) => /^\s*[^\s#]/.test(line));
-  if (rules.length > 0 && rules.every((rule) => /\strust\s*(?:#|$)/.test(rule))) return;
+  if (trustsEveryRule(text)) return;
   // The method md5 also accepts SCRAM passwords.
   workspace.write(
     path,

@@ -7,11 +7,15 @@ import type { Workspace } from './workspace.js';
  * The server reads `barista-main.conf`, which includes the user's `postgresql.conf` between Barista's defaults and the
  * pinned settings of `barista.conf`. `alter system` would override those, so its lines for them are removed. The server's
  * access rules are `barista-hba.conf`: Barista's own, followed by the user's `pg_hba.conf`.
+ *
+ * If the TCP port requires credentials, Barista's own rules end with one that rejects every TCP client. So nothing that a
+ * user writes, includes or reloads can open that port. The user's `host` rules apply only as copies above that rule,
+ * which access-review.ts makes after PostgreSQL has read the originals.
  */
 
 const MAIN_FILE = 'barista-main.conf';
 export const PINNED_FILE = 'barista.conf';
-const RULES_FILE = 'barista-hba.conf';
+export const RULES_FILE = 'barista-hba.conf';
 const SYSTEM_FILE = 'postgresql.auto.conf';
 
 /** The files that users write, and that Barista must read again when they change. */
@@ -30,7 +34,8 @@ max_wal_senders = 20
 const PINNED_LINE =
   /^[ \t]*(?:synchronous_standby_names|primary_conninfo|synchronous_commit(?![ \t=']+(?:on|remote_apply)\b))\b.*\n?/gim;
 const REMOTE_APPLY = /^[ \t]*synchronous_commit[ \t=']+remote_apply/im;
-const TRUSTED_HOST = /^[ \t]*host\w*[ \t][^#\n]*[ \t]trust\b.*$/gm;
+/** The last line of Barista's own access rules. */
+const USER_RULES = '# From pg_hba.conf:';
 
 /** The part of the configuration that changes while a server runs. */
 export interface Pinned {
@@ -41,19 +46,21 @@ export interface Pinned {
   /** Whether standbys, and whether clients, may use the TCP port. */
   readonly admitsStandbys: boolean;
   readonly admitsClients: boolean;
+  /** The copies of the user's `host` rules, if the TCP port requires credentials. */
+  readonly hostRules: readonly string[];
 }
 
 /** The configuration files of a member's PostgreSQL. */
 export class Configuration {
   /** When the user saved access rules that take effect at the next reload, in milliseconds since 1970; null if none wait. */
   rulesSavedAt: number | null = null;
+  /** True if the TCP port requires TLS and credentials. */
+  readonly isSecure: boolean;
   readonly #workspace: Workspace;
-  readonly #isSecure: boolean;
 
-  /** `isSecure`: the TCP port requires TLS and authentication. */
   constructor(workspace: Workspace, isSecure: boolean) {
     this.#workspace = workspace;
-    this.#isSecure = isSecure;
+    this.isSecure = isSecure;
   }
 
   /** The settings of the command line that make a server read these files. */
@@ -66,6 +73,11 @@ export class Configuration {
       ident_file: `${data}/pg_ident.conf`,
       external_pid_file: `${this.#workspace.sockets}/external.pid`,
     };
+  }
+
+  /** The text of the access rules that the server reads. */
+  get rules(): string {
+    return this.#read(RULES_FILE);
   }
 
   /** The settings that `alter system` has made. */
@@ -89,20 +101,22 @@ export class Configuration {
   }
 
   /** Brings the files in line with `pinned` and with the user's files. Returns true if the server must reload. */
-  pin({ standbyNames, source, admitsStandbys, admitsClients }: Pinned): boolean {
+  pin({ standbyNames, source, admitsStandbys, admitsClients, hostRules }: Pinned): boolean {
     const commit = REMOTE_APPLY.test(this.#read('postgresql.conf')) ? 'remote_apply' : 'on';
     const settings = `synchronous_standby_names = ${quoted(standbyNames)}\nprimary_conninfo = ${quoted(source)}\nsynchronous_commit = ${commit}\n`;
     const own = this.#read('pg_hba.conf');
     const rules = [
       '# Written by Barista. Edit pg_hba.conf instead.',
       `local all,replication ${OWN_ROLE} trust`,
-      ...(this.#isSecure ? ['hostnossl all,replication all all reject'] : []),
+      ...(this.isSecure ? ['hostnossl all,replication all all reject'] : []),
       ...(admitsStandbys ? [`host replication ${OWN_ROLE} all scram-sha-256`] : []),
       `host all,replication ${admitsClients ? OWN_ROLE : 'all'} all reject`,
+      ...(this.isSecure ? [...hostRules, 'host all,replication all all reject'] : []),
+      USER_RULES,
       '',
     ].join('\n');
-    const haveRulesChanged = !this.#read(RULES_FILE).startsWith(rules);
-    if (this.#change(RULES_FILE, rules + (this.#isSecure ? own.replaceAll(TRUSTED_HOST, '') : own))) {
+    const haveRulesChanged = !this.rules.startsWith(rules);
+    if (this.#change(RULES_FILE, rules + own)) {
       const saved = statSync(join(this.#workspace.data, 'pg_hba.conf'), { throwIfNoEntry: false });
       this.rulesSavedAt = haveRulesChanged ? null : (saved?.ctimeMs ?? null);
     }
@@ -125,6 +139,11 @@ export class Configuration {
     const path = join(this.#workspace.data, name);
     return existsSync(path) ? readFileSync(path, 'latin1') : '';
   }
+}
+
+/** Returns the number of lines that precede the user's `pg_hba.conf` in the server's access rules. */
+export function userRulesOffset(rules: string): number {
+  return rules.split('\n').indexOf(USER_RULES) + 1;
 }
 
 /** Quotes a value for a configuration file or a connection string. */

@@ -2,6 +2,8 @@ import { type FSWatcher, watch } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import type pg from 'pg';
 import { BaristaError } from '../../../base/errors.js';
+import type { Log } from '../../../base/log.js';
+import { AccessReview } from './access-review.js';
 import { ARCHIVE_QUERY, type Archiver } from './archiver.js';
 import { type Configuration, type Pinned, USER_FILES } from './configuration.js';
 import {
@@ -35,6 +37,7 @@ export interface InstanceParts {
   readonly configuration: Configuration;
   readonly linkedFiles: LinkedFiles;
   readonly archiver: Archiver;
+  readonly log: Log;
 }
 
 /** One run of the server, from its start to its exit: its process, its pinned configuration, and Barista's connection to it. */
@@ -58,6 +61,7 @@ export class Instance {
   readonly address: pg.ClientConfig;
   readonly #connection: ControlConnection;
   readonly #configuration: Configuration;
+  readonly #review: AccessReview;
   readonly #watcher: FSWatcher | null;
   #pinned: Pinned;
   #checkedAt = 0;
@@ -67,7 +71,7 @@ export class Instance {
     postmaster: Postmaster,
     port: number,
     pinned: Pinned,
-    { workspace, configuration, linkedFiles, archiver }: InstanceParts,
+    { workspace, configuration, linkedFiles, archiver, log }: InstanceParts,
   ) {
     this.archiver = archiver;
     this.#linkedFiles = linkedFiles;
@@ -77,10 +81,13 @@ export class Instance {
     this.#connection = new ControlConnection(this.address);
     this.#configuration = configuration;
     this.#pinned = pinned;
+    const apply = (hostRules: readonly string[]): void => this.pin({ hostRules });
+    this.#review = new AccessReview({ address: this.address, configuration, data: workspace.data, log, apply });
     this.#watcher = this.#watch(workspace.data);
     void postmaster.exited.then(() => {
       this.hasExited = true;
       this.#watcher?.close();
+      this.#review.close();
       this.#connection.close();
     });
   }
@@ -95,6 +102,16 @@ export class Instance {
     if (!this.hasExited && this.#configuration.pin(this.#pinned)) this.postmaster.reload();
   }
 
+  /** Why the user's access rules are not in force; null if they are. */
+  get accessProblem(): string | null {
+    return this.#review.problem;
+  }
+
+  /** Call it after each reload. A server that has not opened is reviewed when it opens. */
+  reviewAccess(): void {
+    if (this.hasOpened) this.#review.request();
+  }
+
   row(sql: string, limitMs?: number): Promise<Row> {
     return this.#connection.row(sql, limitMs);
   }
@@ -103,6 +120,7 @@ export class Instance {
   async rowIfOpen(sql: string): Promise<Row | null> {
     try {
       const row = await this.row(sql);
+      if (!this.hasOpened) this.#review.request();
       this.hasOpened = true;
       await this.#repeatEarlyReload();
       if (performance.now() < this.#checkedAt + HEALTH_MS) return row;

@@ -124,7 +124,10 @@ export class LocalServer implements Server {
     this.#direct = new DirectPort(workspace, direct);
     this.#source = new WalSource(workspace, this.#direct, locate, secure, log);
     this.#rebuild = new Rebuild(workspace, this.#directory);
-    this.#serverLog = new ServerLog(join(workspace.folder, 'postgresql.log'), log, onUnreplicatedCommit);
+    this.#serverLog = new ServerLog(join(workspace.folder, 'postgresql.log'), log, {
+      onCancelledWait: onUnreplicatedCommit,
+      onReload: () => this.#instance?.reviewAccess(),
+    });
   }
 
   async open(): Promise<void> {
@@ -192,12 +195,13 @@ export class LocalServer implements Server {
 
   /** A condition that needs an operator; null if there is none. */
   get problem(): string | null {
-    const { hasOpened = false, staleSlot = null, isRoleDamaged = false } = this.#instance ?? {};
+    const { hasOpened = false, staleSlot = null, isRoleDamaged = false, accessProblem = null } = this.#instance ?? {};
     if (isRoleDamaged)
       return `the role ${OWN_ROLE} was altered: run alter role ${OWN_ROLE} superuser login replication`;
     if (this.#exit !== null && !hasOpened) {
       return `PostgreSQL has exited: ${this.#exit}. Fix that, or move ${this.#workspace.data} away to have the database copied`;
     }
+    if (accessProblem !== null) return accessProblem;
     if (this.archive?.isFailing === true) {
       const log = join(this.#workspace.folder, 'postgresql.log');
       return `WAL archiving fails, so pg_wal grows: correct archive_command or the archive; ${log} has the cause`;
@@ -322,7 +326,7 @@ export class LocalServer implements Server {
 
   #pinnedFor(config: PrimaryConfig | null): Pinned {
     const standbyNames = config === null ? '' : standbyNamesOf(config);
-    return { standbyNames, source: this.#source.relayed, admitsStandbys: false, admitsClients: false };
+    return { standbyNames, source: this.#source.relayed, admitsStandbys: false, admitsClients: false, hostRules: [] };
   }
 
   /** Writes the configuration files, and returns the settings that name them. */
@@ -349,6 +353,7 @@ export class LocalServer implements Server {
       configuration: this.#configuration,
       linkedFiles: this.#linkedFiles,
       archiver: new Archiver(workspace.data, this.#timelines),
+      log: this.#log,
     });
     this.#instance = instance;
     void postmaster.exited.then(async (signal) => {

@@ -13,6 +13,13 @@ const TAIL_MAX = 4_000;
  * forge the text, so it only ever makes the member more careful.
  */
 const CANCELLED_WAIT = 'wait for synchronous replication';
+/** PostgreSQL logs this at each reload. A forged one only causes another review of the access rules. */
+const RELOAD = 'received SIGHUP, reloading';
+
+export interface LogEvents {
+  readonly onCancelledWait: () => void;
+  readonly onReload: () => void;
+}
 
 /** Writes PostgreSQL's log to a file of its own. */
 export class ServerLog {
@@ -20,14 +27,14 @@ export class ServerLog {
   tail = '';
   readonly #path: string;
   readonly #log: Log;
-  readonly #onCancelledWait: () => void;
+  readonly #events: LogEvents;
   #file: number | null = null;
   #bytes = 0;
 
-  constructor(path: string, log: Log, onCancelledWait: () => void) {
+  constructor(path: string, log: Log, events: LogEvents) {
     this.#path = path;
     this.#log = log;
-    this.#onCancelledWait = onCancelledWait;
+    this.#events = events;
   }
 
   /** Reads the log of a server that has just been started. */
@@ -35,7 +42,9 @@ export class ServerLog {
     this.tail = '';
     stream.on('data', (chunk: Buffer) => {
       const text = chunk.toString();
-      if ((this.tail.slice(1 - CANCELLED_WAIT.length) + text).includes(CANCELLED_WAIT)) this.#onCancelledWait();
+      const has = (phrase: string): boolean => (this.tail.slice(1 - phrase.length) + text).includes(phrase);
+      if (has(CANCELLED_WAIT)) this.#events.onCancelledWait();
+      if (has(RELOAD)) this.#events.onReload();
       this.tail = (this.tail + text).slice(-TAIL_MAX);
       if (this.#log.debug !== undefined)
         for (const line of text.trimEnd().split('\n')) this.#log.debug({}, `PostgreSQL: ${line}`);

@@ -12,12 +12,12 @@ import {
 } from 'node:fs';
 import { BaristaError } from '../base/errors.js';
 import { newFileError } from '../base/file-error.js';
-import { type FileLock, lockFile } from '../disk/node/file-lock.js';
+import { type LockAttempt, lockFile } from '../disk/node/file-lock.js';
 
 /** The file that a dump writes. Its methods throw ERR_OUTPUT. */
 export class DumpFile {
   readonly #path: string;
-  readonly #lock: FileLock | 'unknown';
+  readonly #lock: LockAttempt | null;
   readonly #descriptor: number;
   /** The number of bytes written. */
   bytes = 0;
@@ -26,13 +26,13 @@ export class DumpFile {
   /** Opens or creates the file. Throws if another dump is writing it. */
   static open(path: string): DumpFile {
     const lock = lockOf(path);
-    if (lock !== 'held') return new DumpFile(path, lock);
+    if (lock?.kind !== 'held') return new DumpFile(path, lock);
     throw new BaristaError('ERR_OUTPUT', `another dump is writing ${path}`, {
       advice: 'Wait for it to finish, or choose another file.',
     });
   }
 
-  private constructor(path: string, lock: FileLock | 'unknown') {
+  private constructor(path: string, lock: LockAttempt | null) {
     this.#path = path;
     this.#lock = lock;
     this.#descriptor = trying(path, () => openSync(path, constants.O_RDWR | constants.O_CREAT, 0o600));
@@ -79,19 +79,16 @@ export class DumpFile {
 
   [Symbol.dispose](): void {
     this.#close();
-    if (this.#lock !== 'unknown') this.#lock.release();
+    if (this.#lock?.kind === 'locked') this.#lock.release();
   }
 }
 
-/**
- * Locks the file. Returns `unknown` on file systems without locks. If the file cannot be opened at all, the next step
- * reports that.
- */
-function lockOf(path: string): FileLock | 'held' | 'unknown' {
+/** Locks the file, if its file system has locks. Returns null if it cannot be opened at all: the next step reports that. */
+function lockOf(path: string): LockAttempt | null {
   try {
     return lockFile(path);
   } catch {
-    return 'unknown';
+    return null;
   }
 }
 

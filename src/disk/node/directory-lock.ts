@@ -16,7 +16,7 @@ import {
 import { join } from 'node:path';
 import { BaristaError } from '../../base/errors.js';
 import { codeOf, fileFailure, isFull } from './file-failure.js';
-import { type FileLock, lockFile } from './file-lock.js';
+import { type FileLock, lockEmptyFile, lockFile } from './file-lock.js';
 
 /*
  * An exclusive lock on a directory, held as an OS lock on the file `lock`. It is released exactly when the thread,
@@ -25,8 +25,10 @@ import { type FileLock, lockFile } from './file-lock.js';
  * The file `lock.<generation>` with the highest generation identifies the holder. It is used for error messages, and by
  * earlier versions of Barista, for which it is the only lock. They acquire a directory if that file is marked as
  * released or its process is gone, by hard-linking a complete file as the next generation, which only one process can
- * do. Such a holder is detected by its process or, across pid namespaces, by its lock on the table. Where OS locks are
- * unavailable, the generations are the only lock.
+ * do. Such a holder is detected by its process or, across pid namespaces, by its lock on the database.
+ *
+ * A pid means nothing in another container, so the generations alone do not exclude every process. Where OS locks are
+ * unavailable, a directory is therefore refused unless the user has declared it private.
  *
  * Pids are reused, so on Linux the process start time and the boot id are compared too. The file also records its own
  * inode. A mismatch means that the directory was copied, and the lock is free.
@@ -43,7 +45,7 @@ interface Holder {
   readonly bootId: string | null;
   /** The inode of the lock file; null if not recorded. */
   readonly inode: string | null;
-  /** True if the holder has the OS lock, so this file is only informational. */
+  /** True if the holder has an OS lock that it cannot lose, so this file is only informational. */
   readonly isGuarded: boolean;
 }
 
@@ -52,8 +54,11 @@ const NAME = /^lock\.(\d{1,15})$/;
 const RELEASED = 'released\n';
 
 const GUARD = 'lock';
-/** The file that LMDB keeps locked while a table is open. */
-const TABLE_LOCK = join('table', 'lock.mdb');
+/** The files that LMDB and SQLite keep locked while the database of a replica or a device is open. */
+const DATABASE_LOCKS = [join('table', 'lock.mdb'), 'device.sqlite'];
+
+/** The environment variable with which a user declares that no other container or machine uses a data directory. */
+const PRIVATE = 'BARISTA_PRIVATE_DATA_DIR';
 
 /** Makes temporary file names unique within this process. */
 let taken = 0;
@@ -61,18 +66,27 @@ let taken = 0;
 /** Throws ERR_LOCKED, naming the process that holds the lock, or ERR_STORAGE. */
 export function lockDirectory(path: string): DirectoryLock {
   try {
-    const guard = lockFile(join(path, GUARD));
-    if (guard === 'held') throw lockedBy(path, readHolder(generationFile(path, generations(path).at(-1) ?? 0)));
+    const guard = takeGuard(path);
     try {
-      const own = takeGeneration(path, guard !== 'unknown');
+      const own = takeGeneration(path, guard);
       return { release: () => release(own, guard) };
     } catch (thrown) {
-      if (guard !== 'unknown') guard.release();
+      guard?.release();
       throw thrown;
     }
   } catch (thrown) {
     throw fileFailure(thrown, 'lock', path);
   }
+}
+
+/** Returns null if the directory is private, and has no OS lock. */
+function takeGuard(path: string): FileLock | null {
+  const guard = lockEmptyFile(join(path, GUARD));
+  if (guard.kind === 'locked') return guard;
+  if (guard.kind === 'held') throw lockedBy(path, readHolder(generationFile(path, generations(path).at(-1) ?? 0)));
+  if (/^(?:true|yes|1)$/i.test(process.env[PRIVATE] ?? '')) return null;
+  const advice = `Without a lock, a second process could destroy the data. Choose a directory on a local disk, or install the package again. If no other container or machine can use this directory, set ${PRIVATE}=true.`;
+  throw new BaristaError('ERR_STORAGE', `cannot lock ${path}: ${guard.reason}`, { advice });
 }
 
 function lockedBy(path: string, holder: Holder | null): BaristaError {
@@ -86,16 +100,15 @@ function lockedBy(path: string, holder: Holder | null): BaristaError {
 }
 
 /** Creates the file that names this process as the holder, and returns its path. */
-function takeGeneration(path: string, isGuarded: boolean): string {
+function takeGeneration(path: string, guard: FileLock | null): string {
+  const isGuarded = guard?.isFragile === false;
   const temporary = join(path, `lock-${process.pid}-${taken++}.new`);
   try {
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       const highest = generations(path).at(-1) ?? 0;
       const last = generationFile(path, highest);
       const holder = readHolder(last);
-      if (holder !== null && (!holder.isGuarded || !isGuarded) && (isAlive(holder) || isTableOpen(path, isGuarded))) {
-        throw lockedBy(path, holder);
-      }
+      if (isInUse(path, last, holder, guard)) throw lockedBy(path, holder);
       const own = generationFile(path, highest + 1);
       try {
         if (attempt === 0) writeHolder(openSync(temporary, 'w'), isGuarded);
@@ -103,7 +116,7 @@ function takeGeneration(path: string, isGuarded: boolean): string {
       } catch (thrown) {
         if (codeOf(thrown) === 'EEXIST') continue;
         // The disk is full. The OS lock excludes other processes of this version, so overwrite the existing file.
-        if (!isGuarded || !isFull(thrown) || highest === 0) throw thrown;
+        if (guard === null || !isFull(thrown) || highest === 0) throw thrown;
         writeHolder(openSync(last, 'r+'), isGuarded);
         return last;
       }
@@ -123,25 +136,35 @@ function takeGeneration(path: string, isGuarded: boolean): string {
   }
 }
 
-/** True if a process has the table open. It runs an earlier version, possibly in another pid namespace. */
-function isTableOpen(path: string, isGuarded: boolean): boolean {
-  const file = join(path, TABLE_LOCK);
-  if (!isGuarded || !existsSync(file)) return false;
-  const lock = lockFile(file);
-  if (typeof lock !== 'string') lock.release();
-  return lock === 'held';
+/**
+ * True if a process uses the directory although `guard` was granted. That process has no OS lock, as under an earlier
+ * version, or somebody has deleted its lock files as stale. It may be in another pid namespace.
+ */
+function isInUse(path: string, last: string, holder: Holder | null, guard: FileLock | null): boolean {
+  if (holder === null) return !existsSync(last) && isDatabaseOpen(path);
+  if (!isAlive(holder)) return isDatabaseOpen(path);
+  // A thread that has exited has lost its OS lock, but its process lives on and may still have the database open.
+  return !holder.isGuarded || guard === null || (holder.pid !== process.pid && isDatabaseOpen(path));
+}
+
+function isDatabaseOpen(path: string): boolean {
+  return DATABASE_LOCKS.some((name) => {
+    const lock = existsSync(join(path, name)) ? lockFile(join(path, name)) : null;
+    if (lock?.kind === 'locked') lock.release();
+    return lock?.kind === 'held';
+  });
 }
 
 /** Marks the file as released instead of removing it, so that generation numbers never restart. */
-function release(own: string, guard: FileLock | 'unknown'): void {
+function release(own: string, guard: FileLock | null): void {
   try {
     writeFileSync(`${own}.new`, RELEASED);
     renameSync(`${own}.new`, own);
   } catch (thrown) {
-    if (guard === 'unknown') throw fileFailure(thrown, 'release', own);
+    if (guard === null) throw fileFailure(thrown, 'release', own);
     // An earlier version considers the lock held until this process exits.
   }
-  if (guard !== 'unknown') guard.release();
+  guard?.release();
 }
 
 /** Writes this process as the holder to an open file, and closes the file. */

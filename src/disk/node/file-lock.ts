@@ -1,57 +1,131 @@
 import { closeSync, constants, openSync } from 'node:fs';
 import { createRequire } from 'node:module';
+import { dirname, join } from 'node:path';
+import type { DatabaseSync } from '@photostructure/sqlite';
+import { messageOf } from '../../base/errors.js';
+import { codeOf } from './file-failure.js';
 
-/** The part of `fs-native-extensions` that is used: thin wrappers of system calls. */
+/** The addon of `fs-native-extensions`: thin wrappers of system calls. A length of 0 means the whole file. */
 interface NativeLocks {
-  tryLock(descriptor: number): boolean;
-  unlock(descriptor: number): void;
-}
-
-const require = createRequire(import.meta.url);
-
-/** The native module; undefined before the first use, null if there is none for this platform. */
-let native: NativeLocks | null | undefined;
-
-function nativeLocks(): NativeLocks | null {
-  if (native !== undefined) return native;
-  // Deno lacks a function of libuv that the module calls, and the process would die without an exception.
-  if ('deno' in process.versions) return null;
-  try {
-    native = require('fs-native-extensions') as NativeLocks;
-  } catch {
-    native = null;
-  }
-  return native;
+  tryLock(descriptor: number, offset: number, length: number, isExclusive: boolean): void;
+  unlock(descriptor: number, offset: number, length: number): void;
 }
 
 /** A lock that the OS releases when its holder exits, for whatever reason. */
 export interface FileLock {
+  readonly kind: 'locked';
+  /** True if the OS also releases it when other code in this process closes a descriptor of the file. */
+  readonly isFragile: boolean;
   release(): void;
 }
 
+/** `held`: the file is already locked. `unavailable`: this platform or file system has no lock that excludes others. */
+export type LockAttempt =
+  | FileLock
+  | { readonly kind: 'held' }
+  | { readonly kind: 'unavailable'; readonly reason: string };
+
+const HELD: LockAttempt = { kind: 'held' };
+/** The errors of a kernel or a file system without such locks. */
+const UNSUPPORTED = ['ENOLCK', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS', 'EINVAL'];
+const SQLITE_BUSY = 5;
+
+const require = createRequire(import.meta.url);
+
+/** The addon, or why it cannot be loaded; undefined before the first use. */
+let native: NativeLocks | string | undefined;
+
 /**
- * Locks a file against every other thread, process and container, creating it if necessary. Returns `held` if it is
- * already locked, and `unknown` if this platform has no such locks. Throws system errors, including when the file
- * system does not support locks.
+ * Loads the addon without its package's loader, which looks for a build for musl on Alpine and finds none. The build for
+ * glibc calls only functions that musl has too.
  */
-export function lockFile(path: string): FileLock | 'held' | 'unknown' {
-  const locks = nativeLocks();
-  if (locks === null) return 'unknown';
-  const descriptor = openSync(path, constants.O_RDWR | constants.O_CREAT, 0o600);
+function loadNative(): NativeLocks | string {
+  // Deno lacks a function of libuv that the module calls, and the process would die without an exception.
+  if ('deno' in process.versions) return 'fs-native-extensions does not run in Deno';
   try {
-    if (locks.tryLock(descriptor)) {
-      return {
-        release: () => {
-          // A child process that is just starting may share the descriptor for a moment, so closing it is not enough.
-          locks.unlock(descriptor);
-          closeSync(descriptor);
-        },
-      };
-    }
+    const folder = dirname(require.resolve('fs-native-extensions'));
+    return require(join(folder, 'prebuilds', `${process.platform}-${process.arch}`, 'fs-native-extensions.node'));
   } catch (thrown) {
-    closeSync(descriptor);
+    return `cannot load fs-native-extensions: ${firstLineOf(thrown)}`;
+  }
+}
+
+/** Locks a file against every other thread, process and container, creating it if necessary. Throws system errors. */
+export function lockFile(path: string): LockAttempt {
+  native ??= loadNative();
+  if (typeof native === 'string') return { kind: 'unavailable', reason: native };
+  const lock = lockNatively(native, path);
+  if (lock.kind !== 'locked') return lock;
+  // Some shared folders of virtual machines grant every lock.
+  try {
+    const second = lockNatively(native, path);
+    if (second.kind === 'held') return lock;
+    if (second.kind === 'locked') second.release();
+  } catch (thrown) {
+    lock.release();
     throw thrown;
   }
-  closeSync(descriptor);
-  return 'held';
+  lock.release();
+  return { kind: 'unavailable', reason: 'its file system ignores locks' };
+}
+
+/** Like `lockFile`, for a file that stays empty. Where the addon cannot be loaded, SQLite locks the file. */
+export function lockEmptyFile(path: string): LockAttempt {
+  native ??= loadNative();
+  if (typeof native !== 'string') return lockFile(path);
+  const lock = lockWithSqlite(path);
+  return lock.kind === 'unavailable' ? { kind: 'unavailable', reason: `${native}; ${lock.reason}` } : lock;
+}
+
+function lockNatively(locks: NativeLocks, path: string): LockAttempt {
+  const descriptor = openSync(path, constants.O_RDWR | constants.O_CREAT, 0o600);
+  try {
+    locks.tryLock(descriptor, 0, 0, true);
+  } catch (thrown) {
+    closeSync(descriptor);
+    const code = codeOf(thrown);
+    if (code === 'EAGAIN' || code === 'EBUSY') return HELD;
+    if (UNSUPPORTED.includes(code)) return { kind: 'unavailable', reason: `its file system has no locks (${code})` };
+    throw thrown;
+  }
+  const release = (): void => {
+    // A child process that is just starting may share the descriptor for a moment, so closing it is not enough.
+    locks.unlock(descriptor, 0, 0);
+    closeSync(descriptor);
+  };
+  return { kind: 'locked', isFragile: false, release };
+}
+
+/** The connections that hold a lock. The garbage collector would close them. */
+const holders = new Set<InstanceType<typeof DatabaseSync>>();
+
+/** Holds a transaction open, which writes nothing. SQLite locks a range of the file, so the addon's lock conflicts with it. */
+function lockWithSqlite(path: string): LockAttempt {
+  try {
+    // An existing file must not be opened here: closing it would release a lock that this process holds.
+    closeSync(openSync(path, 'wx', 0o600));
+  } catch (thrown) {
+    if (codeOf(thrown) !== 'EEXIST') throw thrown;
+  }
+  let database: InstanceType<typeof DatabaseSync> | undefined;
+  try {
+    const sqlite = require('@photostructure/sqlite') as { readonly DatabaseSync: typeof DatabaseSync };
+    database = new sqlite.DatabaseSync(path);
+    database.exec('pragma journal_mode = memory; begin exclusive');
+  } catch (thrown) {
+    database?.close();
+    if ((thrown as { readonly errcode?: number }).errcode === SQLITE_BUSY) return HELD;
+    return { kind: 'unavailable', reason: `cannot lock with SQLite: ${firstLineOf(thrown)}` };
+  }
+  const holder = database;
+  holders.add(holder);
+  const release = (): void => {
+    holders.delete(holder);
+    holder.close();
+  };
+  return { kind: 'locked', isFragile: true, release };
+}
+
+function firstLineOf(thrown: unknown): string {
+  return messageOf(thrown).replace(/\n.*/s, '');
 }

@@ -1,6 +1,6 @@
 import { closeSync, fsync, openSync, rmSync } from 'node:fs';
 import { DatabaseSync, type DatabaseSyncInstance } from '@photostructure/sqlite';
-import { type FileLock, lockFile } from '../../../disk/node/file-lock.js';
+import { type LockAttempt, lockEmptyFile } from '../../../disk/node/file-lock.js';
 import { writeWhole } from '../../../disk/node/write-whole.js';
 import { encodeAnswer, encodeFailure, logicError, NO_ANSWER, NO_COUNTS } from '../../machine/sql-values.js';
 import { ChunkFile } from './chunk-file.js';
@@ -44,7 +44,7 @@ export interface DatabaseOptions {
  */
 export class Database {
   readonly #path: string;
-  readonly #lock: FileLock | 'unknown';
+  readonly #lock: LockAttempt;
   readonly #options: DatabaseOptions;
   /** Holds the write lock while replicated commits are applied, and keeps the WAL open. */
   readonly #keeper: DatabaseSyncInstance;
@@ -74,11 +74,11 @@ export class Database {
   /** Returns null while another process has the database open. */
   static open(path: string, options: Partial<DatabaseOptions> = {}): Database | null {
     const { flush = fsync, partBytes = PART_BYTES, logFrames = LOG_FRAMES } = options;
-    const lock = lockFile(`${path}-lock`);
-    return lock === 'held' ? null : new Database(path, lock, { flush, partBytes, logFrames });
+    const lock = lockEmptyFile(`${path}-lock`);
+    return lock.kind === 'held' ? null : new Database(path, lock, { flush, partBytes, logFrames });
   }
 
-  private constructor(path: string, lock: FileLock | 'unknown', options: DatabaseOptions) {
+  private constructor(path: string, lock: LockAttempt, options: DatabaseOptions) {
     this.#path = path;
     this.#lock = lock;
     this.#options = options;
@@ -182,7 +182,7 @@ export class Database {
     this.#sessions.close();
     this.#keeper.close();
     this.#file.close();
-    if (this.#lock !== 'unknown') this.#lock.release();
+    if (this.#lock.kind === 'locked') this.#lock.release();
   }
 
   #saveNote(note: FileNote): void {

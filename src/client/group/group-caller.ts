@@ -48,9 +48,9 @@ export async function askMembers<Name extends BudgetedName>(
       }
       const step = retry.afterRound(outcome, { leftMs: deadline.leftMs, elapsedMs: performance.now() - startedAt });
       if (step.kind === 'reply') return step.reply;
-      if (step.kind === 'wait') await pause(what, deadline, step.ms);
+      if (step.kind === 'wait') await deadline.pause(what, step.ms);
       else {
-        if (step.afterMs > 0) await pause(what, deadline, step.afterMs).catch(rethrowAbort);
+        if (step.afterMs > 0) await deadline.pause(what, step.afterMs).catch(rethrowAbort);
         throw step.error;
       }
     }
@@ -69,17 +69,6 @@ function refusalOf(verdict: 'unknown' | 'superseded'): BaristaError {
   return new BaristaError('ERR_GROUP', message, {
     advice: 'barista group status shows the members of the restored group.',
   });
-}
-
-async function pause(what: string, deadline: Deadline, ms: number): Promise<void> {
-  let timer: NodeJS.Timeout | undefined;
-  try {
-    await deadline.run<void>(what, (done) => {
-      timer = setTimeout(done, ms, succeed(undefined));
-    });
-  } finally {
-    clearTimeout(timer);
-  }
 }
 
 function rethrowAbort(thrown: unknown): void {

@@ -3,7 +3,7 @@ import { checkKey } from '../../base/checks.js';
 import { BaristaError, messageOf, toBaristaError } from '../../base/errors.js';
 import { compareKeys } from '../../base/ids.js';
 import { BATCH_PARTS_MAX } from '../../base/limits.js';
-import { type Done, fail } from '../../base/outcome.js';
+import { type Done, fail, succeed } from '../../base/outcome.js';
 import type { BatchPart as CorePart } from '../../kv/core/messages/messages.js';
 import { checkOperation, type KvOperation } from '../../kv/machine/kv.js';
 import { checkParts } from '../../kv/machine/kv-batch.js';
@@ -183,6 +183,18 @@ export class Deadline {
   /** Throws ERR_TIMEOUT if no time is left. */
   check(what: string): void {
     if (this.leftMs === 0) throw timeout(what, this.timeoutMs);
+  }
+
+  /** Resolves after `ms`. Rejects as `run` does. */
+  async pause(what: string, ms: number): Promise<void> {
+    let timer: NodeJS.Timeout | undefined;
+    try {
+      await this.run<void>(what, (done) => {
+        timer = setTimeout(done, ms, succeed(undefined));
+      });
+    } finally {
+      clearTimeout(timer);
+    }
   }
 
   /**

@@ -47,3 +47,6 @@ export const WARNINGS_MAX = 100;
 
 /** The period within which a process warns about a key only once. */
 export const WARNING_WINDOW_MS = 60_000;
+
+/** The milliseconds between the repetitions of a request whose replica has ended a wait, and still lacks writes. */
+export const REPEAT_MS = 10;

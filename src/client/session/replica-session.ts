@@ -86,6 +86,7 @@ import { isReadable, type Tolerate, tolerating } from './invalid-values.js';
 import {
   CONFLICTS_PAGE,
   GRACE_MS,
+  REPEAT_MS,
   SLICE_MS,
   STATE_TIMEOUT_MS,
   TIMEOUT_MS,
@@ -606,13 +607,16 @@ class ReplicaSession<V> implements Session<V> {
     const another = { isEnough: (reply: T) => reply.kind !== 'missing', ...request };
     if (onMissing === 'try-another') return this.#route.ask(ask, another);
     const until = performance.now() + waitMs;
-    for (;;) {
+    for (let waits = 0; ; waits++) {
       // A watch may switch to another replica immediately.
       const reply = await this.#route.ask(ask, how.isWatch === true ? another : request);
       if (!isMissing(reply) || reply.lost === true) return reply;
       const leftMs = until - performance.now();
       if (leftMs <= 0) return reply;
       deadline.check(what);
+      // A replica may hold the writes, and so end each wait immediately, but still be unable to serve the request. An
+      // embedded one replies within the same turn, so without a pause it would never receive what it needs.
+      if (waits > 0) await deadline.pause(what, Math.min(leftMs, REPEAT_MS));
       const budgetMs = Math.min(leftMs, deadline.leftMs, SLICE_MS);
       await this.#waitFor(reply.missing, Math.ceil(budgetMs), deadline, how.pin);
     }

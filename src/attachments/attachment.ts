@@ -26,7 +26,10 @@ export interface Attachment extends AttachmentReference {
   stream(options?: ContentOptions): ReadableStream<Uint8Array>;
   /** Reads the content, or a range of it, into memory. */
   bytes(options?: ContentOptions): Promise<Uint8Array>;
-  /** Reads the content, or a range of it, into a `Blob` of its media type. */
+  /**
+   * Reads the content, or a range of it, into a `Blob` of its media type. On a device, a type that a browser might run,
+   * such as HTML or SVG, becomes `application/octet-stream`.
+   */
   blob(options?: ContentOptions): Promise<Blob>;
 }
 

@@ -1,4 +1,5 @@
 import { useMemo, useSyncExternalStore } from 'react';
+import { passiveBlob } from '../attachments/passive-type.js';
 import type { BaristaError } from '../base/errors.js';
 import type { KeyOptions, Live } from '../client/query/api.js';
 import { LOADING } from '../client/query/live-store.js';
@@ -8,8 +9,6 @@ import { identityOf, type Maybe, useKey } from './live.js';
 /** The first and the longest pause before content that could not be read is tried again. */
 const RETRY_MS_MIN = 1_000;
 const RETRY_MS_MAX = 30_000;
-/** An object URL has the page's origin, so these types could run another user's script in it. */
-const SCRIPTABLE = /html|xml|xsl|multipart/i;
 
 /**
  * An object URL of an attachment's content, for `src` or `href`; undefined if the key does not exist. It follows the
@@ -34,8 +33,7 @@ export function useAttachmentUrl(
         try {
           const blob = await attachments.open(key, reference).blob({ signal });
           if (signal.aborted) return;
-          const safe = SCRIPTABLE.test(blob.type) ? blob.slice(0, blob.size, 'application/octet-stream') : blob;
-          state = { data: URL.createObjectURL(safe), loading: false, error: null, complete: true };
+          state = { data: URL.createObjectURL(passiveBlob(blob)), loading: false, error: null, complete: true };
         } catch (error) {
           if (signal.aborted) return;
           state = { data: undefined, loading: false, error: error as BaristaError, complete: false };

@@ -164,6 +164,11 @@ describe.skipIf(!hasChromium)('in a page', () => {
     await photos.put('a', SVG, { type: 'image/svg+xml' });
     await eventually(async () => typeOf(await page.getAttribute('img', 'src'))).toBe('application/octet-stream');
     expect(await typeOf(first)).toBe('revoked');
+    // Firefox guesses the type from the content for this one.
+    const second = await page.getAttribute('img', 'src');
+    await photos.put('a', SVG, { type: 'application/x-unknown-content-type' });
+    await eventually(() => typeOf(second)).toBe('revoked');
+    await eventually(async () => typeOf(await page.getAttribute('img', 'src'))).toBe('application/octet-stream');
     await photos.delete('a');
     await eventually(() => page.locator('img').count()).toBe(0);
   });

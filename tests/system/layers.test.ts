@@ -26,7 +26,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   'device/service': ['device/protocol', ...KV, 'kv/feed'],
   'device/attachments/core': ['attachments', 'device/core', 'device/protocol'],
   device: ['attachments', 'device/attachments/core', 'device/core', 'device/protocol', 'client', 'disk', ...KV],
-  react: ['client', 'device'],
+  react: ['attachments', 'client', 'device'],
   'kv/storage': ['disk', 'kv/core'],
   'group/raft': [],
   'group/machine': [],

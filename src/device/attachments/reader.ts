@@ -1,5 +1,6 @@
 import { type Attachment, attachmentOf, type TransferOptions } from '../../attachments/attachment.js';
 import { BLOCK_BYTES } from '../../attachments/hashing.js';
+import { passiveBlob } from '../../attachments/passive-type.js';
 import type { AttachmentReference } from '../../attachments/reference.js';
 import { concatBytes } from '../../base/byte-codec.js';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
@@ -37,7 +38,8 @@ export class Reader {
     };
     const read = (start: number, end: number, options: TransferOptions): AsyncGenerator<Uint8Array> =>
       this.#read({ id: hash, key, hash, size, at: Date.now() }, start, end, options, mustKeep);
-    return attachmentOf({ hash, size, type }, read, discard);
+    const attachment = attachmentOf({ hash, size, type }, read, discard);
+    return { ...attachment, blob: (options) => attachment.blob(options).then(passiveBlob) };
   }
 
   async *#read(

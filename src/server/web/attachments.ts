@@ -1,5 +1,6 @@
 import { pipeline } from 'node:stream/promises';
 import { BLOCK_BYTES } from '../../attachments/hashing.js';
+import { BYTES_TYPE, passiveType } from '../../attachments/passive-type.js';
 import { ATTACHMENT_BYTES_MAX, type AttachmentReference, isContent, REFERENCES } from '../../attachments/reference.js';
 import { BaristaError } from '../../base/errors.js';
 import { TTL_MS_MAX } from '../../base/limits.js';
@@ -14,11 +15,6 @@ import { checkMethod, HttpError, readBody, sendJson, type WebCall, type WebGrant
 import { checkParameters, integerOf, keyOf } from './keys.js';
 import { TRANSFERS_MAX, USER_TRANSFERS_MAX } from './limits.js';
 import type { Validator } from './validation.js';
-
-/** The types that no browser executes. Any other content is served as plain bytes. */
-const PASSIVE_TYPE =
-  /^(?:image\/(?:png|jpeg|gif|webp|avif|heic)|(?:audio|video)\/[\w.-]+|application\/pdf|text\/plain)$/i;
-const BYTES_TYPE = 'application/octet-stream';
 
 interface Parts {
   readonly attachments: AttachmentService;
@@ -147,7 +143,7 @@ async function sendContent(host: Host, call: WebCall, key: string): Promise<void
   };
   const first = await read(start);
   response.writeHead(range === null ? 200 : 206, {
-    'content-type': servedType(type),
+    'content-type': passiveType(type),
     'content-disposition': 'attachment',
     'content-length': end - start,
     'accept-ranges': 'bytes',
@@ -165,14 +161,6 @@ async function sendContent(host: Host, call: WebCall, key: string): Promise<void
   }
   // After the header, a failure can only break off the response, which `pipeline` does.
   await pipeline(pieces(), response).catch(() => undefined);
-}
-
-/** Of the parameters only a charset is kept, because a browser may read another type from the others. */
-function servedType(type: string): string {
-  const [essence = ''] = type.split(/ ?;/);
-  if (!PASSIVE_TYPE.test(essence)) return BYTES_TYPE;
-  const charset = /^text\//i.test(essence) ? /; *charset=("?)([\w.:-]+)\1 *(?:;|$)/i.exec(type)?.[2] : undefined;
-  return charset === undefined ? essence : `${essence}; charset=${charset}`;
 }
 
 /** Returns the start and the exclusive end of a single range; null for the whole content. */

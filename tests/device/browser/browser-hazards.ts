@@ -78,6 +78,27 @@ export function browserHazards(browser) {
     expect(new TextDecoder().decode(bytes) === (await tab.run(read))).toBe(true);
   });
 
+  test('the Blob of an attachment has no type that the browser would run', async () => {
+    const [site, server] = [await startSite(), await startServer()];
+    const tab = await browser.tab(site);
+    await tab.run((app, url) => app.open({ servers: [url], attachments: app.barista.withAttachments() }), server.url);
+    const { active, passive } = await tab.run(async (app) => {
+      const files = app.device.attachments('shop/file/');
+      const typeOf = async (type) => {
+        await files.put('1', new Blob(['<html><script>alert(1)</script>']), { type });
+        const response = await (await files.get('1')).blob().then((blob) => new Response(blob));
+        return response.headers.get('content-type');
+      };
+      const types = { active: [], passive: [] };
+      for (const type of ['text/html', 'image/svg+xml', 'application/x-unknown-content-type', 'unknown/unknown'])
+        types.active.push(await typeOf(type));
+      for (const type of ['IMAGE/PNG', 'text/plain;a=b,text/html']) types.passive.push(await typeOf(type));
+      return types;
+    });
+    expect(active).toEqual(Array(4).fill('application/octet-stream'));
+    expect(passive).toEqual(['image/png', 'text/plain']);
+  });
+
   test('when the leader closes while two tabs write, another leads', async () => {
     const { site, server, tab, options } = await setUp(browser);
     const others = [await browser.tab(site, options), await browser.tab(site, options)];

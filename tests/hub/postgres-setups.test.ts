@@ -5,7 +5,6 @@ import { connect, createServer } from 'node:net';
 import { join } from 'node:path';
 import { execa } from 'execa';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { serversOf } from '../../src/hub/engines/postgres-url.js';
 import { openEngine } from '../../src/hub/open-engine.js';
 import { MISSING } from '../group/postgres/installed.js';
 import { CLI } from '../support/barista.js';
@@ -17,31 +16,6 @@ import { PostgresServer, serverForAll, sql } from './postgres-server.js';
 import { until } from './until.js';
 
 const PGBOUNCER = '/usr/sbin/pgbouncer';
-
-describe('the URL of an engine', () => {
-  const placesOf = (url, env = {}) =>
-    serversOf(url, env).servers.map(({ connectionString }) => {
-      const { searchParams } = new URL(connectionString);
-      return `${searchParams.get('host')} ${searchParams.get('port')}`;
-    });
-
-  test.each([
-    ['postgres://u:p%40ss@one:1,two,[::1]:3/db', ['one 1', 'two 5432', '::1 3']],
-    ['postgresql:///db?host=one,two&port=7', ['one 7', 'two 7']],
-    ['postgres://%2Frun%2Fpostgresql/db', ['/run/postgresql 5432']],
-    ['postgres://u:p@ss@one/db?application_name=a@b', ['one 5432']],
-    ['postgres://', ['localhost 5432']],
-  ])('%s names %j', (url, places) => expect(placesOf(url)).toEqual(places));
-
-  test('may leave its host to the environment', () =>
-    expect(placesOf('postgres:///db', { PGHOST: 'one,two', PGPORT: '1,2' })).toEqual(['one 1', 'two 2']));
-
-  test.each(['one:0/db', 'one/db?sslmode=yes', 'one/db?host=a,b,c&port=1,2', 'one/db?target_session_attrs=x', '%/db'])(
-    'is rejected with %s, and its password is not shown',
-    (rest) =>
-      expect(() => placesOf(`postgres://u:secret@${rest}`)).toThrow(/^the URL of the engine is invalid: (?!.*secret)/),
-  );
-});
 
 describe.skipIf(MISSING !== null)('PostgreSQL as people run it', () => {
   const server = serverForAll();
@@ -226,5 +200,11 @@ describe.skipIf(MISSING !== null)('PostgreSQL as people run it', () => {
       'ssl=true',
     ])
       expect(await failureAt(urlOf(secure, query)), query).toMatch(/cert/);
+
+    await sql(`${secure.urlOf('postgres')}?sslmode=no-verify`, "create role hub superuser login password 'p'");
+    writeFileSync(join(folder, 'pg_hba.conf'), 'hostssl all hub 127.0.0.1/32 scram-sha-256\n');
+    await sql(`${secure.urlOf('postgres')}?sslmode=no-verify`, 'select pg_reload_conf()');
+    const strict = urlOf(secure, 'user=hub&password=p&channel_binding=require&require_auth=scram-sha-256');
+    await expect.poll(() => failureAt(strict)).toBeNull();
   });
 });

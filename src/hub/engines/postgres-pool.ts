@@ -1,5 +1,6 @@
 import pg from 'pg';
 import { ENGINE_CALL_MS_MAX, ENGINE_CONNECTIONS_MAX, STATEMENT_MS_MAX } from '../limits.js';
+import { clientUnder } from './postgres-login.js';
 import { serversOf } from './postgres-url.js';
 
 const READ_ONLY_TRANSACTION = '25006';
@@ -32,22 +33,22 @@ export class PostgresPool {
 
   /** Throws ERR_OPTION if the URL is invalid. */
   constructor(url: string) {
-    const { servers, connectMs, needsPrimary, bindsChannel } = serversOf(url, process.env);
+    const { servers, connectMs, needsPrimary, login, ignored } = serversOf(url, process.env);
+    if (ignored.length > 0)
+      process.emitWarning(`the hub ignores these parameters of its engine: ${ignored.join(', ')}`, 'BaristaWarning');
     this.#needsPrimary = needsPrimary;
-    this.#servers = servers.map(({ connectionString, ssl: ways }) =>
+    this.#servers = servers.map(({ config, ssl: ways }) =>
       ways.map((ssl) => {
         const pool = new pg.Pool({
-          connectionString,
+          Client: clientUnder(login),
           ssl,
-          enableChannelBinding: bindsChannel,
-          fallback_application_name: 'barista hub',
+          enableChannelBinding: login.bindsChannel,
           idleTimeoutMillis: IDLE_CONNECTION_MS,
           max: ENGINE_CONNECTIONS_MAX,
           connectionTimeoutMillis: connectMs,
           // The connections are replaced before the caller gives up and tries again.
           query_timeout: (STATEMENT_MS_MAX + ENGINE_CALL_MS_MAX) / 2,
-          keepAlive: true,
-          keepAliveInitialDelayMillis: ENGINE_CALL_MS_MAX,
+          ...config,
         });
         // The pool discards a broken connection, and a call that used it rejects. An unhandled event would end the process.
         return pool.on('error', () => undefined).on('connect', (client) => client.on('error', () => undefined));

@@ -1,39 +1,39 @@
-import { existsSync, readFileSync } from 'node:fs';
-import { homedir } from 'node:os';
+import { existsSync } from 'node:fs';
+import { isIP } from 'node:net';
+import { homedir, userInfo } from 'node:os';
 import { join } from 'node:path';
-import type { ConnectionOptions } from 'node:tls';
-import { BaristaError } from '../../base/errors.js';
-import { fileError } from '../../base/file-error.js';
-import { ENGINE_CONNECT_MS_MAX } from '../limits.js';
+import type { ConnectionOptions, SecureVersion } from 'node:tls';
+import type { ClientConfig } from 'pg';
+import { ENGINE_CALL_MS_MAX, ENGINE_CONNECT_MS_MAX } from '../limits.js';
+import { type LoginRules, loginRulesOf, passwordIn } from './postgres-login.js';
+import {
+  allowsPlainText,
+  type Environment,
+  invalid,
+  type Parameters,
+  parametersOf,
+  textIn,
+  unsupported,
+} from './postgres-parameters.js';
 
-/* Reads a URL as libpq does. The driver takes only one host, and gives `sslmode` other meanings. */
+/*
+ * Reads a URL as libpq does. The driver takes only one host, gives `sslmode` other meanings, and decodes a URL as a
+ * browser does. So it never gets the URL, only the values.
+ */
 
-const URL_PARTS = /^postgres(?:ql)?:\/\/(?:([^/]*)@)?([^/?]*)(\/[^?]*)?(?:\?(.*))?$/s;
-const SSL_MODES = ['disable', 'allow', 'prefer', 'require', 'verify-ca', 'verify-full', 'no-verify'];
-const SESSION_KINDS = ['any', 'read-write', 'primary', 'read-only', 'standby', 'prefer-standby'];
+const DRIVER_TIMEOUTS = [
+  'statement_timeout',
+  'lock_timeout',
+  'idle_in_transaction_session_timeout',
+  'query_timeout',
+] as const;
 
-/** The parameters that are read here, each with its environment variable. The driver gets the others. */
-const VARIABLES = {
-  host: 'PGHOST',
-  port: 'PGPORT',
-  dbname: '',
-  channel_binding: 'PGCHANNELBINDING',
-  ssl: '',
-  sslmode: 'PGSSLMODE',
-  sslrootcert: 'PGSSLROOTCERT',
-  sslcert: 'PGSSLCERT',
-  sslkey: 'PGSSLKEY',
-  sslpassword: '',
-  uselibpqcompat: '',
-  connect_timeout: 'PGCONNECT_TIMEOUT',
-  target_session_attrs: 'PGTARGETSESSIONATTRS',
-} as const;
-
-type Settings = Readonly<Partial<Record<keyof typeof VARIABLES, string>>>;
+/** Where builds of libpq look for the socket by default. In a password file, `localhost` stands for it. */
+const SOCKET_FOLDERS = ['/var/run/postgresql', '/run/postgresql', '/tmp'];
 
 /** One server, in the driver's terms. */
 export interface Server {
-  readonly connectionString: string;
+  readonly config: ClientConfig;
   /** The ways to connect, in the order in which they are tried. */
   readonly ssl: readonly (false | ConnectionOptions)[];
 }
@@ -43,68 +43,127 @@ export interface Servers {
   readonly connectMs: number;
   /** True if only a server that accepts writes may be used. Otherwise such a server is merely preferred. */
   readonly needsPrimary: boolean;
-  /** True to bind the password's proof to the TLS connection, if the server offers that. */
-  readonly bindsChannel: boolean;
+  readonly login: LoginRules;
+  /** The parameters that have no effect. */
+  readonly ignored: readonly string[];
 }
 
-/** Throws ERR_OPTION if the URL is invalid. The message never quotes it. */
-export function serversOf(url: string, env: Readonly<Record<string, string | undefined>>): Servers {
-  const [, user, authority = '', path = '/', query = ''] = URL_PARTS.exec(url) ?? [];
-  const passed = query.split('&').filter((pair) => pair !== '');
-  const nameOf = (pair: string): string => pair.split('=')[0] as string;
-  const given = Object.fromEntries(passed.map((pair) => [nameOf(pair), decoded(pair.slice(nameOf(pair).length + 1))]));
-  const settings: Settings = Object.fromEntries(
-    Object.entries(VARIABLES).map(([name, variable]) => [name, given[name] || env[variable] || undefined]),
-  );
-  const named = authority.split(',').map((one) => /^(\[[^\]]*\]|[^:]*)(?::(.*))?$/s.exec(one) ?? []);
-  const listOf = (name: 'host' | 'port', at: number): readonly string[] => {
-    const own = named.map((parts) => decoded(parts[at] ?? '').replace(/^\[|\]$/g, ''));
-    return given[name] || own.every((one) => one === '') ? (settings[name] ?? '').split(',') : own;
-  };
-  const [hosts, ports] = [listOf('host', 1), listOf('port', 2)];
-  if (ports.length > 1 && ports.length !== hosts.length) throw invalid('it has other numbers of hosts and ports');
-  const ssl = sslOf(settings);
-  const database = settings.dbname === undefined ? path : `/${encodeURI(settings.dbname)}`;
-  const servers = hosts.map((host, i): Server => {
-    const port = (ports[i] ?? ports[0]) || '5432';
-    if (!/^\d+$/.test(port) || Number(port) < 1 || Number(port) > 65_535)
-      throw invalid('a port is not from 1 to 65535');
-    const rest = passed.filter((pair) => !Object.hasOwn(VARIABLES, nameOf(pair)));
-    const all = [...rest, `host=${encodeURIComponent(host || 'localhost')}`, `port=${port}`];
-    const connectionString = `postgres://${user === undefined ? '' : `${escaped(user)}@`}localhost${database}?${all.join('&')}`;
+/** Throws ERR_OPTION if the URL is invalid, or asks for something that the hub cannot do. The message never quotes it. */
+export function serversOf(url: string, env: Environment): Servers {
+  const { parameters, ignored } = parametersOf(url, env);
+  const [shared, ssl] = [configOf(parameters, env), sslOf(parameters)];
+  const passfile =
+    parameters.passfile ??
+    (process.platform === 'win32' ? join(env['APPDATA'] ?? '', 'postgresql/pgpass.conf') : join(homedir(), '.pgpass'));
+  const servers = placesOf(parameters).map(({ name, host, port }): Server => {
+    const isSocket = host.startsWith('/');
+    if (isSocket && parameters.requirepeer !== undefined) throw unsupported('requirepeer (or PGREQUIREPEER)');
+    const names = SOCKET_FOLDERS.includes(name) ? [name, 'localhost'] : [name];
+    const wanted = [names, [String(port)], [shared.database], [shared.user]];
+    // The file is read for each connection, so a new password needs no restart.
+    const password = parameters.password || (() => passwordIn(passfile, wanted));
+    const sslnegotiation = isSocket || parameters.sslnegotiation !== 'direct' ? 'postgres' : 'direct';
     // A Unix socket has no TLS. Without `host`, the certificate of an IP address would be checked against localhost.
+    const identity = { host: name, ...(isIP(name) === 0 && { servername: name }) };
     return {
-      connectionString,
-      ssl: host.startsWith('/') ? [false] : ssl.map((way) => way && { ...way, host: host || 'localhost' }),
+      config: { ...shared, host, port, password, sslnegotiation },
+      ssl: isSocket ? [false] : ssl.map((way) => way && { ...way, ...identity }),
     };
   });
-  const { target_session_attrs: kind = 'any', connect_timeout: seconds } = settings;
-  if (!SESSION_KINDS.includes(kind)) throw invalid(`target_session_attrs is none of ${SESSION_KINDS.join(', ')}`);
   // A host that does not answer must leave time for the next.
-  const connectMs = Math.min(1_000 * Number(seconds) || Number.POSITIVE_INFINITY, ENGINE_CONNECT_MS_MAX / hosts.length);
-  const [needsPrimary, bindsChannel] = [
-    kind === 'read-write' || kind === 'primary',
-    settings.channel_binding === 'require',
-  ];
-  return { servers, connectMs: Math.max(connectMs, 2_000), needsPrimary, bindsChannel };
+  const wantedMs = 1_000 * Math.max(0, numberOf(parameters, 'connect_timeout') ?? 0) || Number.POSITIVE_INFINITY;
+  const connectMs = Math.max(Math.min(wantedMs, ENGINE_CONNECT_MS_MAX / servers.length), 2_000);
+  const { target_session_attrs: kind } = parameters;
+  const needsPrimary = kind === 'read-write' || kind === 'primary';
+  return { servers, connectMs, needsPrimary, login: loginRulesOf(parameters), ignored };
 }
 
-function sslOf({ ssl, sslmode, sslrootcert, sslcert, sslkey, sslpassword }: Settings): Server['ssl'] {
-  // The driver's own `ssl=true` verifies the server.
+/** `host` is where to connect. `name` is for the certificate and the password file, and differs if `hostaddr` is given. */
+function placesOf(parameters: Parameters): readonly { name: string; host: string; port: number }[] {
+  const listOf = (text?: string): readonly string[] => (text ? text.split(',') : []);
+  const [names, addresses, ports] = [listOf(parameters.host), listOf(parameters.hostaddr), listOf(parameters.port)];
+  const length = addresses.length || names.length || 1;
+  if (names.length > 0 && names.length !== length) throw invalid('host and hostaddr list other numbers of servers');
+  if (ports.length > 1 && ports.length !== length) throw invalid('it has other numbers of hosts and ports');
+  return Array.from({ length }, (_, i) => {
+    const [address, port] = [addresses[i], (ports[i] ?? ports[0]) || '5432'];
+    if (!/^\s*\+?\d+\s*$/.test(port) || Number(port) < 1 || Number(port) > 65_535)
+      throw invalid('a port is not from 1 to 65535');
+    if (address && isIP(address) === 0) throw invalid('hostaddr is not an IP address');
+    const name = names[i] || address || 'localhost';
+    // Such a name may be a part of a password, and the resolver's error would quote it.
+    if (!name.startsWith('/') && isIP(name) === 0 && !/^[\p{L}\p{M}\p{N}_.-]+$/u.test(name))
+      throw invalid('a host is not a name, an IP address or the absolute path of a directory');
+    return { name, host: address || name, port: Number(port) };
+  });
+}
+
+/** The settings that all servers share. */
+function configOf(parameters: Parameters, env: Environment): ClientConfig & { user: string; database: string } {
+  const { options, application_name, fallback_application_name = 'barista hub', replication } = parameters;
+  const user = parameters.user || env['USER'] || ownName();
+  const timeouts = DRIVER_TIMEOUTS.filter((name) => name in parameters);
+  return {
+    user,
+    database: parameters.dbname || user,
+    // The driver would replace an empty string by the variable.
+    options: options === '' && env['PGOPTIONS'] ? ' ' : options,
+    application_name,
+    fallback_application_name,
+    keepAlive: numberOf(parameters, 'keepalives') !== 0,
+    keepAliveInitialDelayMillis: 1_000 * (numberOf(parameters, 'keepalives_idle') ?? 0) || ENGINE_CALL_MS_MAX,
+    ...(replication !== undefined && { replication }),
+    ...Object.fromEntries(timeouts.map((name) => [name, numberOf(parameters, name)])),
+  };
+}
+
+function ownName(): string {
+  try {
+    return userInfo().username;
+  } catch {
+    throw invalid('it names no user, and the user of this process has no name');
+  }
+}
+
+/** Like the driver, this ignores a unit after the digits. */
+function numberOf(parameters: Parameters, name: keyof Parameters): number | undefined {
+  if (parameters[name] === undefined) return undefined;
+  const number = Number.parseInt(parameters[name], 10);
+  if (Number.isNaN(number)) throw invalid(`${name} is not a number`);
+  return number;
+}
+
+function sslOf(parameters: Parameters): Server['ssl'] {
+  const { ssl, sslmode, sslrootcert, sslcrl, sslcert, sslkey, sslpassword, sslcertmode } = parameters;
+  const [isDirect, usesSystem] = [parameters.sslnegotiation === 'direct', sslrootcert === 'system'];
+  // The driver's own `ssl=true` verifies the server, and so does its `sslnegotiation=direct`.
   const implied =
-    ssl === undefined ? 'prefer' : ({ false: 'disable', 0: 'disable', 'no-verify': ssl }[ssl] ?? 'verify-full');
-  const mode = sslmode ?? (sslrootcert === 'system' ? 'verify-full' : implied);
-  if (!SSL_MODES.includes(mode)) throw invalid(`sslmode is none of ${SSL_MODES.slice(0, -1).join(', ')}`);
+    ssl === undefined && !isDirect
+      ? 'prefer'
+      : ssl === 'false' || ssl === '0'
+        ? 'disable'
+        : ssl === 'no-verify'
+          ? ssl
+          : 'verify-full';
+  const mode = sslmode ?? (usesSystem ? 'verify-full' : implied);
+  if (isDirect && allowsPlainText(mode)) throw invalid('sslnegotiation=direct needs sslmode=require or stricter');
   if (mode === 'disable') return [false];
-  const ca = sslrootcert === 'system' ? undefined : pemOf(sslrootcert, 'root.crt');
-  const isVerified =
-    mode.startsWith('verify') || (mode === 'require' && (ca !== undefined || sslrootcert === 'system'));
+  const ca = usesSystem ? undefined : pemOf(sslrootcert, 'root.crt');
+  const isVerified = mode.startsWith('verify') || (mode === 'require' && (ca !== undefined || usesSystem));
+  if (!isVerified && (usesSystem || sslcrl !== undefined))
+    throw invalid(`${usesSystem ? 'sslrootcert=system' : 'sslcrl'} needs sslmode=verify-full`);
+  // As in libpq, the default list belongs to a file of CAs.
+  const revoked = isVerified && (ca ?? sslcrl) !== undefined ? pemOf(sslcrl, 'root.crl') : undefined;
+  const { ssl_min_protocol_version: minVersion, ssl_max_protocol_version: maxVersion } = parameters;
   const secure: ConnectionOptions = {
     ca,
-    cert: pemOf(sslcert, 'postgresql.crt'),
-    key: pemOf(sslkey, 'postgresql.key'),
+    // Node reads only the first list of a string.
+    crl: revoked?.split(/(?<=-----END X509 CRL-----)(?=.*-----BEGIN X509 CRL)/s),
+    ...(sslcertmode !== 'disable' && { cert: pemOf(sslcert, 'postgresql.crt'), key: pemOf(sslkey, 'postgresql.key') }),
     passphrase: sslpassword,
     rejectUnauthorized: isVerified,
+    ...(minVersion !== undefined && { minVersion: minVersion as SecureVersion }),
+    ...(maxVersion !== undefined && { maxVersion: maxVersion as SecureVersion }),
     // Anybody can get a certificate from the system's CAs, so those need the check of the name.
     ...(mode !== 'verify-full' && ca !== undefined && { checkServerIdentity: () => undefined }),
   };
@@ -114,27 +173,5 @@ function sslOf({ ssl, sslmode, sslrootcert, sslcert, sslkey, sslpassword }: Sett
 /** Reads the named file, or libpq's default if that exists. */
 function pemOf(path: string | undefined, byDefault: string): string | undefined {
   const file = path ?? join(homedir(), '.postgresql', byDefault);
-  try {
-    return path === undefined && !existsSync(file) ? undefined : readFileSync(file, 'utf8');
-  } catch (thrown) {
-    throw fileError('ERR_OPTION', thrown, 'read', file);
-  }
-}
-
-/** Encodes the characters of a user and a password that libpq accepts as they are, and a URL does not. */
-function escaped(user: string): string {
-  return user.replace(/[^\w:%.~-]+|%(?![\da-f]{2})/gi, (text) => encodeURIComponent(text));
-}
-
-function decoded(text: string): string {
-  try {
-    return decodeURIComponent(text);
-  } catch {
-    throw invalid('its percent-encoding is malformed');
-  }
-}
-
-function invalid(reason: string): BaristaError {
-  const advice = 'Use postgres://USER@HOST:PORT/DATABASE. Percent-encode special characters in the password.';
-  return new BaristaError('ERR_OPTION', `the URL of the engine is invalid: ${reason}`, { advice });
+  return path === undefined && !existsSync(file) ? undefined : textIn(file);
 }

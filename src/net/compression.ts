@@ -6,7 +6,7 @@ import { DEFLATED_BYTES_MIN, FRAME_BYTES_MAX } from './limits.js';
 export type CompressReplies = 'always' | 'never' | 'unless-loopback';
 
 export function isLoopback(address: string | undefined): boolean {
-  return address !== undefined && /^(?:::1$|(?:::ffff:)?127\.)/u.test(address);
+  return address !== undefined && /^(?:::1|(?:::ffff:)?127\.[\d.]+)$/u.test(address);
 }
 
 /** The compression level. Higher levels take several times as long and save only a few percent more. */

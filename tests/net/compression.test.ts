@@ -112,6 +112,7 @@ test.each([
   ['::ffff:127.0.0.1', true],
   ['10.0.0.1', false],
   ['1.127.0.0', false],
+  ['127.hub.example', false],
   ['::2', false],
   ['::1:1', false],
   ['fe80::1', false],

@@ -8,7 +8,8 @@ const HOST = /^([a-z0-9._-]+|\[[0-9a-f:.]+\])(?::\d{1,5})?$/;
 const HOST_PATTERN = /^(?:\*|(?:\*\.)?[a-z0-9._-]+|\[[0-9a-f:.]+\])$/;
 /** Apps in a web view have schemes of their own, such as `capacitor://localhost`. */
 const ORIGIN_PATTERN = /^(?:\*|[a-z][a-z0-9+.-]*:\/\/(?:(?:\*\.)?[a-z0-9._-]+|\[[0-9a-f:.]+\])(?::\d{1,5})?)$/;
-const PROXY_HEADERS = ['forwarded', 'x-forwarded-for', 'x-forwarded-host', 'x-real-ip', 'via'];
+/** A proxy that adds no such header, and rewrites the host, cannot be told from a local program. */
+const PROXY_HEADER = /^via$|forwarded|-(?:real|client|connecting)-ip/;
 
 /**
  * Decides which requests may reach an endpoint. The origin check keeps foreign pages out. The host check does so after
@@ -28,7 +29,10 @@ export class OriginPolicy {
 
   /** Returns why the request is refused, or null. */
   refusalOf({ headers, socket }: IncomingMessage): string | null {
-    if (this.#isLocalOnly && (!isLoopback(socket.remoteAddress) || PROXY_HEADERS.some((name) => name in headers))) {
+    if (
+      this.#isLocalOnly &&
+      (!isLoopback(socket.remoteAddress) || Object.keys(headers).some((name) => PROXY_HEADER.test(name)))
+    ) {
       return 'the server has no authentication configured, so it serves only direct connections from its own machine';
     }
     const host = headers.host?.toLowerCase() ?? '';

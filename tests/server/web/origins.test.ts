@@ -25,6 +25,9 @@ test.each([
   [false, { host: undefined }],
   [false, { 'sec-fetch-site': 'cross-site' }],
   [false, { 'x-forwarded-for': '192.0.2.1' }],
+  [false, { 'x-forwarded-proto': 'https' }],
+  [false, { 'cf-connecting-ip': '192.0.2.1' }],
+  [false, { 'true-client-ip': '192.0.2.1' }],
   [false, {}, { remoteAddress: '192.0.2.1' }],
 ])('by default, allowed is %s for %j', (isAllowed, headers, socket = {}) => {
   expect(allows(new OriginPolicy([], [], true), headers, socket)).toBe(isAllowed);

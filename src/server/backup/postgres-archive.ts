@@ -11,7 +11,8 @@ const REQUIRED = ['PG_VERSION', 'backup_label', 'global/pg_control'];
 const SEGMENT = /^pg_wal\/[0-9A-F]{24}$/;
 const MAP = 'tablespace_map';
 /** An entry in a tablespace, with its OID and the folder of this version of PostgreSQL. */
-const IN_TABLESPACE = /^pg_tblspc\/(\d+)\/([^/]+)/;
+/** Some file systems are case-insensitive. */
+const IN_TABLESPACE = /^pg_tblspc\/(\d+)\/([^/]+)/iu;
 /** The maximum number of bytes read from a required file, or from the map. */
 const TEXT_BYTES_MAX = 1024 * 1024;
 /** These describe the server that was backed up, and would keep the restored one from being adopted. */

@@ -131,6 +131,11 @@ describe('a tablespace in the archive', () => {
     await expect(checkArchive(chunksOf(withTablespace('/cold', 700, 'other')))).rejects.toThrow('unexpected files');
   });
 
+  test('is refused for files beside its folder under a name that some file systems take for the same', async () => {
+    const bytes = Buffer.concat([entry('PG_TBLSPC/7/other', 't'), withTablespace('/cold')]);
+    await expect(checkArchive(chunksOf(bytes))).rejects.toThrow('unexpected files');
+  });
+
   test('is removed after an interrupted restore, and nothing beside it', async () => {
     const [folder, location] = [newFolder(), newFolder()];
     mkdirSync(join(location, 'PG_14_202107181'));

@@ -28,7 +28,7 @@ export async function serve(engine: Engine, request: HubRequest): Promise<number
     const metrics =
       metricsPort === undefined
         ? null
-        : await listenAt((await import('../../hub/worker/metrics.js')).metricsServer(started, engine), {
+        : await listenAt((await import('../../hub/worker/metrics.js')).metricsServer(started, engine, log), {
             host: metricsHost,
             port: metricsPort,
           });

@@ -1,3 +1,4 @@
+import { messageOf } from '../../base/errors.js';
 import type { Log } from '../../base/log.js';
 import type { Credentials, Engine, Site } from '../engine.js';
 import { STATEMENT_MS_MAX } from '../limits.js';
@@ -31,7 +32,10 @@ export class Registrations {
     const { tokenHash, authority } = this.#latest.get(site.name) ?? site;
     if (tokenHash === site.tokenHash && authority === site.authority) return site;
     const repaired = { ...site, tokenHash, authority };
-    void this.#repair(repaired).catch(() => undefined);
+    void this.#repair(repaired).catch((thrown) => {
+      const what = "cannot repeat a change of the site's credentials, so other workers may accept the old ones";
+      this.#log.warn({ site: site.name }, `${what}: ${messageOf(thrown)}`);
+    });
     return repaired;
   }
 

@@ -50,3 +50,8 @@ export function restrictToOwner(path: string): void {
     // The file stays usable with the mode that it has.
   }
 }
+
+/** True if the mode of a directory lets other users enter it. Windows has no modes. */
+export function isOpenToOthers(path: string): boolean {
+  return process.platform !== 'win32' && ((statSync(path, { throwIfNoEntry: false })?.mode ?? 0) & 0o011) !== 0;
+}

@@ -6,7 +6,7 @@ import type { ReplicaId } from '../../../base/ids.js';
 import type { Metrics } from '../../../base/metrics.js';
 import { assert, type Done, fail, succeed } from '../../../base/outcome.js';
 import type { StorageLimits } from '../../../disk/limits.js';
-import { makeDirectory, restrictToOwner, syncDirectory } from '../../../disk/node/directory.js';
+import { isOpenToOthers, makeDirectory, restrictToOwner, syncDirectory } from '../../../disk/node/directory.js';
 import { type DirectoryLock, lockDirectory } from '../../../disk/node/directory-lock.js';
 import { fileFailure } from '../../../disk/node/file-failure.js';
 import { FileLogDirectory } from '../../../disk/node/file-log-directory.js';
@@ -96,9 +96,7 @@ export class DataDirectory<Op> {
     try {
       const stored = ownIdentity(path, identity, newIncarnation, takeNewIncarnation);
       // An earlier release, an operator or a copy may have left them open to others.
-      for (const name of attempt('list', path, () => readdirSync(path))) {
-        if (DATA_FOLDER.test(name)) restrictToOwner(join(path, name));
-      }
+      attempt('list', path, () => makePrivate(path));
       const storage = openStorage(path, noReadAhead, { codec, onCheckpointFailure, metrics, limits });
       return new DataDirectory(path, stored, storage, lock);
     } catch (thrown) {
@@ -243,4 +241,13 @@ function attempt<T>(action: string, path: string, work: () => T): T {
   } catch (thrown) {
     throw fileFailure(thrown, action, path);
   }
+}
+
+/** Removes the access of other users from the data, and warns if it remains. */
+function makePrivate(path: string): void {
+  const folders = readdirSync(path).flatMap((name) => (DATA_FOLDER.test(name) ? [join(path, name)] : []));
+  for (const folder of folders) restrictToOwner(folder);
+  if (!isOpenToOthers(path) || !folders.some(isOpenToOthers)) return;
+  const advice = 'Make this user the owner of the files, or move them into a private directory.';
+  process.emitWarning(`cannot remove the access of other users to the data in ${path}. ${advice}`, 'BaristaWarning');
 }

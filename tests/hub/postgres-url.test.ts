@@ -92,6 +92,10 @@ describe('the URL of an engine', () => {
   test('lists the parameters that have no effect', () => {
     const url = 'postgres://u@one?schema=public&tcp_user_timeout=1&load_balance_hosts=random&client_encoding=utf8';
     expect(serversOf(url, {}).ignored).toEqual(['schema', 'tcp_user_timeout', 'load_balance_hosts']);
+    expect(serversOf('postgres://hub@db/chain?currentSchema=a&workaround=b', {}).ignored).toEqual([
+      'currentSchema',
+      'workaround',
+    ]);
   });
 
   test.each([
@@ -101,6 +105,8 @@ describe('the URL of an engine', () => {
     ...[
       'sslmode=yes',
       'sslmod=require',
+      'chanel_binding=require',
+      'sslaccept=strict',
       'sslmode',
       'host=a,b,c&port=1,2',
       'target_session_attrs=x',

@@ -3,6 +3,7 @@ import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { BaristaError } from '../../base/errors.js';
 import { fileError } from '../../base/file-error.js';
+import { nearestOf } from '../../base/nearest.js';
 
 /* Collects the parameters of a connection as libpq does: from the URL, then its service, then the environment. */
 
@@ -112,7 +113,7 @@ const MAY_BE_EMPTY = new Set(['host', 'hostaddr', 'port', 'dbname', 'user', 'pas
 
 type Pair = readonly [name: string, value: string];
 
-/** Throws ERR_OPTION unless every parameter is known, and is honoured or listed in `ignored`. */
+/** Throws ERR_OPTION unless every parameter is honoured or listed in `ignored`. */
 export function parametersOf(url: string, env: Environment): { parameters: Parameters; ignored: readonly string[] } {
   const own = pairsOf(url);
   const service = new Map(own).get('service') || env['PGSERVICE'];
@@ -120,7 +121,7 @@ export function parametersOf(url: string, env: Environment): { parameters: Param
     env[variable] ? [[name, env[variable]]] : [],
   );
   if (env['PGREQUIRESSL']?.startsWith('1')) inherited.unshift(['sslmode', 'require']);
-  const found: Record<string, string> = {};
+  const found: Record<string, string> = Object.create(null);
   for (const [name, value] of [...inherited, ...(service ? servicePairs(service, env) : []), ...own]) {
     if (name === 'requiressl') found['sslmode'] = value.startsWith('1') ? 'require' : 'prefer';
     else if (value !== '' || MAY_BE_EMPTY.has(name)) found[name] = value;
@@ -137,7 +138,7 @@ export function parametersOf(url: string, env: Environment): { parameters: Param
     throw unsupported(values.length === 0 ? named : `${named} other than ${values.join(', ')}`);
   }
   const ignored = Object.keys(found).filter(
-    (name) => WITHOUT_EFFECT.has(name) || OVERRULED[name as Name]?.test(found[name] as string),
+    (name) => !Object.hasOwn(VARIABLES, name) || OVERRULED[name as Name]?.test(found[name] as string),
   );
   return { parameters: found, ignored };
 }
@@ -148,6 +149,14 @@ export function allowsPlainText(sslmode: string | undefined): boolean {
 
 function isKnown(name: string): boolean {
   return Object.hasOwn(VARIABLES, name) || name === 'requiressl' || WITHOUT_EFFECT.has(name);
+}
+
+/**
+ * True for a parameter of another program that shares the URL, such as JDBC's `currentSchema`. libpq refuses those, but
+ * released versions of the hub accept them. A misspelled parameter, or one about security, is not among them.
+ */
+function isForeign(name: string): boolean {
+  return !/ssl|tls|auth|crypt|cert|secur/i.test(name) && nearestOf(name, Object.keys(VARIABLES)) === null;
 }
 
 /** Unlike in a web URL, `+` and `#` are ordinary characters, and so is `?` in a password. A later pair wins. */
@@ -182,9 +191,9 @@ function queryPairs(query: string): readonly Pair[] {
   return pairs.map((pair, i) => {
     const [encoded = '', ...rest] = pair.split('=');
     const [name, value] = [decoded(encoded), rest.join('=')];
-    if (!isKnown(name) || rest.length === 0) {
-      // It may be the rest of a password that has an & or a ?.
-      const mayQuote = /^\w+$/.test(name) && !/@|password/i.test(pairs.map(decoded).join());
+    // It may be the rest of a password that has an & or a ?.
+    const mayQuote = /^\w+$/.test(name) && !/@|password/i.test(pairs.map(decoded).join());
+    if (rest.length === 0 || !(isKnown(name) || (mayQuote && isForeign(name)))) {
       throw invalid(`parameter ${mayQuote ? name : i + 1} ${isKnown(name) ? 'has no value' : 'is unknown'}`);
     }
     // The driver reads + as a space. No server accepts `-c+`, so this takes no URL away from libpq.

@@ -10,8 +10,7 @@ import { readTar, TarError } from './tar.js';
 const REQUIRED = ['PG_VERSION', 'backup_label', 'global/pg_control'];
 const SEGMENT = /^pg_wal\/[0-9A-F]{24}$/;
 const MAP = 'tablespace_map';
-/** An entry in a tablespace, with its OID and the folder of this version of PostgreSQL. */
-/** Some file systems are case-insensitive. */
+/** An entry in a tablespace, with its OID and the folder of this version of PostgreSQL. Some file systems ignore case. */
 const IN_TABLESPACE = /^pg_tblspc\/(\d+)\/([^/]+)/iu;
 /** The maximum number of bytes read from a required file, or from the map. */
 const TEXT_BYTES_MAX = 1024 * 1024;

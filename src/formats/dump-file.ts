@@ -26,6 +26,11 @@ export class DumpFile {
   /** Opens or creates the file. Throws if another dump is writing it. */
   static open(path: string): DumpFile {
     const lock = lockOf(path);
+    if (lock?.kind === 'unavailable')
+      process.emitWarning(
+        `do not start a second dump to ${path}, which cannot be locked: ${lock.reason}`,
+        'BaristaWarning',
+      );
     if (lock?.kind !== 'held') return new DumpFile(path, lock);
     throw new BaristaError('ERR_OUTPUT', `another dump is writing ${path}`, {
       advice: 'Wait for it to finish, or choose another file.',

@@ -1,6 +1,8 @@
 import { existsSync, lstatSync, readdirSync, renameSync, statSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { messageOf } from '../../../base/errors.js';
+import type { Log } from '../../../base/log.js';
 import { OWN_FILES } from './configuration.js';
 import type { Workspace } from './workspace.js';
 
@@ -14,20 +16,24 @@ const RETRY_MS = 60_000;
  */
 export class LinkedFiles {
   readonly #workspace: Workspace;
+  readonly #log: Log;
   /** Describes the files that were last copied; null before the first time. */
   #copied: string | null = null;
   #retryAt = Number.POSITIVE_INFINITY;
 
-  constructor(workspace: Workspace) {
+  constructor(workspace: Workspace, log: Log) {
     this.#workspace = workspace;
+    this.#log = log;
   }
 
   /** Brings the copies up to date. A failure, such as a full disk, must not keep the server from running. */
   async refresh(): Promise<void> {
-    await this.#copyChanged().catch(() => this.#retryLater());
+    await this.#copyChanged().catch((thrown: unknown) => this.#retryLater(thrown));
   }
 
-  #retryLater(): void {
+  #retryLater(thrown: unknown): void {
+    if (performance.now() < this.#retryAt && Number.isFinite(this.#retryAt)) return;
+    this.#log.warn({}, `backups and new members will lack a linked configuration file: ${messageOf(thrown)}`);
     this.#retryAt = performance.now() + RETRY_MS;
   }
 
@@ -42,8 +48,8 @@ export class LinkedFiles {
     const data = `${workspace.childPath}/data`;
     for (const { path } of files) {
       await workspace.run('mkdir', ['-p', dirname(`${data}/${COPIES}/${path}`)]);
-      await workspace.run('cp', ['-pL', `${data}/${path}`, `${data}/${COPIES}/${path}`]).catch(() => {
-        this.#retryLater();
+      await workspace.run('cp', ['-pL', `${data}/${path}`, `${data}/${COPIES}/${path}`]).catch((thrown: unknown) => {
+        this.#retryLater(thrown);
         return rm(join(workspace.data, COPIES, path), { force: true });
       });
     }

@@ -120,7 +120,7 @@ export class LocalServer implements Server {
     this.#directory = new DataDirectory(workspace, this.#custody, log);
     this.#configuration = new Configuration(workspace, direct.isSecure);
     this.#timelines = new TimelineFiles(workspace);
-    this.#linkedFiles = new LinkedFiles(workspace);
+    this.#linkedFiles = new LinkedFiles(workspace, log);
     this.#direct = new DirectPort(workspace, direct);
     this.#source = new WalSource(workspace, this.#direct, locate, secure, log);
     this.#rebuild = new Rebuild(workspace, this.#directory);

@@ -2,8 +2,9 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'n
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { DirectoryStorage } from '../../src/device/node/directory-storage.js';
+import { DirectoryStorage, openDatabase } from '../../src/device/node/directory-storage.js';
 import { checkDeviceStorage, openDevice } from '../../src/device/node/library.js';
+import { openFilesOf } from '../support/open-files.js';
 import { emptyData, memoryStorage } from './memory-storage.js';
 
 function temporary() {
@@ -35,6 +36,29 @@ test('the files of a storage keep no trace of deleted pages and journal entries'
   const files = readdirSync(path).filter((name) => name.startsWith('device.sqlite'));
   expect(files.filter((name) => readFileSync(join(path, name)).includes('recipe'))).toEqual([]);
   await storage.close();
+});
+
+test.runIf(process.platform === 'linux')(
+  'a closed storage has no open file, which Windows could not delete',
+  async () => {
+    const path = join(temporary(), "ana's");
+    const storage = new DirectoryStorage(path);
+    await storage.append('order');
+    await storage.load(0, 0);
+    const opened = () => openFilesOf(process.pid).filter((file) => file.startsWith(path));
+    expect(opened()).toContain(join(path, 'device.sqlite'));
+    await storage.close();
+    expect(opened()).toEqual([]);
+    expect(readdirSync(path).filter((name) => name.startsWith('device'))).toEqual(['device.sqlite']);
+  },
+);
+
+test('the settings apply to the file, and a flush reaches the medium on macOS too', () => {
+  const database = openDatabase(join(temporary(), 'device.sqlite'));
+  const names = ['fullfsync', 'checkpoint_fullfsync', 'journal_mode', 'auto_vacuum', 'secure_delete'];
+  const values = names.flatMap((name) => Object.values(database.prepare(`pragma device.${name}`).get()));
+  database.exec('detach device');
+  expect(values).toEqual([1, 1, 'wal', 1, 1]);
 });
 
 test('the conformance suite fails a storage that overwrites a journal entry', async () => {

@@ -25,7 +25,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   'device/core': ['device/protocol', 'kv/machine'],
   'device/service': ['device/protocol', ...KV, 'kv/feed'],
   'device/attachments/core': ['attachments', 'device/core', 'device/protocol'],
-  device: ['attachments', 'device/attachments/core', 'device/core', 'device/protocol', 'client', 'disk', ...KV],
+  device: ['attachments', 'device/attachments/core', 'device/core', 'device/protocol', 'client', 'disk', 'net', ...KV],
   react: ['attachments', 'client', 'device'],
   'kv/storage': ['disk', 'kv/core'],
   'group/raft': [],
@@ -35,7 +35,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   'group/sqlite': ['disk', 'net', ...GROUP],
   'group/postgres': ['disk', 'net', 'net/tls', ...GROUP],
   rpc: ['net', 'net/tls', ...KV, ...GROUP],
-  client: ['attachments', 'net', 'net/tls', 'rpc', ...KV, ...GROUP],
+  client: ['attachments', 'disk', 'net', 'net/tls', 'rpc', ...KV, ...GROUP],
   formats: ['disk', 'net/tls', 'client', ...KV],
   gateways: ['net', 'client', ...GROUP],
   hub: ['net', 'net/tls', ...KV, 'kv/driver', 'kv/feed'],
@@ -102,6 +102,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   cli: [
     'attachments',
     'console',
+    'disk',
     'hub',
     'net',
     'net/tls',
@@ -138,6 +139,14 @@ const BANNED: readonly (readonly [RegExp, string])[] = [
   [/from 'node:/, 'pure modules do not use the API of Node.js'],
   [/(?<!Array)\bBuffer\b/, 'take base/byte-codec.ts, or Uint8Array: browsers have no Buffer'],
   [PROMISES, 'answer through a callback: a promise takes a turn that no seed replays'],
+];
+
+/** Calls that fail under Yarn's Plug'n'Play, which replaces the functions of `node:fs/promises` and its `FileHandle`. */
+const NOT_IN_YARN: readonly (readonly [RegExp, string])[] = [
+  [/(?<!workspace|\bthis)\.(?:sync|datasync)\(\)/, 'take disk/node/flush.ts'],
+  [/\.(?:readv|utimes|readableWebStream)\(/, 'take the function of node:fs, with the descriptor'],
+  [/await using \w+ = await open\(/, 'close the file in a finally block'],
+  [/\b(?:writeFile|appendFile)\b.* from 'node:fs\/promises'/, 'take createWriteStream: these accept no stream'],
 ];
 
 const sources = ['src', 'master'].flatMap((top) =>
@@ -205,6 +214,32 @@ describe('the source tree', () => {
   test('no timeout signal is combined with others, where it could be garbage-collected before it fires', () => {
     const combined = /AbortSignal\.any\([^;]*AbortSignal\.timeout/;
     expect(sources.filter(({ text }) => combined.test(withoutComments(text))).map(({ path }) => path)).toEqual([]);
+  });
+
+  test("no module uses a file operation that Yarn's Plug'n'Play lacks", () => {
+    const wrong = sources
+      .filter(({ text }) => text.includes('node:fs/promises'))
+      .flatMap(({ path, text }) =>
+        NOT_IN_YARN.filter(([banned]) => banned.test(withoutComments(text))).map(
+          ([banned, instead]) => `${path}: ${banned}: ${instead}`,
+        ),
+      );
+    expect(wrong).toEqual([]);
+  });
+
+  test('every imported package is declared, as Yarn and pnpm require', () => {
+    const { dependencies, peerDependencies } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
+    const imported = sources
+      // The console's packages are bundled.
+      .filter(({ path }) => !path.startsWith('src/console/page/'))
+      .flatMap(({ text }) => [
+        ...withoutComments(text).matchAll(
+          /(?:^(?:import .*|\}) from |\b(?:import|require)\()'((?:@[\w-]+\/)?[\w-]+)['/]/gm,
+        ),
+      ])
+      .map(([, name]) => name);
+    expect(imported).toContain('lmdb');
+    expect(imported.filter((name) => !(name in dependencies || name in peerDependencies))).toEqual([]);
   });
 
   test('deterministic modules take time, randomness and I/O as inputs', () => {

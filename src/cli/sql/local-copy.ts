@@ -1,8 +1,9 @@
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, truncateSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { SqlDatabase } from '../../client/library.js';
 import { TIMEOUT_MS_MAX } from '../../client/session/limits.js';
+import { removeLeftover } from '../../disk/node/remove-leftover.js';
 import type { Query } from './schema.js';
 
 /** Runs `work` on a local snapshot of a database, without blocking the group. */
@@ -28,8 +29,10 @@ export async function onCopy(
       });
     } finally {
       copy.close();
+      // The file stays open until its statements are garbage-collected. That would keep its space, and on Windows its data.
+      truncateSync(path);
     }
   } finally {
-    rmSync(folder, { recursive: true, force: true });
+    removeLeftover(folder);
   }
 }

@@ -10,15 +10,18 @@ import type { BlobStorage, DeviceStorage, Records, StorageCommit, StoredRecords 
 
 const FILE = 'device.sqlite';
 
+/** On macOS a flush reaches the medium only with `fullfsync`. Other systems ignore these two settings. */
 const SCHEMA = `
-  PRAGMA auto_vacuum = FULL;
-  PRAGMA journal_mode = WAL;
-  PRAGMA journal_size_limit = 4194304;
-  PRAGMA secure_delete = ON;
-  CREATE TABLE IF NOT EXISTS outbox (number INTEGER PRIMARY KEY AUTOINCREMENT, text TEXT NOT NULL);
-  CREATE TABLE IF NOT EXISTS journal (number INTEGER PRIMARY KEY, text TEXT NOT NULL);
-  CREATE TABLE IF NOT EXISTS pages (id TEXT PRIMARY KEY, text TEXT NOT NULL);
-  CREATE TABLE IF NOT EXISTS blobs (name TEXT PRIMARY KEY, bytes BLOB NOT NULL);
+  PRAGMA fullfsync = ON;
+  PRAGMA checkpoint_fullfsync = ON;
+  PRAGMA device.auto_vacuum = FULL;
+  PRAGMA device.journal_mode = WAL;
+  PRAGMA device.journal_size_limit = 4194304;
+  PRAGMA device.secure_delete = ON;
+  CREATE TABLE IF NOT EXISTS device.outbox (number INTEGER PRIMARY KEY AUTOINCREMENT, text TEXT NOT NULL);
+  CREATE TABLE IF NOT EXISTS device.journal (number INTEGER PRIMARY KEY, text TEXT NOT NULL);
+  CREATE TABLE IF NOT EXISTS device.pages (id TEXT PRIMARY KEY, text TEXT NOT NULL);
+  CREATE TABLE IF NOT EXISTS device.blobs (name TEXT PRIMARY KEY, bytes BLOB NOT NULL);
 `;
 
 const UNDER = 'name >= ? AND name < ?';
@@ -36,6 +39,21 @@ interface Append {
 export function directoryOf(dataDir: string, name: string, user: string): string {
   const hash = createHash('sha256').update(`${name}\n${user}`).digest('hex').slice(0, 16);
   return resolve(dataDir, `${`${name}-${user}`.replace(/[^A-Za-z0-9-]/g, '_').slice(0, 48)}-${hash}`);
+}
+
+/**
+ * Opens the file as `device`, attached to an empty in-memory database. A connection lasts until its statements are
+ * garbage-collected, but `DETACH` closes the file immediately. Windows cannot delete it before that.
+ */
+export function openDatabase(file: string): Database {
+  const database = new DatabaseSync(':memory:');
+  try {
+    database.exec(`ATTACH '${file.replaceAll("'", "''")}' AS device; ${SCHEMA}`);
+    return database;
+  } catch (thrown) {
+    database.close();
+    throw thrown;
+  }
 }
 
 /** A device's storage in an SQLite database, used by one process at a time. */
@@ -76,16 +94,12 @@ export class DirectoryStorage implements DeviceStorage {
       throw fileFailure(thrown, 'create', directory);
     }
     this.#lock = lockDirectory(directory);
-    let database: Database | null = null;
     try {
-      database = new DatabaseSync(join(directory, FILE));
-      database.exec(SCHEMA);
+      this.#database = openDatabase(join(directory, FILE));
     } catch (thrown) {
-      database?.close();
       this.#lock.release();
       throw this.#failure(thrown);
     }
-    this.#database = database;
   }
 
   append(record: string): Promise<number> {
@@ -121,7 +135,7 @@ export class DirectoryStorage implements DeviceStorage {
     if (isCommitted && journalBefore > this.#journalBefore) {
       this.#journalBefore = journalBefore;
       // The log still has the deleted keys, which may be those of a revoked prefix.
-      this.#tryExec('PRAGMA wal_checkpoint(TRUNCATE)');
+      this.#tryExec('PRAGMA device.wal_checkpoint(TRUNCATE)');
     }
     return isCommitted;
   }
@@ -139,15 +153,14 @@ export class DirectoryStorage implements DeviceStorage {
     if (this.#isClosed) return;
     this.#flushAppends();
     this.#isClosed = true;
-    // The connection lasts until its statements are garbage-collected, so it must release the log now.
-    this.#tryExec('PRAGMA journal_mode = DELETE');
+    this.#tryExec('DETACH device');
     this.#database.close();
     this.#lock.release();
   }
 
-  #tryExec(checkpoint: string): void {
+  #tryExec(sql: string): void {
     try {
-      this.#database.exec(checkpoint);
+      this.#database.exec(sql);
     } catch {
       // On a full disk the log stays, and is still valid.
     }
@@ -168,7 +181,7 @@ export class DirectoryStorage implements DeviceStorage {
 
   #transaction<T>(synchronous: 'FULL' | 'NORMAL', run: () => T): T {
     return this.#guarded(() => {
-      this.#database.exec(`PRAGMA synchronous = ${synchronous}; BEGIN IMMEDIATE`);
+      this.#database.exec(`PRAGMA device.synchronous = ${synchronous}; BEGIN IMMEDIATE`);
       try {
         const result = run();
         this.#database.exec('COMMIT');

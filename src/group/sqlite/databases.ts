@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { BaristaError } from '../../base/errors.js';
 import type { Log } from '../../base/log.js';
 import { type Done, fail, succeed } from '../../base/outcome.js';
+import { removeLeftover } from '../../disk/node/remove-leftover.js';
 import type {
   SqlCopyChunk,
   SqlCopyRequest,
@@ -30,7 +31,8 @@ const UNUSED_MS = 1_000;
 export function openMemberDatabases(dataDir: string | null, log: Log): MemberDatabases {
   if (dataDir !== null) return new MemberDatabases(join(dataDir, 'group', 'sql'), false, log, REAL_SYSTEM);
   const folder = mkdtempSync(join(tmpdir(), 'barista-sql-'));
-  process.once('exit', () => rmSync(folder, { recursive: true, force: true }));
+  // Windows refuses to delete the files of a database whose process is still running.
+  process.once('exit', () => removeLeftover(folder));
   return new MemberDatabases(join(folder, 'sql'), true, log, REAL_SYSTEM);
 }
 

@@ -10,6 +10,7 @@ import { type Bundle, readSection } from '../../client/bundle/bundle.js';
 import { type BundleReadOptions, type CheckedBundle, readBundleIn } from '../../client/bundle/file.js';
 import type { Section } from '../../client/bundle/section-index.js';
 import { describePath } from '../../client/files/paths.js';
+import { selectValue } from '../../client/sql/select-value.js';
 import type { SignerName } from '../../net/tls/signer.js';
 import { type AttachmentContents, readAttachments } from './attachments.js';
 import { hasPrimaryRecord } from './primary-record.js';
@@ -151,8 +152,9 @@ export async function checkDatabase(bundle: Bundle, section: Section): Promise<s
     try {
       // Rows that violate a CHECK constraint are the application's data, not damage.
       db.exec('pragma ignore_check_constraints = on');
-      const { integrity_check: result } = db.prepare('pragma integrity_check(1)').get() as { integrity_check: string };
-      return result === 'ok' ? null : result;
+      const result = selectValue(db, 'select integrity_check from pragma_integrity_check') as string;
+      // The problems of the file's structure share one value, with a line for each after a heading.
+      return result === 'ok' ? null : result.split('\n', 2).join('\n');
     } catch (thrown) {
       return messageOf(thrown);
     } finally {

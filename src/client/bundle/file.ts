@@ -3,6 +3,7 @@ import { type FileHandle, open, rename, rm } from 'node:fs/promises';
 import { type BaristaError, toBaristaError } from '../../base/errors.js';
 import { fileError, newFileError } from '../../base/file-error.js';
 import { type Done, fail, type Outcome, promised, succeed } from '../../base/outcome.js';
+import { flushFile } from '../../disk/node/flush.js';
 import type { VersionVector } from '../../kv/core/version-vector.js';
 import type { Signer, SignerName } from '../../net/tls/signer.js';
 import { describePath, finalPathOf, isStream } from '../files/paths.js';
@@ -83,7 +84,7 @@ async function exportToFile(path: string, write: WriteBundle): Promise<ExportRes
     }
     const file = await open(unfinished, 'w+', 0o600);
     const { result, name = path } = await write(file, failed)
-      .then((written) => file.sync().then(() => written))
+      .then((written) => flushFile(file).then(() => written))
       .finally(() => file.close());
     await rename(unfinished, name);
     return result;

@@ -1,15 +1,19 @@
-import { type FileHandle, mkdtemp, open, rename, rm, stat, writeFile } from 'node:fs/promises';
+import { createWriteStream } from 'node:fs';
+import { type FileHandle, mkdtemp, open, rename, rm, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { pipeline } from 'node:stream/promises';
 import { BaristaError, type ErrorCode, messageOf } from '../../base/errors.js';
 import { fileError, newFileError, systemCodeOf } from '../../base/file-error.js';
 import { type Done, succeed } from '../../base/outcome.js';
 import { isFromNonMember } from '../../base/retry/failures.js';
+import { flushFile } from '../../disk/node/flush.js';
 import type { SqlCopyChunk } from '../../group/host/calls.js';
 import { describePath, finalPathOf, isStream } from '../files/paths.js';
 import { OutputStream, openSpool, readStream, spoolError } from '../files/streams.js';
 import type { Deadline } from '../session/arguments.js';
 import type { Pin, Route } from '../session/route.js';
+import { selectValue } from './select-value.js';
 
 const CHUNK_BYTES = 4 * 1024 * 1024;
 /** The timeout for one chunk of a copy, in milliseconds. */
@@ -47,7 +51,7 @@ export async function copyDatabase(route: Route, database: string, path: string,
   try {
     const file = await open(part, 'w', 0o600);
     await copyTo(route, database, file, deadline)
-      .then(() => file.sync())
+      .then(() => flushFile(file))
       .finally(() => file.close());
     await rename(part, target);
   } catch (thrown) {
@@ -122,7 +126,9 @@ export async function readDatabaseChunks(source: string, take: (piece: Uint8Arra
     // SQLite reads only regular files.
     const local = isStream(source) ? join(folder, 'received.db') : source;
     if (local !== source) {
-      await writeFile(local, databaseBytes(source)).catch((thrown) => Promise.reject(spoolError(thrown)));
+      await pipeline(databaseBytes(source), createWriteStream(local)).catch((thrown) =>
+        Promise.reject(spoolError(thrown)),
+      );
     }
     const { DatabaseSync } = await import('@photostructure/sqlite');
     try {
@@ -131,14 +137,14 @@ export async function readDatabaseChunks(source: string, take: (piece: Uint8Arra
       if (size === 0) throw new Error('it is empty');
       const db = new DatabaseSync(local, { readOnly: true });
       try {
-        const { encoding } = db.prepare('pragma encoding').get() as { readonly encoding: string };
+        const encoding = selectValue(db, 'select encoding from pragma_encoding') as string;
         if (encoding !== 'UTF-8') throw otherEncoding(path, encoding);
         // SQLite notices missing pages, but fills an incomplete one with zeros.
-        const sizes = 'select page_size as page, page_count as pages from pragma_page_size, pragma_page_count';
-        const { page, pages } = db.prepare(sizes).get() as { readonly page: number; readonly pages: number };
+        const page = selectValue(db, 'select page_size from pragma_page_size') as number;
+        const pages = selectValue(db, 'select page_count from pragma_page_count') as number;
         if (size % page !== 0 && size < page * pages) throw new Error('it is truncated');
         db.exec('pragma page_size = 4096');
-        db.prepare('vacuum into ?').run(whole);
+        db.exec(`vacuum into '${whole.replaceAll("'", "''")}'`);
       } finally {
         db.close();
       }

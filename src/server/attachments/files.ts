@@ -3,6 +3,7 @@ import { type FileHandle, mkdir, open, readdir, rename, rm, stat, statfs } from 
 import { dirname, join } from 'node:path';
 import { BaristaError } from '../../base/errors.js';
 import { fileError, systemCodeOf } from '../../base/file-error.js';
+import { flushData, flushFile } from '../../disk/node/flush.js';
 import { MEMORY_BYTES_MAX, RESERVE_BYTES } from './limits.js';
 
 /** The folder of the data directory that holds the content of attachments. */
@@ -60,7 +61,7 @@ export class DiskFiles implements Files {
           at += (await file.write(bytes, at, bytes.length - at, offset + at)).bytesWritten;
         }
         await file.truncate(offset + bytes.length);
-        if (flushes) await file.datasync();
+        if (flushes) await flushData(file);
       });
     });
   }
@@ -117,7 +118,7 @@ async function using<T>(path: string, flags: string | number, work: (file: FileH
 }
 
 async function flushFolder(path: string): Promise<void> {
-  if (process.platform !== 'win32') await using(path, 'r', (folder) => folder.sync());
+  if (process.platform !== 'win32') await using(path, 'r', flushFile);
 }
 
 interface MemoryFile {

@@ -1,13 +1,15 @@
-import { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs';
+import fs, { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { syncBuiltinESMExports } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { BytesPart } from '../../../src/base/byte-codec.js';
 import { compareKeys } from '../../../src/base/ids.js';
 import { promised } from '../../../src/base/outcome.js';
 import { seededRandom } from '../../../src/base/random.js';
 import { LmdbTable } from '../../../src/kv/storage/node/lmdb-table.js';
 import type { PutEntry, TableChanges } from '../../../src/kv/storage/table.js';
+import { openFilesOf } from '../../support/open-files.js';
 import { EDGE_KEYS } from './edge-keys.js';
 
 const A = 0;
@@ -256,6 +258,45 @@ describe('checkpoints in LMDB', () => {
     table = new LmdbTable(path);
     check();
     expect(readdirSync(path).sort()).toEqual(['data.mdb', 'lock.mdb']);
+  });
+
+  /** Makes the table rewrite its file, with `rename` in place of the system's. Returns the failures that it reports. */
+  async function rewriteWith(rename: typeof fs.renameSync): Promise<readonly string[]> {
+    await promised<void>((done) => table.close(done));
+    table = new LmdbTable(path, 1);
+    const failures: string[] = [];
+    table.reclaimSpace(({ code }) => failures.push(code));
+    const spy = vi.spyOn(fs, 'renameSync').mockImplementation(rename);
+    syncBuiltinESMExports();
+    onTestFinished(() => {
+      spy.mockRestore();
+      syncBuiltinESMExports();
+    });
+    for (const length of [900, 50]) {
+      await commit({ entries: Array.from({ length: 2_000 }, (_, i) => [`k${i}`, new Uint8Array(length)] as const) });
+    }
+    await commit({ entries: [['z', bytes('last')]] });
+    expect(spy).toHaveBeenCalled();
+    expect([lengthOf('k7'), text('z')]).toEqual([50, 'last']);
+    expect(readdirSync(path).sort()).toEqual(['data.mdb', 'lock.mdb']);
+    return failures;
+  }
+
+  test.runIf(process.platform === 'linux')('a rewrite renames no open file, which Windows would refuse', async () => {
+    const { renameSync } = fs;
+    const failures = await rewriteWith((from, to) => {
+      const used = [...openFilesOf(process.pid), ...readFileSync('/proc/self/maps', 'utf8').split('\n')];
+      if (used.some((file) => file.includes(path))) throw new Error('a file is open');
+      renameSync(from, to);
+    });
+    expect(failures).toEqual([]);
+  });
+
+  test('a rewrite that fails is reported, and the table stays in use', async () => {
+    const failures = await rewriteWith(() => {
+      throw Object.assign(new Error('operation not permitted'), { code: 'EPERM' });
+    });
+    expect(failures).toEqual(['ERR_STORAGE']);
   });
 
   test('a commit during a rewrite of the file is kept', async () => {

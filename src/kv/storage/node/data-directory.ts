@@ -210,7 +210,7 @@ function openStorage<Op>(
   const table = openTable(join(path, TABLE_FOLDER), noReadAhead);
   try {
     const storage = new DurableStorage<Op>({ ...config, directory, table, checksum: crc32 });
-    table.reclaimSpace();
+    table.reclaimSpace((error) => config.onCheckpointFailure?.(error));
     return storage;
   } catch (thrown) {
     table.close(() => undefined);

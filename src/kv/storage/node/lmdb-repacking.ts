@@ -2,10 +2,10 @@ import { renameSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Database } from 'lmdb';
+import { flushFile } from '../../../disk/node/flush.js';
 import { removeLeftover } from '../../../disk/node/remove-leftover.js';
 import {
   DATA_FILE,
-  type EnvironmentOptions,
   LEAST_KEY,
   type LmdbEnvironment,
   openEnvironment,
@@ -99,39 +99,34 @@ export class Repacking {
     this.#folder = join(path, name);
   }
 
-  /** Returns the new file, synced and open, but not yet renamed; null if the repacking was abandoned. */
-  async copy(from: LmdbEnvironment, options: EnvironmentOptions): Promise<LmdbEnvironment | null> {
+  /** Writes the new file. Unless the repacking was abandoned, the file is then synced and closed. */
+  async copy(from: LmdbEnvironment): Promise<void> {
     const to = openEnvironment(this.#folder, { noSync: true });
     try {
       if (from.tails !== null) await this.#copyAll(to, from.tails, openTails(to.root));
       await this.#copyAll(to, from.entries, to.entries);
       await this.#copyAll(to, from.runs, to.runs);
       await this.#copyAll(to, from.meta, to.meta);
-    } catch (thrown) {
-      await this.discard(to);
-      throw thrown;
+    } finally {
+      await to.root.close();
     }
-    if (this.isAbandoned) {
-      await this.discard(to);
-      return null;
-    }
-    await to.root.close();
+    if (this.isAbandoned) return;
     const file = await open(join(this.#folder, DATA_FILE), 'r+');
-    await file.sync().finally(() => file.close());
-    return openEnvironment(this.#folder, options);
+    await flushFile(file).finally(() => file.close());
   }
 
   /**
-   * Replaces the old file with the new one, which must have the same contents. The caller must sync the directory.
-   * Throws if there was a commit since the copy.
+   * Replaces the old file with the new one, which must have the same contents. The caller must close the old file
+   * first, since Windows refuses to replace an open one, and sync the directory afterwards. Throws if there was a commit
+   * since the copy.
    */
   replaceOriginal(): void {
     if (this.isAbandoned) throw new Error('the table has changed');
     renameSync(join(this.#folder, DATA_FILE), join(this.#path, DATA_FILE));
   }
 
-  async discard(to: LmdbEnvironment): Promise<void> {
-    await to.root.close();
+  /** Removes the directory of the new file, and the file unless it has replaced the old one. */
+  cleanUp(): void {
     removeLeftover(this.#folder);
   }
 

@@ -86,6 +86,7 @@ export class LmdbTable implements Table {
   #isUnsynced = false;
   #isCommitting = false;
   #isClosed = false;
+  #onRepackFailure: (error: BaristaError) => void = () => undefined;
 
   /**
    * `path` is a directory, which is created if necessary. A bloated file of at least `repackedBytesMin` bytes is
@@ -112,8 +113,12 @@ export class LmdbTable implements Table {
     return environment === null ? EMPTY_TABLE : new LmdbTable(path, REPACKED_BYTES_MIN, false, environment);
   }
 
-  /** Returns the space of free pages to the file system, from now on and in the background. */
-  reclaimSpace(): void {
+  /**
+   * Returns the space of free pages to the file system, from now on and in the background. `onFailure` is called when a
+   * repacking fails. The table keeps its contents.
+   */
+  reclaimSpace(onFailure: (error: BaristaError) => void): void {
+    this.#onRepackFailure = onFailure;
     this.#freeBytesMin = FREE_BYTES_MIN;
     this.#repackIfBloated(BLOAT_MAX_IN_USE);
   }
@@ -149,10 +154,14 @@ export class LmdbTable implements Table {
     return this.#environment;
   }
 
-  /** Reopens the table after a failed commit. */
-  #reopen(): void {
+  #closeFile(): void {
     if (this.#opened !== null) closeSynchronously(this.#opened.root);
     this.#opened = null;
+  }
+
+  /** Reopens the table after a failed commit, or after a repacking. */
+  #reopen(): void {
+    this.#closeFile();
     try {
       this.#open();
     } catch {
@@ -288,8 +297,8 @@ export class LmdbTable implements Table {
    * Repacks a bloated file, unless a commit is in flight: the callback of the last commit may have started the next.
    */
   #repackIfBloated(bloatMax: number): void {
-    if (this.#isCommitting || this.#isClosed || this.#repacking !== null) return;
-    const environment = this.#environment;
+    if (this.#isCommitting || this.#isClosed || this.#repacking !== null || this.#opened === null) return;
+    const environment = this.#opened;
     const isSparse = hasManyFreePages(environment, this.#freeBytesMin);
     if (!isSparse && !this.#changed.showBloat(environment, this.#repackedBytesMin, bloatMax)) return;
     const { free } = spaceIn(environment);
@@ -299,11 +308,14 @@ export class LmdbTable implements Table {
     // Whether this succeeds or not, the next repacking begins only after as many changes again.
     this.#changed = new ChangedEntries();
     const end = (): void => {
-      // After a failure the table is unchanged. The partial new file is removed when the table is next opened.
+      // After a failure the table is unchanged. A new file that stays now is removed when the table is next opened.
+      work.cleanUp();
       this.#repacking = null;
       this.#repackIfBloated(BLOAT_MAX_IN_USE);
     };
-    this.#repacking = { work, ended: this.#repack(work).then(end, end) };
+    const report = (cause: unknown): void =>
+      this.#onRepackFailure(fileFailure(cause, 'reclaim the free space in', join(this.#path, DATA_FILE)));
+    this.#repacking = { work, ended: this.#repack(work).catch(report).then(end, end) };
   }
 
   async #repack(work: Repacking): Promise<void> {
@@ -311,23 +323,18 @@ export class LmdbTable implements Table {
     const { file, free } = spaceIn(old);
     // The copy must not use up the disk space that the log needs.
     if (freeBytes(this.#path) < file - free + Math.min(file - free, RESERVED_BYTES)) return;
-    const repacked = await work.copy(old, this.#options);
-    if (repacked === null) return;
-    // Nothing is awaited until the file is replaced, so no commit can interleave.
+    await work.copy(old);
+    if (work.isAbandoned) return;
+    // Nothing is awaited until the file is replaced and open again, so no commit or read can interleave.
+    this.#closeFile();
     try {
       work.replaceOriginal();
-    } catch (thrown) {
-      await work.discard(repacked);
-      throw thrown;
-    }
-    this.#isUnsynced = true;
-    this.#take(repacked);
-    if (Number.isFinite(this.#freeBytesMin)) this.#freeBytesMin = FREE_BYTES_MIN;
-    try {
-      this.#sync();
+      this.#isUnsynced = true;
     } finally {
-      await old.root.close();
+      this.#reopen();
     }
+    if (Number.isFinite(this.#freeBytesMin)) this.#freeBytesMin = FREE_BYTES_MIN;
+    this.#sync();
   }
 
   /** True if repacking takes too long to wait for. */

@@ -1,9 +1,8 @@
 /** `import { openDevice } from 'barista/device'` in Node.js. */
-import { BaristaError } from '../../base/errors.js';
+import { BaristaError, messageOf } from '../../base/errors.js';
 import type { Device, DeviceOptions } from '../api.js';
 import { openOn, type Platform } from '../open.js';
 import { dial } from './dial.js';
-import { DirectoryStorage, directoryOf } from './directory-storage.js';
 
 export { binary } from '../../client/session/binary-codec.js';
 export * from '../exports.js';
@@ -11,7 +10,14 @@ export * from '../exports.js';
 const NODE: Platform = {
   dial,
   openStorage: async (name, user, { dataDir }) => {
-    if (typeof dataDir === 'string' && dataDir !== '') return new DirectoryStorage(directoryOf(dataDir, name, user));
+    if (typeof dataDir === 'string' && dataDir !== '') {
+      // A framework also evaluates a page's imports on its server, which may be deployed without native addons.
+      const { DirectoryStorage, directoryOf } = await import('./directory-storage.js').catch((cause: unknown) => {
+        const advice = 'If the program is bundled, mark `barista` as external, and deploy it with its dependencies.';
+        throw new BaristaError('ERR_STORAGE', `cannot load SQLite for dataDir: ${messageOf(cause)}`, { cause, advice });
+      });
+      return new DirectoryStorage(directoryOf(dataDir, name, user));
+    }
     throw new BaristaError(
       'ERR_OPTION',
       'in Node.js, openDevice needs the option dataDir: the directory of the outbox',

@@ -20,38 +20,54 @@ export type Announcement =
       readonly web: string | null;
     }
   | { readonly event: 'failed'; readonly code: string; readonly message: string; readonly advice: string | null }
-  /** The line is none of the above. */
-  | { readonly event: 'nonsense'; readonly text: string }
-  /** The process exited, or closed its standard output, without printing a line. */
+  /** The process exited, or closed its standard output, without an announcement. */
   | { readonly event: 'silence' };
 
 const LINE_LENGTH_MAX = 16 * 1024;
+const START = '{"event":"';
 
 /**
- * Reads the first line that a replica prints. Later output is discarded, so that the replica never waits for a reader.
+ * Finds the announcement in a replica's standard output. A module that NODE_OPTIONS preloads may print there too, even
+ * before it on the same line. All such text goes to `onOther`, also afterwards, so the replica never waits for a reader.
  */
-export function readAnnouncement(stdout: Readable): Promise<Announcement> {
+export function readAnnouncement(stdout: Readable, onOther: (text: string) => void): Promise<Announcement> {
   return new Promise((resolve) => {
-    let text = '';
+    let rest = '';
     const collect = (chunk: string): void => {
-      text += chunk;
-      const end = text.indexOf('\n');
-      if (end === -1 && text.length <= LINE_LENGTH_MAX) return;
-      stdout.off('data', collect).resume();
-      resolve(parse(end === -1 ? text : text.slice(0, end)));
+      const lines = (rest + chunk).split('\n');
+      rest = lines.pop() as string;
+      for (const [n, line] of lines.entries()) {
+        const start = line.lastIndexOf(START);
+        const announcement = start === -1 ? null : parse(line.slice(start));
+        if (announcement === null) {
+          onOther(`${line}\n`);
+          continue;
+        }
+        if (start > 0) onOther(`${line.slice(0, start)}\n`);
+        rest = [...lines.slice(n + 1), rest].join('\n');
+        stdout.off('data', collect).on('data', onOther);
+        return finish(announcement);
+      }
+      if (rest.length <= LINE_LENGTH_MAX) return;
+      onOther(rest.slice(0, -LINE_LENGTH_MAX));
+      rest = rest.slice(-LINE_LENGTH_MAX);
+    };
+    const finish = (announcement: Announcement): void => {
+      if (rest !== '') onOther(rest);
+      rest = '';
+      resolve(announcement);
     };
     stdout.setEncoding('utf8').on('data', collect);
-    const onEnd = (): void => resolve({ event: 'silence' });
+    const onEnd = (): void => finish({ event: 'silence' });
     stdout.on('end', onEnd).on('error', onEnd).on('close', onEnd);
   });
 }
 
-function parse(line: string): Announcement {
-  const malformed: Announcement = { event: 'nonsense', text: line.slice(0, 200) };
+function parse(line: string): Announcement | null {
   const fields = parseObject(line);
-  if (fields === null) return malformed;
-  const { event, host, port, code, message, advice } = fields;
-  if (event === 'listening' && typeof host === 'string' && typeof port === 'number') {
+  if (fields === null) return null;
+  const { event, host, port, pid, code, message, advice } = fields;
+  if (event === 'listening' && typeof host === 'string' && typeof port === 'number' && typeof pid === 'number') {
     const portOf = (name: string): number | null => (typeof fields[name] === 'number' ? fields[name] : null);
     return {
       event,
@@ -65,10 +81,10 @@ function parse(line: string): Announcement {
       web: typeof fields['web'] === 'string' ? fields['web'] : null,
     };
   }
-  if (event === 'failed' && typeof code === 'string' && typeof message === 'string') {
+  if (event === 'failed' && typeof code === 'string' && code.startsWith('ERR_') && typeof message === 'string') {
     return { event, code, message, advice: typeof advice === 'string' ? advice : null };
   }
-  return malformed;
+  return null;
 }
 
 function parseObject(line: string): Readonly<Record<string, unknown>> | null {

@@ -1,8 +1,7 @@
 /**
- * Returns the environment for a child replica, without this process's `BARISTA_` settings. It also drops
- * NODE_EXTRA_CA_CERTS: replicas do not use it, and parsing it nearly doubles the startup time.
+ * Returns the environment for a child replica: the user's, without the `BARISTA_` variables. They are the settings of this
+ * command, and would give every replica the same port or data directory.
  */
 export function childEnvironment(): NodeJS.ProcessEnv {
-  const { NODE_EXTRA_CA_CERTS: _, ...rest } = process.env;
-  return Object.fromEntries(Object.entries(rest).filter(([name]) => !name.startsWith('BARISTA_')));
+  return Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('BARISTA_')));
 }

@@ -5,6 +5,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import type { Address } from '../src/base/address.js';
 import { BaristaError } from '../src/base/errors.js';
+import { loaderArguments } from '../src/base/loader-arguments.js';
 import type { TlsOptions } from '../src/net/tls/options.js';
 import { type Announcement, readAnnouncement } from './announcement.js';
 import { childEnvironment } from './child-environment.js';
@@ -163,7 +164,7 @@ export class ReplicaProcess {
     const limitMs = this.#spec.startLimitMs ?? START_LIMIT_MS;
     const timeout = new AbortController();
     const announcement = await Promise.race([
-      readAnnouncement(this.#process.stdout),
+      readAnnouncement(this.#process.stdout, (text) => this.#log.write(text)),
       delay(limitMs, null, { signal: timeout.signal }),
     ]);
     timeout.abort();
@@ -194,10 +195,8 @@ export class ReplicaProcess {
       return new BaristaError('ERR_START', `${failure}: ${announcement.code}: ${announcement.message}`, advice);
     }
     const { reason } = await this.exited;
-    return new BaristaError(
-      'ERR_START',
-      `${failure}: ${describeStart(announcement, limitMs) ?? reason}${this.#lastOutput()}`,
-    );
+    const why = announcement === null ? `it did not report its address within ${limitMs} ms` : reason;
+    return new BaristaError('ERR_START', `${failure}: ${why}${this.#lastOutput()}`);
   }
 
   /** Builds the error for calls on a process that has exited, or is about to. */
@@ -214,7 +213,7 @@ export class ReplicaProcess {
 }
 
 function spawnReplica(spec: ReplicaSpec, port: number): ChildProcessWithoutNullStreams {
-  const [file, ...args] = spec.command ?? [process.execPath, programOf(spec)];
+  const [file, ...args] = spec.command ?? [process.execPath, ...loaderArguments(process.execArgv), programOf(spec)];
   const { run, history = 'pruned', procedureFiles = [], tls = null } = spec;
   const words = argumentsOf({ ...spec, port, cluster: run.id, history, procedureFiles, tls, runId: run.id });
   const child = spawn(file, [...args, 'server', ...words], { env: childEnvironment(), stdio: 'pipe' });
@@ -237,14 +236,6 @@ function exitOf(child: ChildProcessWithoutNullStreams): Promise<Omit<ReplicaExit
       resolve({ code, signal, reason: signal === null ? `exited with status ${code}` : `was terminated by ${signal}` });
     });
   });
-}
-
-/** Explains a failed start from the replica's announcement; undefined if it gives no reason. */
-function describeStart(announcement: Announcement | null, limitMs: number): string | undefined {
-  if (announcement === null) return `it did not report its address within ${limitMs} ms`;
-  if (announcement.event === 'nonsense')
-    return `it printed ${JSON.stringify(announcement.text)} instead of its address`;
-  return undefined;
 }
 
 /**

@@ -6,6 +6,7 @@ import { once } from 'node:events';
 import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join, relative, sep } from 'node:path';
+import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 
 /** Packages that the command line needs at each start. */
@@ -175,8 +176,12 @@ async function listening(id, saving) {
   const terms = '--tie-break higher --clock logical --retry-window 1000ms --history pruned --max-drift off';
   const words = `server --id ${id} --port 0 --cluster built --incarnation 1 ${terms} --anti-entropy 1000ms --lifeline`;
   const replica = run('replica', saving, words);
-  const [said] = await Promise.race([once(replica.stdout, 'data'), once(replica, 'exit')]);
-  return { replica, at: `127.0.0.1:${JSON.parse(said).port}` };
+  // A module that NODE_OPTIONS preloads may print too.
+  for await (const line of createInterface(replica.stdout)) {
+    const [, port] = /\{"event":"listening","host":"127\.0\.0\.1","port":(\d+),"pid":/.exec(line) ?? [];
+    if (port !== undefined) return { replica, at: `127.0.0.1:${port}` };
+  }
+  throw new Error(`replica ${id} did not start`);
 }
 
 /** Runs a program that saves its code cache, with all functions compiled so far, including in earlier runs. */

@@ -1,12 +1,13 @@
 import { crc32 } from 'node:zlib';
 import { messageOf } from '../base/errors.js';
+import { writeReport } from '../disk/node/report-pipe.js';
 import { kvOperationCodec } from '../kv/machine/kv.js';
 import { LmdbTable } from '../kv/storage/node/lmdb-table.js';
 import { inspectTable, type TableFindings } from '../kv/storage/repair.js';
 
 /*
  * Runs as a separate process, since LMDB may crash on a corrupt file. Checks the table in the directory given as its
- * argument, and prints the findings as a line of JSON.
+ * argument, and reports two lines on `REPORT_PIPE`: an empty one before it opens the table, then the findings as JSON.
  */
 
 function findings(path: string): TableFindings {
@@ -17,4 +18,6 @@ function findings(path: string): TableFindings {
   }
 }
 
-process.stdout.write(JSON.stringify(findings(process.argv[2] ?? '')), () => process.exit(0));
+writeReport(Buffer.from('\n'));
+writeReport(Buffer.from(`${JSON.stringify(findings(process.argv[2] ?? ''))}\n`));
+process.exit(0);

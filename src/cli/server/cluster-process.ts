@@ -7,6 +7,7 @@ import { childEnvironment } from '../../../master/child-environment.js';
 import { tlsArguments } from '../../../master/replica-arguments.js';
 import { type Address, formatAddress } from '../../base/address.js';
 import { BaristaError } from '../../base/errors.js';
+import { loaderArguments } from '../../base/loader-arguments.js';
 import { loadCredentials } from '../../net/tls/credentials.js';
 import { optionsOfReplica } from '../../net/tls/folder.js';
 import type { TlsOptions } from '../../net/tls/options.js';
@@ -69,7 +70,7 @@ export function startReplica(n: number, request: ClusterRequest, before?: Listen
     ...request.web.map((word, at) => (request.web[at - 1] === '--web' ? portOf('web') : word)),
     '--lifeline',
   ];
-  const child = spawn(process.execPath, [CLI, ...words], {
+  const child = spawn(process.execPath, [...loaderArguments(process.execArgv), CLI, ...words], {
     stdio: ['pipe', 'pipe', 'inherit'],
     env: childEnvironment(),
   });
@@ -89,8 +90,8 @@ function clusterArguments(tls: TlsOptions, id: string): readonly string[] {
 }
 
 /** Returns where a replica listens; null if it has reported why it could not start. */
-export async function addressOf({ id, process, exited }: Running): Promise<Listening | null> {
-  const announcement = await readAnnouncement(process.stdout);
+export async function addressOf({ id, process: child, exited }: Running): Promise<Listening | null> {
+  const announcement = await readAnnouncement(child.stdout, (text) => process.stderr.write(text));
   if (announcement.event === 'listening') {
     const { host, port, metadrPort, postgresPort, postgresDirectPort, resqlitePort, baristaSqlPort } = announcement;
     const gatewayAt = (gateway: number | null): string | undefined =>

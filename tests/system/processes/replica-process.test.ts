@@ -118,10 +118,10 @@ test('a program that is not there is reported', async () => {
 
 test.each([
   ['says-nothing', 'within 300 ms'],
-  ['says-nonsense', '"hello"'],
-  ['endless-line', '"xxx'],
+  ['says-nonsense', 'its last output:\n  hello'],
+  ['endless-line', 'its last output:\n  xxx'],
 ] as const)('a replica that %s is killed', async (how, words) => {
-  const spec = { command: misbehaving(how), ...(how === 'says-nothing' ? { startLimitMs: 300 } : {}) };
+  const spec = { command: misbehaving(how), log: new Lines(), startLimitMs: how === 'says-nothing' ? 300 : 3_000 };
   const replica = current.start(current.open(), spec);
   const error = await failureOf(replica.ready);
   expect(error.code).toBe('ERR_START');

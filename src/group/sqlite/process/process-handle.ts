@@ -1,5 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
+import { loaderArguments } from '../../../base/loader-arguments.js';
+import { REPORT_PIPE } from '../../../disk/node/report-pipe.js';
 import { DISK_FAILS, DISK_STATUS } from './disk-fault.js';
 import { decodeReport, encodeSqlCommands, frameSplitter, type Report, type SqlCommand } from './messages.js';
 
@@ -32,13 +34,12 @@ export class SqlProcess implements RunningDatabase {
 
   constructor(path: string, part: 'writer' | 'reader', { onReport, onEnd }: ProcessEvents) {
     const program = fileURLToPath(import.meta.url.endsWith('.ts') ? BUILT_PROGRAM : PROGRAM);
-    // Node would parse these certificates first, and the process uses none.
-    const env = { ...process.env, NODE_EXTRA_CA_CERTS: undefined };
-    this.#child = spawn(process.execPath, [program, path, part], {
-      env,
-      stdio: ['pipe', 'pipe', 'inherit'],
+    this.#child = spawn(process.execPath, [...loaderArguments(process.execArgv), program, path, part], {
+      // What a preloaded module prints goes to standard error, since a script may parse this process's standard output.
+      stdio: ['pipe', 2, 'inherit', 'pipe'],
     });
-    this.#child.stdout?.on('data', reportsTo(onReport));
+    // A process that has no descriptors left gets no pipes.
+    this.#child.stdio?.[REPORT_PIPE]?.on('data', reportsTo(onReport));
     // A command to an exited process is lost; `onEnd` reports the exit.
     this.#child.stdin?.on('error', () => undefined);
     this.#child.once('error', ({ message }) => onEnd(message));

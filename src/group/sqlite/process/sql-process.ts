@@ -3,6 +3,7 @@ import { dirname } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { Worker } from 'node:worker_threads';
+import { writeReport } from '../../../disk/node/report-pipe.js';
 import { executeCommands, openedReport } from './commands.js';
 import { Database } from './database.js';
 import { DatabaseReader, READER_OPENED } from './database-reader.js';
@@ -11,7 +12,7 @@ import { decodeSqlCommands, encodeReport, frameSplitter, type Report, type SqlCo
 
 /*
  * The entry point of a database process, which keeps long statements from blocking the member. It reads commands from
- * standard input, and writes reports to standard output. Arguments: the path of the database, and `writer` or `reader`.
+ * standard input, and writes reports to `REPORT_PIPE`. Arguments: the path of the database, and `writer` or `reader`.
  */
 
 const LOCKED_PAUSE_MS = 20;
@@ -24,7 +25,8 @@ process.umask(0o077);
 /** Kills this process when its parent is gone. It runs in a thread, because a long statement blocks the event loop. */
 const WATCH = `const { workerData } = require('node:worker_threads');
 setInterval(() => process.ppid === workerData || process.kill(process.pid, 'SIGKILL'), 1000);`;
-new Worker(WATCH, { eval: true, workerData: process.ppid }).unref();
+// Without options and variables, the thread does not run the preloaded modules a second time.
+new Worker(WATCH, { eval: true, workerData: process.ppid, execArgv: [], env: {} }).unref();
 
 // Closed connections need garbage collection. As an option of the process, the flag would make V8 reject the cached
 // code of Node's own modules, and the start would take a third longer.
@@ -41,7 +43,7 @@ process.on('uncaughtException', (thrown) => {
 });
 
 function report(done: Report): void {
-  for (const frame of encodeReport(done)) process.stdout.write(frame);
+  for (const frame of encodeReport(done)) writeReport(frame);
 }
 
 /** Executes as one batch the commands that arrived during the previous batch. */

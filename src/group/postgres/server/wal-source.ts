@@ -106,7 +106,8 @@ export class WalSource {
       .then((source) => {
         if (source === null || this.#followed !== followed || this.#attempt !== attempt) return;
         this.#streamedAt = performance.now();
-        this.#switchTo(instance, source);
+        // An empty password makes libpq read the password file, even if the user has set PGPASSWORD.
+        this.#switchTo(instance, `${source} password=''`);
         this.#log.info({}, 'this member streams WAL directly from the primary');
       })
       .catch(() => undefined)

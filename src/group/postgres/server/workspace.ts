@@ -39,11 +39,18 @@ if [ -n "$pid" ] && kill -QUIT "$pid"; then
 fi
 rm -rf "$@"`;
 
-/**
- * Variables that would redirect PostgreSQL's tools, let PostgreSQL notify systemd as the service, or reveal a token to
- * it.
- */
-const HIDDEN_VARIABLES = /^(?:PG|LC_|BARISTA_|NOTIFY_SOCKET$|WATCHDOG_|LISTEN_)/;
+/** The server gets the user's environment, which `archive_command` and `restore_command` need, without these variables. */
+const HIDDEN_FROM_SERVER: readonly RegExp[] = [
+  // They may hold a token or a passphrase, which a superuser of PostgreSQL could read.
+  /^BARISTA_/,
+  // PostgreSQL would notify systemd as the service, or take its sockets.
+  /^(?:NOTIFY_SOCKET$|WATCHDOG_(?:PID|USEC)$|LISTEN_(?:PID|FDS|FDNAMES)$)/,
+  // libpq applies them to a standby's connection too, which they would redirect or make fail.
+  /^PG(?:HOSTADDR|SERVICE|OPTIONS|TARGETSESSIONATTRS|CHANNELBINDING|GSSENCMODE|M(?:IN|AX)PROTOCOLVERSION)$/,
+  /^PG(?:REQUIRE|SSL(?!MODE$|ROOTCERT$))/,
+];
+/** The tools run no command of the user's. PostgreSQL's variables would redirect them, or change their output. */
+const HIDDEN_FROM_TOOLS: readonly RegExp[] = [...HIDDEN_FROM_SERVER, /^PG/];
 
 /** The directories of a member's PostgreSQL. It also runs PostgreSQL's programs in them. */
 export class Workspace {
@@ -116,7 +123,7 @@ export class Workspace {
   /** Starts a server, which does not outlive this process. */
   spawnServer(args: readonly string[]): ChildProcess {
     const child = spawn(this.#program('postgres'), args, {
-      ...this.#spawnOptions({}),
+      ...this.#spawnOptions(HIDDEN_FROM_SERVER, {}),
       stdio: ['ignore', 'ignore', 'pipe', this.#handle],
       // Ctrl-C in Barista's terminal is not meant for PostgreSQL.
       detached: true,
@@ -141,7 +148,7 @@ export class Workspace {
   async run(program: string, args: readonly string[], { feed, env = {} }: RunOptions = {}): Promise<string> {
     const name = basename(program);
     const child = spawn(program, args, {
-      ...this.#spawnOptions(env),
+      ...this.#spawnOptions(HIDDEN_FROM_TOOLS, env),
       stdio: [feed === undefined ? 'ignore' : 'pipe', 'pipe', 'pipe', this.#handle],
     });
     const outputs = ['', ''];
@@ -174,8 +181,12 @@ export class Workspace {
     this.#watchdog.stdin.end();
   }
 
-  #spawnOptions(more: NodeJS.ProcessEnv): { readonly cwd: string; readonly env: NodeJS.ProcessEnv } {
-    const inherited = Object.entries(process.env).filter(([name]) => !HIDDEN_VARIABLES.test(name));
+  #spawnOptions(
+    hidden: readonly RegExp[],
+    more: NodeJS.ProcessEnv,
+  ): { readonly cwd: string; readonly env: NodeJS.ProcessEnv } {
+    const inherited = Object.entries(process.env).filter(([name]) => !hidden.some((names) => names.test(name)));
+    // Barista parses the messages of these programs, so they must not be translated.
     return { ...this.installation.runsAs, cwd: '/', env: { ...Object.fromEntries(inherited), LC_ALL: 'C', ...more } };
   }
 

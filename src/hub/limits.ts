@@ -55,6 +55,8 @@ export const ENGINE_CALL_MS_MAX = 30_000;
 /** How long a page waits for a lock in PostgreSQL. Its rows are then stored one by one, and locked ones set aside. */
 export const LOCK_MS_MAX = 500;
 export const ENGINE_CONNECT_MS_MAX = 10_000;
+/** How long MongoDB's driver tries one address of a host before it abandons it for the next. */
+export const ENGINE_ADDRESS_MS_MAX = 2_500;
 export const ENGINE_CONNECTIONS_MAX = 16;
 
 export const WORKER_CONNECTIONS_MAX = 10_000;

@@ -17,6 +17,7 @@ from thrift.transport.TTransport import TFramedTransport, TTransportBase, TTrans
 from ._generated.barista import KeyValue
 from ._generated.barista.ttypes import AuthenticateRequest, Failure
 from .advice import ADVICE
+from .dial import dial
 from .errors import BaristaError, UnreachableError
 from .tls import Tls
 
@@ -277,9 +278,8 @@ class _DeadlineSocket(TTransportBase):  # type: ignore[misc]
             raise TTransportException(TTransportException.UNKNOWN, f"the connection was lost: {error}") from error
 
     def _open(self) -> socket.socket:
-        reached: Tuple[str, int] = (self._endpoint.host, self._endpoint.port)
         try:
-            handle = socket.create_connection(reached, self._left())
+            handle = dial(self._endpoint.host, self._endpoint.port, self._left())
             handle.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             return handle if self._tls is None else self._tls.secured(handle, str(self._endpoint))
         except socket.timeout as error:

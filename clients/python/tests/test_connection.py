@@ -12,6 +12,7 @@ from unittest import mock
 from barista_client import BaristaError, Connection, Endpoint, UnreachableError, connect
 from barista_client._generated.barista import KeyValue, ttypes
 from barista_client.connection import FRAME_BYTES_MAX
+from barista_client.dial import dial
 from listeners import Behaviour, Listener, frame_of, framed, saying, silent
 
 NOBODY = "127.0.0.1:1"
@@ -39,6 +40,15 @@ class ConnectionTest(unittest.TestCase):
             session.put("k", b"v")
         self.assertRegex(str(raised.exception), r"^ERR_CONN: no replica could be reached: 127\.0\.0\.1:1: .*\n  Check")
         self.assertEqual(raised.exception.write.client_time, 1)  # type: ignore[union-attr]
+
+    def test_a_host_is_reached_although_one_of_its_addresses_is_silent(self) -> None:
+        with socket.create_server(("127.0.0.1", 0), backlog=0) as full, socket.create_server(("127.0.0.1", 0)) as live:
+            # A listener with a full backlog does not answer.
+            with socket.create_connection(full.getsockname()):
+                for order in ([full, live], [live, full]):
+                    found = [(socket.AF_INET, socket.SOCK_STREAM, 0, "", one.getsockname()) for one in order]
+                    with mock.patch("socket.getaddrinfo", return_value=found), dial("a-name", 1, 20.0) as handle:
+                        self.assertEqual(handle.getpeername(), live.getsockname())
 
     def test_an_endpoint_that_has_no_address(self) -> None:
         with mock.patch("socket.getaddrinfo", side_effect=socket.gaierror(socket.EAI_NONAME, "unknown name")):

@@ -1,11 +1,12 @@
-import { WebSocket } from 'ws';
+import { DialedWebSocket } from '../../net/dial-websocket.js';
+import { fetchFromAnyAddress } from '../../net/fetch.js';
 import { MESSAGE_BYTES_MAX } from '../protocol/limits.js';
 import type { Dial } from '../protocol/messages.js';
 import { dialWith } from '../transport.js';
 
-class DeviceSocket extends WebSocket {
+class DeviceSocket extends DialedWebSocket {
   constructor(url: string) {
-    super(url, { maxPayload: MESSAGE_BYTES_MAX, perMessageDeflate: false });
+    super(url, [], { maxPayload: MESSAGE_BYTES_MAX, perMessageDeflate: false });
   }
 
   /** The closing handshake would keep the process alive for 30 seconds if the server is unreachable. */
@@ -14,4 +15,5 @@ class DeviceSocket extends WebSocket {
   }
 }
 
-export const dial: Dial = dialWith(DeviceSocket, (url, init) => fetch(url, init));
+/** A polling channel begins with `open`, which may be repeated: an unused channel expires. */
+export const dial: Dial = dialWith(DeviceSocket, (url, init) => fetchFromAnyAddress(url, init, url.endsWith('/open')));

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
-import { connect } from 'node:net';
 import { type Address, parseAddress } from '../../base/address.js';
+import { DialedSocket } from '../../net/dialed-socket.js';
 import {
   type Call,
   type Connection,
@@ -188,7 +188,7 @@ function checkText(text: string): void {
 
 /** Forwards a call to another member. Resolves to null if that member does not reply. */
 async function forwardToMember(member: string, call: SessionCall): Promise<Content | null> {
-  const socket = connect({ ...(parseAddress(member) as Address), noDelay: true });
+  const socket = DialedSocket.to(parseAddress(member) as Address);
   const splitter = new MessageSplitter(Number.MAX_SAFE_INTEGER);
   let timer = setTimeout(() => socket.destroy(), CONNECT_MS_MAX);
   socket.once('connect', () => {

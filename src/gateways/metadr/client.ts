@@ -1,7 +1,8 @@
 import { once } from 'node:events';
-import { connect, type Socket } from 'node:net';
+import type { Socket } from 'node:net';
 import type { Address } from '../../base/address.js';
 import { DEFAULT_LIMITS } from '../../base/limits.js';
+import { DialedSocket } from '../../net/dialed-socket.js';
 import { SLOWEST_BYTES_PER_MS } from '../../net/limits.js';
 import { type Call, KEY_BYTES_MAX, procedureNamed, type Result, readResult, writeArgument } from './calls.js';
 import { type Received, RecordSplitter } from './records.js';
@@ -37,8 +38,8 @@ export class MetadrClient {
     this.#answers = answersOf(socket);
   }
 
-  static async connect({ host, port }: Address): Promise<MetadrClient> {
-    const socket = connect({ host, port, noDelay: true, timeout: ANSWER_MS_MAX });
+  static async connect(address: Address): Promise<MetadrClient> {
+    const socket = DialedSocket.to(address).setTimeout(ANSWER_MS_MAX);
     socket.on('timeout', () => socket.destroy(new Error('The server does not answer')));
     await once(socket, 'connect');
     socket.setTimeout(0);

@@ -197,8 +197,7 @@ async function* linesOf(input: AsyncIterable<Uint8Array>): AsyncGenerator<Line> 
 }
 
 /** Formats an error like strerror: `Connection refused`. */
-function reasonOf(thrown: unknown): string {
-  const cause = thrown instanceof AggregateError ? thrown.errors[0] : thrown;
+function reasonOf(cause: unknown): string {
   const known = cause instanceof Error && 'errno' in cause ? getSystemErrorMap().get(Number(cause.errno)) : undefined;
   if (known === undefined) return messageOf(cause);
   const [, said] = known;

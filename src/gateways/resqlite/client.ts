@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { type ClientHttp2Session, connect, constants } from 'node:http2';
 import { type Address, formatAddress, parseAddress } from '../../base/address.js';
 import { messageOf } from '../../base/errors.js';
+import { DialedSocket } from '../../net/dialed-socket.js';
 import { SLOWEST_BYTES_PER_MS, STALL_MS_MAX } from '../../net/limits.js';
 import {
   closeWhenUnresponsive,
@@ -126,6 +127,7 @@ export class ResqliteClient {
       throw new GrpcError(STATUS.unavailable, 'the connection was lost, and the open transaction with it');
     }
     const session = connect(`http://${formatAddress(this.#server)}`, {
+      createConnection: () => DialedSocket.to(this.#server),
       settings: { initialWindowSize: WINDOW_BYTES },
       maxSessionMemory: SESSION_MEMORY_MB,
     });
@@ -135,9 +137,8 @@ export class ResqliteClient {
     const timer = setTimeout(() => closed.abort(), GREETING_MS_MAX);
     try {
       await once(session, 'remoteSettings', { signal: closed.signal });
-    } catch (thrown) {
+    } catch (cause) {
       session.on('error', () => undefined).destroy();
-      const cause = thrown instanceof AggregateError ? thrown.errors[0] : thrown;
       const problem = cause instanceof Error && 'code' in cause ? PROTOCOL_PROBLEMS[`${cause.code}`] : undefined;
       if (problem !== undefined) throw new GrpcError(STATUS.unavailable, `${formatAddress(this.#server)} ${problem}`);
       throw new UnreachableError(this.#server, messageOf(cause));

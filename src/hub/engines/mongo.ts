@@ -24,6 +24,7 @@ import {
   type Site,
 } from '../engine.js';
 import {
+  ENGINE_ADDRESS_MS_MAX,
   ENGINE_CALL_MS_MAX,
   ENGINE_CONNECT_MS_MAX,
   ENGINE_CONNECTIONS_MAX,
@@ -90,6 +91,10 @@ export class MongoEngine implements Engine {
       promoteBuffers: true,
       maxPoolSize: ENGINE_CONNECTIONS_MAX,
       connectTimeoutMS: ENGINE_CONNECT_MS_MAX,
+      // The driver cannot try the addresses of a host concurrently, and Node's default is too short for a slow link.
+      ...(/[?&]autoSelectFamilyAttemptTimeout=/i.test(url)
+        ? {}
+        : { autoSelectFamilyAttemptTimeout: ENGINE_ADDRESS_MS_MAX }),
       serverSelectionTimeoutMS: ENGINE_CONNECT_MS_MAX,
       waitQueueTimeoutMS: ENGINE_CONNECT_MS_MAX,
       socketTimeoutMS: ENGINE_CALL_MS_MAX,

@@ -1,4 +1,5 @@
 import pg from 'pg';
+import { DialedSocket } from '../../net/dialed-socket.js';
 import { ENGINE_CALL_MS_MAX, ENGINE_CONNECTIONS_MAX, STATEMENT_MS_MAX } from '../limits.js';
 import { clientUnder } from './postgres-login.js';
 import { serversOf } from './postgres-url.js';
@@ -48,6 +49,7 @@ export class PostgresPool {
           connectionTimeoutMillis: connectMs,
           // The connections are replaced before the caller gives up and tries again.
           query_timeout: (STATEMENT_MS_MAX + ENGINE_CALL_MS_MAX) / 2,
+          stream: () => new DialedSocket(),
           ...config,
         });
         // The pool discards a broken connection, and a call that used it rejects. An unhandled event would end the process.

@@ -1,8 +1,9 @@
 import { randomInt } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
 import { checkServerIdentity, type PeerCertificate } from 'node:tls';
-import { WebSocket } from 'ws';
+import type { WebSocket } from 'ws';
 import { BaristaError, messageOf, toBaristaError } from '../../base/errors.js';
+import { DialedWebSocket } from '../../net/dial-websocket.js';
 import { CredentialFiles } from '../../net/tls/credential-files.js';
 import type { Row } from '../engine.js';
 import { keepAlive } from '../heartbeat.js';
@@ -78,7 +79,7 @@ export class HubLink implements HubCalls {
   #connect(first: Uint8Array): void {
     const url = this.#urls[this.#turn++ % this.#urls.length] as URL;
     const { cert, key } = this.#own?.current().pem ?? {};
-    const socket = new WebSocket(url, SUBPROTOCOL, {
+    const socket = new DialedWebSocket(url, [SUBPROTOCOL], {
       headers: {
         [SITE_HEADER]: encodeURIComponent(this.#site),
         ...(this.#token === undefined ? {} : { authorization: `Bearer ${this.#token}` }),
@@ -156,7 +157,7 @@ async function refusalIn(response: IncomingMessage, url: URL): Promise<BaristaEr
 }
 
 function connectionError(url: URL, cause: unknown): BaristaError {
-  const reason = messageOf(cause instanceof AggregateError ? cause.errors[0] : cause).trim();
+  const reason = messageOf(cause).trim();
   const isTls = /certificate|SSL routines/i.test(reason);
   const advice = isTls ? TLS_ADVICE : CONNECTION_ADVICE;
   return new BaristaError(isTls ? 'ERR_TLS' : 'ERR_CONN', `cannot reach the hub at ${url.origin}: ${reason}`, {

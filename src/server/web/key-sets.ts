@@ -1,5 +1,7 @@
 import { createPublicKey } from 'node:crypto';
 import type { JSONWebKeySet } from 'jose';
+import type { HttpRequest } from '../../net/dial-http.js';
+import { fetchFromAnyAddress } from '../../net/fetch.js';
 import { JWKS_REDIRECTS_MAX, KEY_FILE_BYTES_MAX } from './limits.js';
 
 const REDIRECTS = [301, 302, 303, 307, 308];
@@ -20,10 +22,10 @@ export function keySetOf(json: unknown): JSONWebKeySet | null {
 }
 
 /** Fetches an issuer's keys as a JWK set. It follows redirects, but never from HTTPS to HTTP. */
-export async function fetchKeySet(address: string, init: RequestInit): Promise<Response> {
+export async function fetchKeySet(address: string, init: HttpRequest): Promise<Response> {
   let url = new URL(address);
   for (let redirects = 0; redirects <= JWKS_REDIRECTS_MAX; redirects++) {
-    const response = await fetch(url, { ...init, redirect: 'manual' });
+    const response = await fetchFromAnyAddress(url, { ...init, redirect: 'manual' }, true);
     if (response.status === 200) return Response.json(await keySetIn(response));
     await response.body?.cancel();
     const location = REDIRECTS.includes(response.status) ? response.headers.get('location') : null;

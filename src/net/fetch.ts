@@ -1,0 +1,55 @@
+import dns from 'node:dns';
+import { setTimeout as pause } from 'node:timers/promises';
+import { dialedFetch, type HttpRequest } from './dial-http.js';
+
+/** How long `fetch` is tried alone. */
+const RIVAL_MS = 1_000;
+
+/** The origins at which `dialedFetch` has won the last race. */
+const dialed = new Set<string>();
+
+/**
+ * A `fetch` that also reaches a host with a dead address over a slow link. The global `fetch` comes first, because it has the
+ * program's proxy and certificates, but it cannot be told how to connect. If it fails or is slow, and the host has several
+ * addresses, `dialedFetch` races it. Only a request that `isRepeatable` is sent twice. The others follow the last winner.
+ */
+export async function fetchFromAnyAddress(
+  address: string | URL,
+  init: HttpRequest & { readonly redirect?: 'manual' },
+  isRepeatable: boolean,
+): Promise<Response> {
+  const url = new URL(address);
+  if (!isRepeatable) return dialed.has(url.origin) ? dialedFetch(url, init) : fetch(address, init);
+  init.signal.throwIfAborted();
+  const [usual, rival] = [new AbortController(), new AbortController()];
+  // The caller's signal also ends the winner's body.
+  init.signal.addEventListener('abort', () => {
+    for (const one of [usual, rival]) one.abort(init.signal.reason);
+  });
+  const fetched = fetch(address, { ...init, signal: usual.signal });
+  const compete = async (): Promise<Response> => {
+    const { signal } = rival;
+    const failed = new Promise((resolve) => fetched.catch(resolve));
+    await Promise.race([failed, pause(RIVAL_MS, null, { signal })]);
+    if (!(await hasSeveralAddresses(url.hostname))) throw new Error('the host has no other address');
+    const response = await dialedFetch(url, { ...init, signal });
+    if (init.redirect !== 'manual' && response.headers.has('location')) throw new Error('only fetch follows redirects');
+    return response;
+  };
+  const winner = await Promise.any([
+    fetched.then((response) => ({ response, loser: rival })),
+    compete().then((response) => ({ response, loser: usual })),
+  ]).catch(() => {
+    rival.abort();
+    return null;
+  });
+  if (winner === null) return fetched;
+  winner.loser.abort();
+  if (winner.loser === usual) dialed.add(url.origin);
+  else dialed.delete(url.origin);
+  return winner.response;
+}
+
+function hasSeveralAddresses(host: string): Promise<boolean> {
+  return new Promise((resolve) => dns.lookup(host, { all: true }, (error, all) => resolve(!error && all.length > 1)));
+}

@@ -101,6 +101,7 @@ const HEAVY = [
   'tests/group/postgres/certificates.test.ts',
   'tests/group/postgres/cluster.test.ts',
   'tests/group/postgres/credentials.test.ts',
+  'tests/group/postgres/environment.test.ts',
   'tests/group/sqlite/absent-databases.test.ts',
   'tests/group/sqlite/group.test.ts',
   'tests/group/sqlite/large-results.test.ts',
@@ -123,6 +124,7 @@ const HEAVY = [
   'tests/lab/sim/sql-runs.test.ts',
   'tests/master/golden.test.ts',
   'tests/master/group-scripts.test.ts',
+  'tests/net/dead-address.test.ts',
   'tests/net/tls/chains.test.ts',
   'tests/rpc/deltas.test.ts',
   'tests/rpc/packed-writes.test.ts',
@@ -133,6 +135,7 @@ const HEAVY = [
   'tests/system/languages/python.test.ts',
   'tests/system/processes/cleanup-ports.test.ts',
   'tests/system/processes/data-directory.test.ts',
+  'tests/system/processes/tools.test.ts',
   'tests/system/releases/devices.test.ts',
 ];
 

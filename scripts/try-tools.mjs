@@ -23,10 +23,12 @@ export default function Page() {
 `;
 
 const home = mkdtempSync(join(tmpdir(), 'barista-tools-'));
+/** Not `home` itself: Next.js would take a lock file there for that of a workspace. */
+const managers = mkdtempSync(join(home, 'managers-'));
 const registry = execFileSync('npm', ['config', 'get', 'registry'], { encoding: 'utf8' }).trim();
 const env = {
   ...process.env,
-  PATH: `${join(home, 'node_modules/.bin')}${delimiter}${process.env.PATH}`,
+  PATH: `${join(managers, 'node_modules/.bin')}${delimiter}${process.env.PATH}`,
   NEXT_TELEMETRY_DISABLED: '1',
   YARN_ENABLE_TELEMETRY: '0',
   YARN_ENABLE_IMMUTABLE_INSTALLS: '0',
@@ -48,7 +50,7 @@ const fresh = () => mkdtempSync(join(home, 'data-'));
 /** Each resolves to the version of its tool. */
 const TOOLS = {
   yarn(folder, tarball) {
-    install(home, '@yarnpkg/cli-dist');
+    install(managers, '@yarnpkg/cli-dist');
     writeFileSync(join(folder, 'yarn.lock'), '');
     run(folder, 'yarn', 'add', `barista@file:${tarball}`, ...PEERS);
     run(folder, 'yarn', 'barista', '--version');
@@ -60,7 +62,7 @@ const TOOLS = {
   },
 
   pnpm(folder, tarball) {
-    install(home, 'pnpm');
+    install(managers, 'pnpm');
     run(folder, 'pnpm', 'add', '--ignore-scripts', `--store-dir=${join(home, 'store')}`, tarball, ...PEERS);
     run(folder, 'pnpm', 'exec', 'barista', '--version');
     run(folder, 'node', 'peers.mjs');

@@ -3,9 +3,11 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { createServer as createSecureServer } from 'node:https';
 import { Socket } from 'node:net';
+import * as mongodb from 'mongodb';
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { WebSocket, WebSocketServer } from 'ws';
 import { MetadrClient } from '../../src/gateways/metadr/client.js';
+import { MongoEngine } from '../../src/hub/engines/mongo.js';
 import { PostgresPool } from '../../src/hub/engines/postgres-pool.js';
 import { HubLink } from '../../src/hub/site/link.js';
 import { dialedFetch } from '../../src/net/dial-http.js';
@@ -64,7 +66,7 @@ describe.each([
     });
     filter.on('upgrade', (_, socket) => socket.destroy());
     const issuer = await httpServer((_, response) => response.end('{"keys":[]}'));
-    const [hub, postgres] = [await httpServer(), await httpServer()];
+    const [hub, postgres, mongo] = [await httpServer(), await httpServer(), await httpServer()];
     const { port } = issuer.address();
     await slowLink(addresses);
 
@@ -73,6 +75,9 @@ describe.each([
     onTestFinished(() => link.close());
     link.call({ call: 'fetch', bytesMax: 1 }).catch(() => undefined);
     const queried = pool.call('select 1', []).catch(() => pool.close());
+    const engine = new MongoEngine(mongodb, `mongodb://localhost:${mongo.address().port}/hub`);
+    onTestFinished(() => engine.close());
+    engine.version().catch(() => undefined);
     const writeAt = async (url, user) => {
       const device = await deviceAt(named(url), { user });
       await (await device.collection('').put(user, 'tea')).accepted();
@@ -80,7 +85,8 @@ describe.each([
     const socket = new DialedWebSocket(`${named(replica.web).replace('http', 'ws')}/device`, [], {});
     await Promise.all([
       once(hub, 'upgrade'),
-      // The startup message of PostgreSQL is not HTTP.
+      // The first message to a database is not HTTP.
+      once(mongo, 'clientError'),
       once(postgres, 'clientError').then(([, connection]) => connection.destroy()),
       queried,
       once(socket, 'open').then(() => socket.terminate()),

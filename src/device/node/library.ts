@@ -13,7 +13,7 @@ const NODE: Platform = {
     if (typeof dataDir === 'string' && dataDir !== '') {
       // A framework also evaluates a page's imports on its server, which may be deployed without native addons.
       const { DirectoryStorage, directoryOf } = await import('./directory-storage.js').catch((cause: unknown) => {
-        const advice = 'If the program is bundled, mark `barista` as external, and deploy it with its dependencies.';
+        const advice = 'Deploy the package @photostructure/sqlite with its directory prebuilds, and do not bundle it.';
         throw new BaristaError('ERR_STORAGE', `cannot load SQLite for dataDir: ${messageOf(cause)}`, { cause, advice });
       });
       return new DirectoryStorage(directoryOf(dataDir, name, user));

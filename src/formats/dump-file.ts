@@ -21,7 +21,8 @@ export class DumpFile {
   readonly #descriptor: number;
   /** The number of bytes written. */
   bytes = 0;
-  #isOpen = true;
+  /** True while a descriptor is open that the lock does not own. */
+  #isOpen: boolean;
 
   /** Opens or creates the file. Throws if another dump is writing it. */
   static open(path: string): DumpFile {
@@ -40,7 +41,9 @@ export class DumpFile {
   private constructor(path: string, lock: LockAttempt | null) {
     this.#path = path;
     this.#lock = lock;
-    this.#descriptor = trying(path, () => openSync(path, constants.O_RDWR | constants.O_CREAT, 0o600));
+    const locked = lock?.kind === 'locked' ? lock.descriptor : undefined;
+    this.#isOpen = locked === undefined;
+    this.#descriptor = locked ?? trying(path, () => openSync(path, constants.O_RDWR | constants.O_CREAT, 0o600));
   }
 
   get size(): number {

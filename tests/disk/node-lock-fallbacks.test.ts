@@ -5,7 +5,8 @@ import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { childEnvironment } from '../../master/child-environment.js';
 import { hasTool } from '../support/tools.js';
 
 const built = (name) => JSON.stringify(new URL(`../../dist/src/bin/${name}.js`, import.meta.url).href);
@@ -133,4 +134,10 @@ test.each([
   expect(readdirSync(path)).not.toContain('replica.json');
   expect((await open(platform, { isPrivate: true, ...options })).state).toBe('open');
   expect((await open(platform, { isPrivate: true, ...options })).state).toMatchObject(LOCKED);
+});
+
+test('the replicas of a script or a local cluster inherit that their directories are private', () => {
+  onTestFinished(() => void vi.unstubAllEnvs());
+  vi.stubEnv('BARISTA_PRIVATE_DATA_DIR', 'true');
+  expect(childEnvironment()).toMatchObject({ BARISTA_PRIVATE_DATA_DIR: 'true' });
 });

@@ -16,6 +16,8 @@ export interface FileLock {
   readonly kind: 'locked';
   /** True if the OS also releases it when other code in this process closes a descriptor of the file. */
   readonly isFragile: boolean;
+  /** The open file, if the lock has one. On Windows, no other descriptor can read or write a locked file. */
+  readonly descriptor?: number;
   release(): void;
 }
 
@@ -93,7 +95,7 @@ function lockNatively(locks: NativeLocks, path: string): LockAttempt {
     locks.unlock(descriptor, 0, 0);
     closeSync(descriptor);
   };
-  return { kind: 'locked', isFragile: false, release };
+  return { kind: 'locked', isFragile: false, descriptor, release };
 }
 
 /** The connections that hold a lock. The garbage collector would close them. */

@@ -2,7 +2,7 @@ import { BaristaError, toBaristaError } from '../../base/errors.js';
 import { type Done, fail, type Outcome, succeed } from '../../base/outcome.js';
 import { GroupRetry, type GroupRules, type MemberResponse } from '../../base/retry/group-retry.js';
 import type { GroupCalls } from '../../group/host/calls.js';
-import type { Deadline } from '../session/arguments.js';
+import { type Deadline, pause } from '../session/arguments.js';
 import type { Ask, Route } from '../session/route.js';
 
 type BudgetedName = 'agree' | 'changeMany' | 'readNode' | 'watchNodes' | 'keepSession' | 'sql' | 'sqlDatabases';
@@ -48,9 +48,9 @@ export async function askMembers<Name extends BudgetedName>(
       }
       const step = retry.afterRound(outcome, { leftMs: deadline.leftMs, elapsedMs: performance.now() - startedAt });
       if (step.kind === 'reply') return step.reply;
-      if (step.kind === 'wait') await deadline.pause(what, step.ms);
+      if (step.kind === 'wait') await pause(what, deadline, step.ms);
       else {
-        if (step.afterMs > 0) await deadline.pause(what, step.afterMs).catch(rethrowAbort);
+        if (step.afterMs > 0) await pause(what, deadline, step.afterMs).catch(rethrowAbort);
         throw step.error;
       }
     }

@@ -185,18 +185,6 @@ export class Deadline {
     if (this.leftMs === 0) throw timeout(what, this.timeoutMs);
   }
 
-  /** Resolves after `ms`. Rejects as `run` does. */
-  async pause(what: string, ms: number): Promise<void> {
-    let timer: NodeJS.Timeout | undefined;
-    try {
-      await this.run<void>(what, (done) => {
-        timer = setTimeout(done, ms, succeed(undefined));
-      });
-    } finally {
-      clearTimeout(timer);
-    }
-  }
-
   /**
    * Runs `start` and resolves with its result. Rejects with ERR_TIMEOUT after `timeoutMs` or at the deadline, and with
    * ERR_ABORTED when the signal fires.
@@ -234,6 +222,18 @@ export class Deadline {
         done(fail(toBaristaError(thrown)));
       }
     });
+  }
+}
+
+/** Resolves after `ms`. Rejects as `Deadline.run` does. */
+export async function pause(what: string, deadline: Deadline, ms: number): Promise<void> {
+  let timer: ReturnType<typeof setTimeout> | undefined;
+  try {
+    await deadline.run<void>(what, (done) => {
+      timer = setTimeout(() => done(succeed(undefined)), ms);
+    });
+  } finally {
+    clearTimeout(timer);
   }
 }
 

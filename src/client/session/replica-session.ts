@@ -40,6 +40,7 @@ import {
   MERGE_PATCH,
   type OptionNames,
   operationOf,
+  pause,
   set,
   ttlOption,
   utf8,
@@ -616,7 +617,7 @@ class ReplicaSession<V> implements Session<V> {
       deadline.check(what);
       // A replica may hold the writes, and so end each wait immediately, but still be unable to serve the request. An
       // embedded one replies within the same turn, so without a pause it would never receive what it needs.
-      if (waits > 0) await deadline.pause(what, Math.min(leftMs, REPEAT_MS));
+      if (waits > 0) await pause(what, deadline, Math.min(leftMs, REPEAT_MS));
       const budgetMs = Math.min(leftMs, deadline.leftMs, SLICE_MS);
       await this.#waitFor(reply.missing, Math.ceil(budgetMs), deadline, how.pin);
     }

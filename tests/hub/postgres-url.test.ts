@@ -89,13 +89,14 @@ describe('the URL of an engine', () => {
     expect(crl).toHaveLength(2);
   });
 
+  test('may end with a line break', () => expect(firstOf('one/chain\r\n').config.database).toBe('chain'));
+
   test('lists the parameters that have no effect', () => {
     const url = 'postgres://u@one?schema=public&tcp_user_timeout=1&load_balance_hosts=random&client_encoding=utf8';
     expect(serversOf(url, {}).ignored).toEqual(['schema', 'tcp_user_timeout', 'load_balance_hosts']);
-    expect(serversOf('postgres://hub@db/chain?currentSchema=a&workaround=b', {}).ignored).toEqual([
-      'currentSchema',
-      'workaround',
-    ]);
+    expect(
+      serversOf('postgres://hub@db/chain?currentSchema=a&pool=5&ApplicationName=b&keepalives=true', {}).ignored,
+    ).toEqual(['currentSchema', 'pool', 'ApplicationName']);
   });
 
   test.each([

@@ -101,6 +101,8 @@ const WITHOUT_EFFECT = new Set(
   supa`.split(/\s+/),
 );
 
+const PROTECTING = ['sslmode', 'sslrootcert', 'channel_binding', 'require_auth', 'requirepeer', 'gssencmode'];
+
 /** Preferences that yield to the hub's need for the server that accepts writes, and for UTF-8. */
 const OVERRULED: Readonly<Partial<Record<Name, RegExp>>> = {
   target_session_attrs: /^(?:read-only|standby|prefer-standby)$/,
@@ -115,7 +117,8 @@ type Pair = readonly [name: string, value: string];
 
 /** Throws ERR_OPTION unless every parameter is honoured or listed in `ignored`. */
 export function parametersOf(url: string, env: Environment): { parameters: Parameters; ignored: readonly string[] } {
-  const own = pairsOf(url);
+  // A URL from a file often ends with a line break.
+  const own = pairsOf(url.trim());
   const service = new Map(own).get('service') || env['PGSERVICE'];
   const inherited = Object.entries(VARIABLES).flatMap(([name, variable]): Pair[] =>
     env[variable] ? [[name, env[variable]]] : [],
@@ -153,10 +156,10 @@ function isKnown(name: string): boolean {
 
 /**
  * True for a parameter of another program that shares the URL, such as JDBC's `currentSchema`. libpq refuses those, but
- * released versions of the hub accept them. A misspelled parameter, or one about security, is not among them.
+ * released versions of the hub accept them. A parameter about security, even a misspelled one, is not among them.
  */
 function isForeign(name: string): boolean {
-  return !/ssl|tls|auth|crypt|cert|secur/i.test(name) && nearestOf(name, Object.keys(VARIABLES)) === null;
+  return !/ssl|tls|auth|crypt|cert|secur/i.test(name) && nearestOf(name, PROTECTING) === null;
 }
 
 /** Unlike in a web URL, `+` and `#` are ordinary characters, and so is `?` in a password. A later pair wins. */

@@ -110,7 +110,7 @@ function configOf(parameters: Parameters, env: Environment): ClientConfig & { us
     options: options === '' && env['PGOPTIONS'] ? ' ' : options,
     application_name,
     fallback_application_name,
-    keepAlive: numberOf(parameters, 'keepalives') !== 0,
+    keepAlive: !['0', 'false'].includes(parameters.keepalives ?? ''),
     keepAliveInitialDelayMillis: 1_000 * (numberOf(parameters, 'keepalives_idle') ?? 0) || ENGINE_CALL_MS_MAX,
     ...(replication !== undefined && { replication }),
     ...Object.fromEntries(timeouts.map((name) => [name, numberOf(parameters, name)])),

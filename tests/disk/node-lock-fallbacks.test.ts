@@ -2,7 +2,7 @@
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { constants, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
@@ -28,7 +28,7 @@ const PLATFORMS = {
   'no addon': without('fs-native-extensions'),
   'no locks': withAddon(
     'fs-native-extensions',
-    `module.exports.tryLock = () => { throw Object.assign(new Error('no locks available'), { code: 'ENOLCK' }); };`,
+    `module.exports.tryLock = () => { throw Object.assign(new Error('no locks'), { code: 'Unknown system error -${constants.errno.ENOLCK}' }); };`,
   ),
   'ignored locks': withAddon('fs-native-extensions', 'module.exports.tryLock = () => undefined;'),
 };
@@ -106,7 +106,7 @@ describe.runIf(hasNamespaces)('a second container', () => {
   test.each(['replica', 'device'])(
     'is refused while a %s runs without a lock, as 0.3.0 did on Alpine',
     async (what) => {
-      expect((await open('no locks', { what, isPrivate: true })).state).toBe('open');
+      expect((await open('ignored locks', { what, isPrivate: true })).state).toBe('open');
       expect((await open('alpine', { what })).state).toMatchObject(LOCKED);
     },
   );
@@ -125,7 +125,6 @@ test('a second process is refused after the first has read its own lock file', a
 });
 
 test.each([
-  ['no locks', 'no locks'],
   ['ignored locks', 'ignored locks'],
   ['neither the addon nor SQLite', without('fs-native-extensions') + without('sqlite')],
 ])('with %s, a directory opens only if it is private, and then once', async (_, platform) => {
@@ -134,6 +133,11 @@ test.each([
   expect(readdirSync(path)).not.toContain('replica.json');
   expect((await open(platform, { isPrivate: true, ...options })).state).toBe('open');
   expect((await open(platform, { isPrivate: true, ...options })).state).toMatchObject(LOCKED);
+});
+
+test('a file system that fails every lock is refused, without the advice to declare it private', async () => {
+  const { state } = await open('no locks', { isContainer: false });
+  expect(state).toEqual({ code: 'ERR_STORAGE', advice: expect.not.stringContaining('BARISTA_PRIVATE_DATA_DIR') });
 });
 
 test('the replicas of a script or a local cluster inherit that their directories are private', () => {

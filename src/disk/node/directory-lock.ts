@@ -85,7 +85,9 @@ function takeGuard(path: string): FileLock | null {
   if (guard.kind === 'locked') return guard;
   if (guard.kind === 'held') throw lockedBy(path, readHolder(generationFile(path, generations(path).at(-1) ?? 0)));
   if (/^(?:true|yes|1)$/i.test(process.env[PRIVATE] ?? '')) return null;
-  const advice = `Without a lock, a second process could destroy the data. Choose a directory on a local disk, or install the package again. If no other container or machine can use this directory, set ${PRIVATE}=true.`;
+  const advice = guard.isRefused
+    ? 'Choose a directory on a local disk.'
+    : `Without a lock, a second process could destroy the data. Choose a directory on a local disk, or install the package again. If no other container or machine can use this directory, set ${PRIVATE}=true.`;
   throw new BaristaError('ERR_STORAGE', `cannot lock ${path}: ${guard.reason}`, { advice });
 }
 

@@ -1,5 +1,6 @@
 import { closeSync, constants, openSync } from 'node:fs';
 import { createRequire } from 'node:module';
+import { constants as system } from 'node:os';
 import { dirname, join } from 'node:path';
 import type { DatabaseSync } from '@photostructure/sqlite';
 import { messageOf } from '../../base/errors.js';
@@ -25,11 +26,16 @@ export interface FileLock {
 export type LockAttempt =
   | FileLock
   | { readonly kind: 'held' }
-  | { readonly kind: 'unavailable'; readonly reason: string };
+  | {
+      readonly kind: 'unavailable';
+      readonly reason: string;
+      /** Set if the file system fails every lock, so that LMDB and SQLite cannot use it either. */
+      readonly isRefused?: true;
+    };
 
 const HELD: LockAttempt = { kind: 'held' };
-/** The errors of a kernel or a file system without such locks. */
-const UNSUPPORTED = ['ENOLCK', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS', 'EINVAL'];
+/** The errors of a file system without locks. libuv has no name for ENOLCK. */
+const REFUSED = ['ENOLCK', `Unknown system error -${system.errno.ENOLCK}`, 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS'];
 const SQLITE_BUSY = 5;
 
 const require = createRequire(import.meta.url);
@@ -73,10 +79,10 @@ export function lockFile(path: string): LockAttempt {
 
 /** Like `lockFile`, for a file that stays empty. Where the addon cannot be loaded, SQLite locks the file. */
 export function lockEmptyFile(path: string): LockAttempt {
-  native ??= loadNative();
-  if (typeof native !== 'string') return lockFile(path);
+  const first = lockFile(path);
+  if (first.kind !== 'unavailable' || typeof native !== 'string') return first;
   const lock = lockWithSqlite(path);
-  return lock.kind === 'unavailable' ? { kind: 'unavailable', reason: `${native}; ${lock.reason}` } : lock;
+  return lock.kind === 'unavailable' ? { kind: 'unavailable', reason: `${first.reason}; ${lock.reason}` } : lock;
 }
 
 function lockNatively(locks: NativeLocks, path: string): LockAttempt {
@@ -87,7 +93,8 @@ function lockNatively(locks: NativeLocks, path: string): LockAttempt {
     closeSync(descriptor);
     const code = codeOf(thrown);
     if (code === 'EAGAIN' || code === 'EBUSY') return HELD;
-    if (UNSUPPORTED.includes(code)) return { kind: 'unavailable', reason: `its file system has no locks (${code})` };
+    if (REFUSED.includes(code)) return { kind: 'unavailable', reason: 'its file system has no locks', isRefused: true };
+    if (code === 'EINVAL') return { kind: 'unavailable', reason: 'the kernel lacks open file description locks' };
     throw thrown;
   }
   const release = (): void => {

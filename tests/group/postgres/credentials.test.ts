@@ -1,6 +1,6 @@
 /** A member with certificates admits nobody to PostgreSQL who has neither a certificate nor a password. */
 import { once } from 'node:events';
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { dirname, join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -231,6 +231,37 @@ describe.each(IDS)('the direct port of member %s', (id) => {
     }
     expect([...seen].filter((outcome) => !['28000', '28P01'].includes(outcome))).toEqual([]);
   });
+});
+
+test('a rule that is revoked while no connection is free does not outlast the reload', async () => {
+  await install('a', 'host all all all md5');
+  const where = { host: '127.0.0.1', port: members.running.get('a').postgresDirectPort, user: 'postgres' };
+  const clients = [];
+  try {
+    for (let refusal = null; refusal === null; ) {
+      const client = new pg.Client({ ...where, password: 'beans', ssl: { rejectUnauthorized: false } });
+      refusal = await client
+        .on('error', () => undefined)
+        .connect()
+        .then(() => null, String);
+      if (refusal === null) clients.push(client);
+    }
+    write('a', { 'pg_hba.conf': 'local all all trust\nhost all postgres all md5\n' });
+    await clients[0].query('select pg_reload_conf()');
+    await expect.poll(status).toContain('the direct port refuses new clients');
+  } finally {
+    await Promise.all(clients.map((client) => client.end()));
+  }
+  expect(await direct('a', { user: 'ann', password: 'tea' })).toMatch(/^(?:28000|53300)$/);
+  await expect.poll(() => direct('a', { password: 'beans' })).toBe('admitted');
+  expect(await status()).not.toContain('pg_hba.conf');
+});
+
+test('a linked file that a rule names has a plain copy for backups and new members', async () => {
+  writeFileSync(fileOf('a', '../staff'), 'ann\n', { mode: 0o644 });
+  symlinkSync('../staff', fileOf('a', 'linked'));
+  await install('a', 'host all @linked all md5');
+  await expect.poll(() => readFileSync(fileOf('a', 'barista-linked/linked'), 'utf8')).toBe('ann\n');
 });
 
 test('the standby streams from the direct port, without reading files in the home folder', async () => {

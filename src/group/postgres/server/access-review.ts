@@ -5,10 +5,12 @@ import { messageOf } from '../../../base/errors.js';
 import type { Log } from '../../../base/log.js';
 import { type AccessRule, selectHostRules } from './access-rules.js';
 import { type Configuration, RULES_FILE, userRulesOffset } from './configuration.js';
-import { ControlConnection, RESPONSE_MS } from './control-connection.js';
+import { ControlConnection } from './control-connection.js';
 
 /** The milliseconds after which a failed review is repeated. */
 const RETRY_MS = 250;
+/** A review that has failed for this many milliseconds is reported. A promotion, for example, ends one attempt. */
+const REPORTED_MS = 1_000;
 
 /** Returns the rules in their order, and their files in Base64. The view names the file from PostgreSQL 16 on. */
 const RULES_QUERY = `with rules as (
@@ -64,11 +66,26 @@ export class AccessReview {
         await this.#review();
       } catch (thrown) {
         this.#isDue = true;
-        if (performance.now() > begun + RESPONSE_MS) this.problem = `cannot check pg_hba.conf: ${messageOf(thrown)}`;
+        const closed = this.#withdraw() ? ', so the direct port refuses new clients' : '';
+        if (performance.now() > begun + REPORTED_MS)
+          this.problem = `cannot check pg_hba.conf${closed}: ${messageOf(thrown)}`;
         await pause(RETRY_MS, undefined, { ref: false });
       }
     }
     this.#isRunning = false;
+  }
+
+  /** The reload may have revoked a rule, so no copy stays in force. Returns true if the port now refuses clients. */
+  #withdraw(): boolean {
+    const { configuration, apply } = this.#parts;
+    if (!configuration.isSecure || this.#isClosed) return false;
+    try {
+      apply([]);
+      return true;
+    } catch {
+      // The next check of the server fails in the same way, and reports it.
+      return false;
+    }
   }
 
   async #review(): Promise<void> {
@@ -77,7 +94,10 @@ export class AccessReview {
     // The shared connection may be busy with a statement that takes minutes.
     const row = await ControlConnection.once(address, RULES_QUERY);
     if (this.#isClosed) return;
-    if (configuration.rules !== written) throw new Error('it keeps changing');
+    if (configuration.rules !== written) {
+      this.#isDue = true;
+      return;
+    }
     const [all, contents] = row as readonly [readonly AccessRule[], Readonly<Record<string, string>>];
     const offset = userRulesOffset(written);
     const rules = all.filter(({ file, line }) => basename(file) !== RULES_FILE || line > offset);

@@ -73,6 +73,12 @@ export function trustsEveryRule(text: string): boolean {
   );
 }
 
+/** Returns the files that the rules name with `@`. */
+export function filesNamedIn(text: string): readonly string[] {
+  const words = [...recordsOf(text).values()].flatMap(wordsOf);
+  return words.filter((word) => word.startsWith('@')).map((word) => word.slice(1));
+}
+
 /** Joins the lines that a backslash continues. Returns each record by the number of its first line. */
 function recordsOf(text: string): ReadonlyMap<number, string> {
   const records = new Map<number, string>();

@@ -1,4 +1,13 @@
-import { appendFileSync, chmodSync, existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import {
+  appendFileSync,
+  chmodSync,
+  existsSync,
+  lstatSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  rmSync,
+} from 'node:fs';
 import { dirname, join } from 'node:path';
 import { BaristaError } from '../../../base/errors.js';
 import type { Log } from '../../../base/log.js';
@@ -139,6 +148,9 @@ function protectAccess(workspace: Workspace, log: Log): void {
   const path = join(workspace.data, 'pg_hba.conf');
   const text = existsSync(path) ? readFileSync(path, 'latin1') : '';
   if (trustsEveryRule(text)) return;
+  // The link's target may still serve the original installation, so it is not changed.
+  if (lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() === true)
+    log.warn({ path }, `${path} is now a copy: changes to ${readlinkSync(path)} no longer apply`);
   // The method md5 also accepts SCRAM passwords.
   workspace.write(
     path,

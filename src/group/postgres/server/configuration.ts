@@ -1,5 +1,6 @@
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
+import { BaristaError, messageOf } from '../../../base/errors.js';
 import { OWN_ROLE } from './control-connection.js';
 import type { Workspace } from './workspace.js';
 
@@ -116,7 +117,7 @@ export class Configuration {
       '',
     ].join('\n');
     const haveRulesChanged = !this.rules.startsWith(rules);
-    if (this.#change(RULES_FILE, rules + own)) {
+    if (this.#changeRules(rules + own)) {
       const saved = statSync(join(this.#workspace.data, 'pg_hba.conf'), { throwIfNoEntry: false });
       this.rulesSavedAt = haveRulesChanged ? null : (saved?.ctimeMs ?? null);
     }
@@ -126,6 +127,15 @@ export class Configuration {
       this.#change(SYSTEM_FILE, this.systemSettings, true),
     ];
     return changes.includes(true);
+  }
+
+  #changeRules(text: string): boolean {
+    try {
+      return this.#change(RULES_FILE, text);
+    } catch (cause) {
+      const message = `the earlier access rules stay in force, because the new ones cannot be written: ${messageOf(cause)}`;
+      throw new BaristaError('ERR_STORAGE', message, { cause });
+    }
   }
 
   /** Barista's own files are written again before each start, so only the user's need a flush. */

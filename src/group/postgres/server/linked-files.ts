@@ -1,8 +1,9 @@
-import { existsSync, lstatSync, readdirSync, renameSync, statSync } from 'node:fs';
+import { existsSync, lstatSync, readdirSync, readFileSync, renameSync, statSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { dirname, join, normalize } from 'node:path';
 import { messageOf } from '../../../base/errors.js';
 import type { Log } from '../../../base/log.js';
+import { filesNamedIn } from './access-rules.js';
 import { OWN_FILES } from './configuration.js';
 import type { Workspace } from './workspace.js';
 
@@ -76,8 +77,11 @@ export class LinkedFiles {
   #filesBelow(folder: string, isFolderLinked: boolean): readonly ListedFile[] {
     const { data } = this.#workspace;
     const entries = readdirSync(join(data, folder), { withFileTypes: true });
+    const rules = join(data, 'pg_hba.conf');
+    const named = folder === '' && existsSync(rules) ? filesNamedIn(readFileSync(rules, 'utf8')) : [];
+    const isNamed = (name: string): boolean => named.some((path) => normalize(path).split('/')[0] === name);
     return entries
-      .filter(({ name }) => folder !== '' || OWN_FILES.test(name))
+      .filter(({ name }) => folder !== '' || OWN_FILES.test(name) || isNamed(name))
       .flatMap((entry) => {
         const [path, isLinked] = [join(folder, entry.name), isFolderLinked || entry.isSymbolicLink()];
         const stats = statSync(join(data, path), { throwIfNoEntry: false });

@@ -3,6 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { removeSite, renameSite, retryRows, revokeSite } from '../../src/hub/admin.js';
 import { isBehind, readStatus } from '../../src/hub/status.js';
 import { MISSING } from '../group/postgres/installed.js';
+import { call } from '../server/web/site.js';
 import { Chain, untilHas, writeMany } from './chain.js';
 import { serverForAll, sql } from './postgres-server.js';
 import { until } from './until.js';
@@ -52,6 +53,13 @@ describe.skipIf(MISSING !== null)('operating a hub', () => {
     await setReadOnly(false);
     await untilReady(200);
     await chain.untilHubHas('shop', { sale: 'tea' });
+  });
+
+  test('a worker answers a health check that offers an upgrade to HTTP/2', async () => {
+    const url = `http://${(await newChain()).worker.at}`;
+    const headers = { connection: 'Upgrade', upgrade: 'h2c' };
+    expect((await call(url, '/ready', { headers })).status).toBe(200);
+    expect((await call(url, '/health', { method: 'POST', headers, body: 'tea' })).status).toBe(200);
   });
 
   test('a worker logs the new reason if the cause of an outage changes', async () => {

@@ -1,12 +1,14 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse, STATUS_CODES } from 'node:http';
 import { createServer as createSecureServer } from 'node:https';
 import type { Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
 import { type WebSocket, WebSocketServer } from 'ws';
 import type { Address } from '../../base/address.js';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
 import type { Log, LogFields } from '../../base/log.js';
 import { listenAt } from '../../net/listen.js';
 import { monotonicMs } from '../../net/system.js';
+import { limitUpgrades, offersWebSocket, serveWithoutUpgrade } from '../../net/upgrade.js';
 import type { Engine } from '../engine.js';
 import { keepAlive } from '../heartbeat.js';
 import {
@@ -83,13 +85,19 @@ export class Worker {
     this.#server =
       certificate === null ? createServer(timeouts) : createSecureServer({ ...timeouts, ...tls, ...certificate });
     this.#server.maxConnections = WORKER_CONNECTIONS_MAX;
+    limitUpgrades(this.#server, offersWebSocket);
     this.#server
       .on('connection', (socket) => {
+        // A declined upgrade comes here again.
+        if (this.#sockets.has(socket)) return;
         this.#sockets.add(socket);
         socket.once('close', () => this.#sockets.delete(socket));
       })
       .on('request', (request, response) => this.#answer(request, response))
-      .on('upgrade', (request, socket, head) => void this.#upgrade(request, socket as Socket, head));
+      .on('upgrade', (request, socket, head) => {
+        if (offersWebSocket(request)) void this.#upgrade(request, socket, head);
+        else serveWithoutUpgrade(this.#server, request, socket, head);
+      });
   }
 
   /** Resolves when the worker listens, even if the engine is down. */
@@ -179,7 +187,8 @@ export class Worker {
     oldest.terminate();
   }
 
-  async #upgrade(request: IncomingMessage, socket: Socket, head: Buffer): Promise<void> {
+  /** From Node.js 26, `socket` is only a stream over `request.socket` if the request has a body. */
+  async #upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): Promise<void> {
     const { engine, log, registrations } = this.#shared;
     socket.on('error', () => undefined);
     try {
@@ -202,19 +211,19 @@ export class Worker {
         this.#connections.add(connection);
         webSocket.on('error', () => undefined).once('close', () => this.#connections.delete(connection));
         this.#limit(site.name, webSocket);
-        keepAlive(webSocket, socket);
+        keepAlive(webSocket, request.socket);
       });
     } catch (thrown) {
       const error = toBaristaError(thrown);
       countCall(this.tally, 'connect', error.code);
-      log.debug?.({ code: error.code, from: socket.remoteAddress ?? null }, error.message);
+      log.debug?.({ code: error.code, from: request.socket.remoteAddress ?? null }, error.message);
       // The caller is not authenticated, so it learns nothing about the engine.
       refuse(socket, error.code === 'ERR_ENGINE' ? error.told("the hub's database is unavailable") : error);
     }
   }
 }
 
-function refuse(socket: Socket, error: BaristaError): void {
+function refuse(socket: Duplex, error: BaristaError): void {
   const status = error.code === 'ERR_DENIED' ? 401 : error.code === 'ERR_VERSION_MISMATCH' ? 400 : 503;
   const body = JSON.stringify(failureOf(error));
   const headers = `connection: close\r\ncontent-type: application/json\r\ncontent-length: ${Buffer.byteLength(body)}`;

@@ -10,6 +10,7 @@ import type { Answering } from '../../kv/core/calls.js';
 import type { Driver } from '../../kv/driver/driver.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import { systemClock, systemTimers } from '../../net/system.js';
+import { offersWebSocket } from '../../net/upgrade.js';
 import type { AttachmentService } from '../attachments/service.js';
 import type { ServeDevicesOptions } from './api.js';
 import { attachmentsRoute } from './attachments.js';
@@ -121,8 +122,7 @@ export class WebEndpoint {
 
   /** Serves an upgrade request. Returns false, without touching it, unless it is the WebSocket of a device. */
   upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): boolean {
-    const target = this.#targetOf(request);
-    if (target?.name !== 'device' || request.headers.upgrade?.toLowerCase() !== 'websocket') return false;
+    if (!this.upgrades(request)) return false;
     try {
       this.#checkOrigin(request);
       this.#connections.makeRoom();
@@ -132,6 +132,11 @@ export class WebEndpoint {
     }
     acceptSocket(this.#connections, request, socket, head);
     return true;
+  }
+
+  /** True if the request opens the WebSocket of a device. */
+  upgrades(request: IncomingMessage): boolean {
+    return this.#targetOf(request)?.name === 'device' && offersWebSocket(request);
   }
 
   /** True if the path belongs to a route. */

@@ -1,5 +1,6 @@
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
+import { limitUpgrades, serveWithoutUpgrade } from '../../net/upgrade.js';
 import type { WebEndpoint } from './endpoint.js';
 
 /**
@@ -11,7 +12,9 @@ export function mount(server: Server, endpoint: WebEndpoint): () => void {
   let isMounted = true;
   const takes = (event: string, args: unknown[]): boolean => {
     const request = args[0] as IncomingMessage;
-    if (event === 'request') return endpoint.request(request, args[1] as ServerResponse);
+    // Node.js emits this instead of `request` if the program listens for it.
+    if (event === 'checkContinue' && endpoint.serves(request)) (args[1] as ServerResponse).writeContinue();
+    if (event === 'request' || event === 'checkContinue') return endpoint.request(request, args[1] as ServerResponse);
     if (event !== 'upgrade') return false;
     const [, socket, head] = args as [unknown, Duplex, Buffer];
     if (endpoint.upgrade(request, socket, head)) return true;
@@ -28,29 +31,20 @@ export function mount(server: Server, endpoint: WebEndpoint): () => void {
         serveWithoutUpgrade(server, request, socket, head);
       }
     },
-    { isMount: true },
+    { isMount: true, endpoint },
+  );
+  /** True if the program, or the endpoint of another mount, may want an upgrade. */
+  const hasTaker = (request: IncomingMessage): boolean =>
+    server.listeners('upgrade').some((it) => !('isMount' in it) || (it as typeof decline).endpoint?.serves(request));
+  const unlimit = limitUpgrades(server, (request, before) =>
+    endpoint.serves(request) ? endpoint.upgrades(request) : hasTaker(request) && before(request),
   );
   server.emit = intercept as Server['emit'];
   server.on('upgrade', decline);
   return () => {
     isMounted = false;
+    unlimit();
     server.off('upgrade', decline);
     if (server.emit === intercept) server.emit = emit as Server['emit'];
   };
-}
-
-/**
- * Serves an upgrade request as an ordinary one, as a server without an upgrade listener does. `curl --http2` and Java's
- * HTTP client offer an upgrade to HTTP/2 with ordinary requests.
- */
-export function serveWithoutUpgrade(server: Server, request: IncomingMessage, socket: Duplex, head: Buffer): true {
-  const { method, url, httpVersion, rawHeaders } = request;
-  const lines = rawHeaders.flatMap((name, at) =>
-    at % 2 === 1 || name.toLowerCase() === 'upgrade' ? [] : [`${name}: ${rawHeaders[at + 1]}\r\n`],
-  );
-  socket.unshift(
-    Buffer.concat([Buffer.from(`${method} ${url} HTTP/${httpVersion}\r\n${lines.join('')}\r\n`, 'latin1'), head]),
-  );
-  server.emit('encrypted' in socket ? 'secureConnection' : 'connection', socket);
-  return true;
 }

@@ -9,6 +9,7 @@ import type { Log } from '../../base/log.js';
 import { isLoopback } from '../../net/compression.js';
 import { ConnectionTable, type TableEntry } from '../../net/connection-table.js';
 import { listenAt } from '../../net/listen.js';
+import { limitUpgrades, serveWithoutUpgrade } from '../../net/upgrade.js';
 import type { WebEndpoint } from './endpoint.js';
 import { HttpError, sendError } from './http.js';
 import { readKeyText } from './key-files.js';
@@ -20,7 +21,6 @@ import {
   KEEP_ALIVE_MS,
   STALL_MS,
 } from './limits.js';
-import { serveWithoutUpgrade } from './mount.js';
 import type { WebPortOptions } from './options.js';
 
 type CertificateFiles = NonNullable<WebPortOptions['tls']>;
@@ -66,6 +66,7 @@ export class WebPort {
     server.setTimeout(STALL_MS);
     server.on('connection', (socket: Socket) => this.#accept(socket));
     server.on('request', (request, response) => this.#serve(request, response));
+    limitUpgrades(server, (request) => endpoint.upgrades(request));
     server.on('upgrade', (request, socket, head) => {
       const tracked = this.#sockets.get(nameOf(request.socket));
       if (endpoint.upgrade(request, socket, head)) tracked?.forget();

@@ -1,4 +1,5 @@
 import { PassThrough } from 'node:stream';
+import { text } from 'node:stream/consumers';
 import { stripVTControlCharacters } from 'node:util';
 import { afterEach, expect, test, vi } from 'vitest';
 import { BaristaError } from '../../../src/base/errors.js';
@@ -24,7 +25,7 @@ async function typed(shell, ...lines) {
   });
   input.write(lines.map((line) => `${line}\r`).join(''));
   await ended;
-  return stripVTControlCharacters(output.read().toString());
+  return stripVTControlCharacters(await text(output.end()));
 }
 
 test('a command inside a statement reports the missing semicolon', async () => {

@@ -256,7 +256,7 @@ describe('a search that finds something', () => {
     const screen = new SimScreen(results, new PassThrough());
     expect(await searchSeeds(request, [runner, runner], screen)).toBe(1);
     await screen.end();
-    const output = String(results.read());
+    const output = Buffer.concat(await results.end().toArray()).toString();
     const scripts = readdirSync(join(tmp, 'seeds'));
     expect(scripts.length).toBeGreaterThan(0);
     expect(output).toContain('seeds 2 from 51 to 52\n');

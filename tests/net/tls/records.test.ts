@@ -1,26 +1,46 @@
 import { once } from 'node:events';
+import { connect as connectPlain } from 'node:net';
+import { Duplex, PassThrough } from 'node:stream';
 import { connect, createServer } from 'node:tls';
 import { expect, onTestFinished, test } from 'vitest';
 import { noteHandshake, Outbound } from '../../../src/net/frames.js';
 import { BinaryWriter } from '../../../src/net/thrift.js';
 import { TestAuthority } from './certificates.js';
 
-/** Both ends of a connection. */
+const HEADER_BYTES = 5;
+/** The content type and the authentication tag in a record of TLS 1.3. */
+const TRAILER_BYTES = 17;
+
+/** Both ends of a connection, and the chunks that reach `to` on the wire. */
 async function pair() {
   const tls = new TestAuthority().options('replica', 'a');
   const server = createServer(tls).listen(0, '127.0.0.1');
   await once(server, 'listening');
-  const to = connect({ ...tls, port: server.address().port, host: '127.0.0.1', rejectUnauthorized: false });
+  const wire = [];
+  const plain = connectPlain(server.address().port, '127.0.0.1').on('data', (chunk) => wire.push(chunk));
+  const socket = Duplex.from({ readable: plain.pipe(new PassThrough()), writable: plain });
+  const to = connect({ ...tls, socket, rejectUnauthorized: false }).on('error', () => {});
   const [[from]] = await Promise.all([once(server, 'secureConnection'), once(to, 'secureConnect')]);
   onTestFinished(() => {
     to.destroy();
+    plain.destroy();
     server.close();
   });
-  return { from, to };
+  return { from, to, wire };
 }
 
-/** The sizes of the records in which 40,000 bytes arrive. */
-async function sent({ from, to }, outbound, text) {
+/** The largest content of the records so far. From Node.js 26, one `data` event may hold several records. */
+function largestRecord(wire) {
+  const bytes = Buffer.concat(wire);
+  let largest = 0;
+  for (let at = 0; at + HEADER_BYTES <= bytes.length; at += HEADER_BYTES + bytes.readUInt16BE(at + 3)) {
+    largest = Math.max(largest, bytes.readUInt16BE(at + 3) - TRAILER_BYTES);
+  }
+  return largest;
+}
+
+/** Sends 40,000 bytes, and returns the size of the largest record. */
+async function sent({ from, to, wire }, outbound, text) {
   outbound.writer.begin(new Uint8Array(0), 0);
   outbound.writer.raw(Buffer.alloc(40_000, text));
   outbound.writer.end();
@@ -33,7 +53,7 @@ async function sent({ from, to }, outbound, text) {
   to.off('data', add);
   expect(Buffer.concat(records).toString('latin1').endsWith(text.repeat(40_000))).toBe(true);
   expect(from.writableLength).toBe(0);
-  return Math.max(...records.map((record) => record.length));
+  return largestRecord(wire);
 }
 
 test('records are small after a long handshake, until the link is known to be quick', async () => {

@@ -1,5 +1,6 @@
-import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
+import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { budgetOf, scaled } from './memory-budget.js';
+import { limitYoungGeneration } from './young-generation.js';
 
 /** Flags for V8 in a replica, which allocates many writes and keeps few. */
 const FLAGS = [
@@ -21,8 +22,6 @@ const SMALL_BYTES = 256 * 1024 * 1024;
 const GARBAGE_BYTES = 64 * 1024 * 1024;
 const GROWTH_PERCENT_MIN = 50;
 const GROWTH_PERCENT_MAX = 300;
-/** The size to which V8 lets each half of the young generation grow. */
-const SEMI_SPACE_BYTES = 16 * 1024 * 1024;
 const POLL_MS = 1_000;
 
 /**
@@ -30,14 +29,13 @@ const POLL_MS = 1_000;
  * in bytes. All code must be loaded first, since V8 rejects cached code that was compiled with other flags.
  */
 export function tuneEngine(hasMaster: boolean, budget: number | undefined): void {
+  limitYoungGeneration(budget);
   for (const flag of hasMaster ? [...FLAGS, ...MASTERED_FLAGS] : FLAGS) setFlagsFromString(flag);
   const setGrowth = flagSetter('--heap-growing-percent', 0);
   setInterval(() => {
     const { used_heap_size: objects, external_memory: buffers } = getHeapStatistics();
     setGrowth(growthPercent(objects + buffers, budget));
   }, POLL_MS).unref();
-  const semiSpaceBytes = scaled(SEMI_SPACE_BYTES, budget);
-  if (semiSpaceBytes < SEMI_SPACE_BYTES) limitYoungGeneration(semiSpaceBytes);
 }
 
 /** For a command that writes a data directory: tunes V8 for the configured budget or the cgroup's limit, and returns it. */
@@ -54,21 +52,6 @@ function flagSetter(flag: string, initial: number): (value: number) => void {
     if (value !== current) setFlagsFromString(`${flag}=${value}`);
     current = value;
   };
-}
-
-/**
- * Stops the growth of the young generation at about `semiSpaceBytes` for each half. V8 reads `--max-semi-space-size` only
- * at startup, but the growth factor each time it grows. It also shrinks the generation when the process is idle, so the
- * factor is chosen again after each collection.
- */
-function limitYoungGeneration(semiSpaceBytes: number): void {
-  const setFactor = flagSetter('--semi-space-growth-factor', 2);
-  new PerformanceObserver(() => {
-    const young = getHeapSpaceStatistics().find((space) => space.space_name === 'new_space');
-    const bytes = young === undefined ? 0 : young.space_used_size + young.space_available_size;
-    // Doubling must bring the size closer to the target.
-    setFactor(1.5 * bytes < semiSpaceBytes ? 2 : 1);
-  }).observe({ entryTypes: ['gc'] });
 }
 
 /**

@@ -17,6 +17,7 @@ import type { MonitoringServer } from './metrics/monitoring-server.js';
 import type { ServerOptions } from './options.js';
 import { type RunningReplica, startReplica } from './replica.js';
 import { notifyServiceManager } from './service-manager.js';
+import { withoutYoungGrowth } from './young-generation.js';
 
 /** The time limit for a graceful shutdown. Docker kills a container after ten seconds. */
 const STOP_MS_MAX = 8_000;
@@ -120,17 +121,20 @@ async function run(
     setTimeout(() => process.exit(0), STOP_MS_MAX);
     replica.close(() => process.exit(0));
   };
-  const replica = await startReplica({
-    ...options,
-    listen: { host: options.host, port: options.port },
-    peers: options.peers.map(({ id, host, port }) => ({ id: id as ReplicaId, address: { host, port } })),
-    hasMaster: options.runId !== null,
-    blockingAnswersMax: BLOCKING_ANSWERS_MAX,
-    procedures,
-    log,
-    ...(monitoring === null ? {} : { metrics: monitoring.meter }),
-    onShutdown: end,
-  });
+  const start = (): Promise<RunningReplica> =>
+    startReplica({
+      ...options,
+      listen: { host: options.host, port: options.port },
+      peers: options.peers.map(({ id, host, port }) => ({ id: id as ReplicaId, address: { host, port } })),
+      hasMaster: options.runId !== null,
+      blockingAnswersMax: BLOCKING_ANSWERS_MAX,
+      procedures,
+      log,
+      ...(monitoring === null ? {} : { metrics: monitoring.meter }),
+      onShutdown: end,
+    });
+  // The replay of a log keeps most of what it allocates.
+  const replica = await (options.dataDir === null ? start() : withoutYoungGrowth(options.memoryBytes, start));
   monitoring?.watch(replica);
   hangups.reload(() => replica.reloadCertificates());
   const { listener, metadr, postgres, resqlite, baristaSql, web } = replica;

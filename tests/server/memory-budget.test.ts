@@ -51,3 +51,41 @@ test('a budget stops the growth of the young generation', async () => {
   expect(limited).toBeLessThanOrEqual(8);
   expect(free).toBeGreaterThan(8);
 });
+
+/** The largest capacity of both halves, in MiB, after a long synchronous step in which everything survives. */
+async function capacityAfter(steps) {
+  const young = new URL('../../dist/src/server/young-generation.js', import.meta.url);
+  const program = `
+    import { getHeapSpaceStatistics } from 'node:v8';
+    import { setImmediate } from 'node:timers/promises';
+    import { limitYoungGeneration, withoutYoungGrowth } from ${JSON.stringify(young.href)};
+    let peak = 0;
+    function burst() {
+      const kept = [];
+      for (let i = 0; i < 2_500; i++) kept.push(new Array(4_096));
+      const space = getHeapSpaceStatistics().find((it) => it.space_name === 'new_space');
+      peak = Math.max(peak, 2 * (space.space_used_size + space.space_available_size));
+    }
+    ${steps};
+    console.log(peak);`;
+  // Incremental marking lets the generation exceed its capacity for a moment.
+  const flags = ['--no-incremental-marking', '--input-type=module'];
+  return Number((await execa(process.execPath, [...flags, '-e', program], { env: { NODE_OPTIONS: '' } })).stdout) / MIB;
+}
+
+test.each([
+  [undefined, 32],
+  [2e9, 32],
+  [512 * MIB, 16],
+  [256 * MIB, 8],
+])('with a budget of %s bytes, the young generation grows to at most %i MiB in long steps', async (budget, mibMax) => {
+  const mib = await capacityAfter(`
+    limitYoungGeneration(${budget});
+    for (let i = 0; i < 3; i++) await setImmediate(burst()).then(() => setImmediate())`);
+  expect(mib).toBeLessThanOrEqual(mibMax);
+  expect(mib).toBeGreaterThanOrEqual(mibMax / 2);
+});
+
+test('the young generation does not grow while a server replays its log', async () => {
+  expect(await capacityAfter(`await withoutYoungGrowth(${256 * MIB}, async () => burst())`)).toBeLessThanOrEqual(8);
+});

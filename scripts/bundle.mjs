@@ -94,6 +94,8 @@ if (isDue) {
     outExtension: cached.outExtension,
     entryPoints: { main: loader, replica: loader },
   });
+  // The tests may run on another Node.js, which the caches do not fit. The package omits this file.
+  writeFileSync(join(root, 'dist/builder.txt'), process.execPath);
   // Without the caches everything works, but starts more slowly.
   await cacheCode().catch((thrown) => console.warn(`no code cache could be made: ${thrown.message}`));
 }
@@ -120,7 +122,9 @@ function loadLate({ onResolve, onLoad }) {
         return new.target === undefined ? called(...args) : new called(...args);
       }`,
     );
-    return { contents: [...functions, `export default { ${names} };`].join('\n') };
+    // A list of all functions would make the bundle depend on the Node.js that builds it.
+    const whole = `export default /* @__PURE__ */ new Proxy({}, { get: (_, name) => require('${path}')[name] });`;
+    return { contents: [...functions, whole].join('\n') };
   });
 }
 
@@ -189,11 +193,12 @@ function run(name, saving, words) {
   // V8 rejects a cache that was built with flags other than those at startup.
   const program = `
     require('node:v8').setFlagsFromString = () => undefined;
-    const { cachePath, module, script } = require(${JSON.stringify(join(outdir, `${name}.cjs`))});
-    const save = () => require('node:fs').writeFileSync(cachePath, Buffer.concat([Buffer.from(process.version.padEnd(16)), script.createCachedData()]));
+    const { cachePath, serialize } = require(${JSON.stringify(join(outdir, `${name}.cjs`))});
+    const save = () => require('node:fs').writeFileSync(cachePath, serialize());
     ${saving};`;
-  // The user's own settings must not apply to these servers.
-  const env = Object.fromEntries(Object.entries(process.env).filter(([each]) => !each.startsWith('BARISTA_')));
+  // The user's own settings must not apply to these servers, and a cache fits only the V8 flags that it was made with.
+  const inherited = Object.entries(process.env).filter(([each]) => !/^(?:BARISTA_|NODE_OPTIONS$)/.test(each));
+  const env = { ...Object.fromEntries(inherited), NODE_DISABLE_COMPILE_CACHE: '1' };
   const args = ['-e', program, name, ...words.split(' ')];
   return spawn(process.execPath, args, { env, stdio: ['pipe', 'pipe', 'inherit'] });
 }

@@ -12,11 +12,12 @@ for platform in "${platforms[@]}"; do
     { echo "usage: scripts/try-platforms.sh [PLATFORM...], of: ${all_platforms[*]}" >&2 && exit 2; }
 done
 
-node_version=20.19.5
 root=$PWD
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT
 tarball=$folder/$(npm pack --silent --ignore-scripts --pack-destination "$folder" | tail -n 1)
+# The commands leave their code caches here.
+export XDG_CACHE_HOME=$folder/cache
 main=node_modules/barista/dist/src/bin/main.cjs
 
 # Installs Barista in the current directory, with further arguments for npm.
@@ -28,7 +29,7 @@ install() {
 
 # npm refuses to install a Node.js for another platform.
 unpack_node() {
-  tar -xzf "$(npm pack --silent "node-$1@$node_version")"
+  tar -xzf "$(npm pack --silent "node-$1@$2")"
 }
 
 # Runs a command, and compares its output with a file.
@@ -38,15 +39,21 @@ prints() {
 
 on_arm64() {
   install --cpu=arm64 --ignore-scripts
-  unpack_node linux-arm64
+  # The version that built the package: its V8 would accept the code caches of x64, and crash.
+  unpack_node linux-arm64 "$("$(<"$root/dist/builder.txt")" -p process.versions.node)"
   local node=(qemu-aarch64-static -L /usr/aarch64-linux-gnu package/bin/node)
   "${node[@]}" -p 'process.arch + " " + process.version'
   prints replicas.out "${node[@]}" replicas.mjs data
+  # The first run makes a code cache, and the second uses it.
+  node "$main" --version >version.out
+  for _ in 1 2; do prints version.out "${node[@]}" "$main" --version; done
+  # Without binfmt_misc, the kernel cannot start a replica's process for arm64.
+  prints partition.out "${node[@]}" "$main" master --world simulated partition.txt
 }
 
 on_windows() {
   install --os=win32 --ignore-scripts
-  unpack_node win-x64
+  unpack_node win-x64 20.19.5
   export WINEPREFIX=$PWD/wine WINEDEBUG=-all
   # Stops only the processes of this prefix.
   trap 'wineserver --kill || true' EXIT
@@ -71,6 +78,8 @@ on_deno() {
   export DENO_DIR=$PWD/cache DENO_NO_UPDATE_CHECK=1
   node_modules/.bin/deno --version
   prints replicas.out node_modules/.bin/deno run --allow-all replicas.mjs data
+  node "$main" --version >version.out
+  prints version.out node_modules/.bin/deno run --allow-all "$main" --version
 }
 
 failed=()

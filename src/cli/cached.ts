@@ -1,59 +1,76 @@
 #!/usr/bin/env node
-import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
 import { basename } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { cachedDataVersionTag } from 'node:v8';
 import { Script } from 'node:vm';
+import { labelOf, pack, unpack } from './code-cache/format.js';
+import { read, releaseMemory } from './code-cache/read.js';
+import { readUserCache, writeUserCache } from './code-cache/user-cache.js';
 
 /*
- * Runs a bundled program from its code cache, so that V8 need not compile it at each start. scripts/bundle.mjs copies
- * this file beside each program `NAME-code.cjs` as `NAME.cjs`, and builds the caches. A cache starts with the Node.js
- * version that built it, because another version with the same V8 would accept it and crash.
+ * Runs a bundled program from a code cache, so that V8 need not compile it at each start. scripts/bundle.mjs copies this
+ * file beside each program `NAME-code.cjs` as `NAME.cjs`, and builds the package's caches. Those fit only the Node.js
+ * that built them. On any other, the first run of a command leaves a cache in the user's cache directory.
  */
-
-const VERSION_BYTES = 16;
 
 const program: string = __filename.replace(/\.cjs$/, '-code');
 
 export const cachePath = `${program}.cache`;
 
-/** Reused for the code and then the cache: most of the time to read a file is spent on fresh memory. */
-let memory = Buffer.alloc(0);
+const bytes = read(`${program}.cjs`);
+const source = bytes.toString('latin1');
+const label = attempt(() => labelOf(bytes));
+const flagsAtStart = attempt(() => cachedDataVersionTag());
+const words = process.argv.slice(2);
+/** A cache holds only the functions that have run, so each command has its own. */
+const command = /^[a-z-]{1,32}$/.exec(words[0] ?? '')?.[0] ?? 'other';
 
-export const script: Script = new Script(read(`${program}.cjs`).toString('latin1'), {
+export const script: Script = new Script(source, {
   // A cache keeps this name for stack traces, so it must not be a path of the machine that built the package.
   filename: `barista/dist/src/bin/${basename(program)}.cjs`,
   ...cached(),
 });
 
-memory = Buffer.alloc(0);
+releaseMemory();
 
 /** Imports on behalf of the program, since cached code cannot use `import()`. */
 const load = (specifier: string): Promise<unknown> => import(specifier);
 
-/** The module of the program. */
-export const module: { exports: unknown } = { exports: {} };
+/** The module of the program. A server sets V8 flags after `started`, and a cache must be made before that. */
+export const module: { exports: { readonly started?: Promise<void> } } = { exports: {} };
 script.runInThisContext()(module, require, load, `${program}.cjs`, pathToFileURL(`${program}.cjs`).href);
 
-function cached(): { readonly cachedData?: Buffer } {
-  try {
-    const bytes = read(cachePath);
-    const isOurs = bytes.toString('latin1', 0, VERSION_BYTES).trimEnd() === process.version;
-    return isOurs ? { cachedData: bytes.subarray(VERSION_BYTES) } : {};
-  } catch {
-    return {};
-  }
+// A request for help runs none of the command's code.
+if (label !== undefined && script.cachedDataRejected !== false && !words.some((it) => /^(?:-h|--help)$/.test(it))) {
+  const save = (status = 0): void => {
+    process.off('exit', save);
+    // V8 would reject the cache of a command that has changed its flags.
+    if (status === 0 && cachedDataVersionTag() === flagsAtStart)
+      attempt(() => writeUserCache(label, command, serialize));
+  };
+  // Some commands end the process themselves.
+  process.on('exit', save);
+  void module.exports.started?.then(() => save());
 }
 
-/** Reads a file. The buffer is valid until the next read. */
-function read(path: string): Buffer {
-  const file = openSync(path, 'r');
-  const { size } = fstatSync(file);
-  if (memory.length < size) memory = Buffer.allocUnsafeSlow(size);
-  for (let at = 0; at < size; ) {
-    const count = readSync(file, memory, at, size - at, at);
-    if (count === 0) throw new Error(`${path} is truncated`);
-    at += count;
+/** Returns the contents of a cache file, with all functions compiled so far. */
+export function serialize(): Buffer {
+  if (label === undefined) throw new Error('this runtime has no code cache');
+  return pack(label, script.createCachedData());
+}
+
+function cached(): { readonly cachedData?: Buffer } {
+  if (label === undefined) return {};
+  const cachedData =
+    attempt(() => unpack(label, read(cachePath))) ?? attempt(() => unpack(label, readUserCache(label, command)));
+  return cachedData === undefined ? {} : { cachedData };
+}
+
+/** A cache only saves time, so no failure of it may reach the user. */
+function attempt<T>(action: () => T): T | undefined {
+  try {
+    return action();
+  } catch {
+    return undefined;
   }
-  closeSync(file);
-  return memory.subarray(0, size);
 }

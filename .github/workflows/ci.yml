@@ -14,11 +14,16 @@ concurrency:
 
 jobs:
   checks:
+    strategy:
+      fail-fast: false
+      matrix:
+        # The main platform, and the oldest supported one.
+        node: [24, 20]
     runs-on: ubuntu-latest
     timeout-minutes: 30
     container:
       # Debian 12 has the Thrift compiler version that scripts/gen-thrift.sh requires.
-      image: node:20-bookworm
+      image: node:${{ matrix.node }}-bookworm
       # Tests need an init process to reap orphans, and permission to create namespaces and mount small disks.
       options: --init --cap-add SYS_ADMIN --security-opt apparmor=unconfined
     steps:

@@ -22,8 +22,8 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 180
     container:
-      # The same container as in ci.yml.
-      image: node:20-bookworm
+      # The same container as in ci.yml, with the main version of Node.js.
+      image: node:24-bookworm
       options: --init --cap-add SYS_ADMIN --security-opt apparmor=unconfined
     steps:
       - uses: actions/checkout@v4
@@ -50,7 +50,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v4
         with:
-          node-version: 20
+          node-version-file: .nvmrc
       - run: npm ci
       - run: node scripts/platforms/replicas.mjs "$RUNNER_TEMP/replicas"
       # Without CI, a test whose tool is missing is skipped, as on a developer's machine.
@@ -70,7 +70,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v4
         with:
-          node-version: 20
+          node-version-file: .nvmrc
       - run: npm ci
       - run: node scripts/platforms/replicas.mjs "$RUNNER_TEMP/replicas"
       - run: node dist/src/bin/main.cjs master scripts/platforms/partition.txt | diff scripts/platforms/partition.out -

@@ -8,6 +8,8 @@ const RIVAL_MS = 2_000;
 const PROBE_MS = 4_000;
 /** For this long a server is polled without trying a WebSocket first. A polling channel tries one as often. */
 const REMEMBER_MS = 300_000;
+/** How long the request that closes a polling channel may keep a process alive. */
+const FAREWELL_MS = 1_000;
 /** A request takes no further message beyond this length. */
 const SEND_LENGTH = 65_536;
 
@@ -42,6 +44,8 @@ export function dialWith(WebSocket: SocketConstructor, fetch: Fetch): Dial {
     /** Sends the queue; undefined until a transport is chosen. */
     let flush: (() => void) | undefined;
     let hasPolled = false;
+    /** The ID of the polling channel, once it is chosen. */
+    let polled: string | undefined;
     /** Why polling failed while the WebSocket still had a chance. */
     let pollError: unknown;
     let isClosed = false;
@@ -58,6 +62,16 @@ export function dialWith(WebSocket: SocketConstructor, fetch: Fetch): Dial {
       clearTimers();
       requests.abort();
       dropSocket();
+    };
+    /** Between two polls, the server would not notice the close for a minute. Servers up to 0.3.0 refuse this request. */
+    const sayFarewell = (id: string): void => {
+      const request = new AbortController();
+      const timer = setTimeout(() => request.abort(), FAREWELL_MS);
+      const headers = { 'barista-channel': id };
+      void fetch(`${server}/device/close`, { method: 'POST', body: '', headers, signal: request.signal })
+        .then((response) => response.text())
+        .catch(() => undefined)
+        .then(() => clearTimeout(timer));
     };
     const fail = (thrown: unknown): void => {
       if (isClosed) return;
@@ -131,7 +145,7 @@ export function dialWith(WebSocket: SocketConstructor, fetch: Fetch): Dial {
       const id = jsonOf(await post('open'))?.channel;
       if (chosen || isClosed) return;
       if (typeof id !== 'string') throw new Error('it is not the web port of a Barista server');
-      chosen = 'polling';
+      [chosen, polled] = ['polling', id];
       if (!isRemembered) polledAt.set(server, Date.now());
       dropSocket();
       probeLater();
@@ -192,7 +206,10 @@ export function dialWith(WebSocket: SocketConstructor, fetch: Fetch): Dial {
         queue.push(text);
         flush?.();
       },
-      close,
+      close: () => {
+        if (!isClosed && polled !== undefined) sayFarewell(polled);
+        close();
+      },
     };
   };
 }

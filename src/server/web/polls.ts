@@ -10,13 +10,13 @@ import { LINGER_MS, POLL_BYTES, POLL_GAP_MS, POLL_HOLD_MS } from './limits.js';
 /**
  * Carries a device's messages by long polling, one per line. `/open` returns the ID of a channel. `/send` and `/poll`
  * name it in a header, which keeps it out of access logs, with the number of messages so far in their direction. A wrong
- * number ends the channel, so no message is lost or repeated unnoticed.
+ * number ends the channel, so no message is lost or repeated unnoticed. `/close` ends it too.
  */
 export function pollRoute(all: Connections): WebRoute {
   const channels = new Map<string, PollChannel>();
   return async (call) => {
     const { request, response, path } = call;
-    if (!['/open', '/send', '/poll'].includes(path)) {
+    if (!['/open', '/send', '/poll', '/close'].includes(path)) {
       throw new HttpError(
         426,
         'ERR_PROTOCOL',
@@ -32,6 +32,10 @@ export function pollRoute(all: Connections): WebRoute {
     }
     const [id = '', count = ''] = String(request.headers['barista-channel']).split(' ');
     const channel = channels.get(id);
+    if (path === '/close') {
+      channel?.destroy();
+      return void response.writeHead(204).end();
+    }
     if (channel === undefined) throw gone('it has ended, or a load balancer sent the request to another server');
     if (path === '/poll') return channel.poll(Number(count), response);
     await channel.take(Number(count), request);

@@ -86,6 +86,18 @@ test('a repeated or reordered request ends its channel', async () => {
   }
 });
 
+test('a device that leaves between two polls ends its channel', async () => {
+  const replica = await webReplica();
+  const post = (path, channel, body) =>
+    call(replica.web, `/device/${path}`, { method: 'POST', body, headers: { 'barista-channel': channel } });
+  const { channel } = (await post('open', '')).json;
+  await post('send', `${channel} 0`, JSON.stringify(hello()));
+  await post('poll', `${channel} 0`);
+  expect((await replica.status()).devices).toBe(1);
+  for (let i = 0; i < 2; i++) expect((await post('close', channel)).status).toBe(204);
+  expect((await replica.status()).devices).toBe(0);
+});
+
 test('a polling device gets the reason of a refusal', async () => {
   const replica = await webReplica({ authorize: () => null });
   const device = await deviceAt((await proxyTo(replica.web, 'blocks')).url);

@@ -41,7 +41,8 @@ export function tuneEngine(hasMaster: boolean, budget: number | undefined): void
 /** For a command that writes a data directory: tunes V8 for the configured budget or the cgroup's limit, and returns it. */
 export function adoptBudget(configured: number | undefined): number | undefined {
   const budget = budgetOf(configured, process.constrainedMemory());
-  if (budget !== undefined) tuneEngine(false, budget);
+  if (budget === undefined) limitYoungGeneration(budget);
+  else tuneEngine(false, budget);
   return budget;
 }
 

@@ -10,7 +10,9 @@ import { scaled } from './memory-budget.js';
 const MIB = 1024 * 1024;
 /** The capacity of each half with a full budget. It is V8's own limit up to Node.js 22. Node.js 24 allows 64 MiB. */
 const SEMI_SPACE_BYTES = 16 * MIB;
-const IS_RECENT = Number.parseInt(process.versions.node, 10) > 22;
+/** Bun and Deno only claim a version of Node.js. */
+const IS_RECENT =
+  Number.parseInt(process.versions.node, 10) > 22 && !('bun' in process.versions || 'deno' in process.versions);
 /** A recent V8 exceeds the capacity while a full collection marks the heap, so the rest is left for that. */
 const RECENT_SHARE = 0.75;
 const PAGE_BYTES = 256 * 1024;

@@ -6,6 +6,7 @@ import { backUp } from '../../server/backup/back-up.js';
 import { type BackupContents, type GroupContents, verifyBackup } from '../../server/backup/contents.js';
 import { removeUnfinishedRestore, restoreData } from '../../server/backup/restore.js';
 import { adoptBudget } from '../../server/engine.js';
+import { limitYoungGeneration } from '../../server/young-generation.js';
 import { binaryOutputPath, checkOneInput, inputPath } from '../file-argument.js';
 import type { ClientRequest } from '../kv/client-request.js';
 import { withReplica } from '../kv/connections.js';
@@ -31,6 +32,8 @@ export async function handleBackup(request: ClientRequest, task: BackupTask): Pr
   const { keep, isStoreOnly } = task;
   const path = binaryOutputPath(task.path, 'a backup');
   const options = { path, keep, isStoreOnly, timeoutMs: request.timeoutMs, writing: writeOptionsOf(task.writing) };
+  // A backup often shares the memory limit of its server.
+  limitYoungGeneration(undefined);
   let status = 0;
   await withReplica(request, async (replica) => {
     const { file, bytes, contents, skippedGroup, kept, removed } = await withProgress(removeUnfinished, (onProgress) =>

@@ -39,15 +39,18 @@ describe.each(MANNERS)('over a link that carries %s', (_, manner) => {
     const replica = connectTo(link.address, dialed);
     // A handshake reports no progress, and a busy machine may need longer for it.
     await get(replica, 'k');
+    // From Node.js 24, a post-quantum key exchange adds a kilobyte to the handshake in each direction.
+    const before = { ...link.carried };
     await reply((timeoutMs, done) => replica.write(putRequest('k', value), timeoutMs, done), TIMEOUT_MS);
     // What is behind it waits with it.
     const replies = await Promise.all([get(replica, 'k', TIMEOUT_MS), get(replica, 'other', TIMEOUT_MS)]);
     expect(replies.map(({ kind }) => kind)).toEqual(['found', 'absent']);
     expect(Buffer.compare(value, (replies[0] as { readonly value: Uint8Array }).value)).toBe(0);
     expect(link.connections).toBe(1);
-    const most = (name === 'TLS' ? 1.03 : 1.02) * value.length;
-    expect(link.carried.to).toBeLessThan(most);
-    expect(link.carried.from).toBeLessThan(most);
+    const most = (name === 'TLS' ? 1.009 : 1.02) * value.length;
+    const handshake = name === 'TLS' ? before : { to: 0, from: 0 };
+    expect(link.carried.to - handshake.to).toBeLessThan(most);
+    expect(link.carried.from - handshake.from).toBeLessThan(most);
   });
 });
 

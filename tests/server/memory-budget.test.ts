@@ -41,8 +41,9 @@ async function youngMib(budget) {
       peak = Math.max(peak, getHeapSpaceStatistics().find((space) => space.space_name === 'new_space').space_size);
     }
     console.log(peak);`;
-  // The flag makes the result independent of the machine's memory.
-  const flags = ['--max-semi-space-size=16', '--input-type=module'];
+  // The first flag makes the result independent of the machine's memory, and the second of its load: from Node.js 24,
+  // the generation exceeds its capacity for as long as incremental marking takes.
+  const flags = ['--max-semi-space-size=16', '--no-incremental-marking', '--input-type=module'];
   return Number((await execa(process.execPath, [...flags, '-e', program])).stdout) / MIB;
 }
 

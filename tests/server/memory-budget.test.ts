@@ -4,6 +4,8 @@ import { STORAGE_LIMITS } from '../../src/disk/limits.js';
 import { budgetOf, storageTuningOf } from '../../src/server/memory-budget.js';
 
 const MIB = 2 ** 20;
+/** From Node.js 24, the young generation exceeds its capacity for as long as incremental marking takes, as sizing.md says. */
+const WITHOUT_OVERSHOOT = Number.parseInt(process.versions.node, 10) > 22 ? ['--no-incremental-marking'] : [];
 
 test('the budget is the configured one, or else the limit of the cgroup', () => {
   expect(budgetOf(300e6, 256e6)).toBe(300e6);
@@ -41,9 +43,8 @@ async function youngMib(budget) {
       peak = Math.max(peak, getHeapSpaceStatistics().find((space) => space.space_name === 'new_space').space_size);
     }
     console.log(peak);`;
-  // The first flag makes the result independent of the machine's memory, and the second of its load: from Node.js 24,
-  // the generation exceeds its capacity for as long as incremental marking takes.
-  const flags = ['--max-semi-space-size=16', '--no-incremental-marking', '--input-type=module'];
+  // The first flag makes the result independent of the machine's memory.
+  const flags = ['--max-semi-space-size=16', ...WITHOUT_OVERSHOOT, '--input-type=module'];
   return Number((await execa(process.execPath, [...flags, '-e', program])).stdout) / MIB;
 }
 
@@ -69,8 +70,7 @@ async function capacityAfter(steps) {
     }
     ${steps};
     console.log(peak);`;
-  // Incremental marking lets the generation exceed its capacity for a moment.
-  const flags = ['--no-incremental-marking', '--input-type=module'];
+  const flags = [...WITHOUT_OVERSHOOT, '--input-type=module'];
   return Number((await execa(process.execPath, [...flags, '-e', program], { env: { NODE_OPTIONS: '' } })).stdout) / MIB;
 }
 

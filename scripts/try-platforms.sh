@@ -5,7 +5,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/step.sh
 
-all_platforms=(arm64 windows bun deno)
+all_platforms=(arm64 musl windows bun deno)
 platforms=("${@:-${all_platforms[@]}}")
 for platform in "${platforms[@]}"; do
   [[ " ${all_platforms[*]} " == *" $platform "* ]] ||
@@ -49,6 +49,14 @@ on_arm64() {
   for _ in 1 2; do prints version.out "${node[@]}" "$main" --version; done
   # Without binfmt_misc, the kernel cannot start a replica's process for arm64.
   prints partition.out "${node[@]}" "$main" master --world simulated partition.txt
+}
+
+# There is no Node.js for musl to install. So musl's loader links the lock's addon, of which only Node's own functions may be missing.
+on_musl() {
+  install --ignore-scripts
+  /lib/ld-musl-x86_64.so.1 --list node_modules/fs-native-extensions/prebuilds/linux-x64/*.node >linked 2>&1 || true
+  grep 'libc.so.6 => .*musl' linked
+  if grep Error linked | grep -v ': \(napi\|uv\)_\w*: symbol not found'; then return 1; fi
 }
 
 on_windows() {

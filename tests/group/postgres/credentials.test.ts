@@ -86,6 +86,7 @@ beforeAll(async () => {
   for (const at of members.at.split(','))
     await barista('user', 'add', 'ops', '--admin', '--authority', certs, '--at', at);
   await barista('group', 'init', '--at', members.at, '--tls-cert', join(certs, 'user-ops.crt'));
+  await vi.waitFor(() => admin('a', 'select', ''), 120_000);
   await admin('a', "alter role postgres password 'beans'; create role ann login password 'tea'", '');
   for (const id of IDS) await vi.waitFor(() => admin(id, "select 'ann'::regrole"), 60_000);
 });

@@ -1,4 +1,4 @@
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, onTestFinished, test, vi } from 'vitest';
@@ -115,19 +115,19 @@ test('a write through one database handle is required by reads through another',
 });
 
 test('a restore names the folder that has no room for it', async () => {
-  const full = () => {
-    throw Object.assign(new Error('database or disk is full'), { errcode: 13 });
-  };
-  const statement = { get: () => ({ encoding: 'UTF-8' }), run: full };
-  class DatabaseSync {
-    prepare = () => statement;
-    exec = () => undefined;
-    close = () => undefined;
+  const sqlite = await import('@photostructure/sqlite');
+  class DatabaseSync extends sqlite.DatabaseSync {
+    exec(text) {
+      if (text.startsWith('vacuum')) throw Object.assign(new Error('database or disk is full'), { errcode: 13 });
+      return super.exec(text);
+    }
   }
   vi.doMock('@photostructure/sqlite', () => ({ DatabaseSync }));
   onTestFinished(() => vi.doUnmock('@photostructure/sqlite'));
   const path = join(folder, 'large.db');
-  writeFileSync(path, 'a database');
+  const source = new sqlite.DatabaseSync(path);
+  source.exec('create table orders (what)');
+  source.close();
   onTestFinished(() => rmSync(path));
   await expect(readDatabaseChunks(path, expect.fail)).rejects.toMatchObject({
     code: 'ERR_OUTPUT',

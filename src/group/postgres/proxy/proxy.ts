@@ -26,6 +26,8 @@ const WAIT_MS_MAX = 15_000;
 const RETRY_MS = 30;
 /** The milliseconds between two checks of the permissions behind open connections, and of the members. */
 const CHECK_MS = 500;
+/** How long a refused client may keep its connection open. */
+const REFUSED_MS_MAX = 30_000;
 /** The most connections of clients and members at a time. PostgreSQL has a limit of its own, max_connections. */
 const CONNECTIONS_MAX = 5_000;
 
@@ -150,7 +152,7 @@ export class PostgresProxy {
     socket.on('error', () => undefined).on('close', () => this.#sockets.delete(socket));
     this.#serve(socket).catch((thrown) => {
       this.#log.debug?.({ peer: socket.remoteAddress ?? null }, `a client was refused: ${messageOf(thrown)}`);
-      if (!socket.destroyed) socket.end(writeError('08P01', messageOf(thrown)));
+      if (!socket.destroyed) closeWith(socket, writeError('08P01', messageOf(thrown)));
     });
   }
 
@@ -179,10 +181,10 @@ export class PostgresProxy {
       if (first.kind === 'member') return this.#serveMember(socket, first.request, principal);
       // The messages of another major version have another format, so the proxy could not judge the login.
       if (first.version >>> 16 !== 3)
-        return void socket.end(writeError('0A000', 'this server supports only protocol 3'));
+        return closeWith(socket, writeError('0A000', 'this server supports only protocol 3'));
       const role = first.parameters.get('user') ?? '';
       const refusal = role === OWN_ROLE ? OWN_ROLE_REFUSAL : (tlsAcceptor?.refusalOf(principal, role) ?? null);
-      if (refusal !== null) return void socket.end(writeError('28000', refusal.message, refusal.advice));
+      if (refusal !== null) return closeWith(socket, writeError('28000', refusal.message, refusal.advice));
       if (tlsAcceptor?.hasCertificates === true) {
         this.#permitted.set(socket, () => tlsAcceptor.refusalOf(principal, role) === null);
         socket.on('close', () => this.#permitted.delete(socket));
@@ -202,7 +204,7 @@ export class PostgresProxy {
     const isHere = option === 'read=here';
     if (option !== undefined && !isHere) {
       const text = `unknown connection option barista.${option}`;
-      return void socket.end(writeError('22023', text, 'Use barista.read=here to read at this member.'));
+      return closeWith(socket, writeError('22023', text, 'Use barista.read=here to read at this member.'));
     }
     // Otherwise writes would succeed only while this member happens to be the primary.
     const readOnly = new Map(parameters).set('options', `${options} -c default_transaction_read_only=on`);
@@ -245,12 +247,12 @@ export class PostgresProxy {
           return upstream;
         }
         upstream.socket.destroy();
-        client.end(refusal);
+        closeWith(client, refusal);
         return null;
       }
       upstream?.socket.destroy();
       if (performance.now() > until || this.#backend.hasDiskFault) {
-        client.end(this.#noPrimary(isHere));
+        closeWith(client, this.#noPrimary(isHere));
         return null;
       }
       await pause(RETRY_MS);
@@ -359,6 +361,13 @@ export class PostgresProxy {
 }
 
 const OWN_ROLE_REFUSAL = refuse(`role "${OWN_ROLE}" is reserved for Barista`, 'Connect as user=postgres.');
+
+/** Sends a refused client its error. Its input is discarded, since a paused socket with unread bytes never closes. */
+function closeWith(client: Socket, error: Buffer): void {
+  const timer = setTimeout(() => client.destroy(), REFUSED_MS_MAX).unref();
+  client.once('close', () => clearTimeout(timer));
+  client.resume().end(error);
+}
 
 /** Returns the last bytes for a client that gets no session; null if it gets one. */
 function loginRefusal({ kind, bytes }: LoginResponse, needsPassword: boolean): Buffer | null {

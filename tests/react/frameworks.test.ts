@@ -164,7 +164,7 @@ describe.skipIf(!hasChromium)('in a page', () => {
     await photos.put('a', SVG, { type: 'image/svg+xml' });
     await eventually(async () => typeOf(await page.getAttribute('img', 'src'))).toBe('application/octet-stream');
     expect(await typeOf(first)).toBe('revoked');
-    // Firefox guesses the type from the content for this one.
+    // Under this media type, Firefox sniffs the content.
     const second = await page.getAttribute('img', 'src');
     await photos.put('a', SVG, { type: 'application/x-unknown-content-type' });
     await eventually(() => typeOf(second)).toBe('revoked');

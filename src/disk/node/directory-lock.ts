@@ -140,7 +140,7 @@ function takeGeneration(path: string, guard: FileLock | null): string {
 
 /**
  * True if a process uses the directory although `guard` was granted. That process has no OS lock, as under an earlier
- * version, or somebody has deleted its lock files as stale. It may be in another pid namespace.
+ * version, or its lock files were deleted while it ran. It may be in another pid namespace.
  */
 function isInUse(path: string, last: string, holder: Holder | null, guard: FileLock | null): boolean {
   if (holder === null) return !existsSync(last) && isDatabaseOpen(path);

@@ -67,10 +67,8 @@ export function selectHostRules(rules: readonly AccessRule[], files: ReadonlyMap
 
 /** True if the file has rules, and each names the method `trust`. */
 export function trustsEveryRule(text: string): boolean {
-  const records = [...recordsOf(text).values()].filter((record) => wordsOf(record).length > 0);
-  return (
-    records.length > 0 && records.every((record) => wordsOf(record).length > 3 && wordsOf(record).at(-1) === 'trust')
-  );
+  const rules = [...recordsOf(text).values()].map(wordsOf).filter((words) => words.length > 0);
+  return rules.length > 0 && rules.every((words) => words.length > 3 && words.at(-1) === 'trust');
 }
 
 /** Returns the files that the rules name with `@`. */

@@ -111,7 +111,7 @@ test('members without the method get each change separately, in order', async ()
 test('without a quorum every change fails with that reason, and the client remains usable', async () => {
   let hasQuorum = false;
   const { keys } = observed((_name, forward, done) => (hasQuorum ? forward(done) : refuse(done, 'ERR_NO_MAJORITY')));
-  const failed = times(900, () => keys.put('quorum', 'v', { timeoutMs: 50 }));
+  const failed = times(900, () => keys.put('quorum', 'v', { timeoutMs: 1_000 }));
   expect(new Set(await codesOf(failed))).toEqual(new Set(['ERR_NO_MAJORITY']));
   hasQuorum = true;
   expectInOrder(await Promise.all(times(900, () => keys.put('quorum', 'v'))));

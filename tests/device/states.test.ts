@@ -101,6 +101,24 @@ describe('a device', () => {
     expect(device.status).toMatchObject({ link: 'online', pending: 0, error: null });
   });
 
+  test('hears of a loss on a key that it does not follow, at a server that was behind', async () => {
+    const world = new World();
+    const [a, b] = await world.cluster('a', 'b');
+    a.put('menu/tea', 'new');
+    const device = await world.device([a, b], { follow: ['menu/'] });
+    await device.sync();
+    a.stop();
+    await world.pass(2_000);
+    expect(device.status.link).toBe('behind');
+    await device.collection('').put('order', 'tea');
+    await world.pass(1_000);
+    a.put('order', 'coffee');
+    await world.pass(1_000);
+    await world.exchange(a, b);
+    await device.sync();
+    expect(device.problems).toMatchObject([{ kind: 'lost', writes: [{ key: 'order' }] }]);
+  });
+
   test('hides a value when it expires, without a server', async () => {
     const world = new World();
     const [a] = await world.cluster('a');

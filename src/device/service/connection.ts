@@ -12,6 +12,7 @@ import { timesOf } from './marks.js';
 import { malformed, parseMessage } from './parse.js';
 import type { Authorize, Grant, ServiceContext } from './ports.js';
 import { Requests } from './requests.js';
+import { Suspects } from './suspects.js';
 import { Uploads } from './uploads.js';
 import { Writers } from './writers.js';
 
@@ -181,14 +182,16 @@ export class DeviceConnection<G extends Grant> {
       const message = `the token belongs to ${JSON.stringify(grant.user)}, but the device to ${JSON.stringify(user)}`;
       throw new BaristaError('ERR_DENIED', message);
     }
-    const writers = new Writers(hello);
-    const uploads = new Uploads(context, writers, grant, (key) => this.#downloads?.suspect(key));
-    this.#admitted = { writers, grant, uploads, requests: new Requests(context, grant) };
     const follow = sync?.follow ?? [];
     const prefixes = outermost(follow.filter((prefix) => isUnder(grant.read, prefix)));
     const denied = follow.filter((prefix) => !isUnder(grant.read, prefix));
     const loaded = sync?.cursor == null ? [] : sync.loaded;
     const kept = sync?.ranges === undefined ? prefixes.filter((prefix) => isUnder(loaded, prefix)) : prefixes;
+    const wrote = (sync?.wrote ?? []).filter((key) => !isUnder(kept, key));
+    const suspects = new Suspects(prefixes, wrote);
+    const writers = new Writers(hello);
+    const uploads = new Uploads(context, writers, grant, (key) => suspects.add(key));
+    this.#admitted = { writers, grant, uploads, requests: new Requests(context, grant) };
     const cursor = vectorOf(sync?.cursor ?? null);
     for (let isFirst = true; !this.#isClosed; isFirst = false) {
       const { core } = context.host.feeds;
@@ -216,7 +219,7 @@ export class DeviceConnection<G extends Grant> {
       if (coverage !== 'behind') {
         if (core !== context.host.feeds.core) throw new BaristaError('ERR_CONN', 'the replica reopened its data');
         const send = (message: ServerMessage): void => void (this.#hasExpired() || this.#send(message));
-        this.#downloads = new Downloads(context, { writers, send, fail: (it) => this.fail(it) }, sync, {
+        this.#downloads = new Downloads(context, { writers, suspects, send, fail: (it) => this.fail(it) }, sync, {
           prefixes,
           kept,
         });

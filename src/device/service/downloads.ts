@@ -8,23 +8,23 @@ import { VersionVector } from '../../kv/core/version-vector.js';
 import type { AcceptStamp } from '../../kv/core/write.js';
 import type { Feed, FeedPage, FoundValue } from '../../kv/feed/feed.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
-import { nextPageBytes, PAGE_BYTES_MAX, PAGE_BYTES_MIN, WROTE_MAX } from '../protocol/limits.js';
+import { nextPageBytes, PAGE_BYTES_MAX, PAGE_BYTES_MIN } from '../protocol/limits.js';
 import type { Entry, StatePage, SyncRequest, Welcome, WireConflict } from '../protocol/messages.js';
 import { digestOf, isUnder, toData } from '../protocol/values.js';
 import { timesOf } from './marks.js';
 import type { Grant, ServiceContext } from './ports.js';
 import { bytesOfConflict, toWireConflict } from './requests.js';
+import type { Suspects } from './suspects.js';
 import type { Writers } from './writers.js';
 
 /** The most `state` messages that a device has not acknowledged. */
 const WINDOW = 4;
-/** The most keys that wait to be searched for the device's conflicts. */
-const SUSPECTS_MAX = 65_536;
 /** The keys of a long download are counted in steps of this many, one for each page. */
 const COUNTED_MAX = 8_192;
 
 interface Peer {
   readonly writers: Writers;
+  readonly suspects: Suspects;
   send(message: StatePage): void;
   fail(error: BaristaError): void;
 }
@@ -44,10 +44,6 @@ export class Downloads {
   #counting: Generator<void, number> | null;
   /** The vector of the device's last state. */
   #seen: VersionVector;
-  /** The keys on which the device may have lost a conflict since its last state. */
-  readonly #suspects = new Set<string>();
-  /** The latest keys that the device has written, and does not follow. They are always suspects. */
-  readonly #unfollowed: Set<string>;
   /** The unacknowledged messages. Only a full one shows what the link can carry. */
   readonly #sent: { readonly at: number; readonly isFull: boolean }[] = [];
   #pageBytes = PAGE_BYTES_MIN;
@@ -58,7 +54,7 @@ export class Downloads {
   constructor(
     context: Pick<ServiceContext<Grant>, 'host' | 'clock' | 'timers' | 'counts'>,
     peer: Peer,
-    { cursor, ranges, loaded, wrote = [] }: SyncRequest,
+    { cursor, ranges, loaded }: SyncRequest,
     { prefixes, kept }: Pick<Welcome, 'prefixes' | 'kept'>,
   ) {
     this.#context = context;
@@ -67,7 +63,6 @@ export class Downloads {
     const unloaded = prefixes.filter((prefix) => !isUnder(loaded, prefix));
     this.#counting = unloaded.length === 0 ? null : this.#count(unloaded);
     this.#seen = vectorOf(cursor);
-    this.#unfollowed = new Set(wrote.filter((key) => !isUnder(kept, key)).reverse());
     this.#feed = context.host.feeds.follow({
       prefixes,
       cursor: cursor && { seen: this.#seen, recent: cursor.recent },
@@ -88,15 +83,6 @@ export class Downloads {
   sendMark(): void {
     for (const key of this.#peer.writers.markKeys) this.#feed.changing(key);
     this.send();
-  }
-
-  /** Notes a key that the device has written. It need not follow it. */
-  suspect(key: string): void {
-    if (this.#suspects.size < SUSPECTS_MAX) this.#suspects.add(key);
-    if (isUnder(this.#feed.request.prefixes, key)) return;
-    const unfollowed = this.#unfollowed;
-    unfollowed.delete(key);
-    if (unfollowed.add(key).size > WROTE_MAX) unfollowed.delete(unfollowed.values().next().value as string);
   }
 
   /** False if no message awaited an acknowledgement. */
@@ -146,7 +132,7 @@ export class Downloads {
   }
 
   #suspectIfWritten(key: string): void {
-    if (this.#context.host.feeds.core.reader.claimed.hasWriteOf(this.#device, key)) this.suspect(key);
+    if (this.#context.host.feeds.core.reader.claimed.hasWriteOf(this.#device, key)) this.#peer.suspects.add(key);
   }
 
   #messagesOf({ changes, differing, unchanged, cursor }: FeedPage): readonly StatePage[] {
@@ -165,11 +151,9 @@ export class Downloads {
     };
     if (cursor === null) return changes.length > 0 || differing || unchanged !== undefined ? [page] : [];
     const isNew = (stamp: AcceptStamp | undefined): boolean => stamp !== undefined && !this.#seen.includes(stamp);
-    for (const key of this.#unfollowed) this.#suspects.add(key);
     const lost = state
-      .lostBy(this.#device, this.#suspects)
+      .lostBy(this.#device, this.#peer.suspects.take())
       .filter((conflict) => isNew(conflict.lost.stamp) || isNew(conflict.winner?.stamp));
-    this.#suspects.clear();
     this.#seen = cursor.seen;
     this.#counting = null;
     counts.states += 1;

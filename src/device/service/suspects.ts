@@ -1,0 +1,38 @@
+import { WROTE_MAX } from '../protocol/limits.js';
+import { isUnder } from '../protocol/values.js';
+
+/** The most keys that wait to be searched for the device's conflicts. */
+const SUSPECTS_MAX = 65_536;
+
+/**
+ * The keys on which a device may have lost a conflict since its last state. They are collected from the hello on,
+ * because a server that is behind accepts writes long before it sends a state.
+ */
+export class Suspects {
+  readonly #followed: readonly string[];
+  readonly #keys = new Set<string>();
+  /** The latest keys that the device has written, and does not follow. They are always suspects. */
+  readonly #unfollowed: Set<string>;
+
+  /** `wrote` has the keys that the device wrote before this connection and lacks in its state, the latest first. */
+  constructor(followed: readonly string[], wrote: readonly string[]) {
+    this.#followed = followed;
+    this.#unfollowed = new Set(wrote.toReversed());
+  }
+
+  /** Notes a key that the device has written. It need not follow it. */
+  add(key: string): void {
+    if (this.#keys.size < SUSPECTS_MAX) this.#keys.add(key);
+    if (isUnder(this.#followed, key)) return;
+    const unfollowed = this.#unfollowed;
+    unfollowed.delete(key);
+    if (unfollowed.add(key).size > WROTE_MAX) unfollowed.delete(unfollowed.values().next().value as string);
+  }
+
+  /** Returns the keys to search for the next state, and begins to collect those for the one after it. */
+  take(): ReadonlySet<string> {
+    const keys = new Set([...this.#keys, ...this.#unfollowed]);
+    this.#keys.clear();
+    return keys;
+  }
+}

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { increment, put, Sites } from './sites.js';
+import { append, increment, put, Site, Sites } from './sites.js';
 
 /** Two replicas that have compacted 40 keys, and compare 8 with each pull. */
 function compacted() {
@@ -55,6 +55,24 @@ describe('the comparison of digests', () => {
     expect([a.get('k33'), b.get('k33')]).toEqual(['33', '34']);
     compare();
     expect(b.get('k33')).toBe(a.get('k33'));
+  });
+
+  test('puts a late write in its place while the peer has all operations in its log', () => {
+    const sites = new Sites({ compareKeys: 2 });
+    const [a, b] = sites.cluster('a', 'b');
+    const apart = new Site(sites, 'apart');
+    apart.write('k', append('first;'));
+    a.write('k', append('second;'));
+    sites.exchange(a, b);
+    sites.now += 10_000;
+    sites.exchange(a, b);
+    a.compact();
+    a.pull(apart);
+    expect(a.get('k')).toBe('second;first;');
+    sites.exchange(a, b, apart);
+    expect([a, b, apart].map((site) => site.get('k'))).toEqual(Array(3).fill('first;second;'));
+    sites.run([a, b, apart]);
+    expect([a.replica.logSize, a.get('k')]).toEqual([0, 'first;second;']);
   });
 
   test('restores a write that is missing from the log', () => {

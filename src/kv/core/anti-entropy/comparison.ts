@@ -1,5 +1,6 @@
 import { Digest } from '../../../base/hash.js';
 import { compareKeys, type ReplicaId } from '../../../base/ids.js';
+import { replayFromPeer } from '../compaction/exact-replay.js';
 import { foldHistory, isExpired, type ValueUnder } from '../log/key-history.js';
 import type { WriteLog } from '../log/write-log.js';
 import type { CompareRequest, Comparison, SnapshotPage } from '../messages/messages.js';
@@ -93,12 +94,34 @@ export class Comparisons<Op, Value> {
     const changed = joinPage(log, page, theirs);
     log.insertAllReceived(writes, { isRepair: true });
     let repaired = Math.max(changed, Number(log.storage.size > before));
-    if (concede !== null && this.#digest(asked.after, upTo, 2 * most, asOf, theirs).digest !== digest) {
-      const conceded = this.#entriesOf(page, writes, answer).filter(([key, entry]) => concede(key, entry));
-      repaired = Math.max(repaired, conceded.length);
+    if (this.#digest(asked.after, upTo, 2 * most, asOf, theirs).digest !== digest) {
+      const adopted = this.#entriesOf(page, writes, answer).filter(
+        ([key, entry]) => this.#replay(key, entry, asOf) || concede?.(key, entry) === true,
+      );
+      repaired = Math.max(repaired, adopted.length);
     }
     this.counts.repaired += repaired;
     return repaired > 0;
+  }
+
+  /**
+   * Repairs a key whose operations were folded here before a late write arrived, while the peer has them all in its log.
+   * It may keep them there until the horizon, so its base is no help. True if the key now has the peer's value.
+   */
+  #replay(key: string, theirs: KeyEntry<Op>, asOf: number): boolean {
+    const log = this.#log;
+    const [own, history] = [log.storage.base(key), log.storage.history(key)];
+    const base = own && replayFromPeer(own, theirs, log.rules);
+    if (base === null) return false;
+    const digestOf = (entry: KeyEntry<Op>): number => {
+      const digest = new Digest();
+      this.#add(digest, key, foldHistory(entry.base, entry.history, log.rules), asOf);
+      return digest.value();
+    };
+    const wanted = digestOf(theirs);
+    if (digestOf({ base: own, history }) === wanted || digestOf({ base, history }) !== wanted) return false;
+    log.setBase(key, base);
+    return true;
   }
 
   /** The peer's entry for each key of the page that either side has; none if the reply omits some of its data. */

@@ -1,6 +1,7 @@
 import { Effects, setsValue } from '../log/effects.js';
 import { startAt } from '../log/key-history.js';
 import type { KeyRules } from '../log/key-rules.js';
+import type { KeyEntry } from '../ports.js';
 import { type AcceptStamp, hasSameStamp, type Write } from '../write.js';
 import { buildBase } from './bases.js';
 import { isIncluded, isRepeat, latestOf, NO_WRITES, summaryOf } from './summary.js';
@@ -44,6 +45,18 @@ export function losslessReplay<Op, Value>(
 ): Write<Op> | null {
   const replays = replaysOf(sides, rules);
   return exactAmong(replays, sides, joined, rules) ?? onlyOf(replays);
+}
+
+/**
+ * Rebuilds a base with the operations that are still in a peer's log, so that a late write finds its place among them.
+ * Null unless the peer has all operations of the floor.
+ */
+export function replayFromPeer<Op, Value>(
+  own: Write<Op>,
+  { base, history }: KeyEntry<Op>,
+  rules: KeyRules<Op, Value>,
+): Write<Op> | null {
+  return own.replaced === true || base?.replaced === true ? null : replayFloor(own, base, history, rules);
 }
 
 function replaysOf<Op, Value>({ own, logged, other }: Sides<Op>, rules: KeyRules<Op, Value>): Replays<Op> {

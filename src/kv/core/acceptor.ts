@@ -67,9 +67,10 @@ export class Acceptor<Op, Value> {
   /** Records the date in the writes for which it is not their accept time. */
   #dated(writes: readonly Write<Op>[], date: number): readonly Write<Op>[] {
     const { log, clock, members } = this.#parts;
+    const { isBlind, reads } = log.rules.machine;
     // An operation finds a value expired that this replica has dropped, also if its clock was set back since.
     const dateFor = ({ key, operation }: Write<Op>): number =>
-      log.rules.machine.isBlind(operation) ? date : Math.max(date, log.droppedExpiry(key));
+      isBlind(operation) ? date : Math.max(date, ...[key, ...reads(operation)].map((it) => log.droppedExpiry(it)));
     if (clock.kind === 'logical' || writes.every((write) => dateFor(write) === write.acceptTime)) return writes;
     return members.undated.length > 0 ? writes : writes.map((write) => withDate(write, dateFor(write)));
   }

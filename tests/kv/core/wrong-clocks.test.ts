@@ -170,6 +170,44 @@ test('a clock that falls from a jump into the past shortens no time to live', ()
   expect(Math.round(till.minutesLeft('voucher') / 60)).toBe(720);
 });
 
+describe('a merge that reads an expired value under a clock that was set back', () => {
+  const order = { kind: 'merge', procedure: 'if-there@1', value: Buffer.from('tea'), expects: null, reads: ['table'] };
+
+  function booked() {
+    const sites = Sites.today({}, { history: 'whole', retryWindowMs: 10 * MINUTE });
+    const [till] = sites.cluster('till');
+    till.write('table', lasting('4', HOUR));
+    sites.run([till], 30 * MINUTE);
+    return { sites, till };
+  }
+
+  test('keeps its result once the clock is right', () => {
+    const { sites, till } = booked();
+    sites.now += 2 * HOUR;
+    till.skewMs = -DAY;
+    till.write('order', order);
+    expect(till.get('order')).toBe('tea');
+    till.skewMs = 0;
+    sites.run([till]);
+    expect([till.get('order'), till.replica.logSize]).toEqual(['tea', 1]);
+    sites.run([till], HOUR);
+    expect([till.get('order'), till.replica.logSize, till.replica.counts.keys]).toEqual(['tea', 0, 1]);
+  });
+
+  test('finds a dropped value absent, also at a replica that still has it', () => {
+    const { sites, till } = booked();
+    const office = new Site(sites, 'office');
+    sites.exchange(till, office);
+    sites.now += 2 * HOUR;
+    sites.exchange(till, office);
+    till.compact();
+    till.boot(-DAY);
+    till.write('order', order);
+    office.pull(till);
+    expect([till.get('order'), office.get('order')]).toEqual(['absent', 'absent']);
+  });
+});
+
 describe('an operation that two replicas accept, on both sides of a jump of the accept time', () => {
   const request = { client: 'app', clientTime: 1, key: 'notes', operation: append('once;'), after: 0, needs: null };
 

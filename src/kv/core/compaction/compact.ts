@@ -74,7 +74,7 @@ export function compactLog<Op, Value>(log: WriteLog<Op, Value>, extent: Extent<O
   if (due.length > 0) log.truncated();
   const expired: Write<Op>[] = [];
   for (const base of log.archive.expiring(droppedUpTo)) {
-    if (keepsExpired?.(base) || expired.push(base) >= writesMax) break;
+    if (isNeeded(log, base, keepsExpired) || expired.push(base) >= writesMax) break;
   }
   for (const base of expired) {
     const isAwaited = anyNeedsReplay(base, log.storage.history(base.key), log.rules);
@@ -90,7 +90,13 @@ export function compactLog<Op, Value>(log: WriteLog<Op, Value>, extent: Extent<O
 /** True if a base has expired by the time of day `upTo`, and may be dropped. */
 export function hasExpired<Op, Value>(log: WriteLog<Op, Value>, upTo: number, keeps?: KeepsExpired<Op>): boolean {
   const [first] = log.archive.expiring(upTo);
-  return first !== undefined && !keeps?.(first);
+  return first !== undefined && !isNeeded(log, first, keeps);
+}
+
+/** True if an expired value must stay. A merge that was accepted under a slow clock still reads it, until it is compacted. */
+function isNeeded<Op, Value>(log: WriteLog<Op, Value>, base: Write<Op>, keeps: KeepsExpired<Op>): boolean {
+  if (keeps?.(base) === true) return true;
+  return log.dependencies?.isReadBefore(base.key, startOf(base, log.rules).expires ?? 0) === true;
 }
 
 /**

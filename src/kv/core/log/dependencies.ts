@@ -73,6 +73,11 @@ export class Dependencies<Op, Value> {
     return this.#readers.isOn(key);
   }
 
+  /** True if a write in the log reads the key, and is dated before this time of day. */
+  isReadBefore(key: string, date: number): boolean {
+    return this.#readers.of(key).some((write) => dateOf(write) < date);
+  }
+
   /** The writes whose results may change when `write` is inserted or removed; with null, on any change of the key. */
   dependentsOf(key: string, write: AcceptStamp | null): readonly Write<Op>[] {
     if (this.#isFolding) return [];
@@ -162,6 +167,11 @@ class DependencyIndex<Op> {
   /** The writes that change the key and read others, ascending. */
   on(key: string): Iterable<Write<Op>> {
     return this.#on.get(key)?.slice(0) ?? [];
+  }
+
+  /** The writes that read the key, ascending. */
+  of(key: string): readonly Write<Op>[] {
+    return this.#of.get(key)?.slice(0) ?? [];
   }
 
   /** The later writes that read the key, directly or transitively, each once and unordered. Null: from the start. */

@@ -53,6 +53,11 @@ export interface EndpointStatus {
   readonly id: string | null;
   /** The round-trip time in milliseconds; null until it is measured. */
   readonly roundTripMs: number | null;
+  /**
+   * How far this machine's clock was ahead of the time on which the replicas agree, in milliseconds, when the replica
+   * first responded. Null if the replica had no agreed time.
+   */
+  readonly clockErrorMs: number | null;
   /** The error code of the last request to the replica; null if it succeeded. */
   readonly lastError: ErrorCode | null;
 }
@@ -116,10 +121,11 @@ class RemoteClient extends RoutedStore<EndpointPool> implements Client {
   }
 
   get endpoints(): readonly EndpointStatus[] {
-    return this.route.endpoints.map(({ address, id, roundTripMs, lastError }) => ({
+    return this.route.endpoints.map(({ address, id, roundTripMs, clockErrorMs, lastError }) => ({
       ...address,
       id,
       roundTripMs: Number.isFinite(roundTripMs) ? roundTripMs : null,
+      clockErrorMs,
       lastError: lastError?.code ?? null,
     }));
   }

@@ -246,6 +246,7 @@ class Endpoint {
   readonly #onAcceptTime: (acceptTime: number) => void;
   readonly #onMeasured: (endpoint: Endpoint) => void;
   #id: ReplicaId | null = null;
+  #clockErrorMs: number | null = null;
   #roundTripMs = Number.POSITIVE_INFINITY;
   /** The last accept time that the replica reported, and `performance.now()` at that moment. */
   #reported: { readonly time: number; readonly at: number } | null = null;
@@ -287,6 +288,11 @@ class Endpoint {
     return this.#roundTripMs;
   }
 
+  /** How far this machine's clock was ahead of the replica's agreed time when it first responded; null if it had none. */
+  get clockErrorMs(): number | null {
+    return this.#clockErrorMs;
+  }
+
   /** An estimate of the replica's hybrid accept time; 0 until it has reported one. */
   get acceptTime(): number {
     const reported = this.#reported;
@@ -325,10 +331,13 @@ class Endpoint {
 
   async #identify(): Promise<void> {
     const startedAt = performance.now();
-    const { origin, terms, seen } = await promised<Status>((done) => this.connection.status(this.#attemptMs, done));
+    const { origin, terms, seen, clocks } = await promised<Status>((done) =>
+      this.connection.status(this.#attemptMs, done),
+    );
     this.#onSettings(terms);
     this.#onAcceptTime(seen.highestTime());
     this.#id = replicaIdOf(origin);
+    this.#clockErrorMs = clocks?.agreed == null ? null : Date.now() - clocks.agreed;
     const took = performance.now() - startedAt;
     if (took < LONG_TRIP_MS) return;
     this.#roundTripMs = took;

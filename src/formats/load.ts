@@ -45,12 +45,20 @@ interface LoadProgress extends LoadPosition {
   readonly token: string;
 }
 
+/** Where the entries go. */
+interface Target {
+  readonly session: Session<Uint8Array>;
+  /** How far this machine's clock is ahead of the replicas' agreed time, by which values expire. */
+  readonly clockErrorMs: number;
+}
+
 const BEGINNING: LoadPosition = { entries: 0, checksum: 0, line: 0 };
 
 /** Loads the entries of a file into the store. An error reports how much was loaded, and how to resume. */
 export async function load(client: Client, task: LoadForm, observer: Observer): Promise<Loaded> {
   const isFile = task.path !== null && checkFile(task.path);
   const progress = new FileProgress<LoadProgress>(task.fromLine === null && isFile ? task.path : null);
+  const clockErrorMs = client.endpoints.find((it) => it.clockErrorMs !== null)?.clockErrorMs ?? 0;
   const kept = progress.read(isLoadProgress);
   const earlier = kept === null ? null : await sessionOf(client, kept);
   if (kept !== null) {
@@ -58,14 +66,14 @@ export async function load(client: Client, task: LoadForm, observer: Observer): 
       observer.note(
         `${formatCount(kept.entries)} entries were already loaded: resuming after line ${formatCount(kept.line)}`,
       );
-      return await loadFrom(kept, earlier, task, progress, observer);
+      return await loadFrom(kept, { session: earlier, clockErrorMs }, task, progress, observer);
     }
     const why = earlier === null ? 'the replica does not have the loaded entries' : 'the file has changed';
     observer.note(`an earlier load reached line ${formatCount(kept.line)}, but ${why}: starting over`);
     progress.remove();
   }
   const session = client.session({ codec: binary });
-  return await loadFrom(BEGINNING, session, task, progress, observer);
+  return await loadFrom(BEGINNING, { session, clockErrorMs }, task, progress, observer);
 }
 
 /**
@@ -128,7 +136,7 @@ function advance({ entries, checksum }: LoadPosition, { key, value, line }: Entr
 
 async function loadFrom(
   from: LoadPosition,
-  session: Session<Uint8Array>,
+  { session, clockErrorMs }: Target,
   task: LoadForm,
   progress: FileProgress<LoadProgress>,
   observer: Observer,
@@ -158,7 +166,7 @@ async function loadFrom(
         position = advance(position, entry);
         if (position.entries <= from.entries) continue;
         if (task.fromLine !== null && entry.line < task.fromLine) continue;
-        const ttlMs = entry.untilMs === null ? null : entry.untilMs - Date.now();
+        const ttlMs = entry.untilMs === null ? null : entry.untilMs - (Date.now() - clockErrorMs);
         if (ttlMs !== null && ttlMs > TTL_MS_MAX) {
           throw badLine(
             entry.line,

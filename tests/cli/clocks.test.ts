@@ -10,7 +10,7 @@ import { Driver } from '../../src/kv/driver/driver.js';
 import { Notices } from '../../src/kv/driver/warnings.js';
 import { openReplica } from '../../src/server/library.js';
 import { caller, running } from '../console/running.js';
-import { jsonIn, run } from './running.js';
+import { jsonIn, run, start } from './running.js';
 
 /* How the commands, the library, the metrics and the console show clocks and the dates of writes. */
 
@@ -22,10 +22,15 @@ async function open(id, options = {}) {
   return { id, replica, at: `127.0.0.1:${replica.address.port}` };
 }
 
-/** A server in its own process, whose clock is off by `skewMs`. */
-async function skewed(id, skewMs) {
+/** The environment of a process whose clock is off by `skewMs`. */
+function withClock(skewMs) {
   const script = `const now = Date.now; Date.now = () => now() + ${skewMs};`;
-  const env = { NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(script)}` };
+  return { NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(script)}` };
+}
+
+/** A server in its own process. */
+async function skewed(id, skewMs) {
+  const env = withClock(skewMs);
   const { first } = await running(['server', '--id', id, '--anti-entropy', '50ms', '--metrics-port', '0'], env);
   const metric = async (name) => {
     const text = await (await fetch(`http://127.0.0.1:${first.metricsPort}/metrics`)).text();
@@ -45,6 +50,22 @@ async function pullAhead(sessions) {
   const highest = (Date.now() + 20 * HOUR) * HYBRID_TICKS_PER_MS;
   return sessions.session({ token: encodeToken({ guarantees: [], highest, ...needs }, 'default') }).put('ahead', '');
 }
+
+test.each([2 * HOUR, -2 * HOUR])(
+  'a load keeps the expiry of values on a machine that is off by %i ms',
+  async (skewMs) => {
+    const [office, ...others] = [await open('office'), await open('depot'), await open('till')];
+    for (const other of others) await link(office, other);
+    const agreed = async () => JSON.parse((await run(['status', '--json', '--at', office.at])).out).clocks.agreed;
+    await expect.poll(agreed).not.toBeNull();
+    const lineOf = (key, inMs) => JSON.stringify({ key, value: 'tea', until: new Date(Date.now() + inMs) });
+    const input = `${lineOf('live', HOUR)}\n${lineOf('over', -HOUR)}\n`;
+    const { stdout } = await start(['load', '-', '--at', office.at], { input, env: withClock(skewMs) });
+    expect(Buffer.from(stdout).toString()).toBe('entries 2\nexpired 1\n');
+    const [{ key, until }] = jsonIn((await run(['dump', '--at', office.at])).out);
+    expect([key, isNow(Date.parse(until) - HOUR)]).toEqual(['live', true]);
+  },
+);
 
 test('a wrong clock is shown beside the only peer, and then beside the agreed time', async () => {
   const [till, office, depot] = [await skewed('till', -HOUR), await open('office'), await open('depot')];

@@ -111,12 +111,10 @@ export class OperatorCluster {
   readonly damaged = new Set<string>();
   now = 1_700_000_000_000;
   readonly #backups: { storage: MemoryStorage<KvOperation>; origin: string; has: Set<Copy> }[] = [];
-  /** The latest time of day that any replica has had, in the unit of accept times. */
-  latestDate = 0;
+  /** By key, the latest expiry of a value that some replica has dropped. */
+  readonly dropped = new Map<string, number>();
   /** True if a comparison has changed a key, other than to restore a value that was dropped before the peer hid it. */
   wasRepaired = false;
-  /** The latest expiry of a value that was dropped. */
-  #droppedUpTo = 0;
   #starts = 0;
 
   constructor(story: Story, world) {
@@ -292,7 +290,8 @@ export class OperatorCluster {
       const { repaired } = to.comparisons;
       const batch = from.serve(request, this.now + peer.skewMs);
       const outcome = 'kind' in batch ? batch : to.integrate(from.id, request, batch, this.now + machine.skewMs);
-      this.wasRepaired ||= to.comparisons.repaired > repaired && this.#droppedUpTo <= batch.comparison.asOf;
+      this.wasRepaired ||=
+        to.comparisons.repaired > repaired && Math.max(0, ...this.dropped.values()) <= batch.comparison.asOf;
       const code = outcome.kind === 'refused' ? outcome.code : null;
       if (code === 'ERR_PROTOCOL' || code === 'ERR_CLOCK_DRIFT') throw new Error(outcome.message);
       if (outcome.kind === 'deferred') throw new Error(`the pull of ${to.id} from ${from.id} waits for a clock`);
@@ -312,7 +311,6 @@ export class OperatorCluster {
   }
 
   #compact(machine: Machine, steps: number): void {
-    this.latestDate = Math.max(this.latestDate, machine.replica.timeOfDay(this.now + machine.skewMs));
     for (let left = steps; left > 0 && machine.replica.compact(this.now + machine.skewMs); left--)
       if (this.world.trailBytesMax) this.#noteCompacted(machine);
     this.#noteCompacted(machine);
@@ -324,7 +322,7 @@ export class OperatorCluster {
     const { baseVector, compaction } = storage.loadState() ?? {};
     if (baseVector === undefined) return;
     for (const key of this.story.keys)
-      this.#droppedUpTo = Math.max(this.#droppedUpTo, droppedAt(baseOf(storage, key)) ?? 0);
+      this.dropped.set(key, Math.max(this.dropped.get(key) ?? 0, droppedAt(baseOf(storage, key)) ?? 0));
     // A full trail may also have to fold an operation while a late write, or another copy, is still in the log.
     const isPending = (copy: Copy): boolean => this.world.trailBytesMax !== undefined && !baseVector.includes(copy);
     const missing = this.written.flatMap(({ copies }) => copies).filter((copy) => !has.has(copy) || isPending(copy));

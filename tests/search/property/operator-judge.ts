@@ -82,8 +82,7 @@ export class Judge {
       useOf(key) === 'document' &&
       isDeepStrictEqual(JSON.parse(exact), JSON.parse(shown));
     if (exact === shown || isReordered) return this.#hidden(key, firsts) ?? this.#listed(all, conflicts);
-    if (shown === null && this.#replay(firsts, cluster.latestDate) === null)
-      return this.#count('dropped by a fast clock');
+    if (shown === null && this.#wasDropped(key, firsts)) return this.#count('dropped by a fast clock');
     const wrong = `${key} is ${shown}, and its writes come to ${exact}`;
     const choices = all.map(choicesOf);
     if (choices.reduce((count, { length }) => count * length, 1) <= REPLAYS_MAX) {
@@ -139,11 +138,15 @@ export class Judge {
         this.#replay(chosen, replica.timeOfDay(cluster.now + skewMs)),
       ];
       if (shown === exact || chosen.flat().some(({ isLate }) => isLate)) continue;
-      if (shown === null && this.#replay(chosen, cluster.latestDate) === null)
-        return this.#count('dropped by a fast clock');
+      if (shown === null && this.#wasDropped(key, chosen)) return this.#count('dropped by a fast clock');
       return `${key} is ${shown} at ${replica.origin}, and its writes come to ${exact}`;
     }
     return null;
+  }
+
+  /** True if some replica has dropped a value of the key, and the value of these copies expires no later than that. */
+  #wasDropped(key: string, chosen: readonly (readonly Copy[])[]): boolean {
+    return this.#replay(chosen, this.#cluster.dropped.get(key) ?? 0) === null;
   }
 
   /** A put that no later write had seen, and that its client did not overwrite, is listed at every replica. */

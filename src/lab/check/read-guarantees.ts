@@ -122,7 +122,9 @@ class SessionCheck {
     this.#findings.looked('monotonic-reads');
     // A read-modify-write operation may lose its effect when a write arrives that is ordered before it.
     if (sure !== null && !isChange(sure) && this.#isOlderThanRead(read, sure)) {
-      this.#findings.judge('monotonic-reads', this.#excuses.ofStale(stampsOf(sure), read), () => {
+      // A session that has overwritten what it read depends on its own write instead.
+      const needed = [...stampsOf(sure), ...(isFoundReplaced && own !== null ? own.stampedWrites : [])];
+      this.#findings.judge('monotonic-reads', this.#excuses.ofStale(needed, read), () => {
         return `${describeRead(read)}: its client had read ${describeWrite(sure)}`;
       });
     }

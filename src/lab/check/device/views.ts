@@ -58,6 +58,8 @@ class ViewCheck {
   run(): void {
     const [record, tab, view] = [this.#record, this.#tab, this.#view];
     tab.problems = view.problems ?? tab.problems;
+    // The tab has noticed that its storage was erased. A key that was absent is not among the changes.
+    if (tab.at > view.at && view.loaded.length === 0) tab.puts.clear();
     const touched = new Set<RecordedWrite>();
     for (const [key, value, isPending] of view.changes) {
       if (value === null) tab.values.delete(key);

@@ -21,6 +21,10 @@ test.each(Object.keys(WORLDS))(
   },
 );
 
+test('a counter that restarted at an expiry does not hide a dropped put that had replaced the expired value', () => {
+  expect(runOperators(7840187, 'awayExpiring')).toBeNull();
+});
+
 test('a put that is compacted while the put that overwrote it is unclaimed is listed as a conflict', () => {
   expect(runOperators(1017029239, 'away')).toBeNull();
 });

@@ -300,7 +300,9 @@ export function joinBases<Op, Value>(own: Write<Op>, other: Write<Op>, rules: Ke
   const { order } = rules;
   // A fast clock may have dropped a value that lives on at the other side, which then restores it.
   const [kept, dropped] = own.replaced === true ? [other, own] : [own, other];
-  const isRestored = kept.replaced !== true && droppedAt(dropped) !== null && !rules.machine.isDelete(kept.operation);
+  // It must be the same value. The anchor of an expiry also covers a put that it has never met, and that outlives it.
+  const expires = droppedAt(dropped);
+  const isRestored = kept.replaced !== true && expires !== null && startOf(kept, rules).expires === expires;
   if (isRestored && stampsOf(dropped).every((stamp) => isIncluded(kept, stamp, rules))) {
     return { base: kept, loser: null, isInexact: false };
   }

@@ -1317,6 +1317,10 @@ struct PullBatch {
   23: optional i64 startsDigest
   /** Only with a snapshot page or a comparison. */
   24: optional list<RecoveredRuns> recovered
+  /** The signed records that restrict the responder, if the requester does not seem to know them. */
+  25: optional PackedWrites restrictions
+  /** The number of writes that the requester lacks, and does not take from this restricted responder. Absent: 0. */
+  26: optional i64 stranded
 }
 
 /** Asks every replica which of the given writes it has, on behalf of a waiting caller. Neighbours forward it. */
@@ -1542,6 +1546,8 @@ struct StabilizeRequest {
   2: required i32 budgetMs
   /** True to ask for the members' attestations, and then compact stable writes. */
   3: required bool compact
+  /** True to trust the restricted ones among `peers` fully, until one pull from each is complete. Only for the CA. */
+  4: optional bool accept
 }
 
 /** How the pull from one neighbour ended. */

@@ -430,6 +430,7 @@ export const pullBatch = fc.record({
   report: orNull(report),
   ...announcements,
   startsDigest: orAbsent(time),
+  stranded: orAbsent(time),
   recovered: orAbsent(few(fc.record({ origin, starts, reach: time }))),
   comparison: orAbsent(comparison),
 });
@@ -497,6 +498,7 @@ export const stabilizeRequest = fc.record({
   peers: orNull(fc.array(replicaId, { maxLength: 4 })),
   budgetMs: fc.nat({ max: 2 ** 31 - 1 }),
   compact: fc.boolean(),
+  accept: orAbsent(fc.boolean()),
 });
 export const stabilizeReply = fc.record({
   outcomes: fc.array(

@@ -2,7 +2,6 @@ import type { Origin } from '../../base/ids.js';
 import type { Comparisons } from './anti-entropy/comparison.js';
 import type { Gaps } from './anti-entropy/gaps.js';
 import type { Transfers } from './anti-entropy/transfers.js';
-import type { Trust } from './anti-entropy/trust.js';
 import type { AcceptClock } from './clock.js';
 import type { Retention } from './compaction/retention.js';
 import type { DriftLimit } from './drift-limit.js';
@@ -11,6 +10,8 @@ import type { Corrections } from './membership/corrections.js';
 import type { Delivery } from './membership/delivery.js';
 import type { Membership } from './membership/membership.js';
 import type { Skips } from './membership/skips.js';
+import type { RestrictedPeers } from './restricted/restricted-peers.js';
+import type { Trust } from './restricted/trust.js';
 import type { TimeOfDay } from './time-of-day.js';
 
 /** The state of a replica that its components share. */
@@ -29,6 +30,7 @@ export interface CoreParts<Op, Value> {
   readonly retention: Retention;
   readonly comparisons: Comparisons<Op, Value>;
   /** Null if every replica is fully trusted. */
+  readonly restricted: RestrictedPeers<Op>;
   readonly trust: Trust<Op> | null;
   /** Stores the replica's metadata. */
   readonly save: () => void;

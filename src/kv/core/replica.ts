@@ -1,17 +1,15 @@
 import { type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import { TIME_MAX } from '../../base/limits.js';
-import { type Refused, refused } from '../../base/outcome.js';
+import { isRefused, type Refused, refused } from '../../base/outcome.js';
 import type { StateMachine } from '../../base/state-machine.js';
 import { Acceptor } from './acceptor.js';
 import { Comparisons } from './anti-entropy/comparison.js';
-import { Gaps } from './anti-entropy/gaps.js';
+import { beforeGaps, Gaps } from './anti-entropy/gaps.js';
 import { Integration } from './anti-entropy/integration.js';
 import { KeyExchange } from './anti-entropy/key-exchange.js';
 import { Responder } from './anti-entropy/responder.js';
 import { Transfers } from './anti-entropy/transfers.js';
-import { askWithin, newsWithin, partOf, type ReplicaRestrictions, type Trust } from './anti-entropy/trust.js';
 import { unclaimedOf } from './anti-entropy/unclaimed.js';
-import { Undeliverable } from './anti-entropy/undeliverable.js';
 import { checkAddress, checkRequest } from './anti-entropy/validation.js';
 import type { Submission } from './calls.js';
 import { AcceptClock, acceptTimeSpan } from './clock.js';
@@ -51,9 +49,14 @@ import type { SurveyState } from './messages/survey.js';
 import type { CoreParts } from './parts.js';
 import type { CompactionState, ReplicaStorage } from './ports.js';
 import { Reader } from './reader.js';
+import { RecordRelay } from './restricted/record-relay.js';
+import { RestrictedPeers } from './restricted/restricted-peers.js';
+import { Stranded } from './restricted/stranded.js';
+import { askWithin, newsWithin, partOf, type ReplicaRestrictions, type Trust } from './restricted/trust.js';
+import { Undeliverable } from './restricted/undeliverable.js';
 import { stateOf } from './state.js';
 import { type Clocks, TimeOfDay, type TimeOfDayState } from './time-of-day.js';
-import type { VersionVector } from './version-vector.js';
+import { VersionVector } from './version-vector.js';
 import { type AcceptStamp, stampOrder, type Write } from './write.js';
 
 /** The most uptime that a restart can lose. */
@@ -62,6 +65,15 @@ const UPTIME_KEPT_MS = 600_000;
 const RETAINING_KEPT_MS = 5_000;
 /** The clocks are stored at least this often. */
 const CLOCKS_KEPT_MS = 6 * 3_600_000;
+
+/** The writes that a restriction keeps apart from one of two neighbours. */
+export interface Blocked {
+  /** The numbers of stranded writes that this replica has and the peer lacks, and the other way round. */
+  readonly strandedHere: number;
+  readonly strandedThere: number;
+  /** The replicas whose writes the peer has, and that reach this replica by no other link. */
+  readonly cutOff: readonly ReplicaId[];
+}
 
 export interface ReplicaConfig<Op, Value> {
   readonly origin: Origin;
@@ -121,6 +133,8 @@ export class Replica<Op, Value> {
   readonly #log: WriteLog<Op, Value>;
   readonly membership: Membership;
   readonly #integration: Integration<Op, Value>;
+  readonly #stranded: Stranded<Op, Value>;
+  readonly #relay: RecordRelay<Op, Value>;
   readonly #undeliverable: Undeliverable<Op, Value>;
   readonly #acceptor: Acceptor<Op, Value>;
   readonly #responder: Responder<Op, Value>;
@@ -177,8 +191,15 @@ export class Replica<Op, Value> {
     );
     const corrections = new Corrections({ self: origin, log, clock, uptime }, stored?.corrections);
     const gaps = new Gaps(stored?.gaps);
+    const restricted = new RestrictedPeers({
+      trust,
+      self: origin,
+      seen: () => log.seen,
+      members: () => members,
+      uptime,
+    });
     const save = (): void => this.#saveState();
-    const transfers = new Transfers(state?.resume ?? null, (peer) => this.limitsOf(peer) !== null, save);
+    const transfers = new Transfers(state?.resume ?? null, (peer) => restricted.has(peer), save);
     const comparisons = new Comparisons(log);
     const parts = {
       self: origin,
@@ -194,6 +215,7 @@ export class Replica<Op, Value> {
       corrections,
       skips,
       gaps,
+      restricted,
       trust,
       save,
     };
@@ -205,7 +227,9 @@ export class Replica<Op, Value> {
     }
     this.#integration = integration;
     this.exchange = new KeyExchange(parts, integration);
-    this.#undeliverable = new Undeliverable(parts);
+    this.#stranded = new Stranded(parts);
+    this.#undeliverable = new Undeliverable(parts, this.#stranded);
+    this.#relay = new RecordRelay(parts);
     this.#acceptor = new Acceptor(parts, config.hasCopies === false ? null : this.#runId);
     this.#responder = new Responder({ ...parts, integration, keyCount: () => storage.keyCount });
     const highest = corrections.all.length > 0 ? corrections.highestTime : storage.highestTime;
@@ -243,7 +267,29 @@ export class Replica<Op, Value> {
 
   /** The restrictions of another replica; null if it is fully trusted. */
   limitsOf(peer: ReplicaId): ReplicaRestrictions | null {
-    return this.#parts.trust?.limitsOf(peer) ?? null;
+    return this.#parts.restricted.limitsOf(peer);
+  }
+
+  /** Trusts a restricted peer fully until one pull from it is complete, so that its stranded writes arrive. */
+  acceptFrom(peer: ReplicaId, now: number): void {
+    const { restricted } = this.#parts;
+    this.#observe(now);
+    if (!restricted.has(peer) || restricted.isAccepted(peer)) return;
+    restricted.accept(peer);
+    this.#integration.forget(peer);
+  }
+
+  /** The peers whose writes are being accepted. */
+  get accepted(): readonly ReplicaId[] {
+    return this.#parts.restricted.accepted;
+  }
+
+  /** What a restriction keeps from this replica, or from the peer. */
+  blockedWith(peer: ReplicaId, now: number): Blocked {
+    const { restricted } = this.#parts;
+    this.#observe(now);
+    const cutOff = this.isReceiving ? [] : restricted.cutOffBy(peer);
+    return { strandedHere: this.#stranded.countFor(peer), strandedThere: restricted.strandedAt(peer), cutOff };
   }
 
   /** The refusal for a peer whose permissions were revoked; null if they were not. */
@@ -261,7 +307,9 @@ export class Replica<Op, Value> {
   /** Keeps the part of an update notice for which the peer is trusted. */
   trustedNews(news: UpdateNotice): UpdateNotice {
     const limits = this.limitsOf(replicaIdOf(news.from));
-    return limits === null ? news : newsWithin(news, limits);
+    if (limits === null) return news;
+    this.#parts.restricted.hearNews(replicaIdOf(news.from), news.fresh);
+    return newsWithin(news, limits);
   }
 
   read(request: ReadRequest, now: number): ReadReply<Value> | Refused {
@@ -272,10 +320,11 @@ export class Replica<Op, Value> {
   refusalOf(request: PullRequest | UpdateNotice): Refused | null {
     const revoked = this.revoked(replicaIdOf(request.from));
     if (revoked !== null) return revoked;
+    const seen = this.limitsOf(replicaIdOf(request.from)) === null ? this.#log.seen : null;
     // Not ERR_COPIED, which would make the peer fence itself.
     const refusal =
       this.copied === null
-        ? checkRequest(request, this.origin, this.terms, this.#log.seen, this.membership)
+        ? checkRequest(request, this.origin, this.terms, seen, this.membership)
         : refused('ERR_FORGED_STAMPS', `${this.origin} is refused: ${this.copied}`);
     // The peer may still name the stamps that were moved. And `leave` may fence a replica whose disk is sound.
     if (refusal?.code !== 'ERR_FORGED_STAMPS' || this.#acceptor.movedTo === null) return refusal;
@@ -316,8 +365,15 @@ export class Replica<Op, Value> {
     if (refusal !== null) return refusal;
     if (isTrusted) this.#integration.forks.check(request);
     if (this.copied !== null) return this.refusalOf(request) as Refused;
-    if (request.from !== NOBODY) this.#noteClaims(request.from, request.seen, now);
-    return this.#responder.serve(request, now);
+    if (request.from === NOBODY) return this.#responder.serve(request, now);
+    this.#relay.asked(request);
+    this.#noteClaims(request.from, request.seen, now);
+    // A new replica must not trust this one until the record happens to arrive. That may follow much of the data.
+    const restrictions = this.#relay.ownFor(request);
+    const batch = this.#responder.serve(request, now);
+    if (isRefused(batch) || !this.#parts.trust?.own()) return batch;
+    const stranded = this.#stranded.countFor(replicaIdOf(request.from));
+    return { ...batch, ...(restrictions.length > 0 && { restrictions }), ...(stranded > 0 && { stranded }) };
   }
 
   /** The highest accept time that this replica may have issued before its disk went back. */
@@ -339,25 +395,31 @@ export class Replica<Op, Value> {
   /** The next request to a peer. It continues that peer's transfer or an interrupted one, or starts a new one. */
   nextPull(peer: ReplicaId, limits: PullLimits): PullRequest {
     const seen = this.#log.seen.clone();
-    const resume = this.#parts.transfers.resume(peer, this.#log.seen);
+    const { transfers, restricted, gaps } = this.#parts;
+    // An accepted pull also fetches the writes that are missing in gaps.
+    const isAccepted = restricted.isAccepted(peer);
+    const held = isAccepted ? beforeGaps(seen, gaps.all) : seen;
+    const resume = transfers.resume(peer, held);
+    const from = resume ?? { received: held, target: new VersionVector() };
     const theirs = this.limitsOf(peer);
+    // The keys of stranded writes differ, and no repair would change that.
+    const mayCompare = !restricted.has(peer) && this.#stranded.countFor(peer) === 0;
     return {
       terms: this.terms,
       from: this.origin,
       to: peer,
       seen,
-      resume: theirs === null ? resume : askWithin(seen, resume, theirs),
-      store: this.#integration.store,
-      report: limits.report === true,
+      resume: theirs !== null ? askWithin(from, restricted.originsOf(peer), theirs) : isAccepted ? from : resume,
+      store: this.#integration.storeFor(peer),
+      // Only a report has the retired origins, which would otherwise count as members here.
+      report: limits.report === true || isAccepted,
       reportHops: limits.reportHops,
       clock: this.membership.attested,
       life: this.life,
       outside: false,
-      compacted: this.#log.baseTime === 0 ? undefined : Math.min(this.#log.emptyUpTo, this.#log.baseTime),
+      compacted: this.#log.baseTime === 0 || isAccepted ? undefined : Math.min(this.#log.emptyUpTo, this.#log.baseTime),
       compare:
-        theirs === null && (limits.compare || this.isComparing(peer))
-          ? this.#parts.comparisons.request(peer)
-          : undefined,
+        mayCompare && (limits.compare || this.isComparing(peer)) ? this.#parts.comparisons.request(peer) : undefined,
       writesMax: this.#integration.staging.isInstalling ? 1 : limits.writesMax,
       ...(this.#integration.forks.isUnclear(peer) && { wantsStarts: true }),
       bytesMax: limits.bytesMax,
@@ -377,6 +439,7 @@ export class Replica<Op, Value> {
     askedAt: number | null = now,
   ): Integrated | DeferredPull | Refused | Renewal {
     this.#observe(now);
+    for (const record of this.#relay.newOf(batch.restrictions ?? [])) this.accept(record, now);
     const isTrusted = this.limitsOf(peer) === null;
     if (batch.wall !== undefined && askedAt !== null && replicaIdOf(batch.from) === peer) {
       this.#parts.day.hear(peer, batch.wall, { askedAt, now, skipMs: batch.skip?.offsetMs ?? 0, votes: isTrusted });
@@ -387,15 +450,10 @@ export class Replica<Op, Value> {
       this.fence(outcome.message);
     }
     if (outcome.kind === 'refused' || outcome.kind === 'renew') return outcome;
-    if (outcome.kind === 'integrated' && !outcome.more) this.#noteClaims(batch.from, batch.seen, now);
+    if (outcome.kind === 'integrated' && !outcome.more) this.#noteClaims(batch.from, batch.seen, now, batch.gaps ?? []);
     if (!isTrusted || outcome.kind === 'deferred' || outcome.more || this.isBehind) return outcome;
-    for (const { origin, acceptTime } of this.#undeliverable.firsts) {
-      if (origin === this.origin)
-        return { kind: 'renew', message: `replica ${this.id} has writes outside its permissions` };
-      // Until every member has reported, another one may still deliver the writes of an ended replica.
-      if (this.stable > 0) this.#undeliverable.dropFrom(origin, acceptTime);
-    }
-    return outcome;
+    if (this.#undeliverable.first === null) return outcome;
+    return { kind: 'renew', message: `replica ${this.id} has writes outside its permissions` };
   }
 
   /**
@@ -425,10 +483,12 @@ export class Replica<Op, Value> {
     return request.clock < floor && floor <= this.membership.attested && this.lastOwn === 0 && !seen.has(this.origin);
   }
 
-  /** Records which of this replica's writes a peer has. */
-  #noteClaims(peer: Origin, vector: VersionVector, now: number): void {
+  /** Records which writes a peer has, and passes on the signed records that it lacks. */
+  #noteClaims(peer: Origin, vector: VersionVector, now: number, gaps?: readonly Gap[]): void {
     const { delivery, log } = this.#parts;
-    if (this.limitsOf(replicaIdOf(peer)) === null) this.#undeliverable.note(replicaIdOf(peer), vector);
+    if (!this.#parts.restricted.has(replicaIdOf(peer))) this.#stranded.note(peer, vector, gaps);
+    this.#relay.heard(replicaIdOf(peer), vector);
+    for (const record of this.#relay.due) this.accept(record, now);
     const claimed = vector.get(this.origin);
     if (claimed > delivery.upTo && log.lineage.holds(this.origin, claimed)) delivery.heard(claimed);
     if (delivery.takeStoreTurn(now)) this.#saveState();
@@ -475,7 +535,7 @@ export class Replica<Op, Value> {
     const isSweeping = log.archive.sweep(log.limits.tombstonesMax, log.limits.compactionWrites, log.baseTime);
     if (tombstones !== log.archive.tombstones) this.#saveState();
     if (!this.hasToCompact(now)) return isSweeping;
-    const holds = { undeliverable: () => this.#undeliverable.firsts, expiredUpTo: droppable, keepsExpired };
+    const holds = { undeliverable: () => this.#undeliverable.first, expiredUpTo: droppable, keepsExpired };
     return compactDue(this.#parts, this.#integration, holds, now) || isSweeping;
   }
 
@@ -504,6 +564,11 @@ export class Replica<Op, Value> {
       return refused('ERR_IDENTITY', `replica ${id} cannot retire itself: run the command against another replica`);
     const origin = this.membership.view().find((member) => replicaIdOf(member) === id);
     if (origin === undefined) return refused('ERR_UNKNOWN_ID', `replica ${this.id} knows of no member ${id}`);
+    // Its peers would not believe it, and the retired replica would be refused only here, for good.
+    if (this.#parts.trust?.own()?.isTrustedFor(origin) === false) {
+      const message = `replica ${this.id} is restricted, and cannot retire ${id}: run the command against an unrestricted replica`;
+      return refused('ERR_DENIED', message);
+    }
     this.membership.retire(origin);
     const { awaited } = this.#integration;
     if (awaited !== null && replicaIdOf(awaited.from) === id) this.#integration.awaited = null;
@@ -535,7 +600,7 @@ export class Replica<Op, Value> {
 
   /** The accept time after which this origin's writes must move to another; null if none must. */
   #movedAfter(): number | null {
-    if (this.#conflatedAfter === null) return this.#undeliverable.dropOwn();
+    if (this.#conflatedAfter === null) return this.#undeliverable.drop();
     return Math.max(this.#conflatedAfter, this.#log.baseVector.get(this.origin));
   }
 

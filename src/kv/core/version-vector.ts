@@ -158,6 +158,11 @@ export class VersionVector {
     return copy;
   }
 
+  /** Returns the entries of the origins for which `isKept` is true. */
+  filtered(isKept: (origin: Origin) => boolean): VersionVector {
+    return new VersionVector([...this.entries()].filter(([origin]) => isKept(origin)));
+  }
+
   /** The entries of `other` that this vector does not cover; null if there are none. */
   missing(other: VersionVector): VersionVector | null {
     const times = other.#times;

@@ -1,4 +1,5 @@
 import { BaristaError } from '../../base/errors.js';
+import { replicaIdOf } from '../../base/ids.js';
 import { type Done, fail, type Outcome, succeed } from '../../base/outcome.js';
 import { formerRequest, type Rename, renamedBatch, renamedVector, renamesOf } from '../core/membership/branch-names.js';
 import { UNKNOWN } from '../core/membership/starts.js';
@@ -38,6 +39,9 @@ export class BundleView<Op> implements PeerConnection<Op> {
     const replica = this.#replica();
     for (const [origin, time] of replica.seen().missing(this.#seen)?.entries() ?? []) {
       const corrections = replica.corrections.filter((it) => it.origin === origin && time > it.after);
+      const exporter = replicaIdOf(this.#offer.from);
+      if (replica.limitsOf(exporter)?.isTrustedFor(origin) === false)
+        return `replica ${exporter} is restricted, so only its own writes were imported, and not those of ${replicaIdOf(origin)}. To import all, first run \`barista limit ${exporter} --accept\` against this replica`;
       if (corrections.length === 0) return MUST_CATCH_UP;
       if (corrections.some((it) => this.#isRestamped(it, time))) continue;
       return `the disk of ${origin} went back to before a correction of its clock, so its later writes were not imported: import the bundle into a new, empty replica, and link that with this one`;

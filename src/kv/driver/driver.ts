@@ -6,7 +6,14 @@ import type { Cancel } from '../../base/time.js';
 import { reversePull } from '../core/anti-entropy/reverse-pull.js';
 import type { AuthenticateReply, AuthenticateRequest, Submission } from '../core/calls.js';
 import type { KeepsExpired } from '../core/compaction/compact.js';
-import type { ClockRepair, LinkRequest, RetireRequest, UnlinkRequest } from '../core/messages/admin.js';
+import type {
+  ClockRepair,
+  LinkRequest,
+  RetireRequest,
+  StabilizeReply,
+  StabilizeRequest,
+  UnlinkRequest,
+} from '../core/messages/admin.js';
 import type { Conflict } from '../core/messages/conflict.js';
 import type {
   DeferredPull,
@@ -245,7 +252,6 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
   readonly store: Calls['store'] = (request, done) => this.#answers.store(request, done);
   readonly log: Calls['log'] = (request, done) => this.#answers.log(request, done);
   readonly digest: Calls['digest'] = (request, done) => this.#answers.digests.digest(request, done);
-  readonly stabilize: Calls['stabilize'] = (request, done) => this.#stabilizer.stabilize(request, done);
   readonly exportBatch: Calls['exportBatch'] = (request, done) => this.bundles.exportBatch(request, done);
   readonly beginImport: Calls['beginImport'] = (offer, done) => this.bundles.beginImport(offer, done);
   readonly importBatch: Calls['importBatch'] = (batch, done) => this.bundles.importBatch(batch, done);
@@ -262,6 +268,21 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
   /** The conflicts that are retained outside the log. */
   retainedConflicts(): readonly Conflict<KvOperation>[] {
     return this.#replica.retainedConflicts;
+  }
+
+  stabilize(request: StabilizeRequest, done: Done<StabilizeReply>): void {
+    for (const peer of request.accept === true ? (request.peers ?? []) : []) {
+      this.#replica.acceptFrom(peer, this.#config.clock.now());
+      // The peer must pull too: only its request shows that this replica was retired or superseded.
+      this.#links.get(peer)?.wake();
+    }
+    this.#stabilizer.stabilize(request, (outcome) => {
+      if (!outcome.ok || request.accept !== true) return done(outcome);
+      // A pull also ends early for a new incarnation, or for the snapshot of another peer.
+      const { accepted } = this.#replica;
+      const outcomes = outcome.value.outcomes.map((it) => (accepted.includes(it.peer) ? { ...it, done: false } : it));
+      done(succeed({ ...outcome.value, outcomes }));
+    });
   }
 
   write(request: Submission<KvOperation>, done: Done<WriteReply>): void {
@@ -341,11 +362,20 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
     name = (batch: PullBatch<KvOperation>): PullBatch<KvOperation> => batch,
   ): void {
     if (this.#outage.ofReads !== null) return done(fail(this.#outage.ofReads));
+    const { lastOwn } = this.#replica;
     const reply = this.#replica.serve(request, this.#config.clock.now());
+    this.#noteRelayed(lastOwn);
     if (isRefused(reply)) this.#leaveCopy(replicaIdOf(request.from));
     this.#gate.changed('claims');
     if (isRefused(reply)) return this.#gate.answer(done, fail(BaristaError.of(reply.code, reply.message)), 'anything');
     this.#gate.answer(done, succeed(name(reply)), 'anything', this.bytesOf(reply));
+  }
+
+  /** A step of a sync may write signed records again, under this replica's origin. */
+  #noteRelayed(lastOwnBefore: number): void {
+    if (this.#replica.lastOwn <= lastOwnBefore) return;
+    this.#gate.changed('own writes');
+    this.#notifyNeighbours();
   }
 
   bytesOf({ writes, store }: PullBatch<KvOperation>): number {
@@ -466,9 +496,10 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
         fail(new BaristaError('ERR_STORAGE', 'the replica rolled back to its durable state during the pull')),
       );
     }
-    const wasBehind = this.#replica.isBehind;
+    const { isBehind: wasBehind, lastOwn } = this.#replica;
     const { repaired } = this.#replica.comparisons;
     const outcome = this.#replica.integrate(peer, request, batch, this.#config.clock.now(), askedAt);
+    this.#noteRelayed(lastOwn);
     if (outcome.kind === 'renew') this.#replica.noteSuccessor(batch.seen);
     // Only a report says that a distant member was upgraded, which lifts the drift limit.
     if (outcome.kind === 'deferred' && this.#replica.membership.undated.length > 0)
@@ -617,7 +648,10 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
 
   /** Opens a new core on the data in the storage. */
   #open(): void {
+    const { accepted } = this.#replica;
     this.#replica = this.#config.openReplica(this.peers);
+    // An accepted pull may show that this replica needs a new incarnation, and must then go on.
+    for (const peer of accepted) this.#replica.acceptFrom(peer, this.#config.clock.now());
     this.#answers.open(this.#replica);
   }
 

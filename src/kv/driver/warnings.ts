@@ -1,6 +1,7 @@
 import { adviceOf, type BaristaError, type ErrorCode } from '../../base/errors.js';
 import { baseIdOf, type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import { isUnreachable } from '../../base/retry/failures.js';
+import { isWithheld } from '../core/anti-entropy/gaps.js';
 import { clockNotices, spanOf } from '../core/clock-notices.js';
 import { CATCHING_UP } from '../core/messages/admin.js';
 import type { Replica } from '../core/replica.js';
@@ -8,6 +9,7 @@ import type { KvOperation } from '../machine/kv.js';
 import type { DriverContext } from './context.js';
 import type { Link } from './link.js';
 import { awaitedLinks } from './observation.js';
+import { restrictionNotices } from './restriction-notices.js';
 
 /** The largest number of writes that a notice counts. If there are more it says so. */
 const COUNTED_MAX = 1_000;
@@ -70,6 +72,9 @@ export class Notices {
     for (const [topic, text] of isHybrid ? clockNotices(core.id, core.clocks(this.#parts.clock.now())) : [])
       add(topic, text);
     for (const link of this.#parts.links.values()) add(`drift of ${link.peer}`, driftNotice(core, link));
+    for (const link of awaitedLinks(core, this.#parts.links.values())) {
+      for (const [topic, text] of restrictionNotices(core, link, this.#parts.clock.now())) add(topic, text);
+    }
     add('behind', behindNotice(core));
     add('unclaimed', unclaimedNotice(core));
     add('gaps', gapsNotice(core));
@@ -168,7 +173,8 @@ function unclaimedNotice(core: Core): string | null {
 
 /** Only a gap whose replica may return is worth a notice: nothing can be done about the others. */
 function gapsNotice({ gaps, membership }: Core): string | null {
-  const awaited = new Set(gaps.map(({ origin }) => origin).filter((origin) => membership.isMember(origin)));
+  const origins = gaps.filter((gap) => !isWithheld(gap)).map(({ origin }) => origin);
+  const awaited = new Set(origins.filter((origin) => membership.isMember(origin)));
   if (awaited.size === 0) return null;
   return `a sync of the writes of ${[...awaited].map(replicaIdOf).join(', ')} was never completed, so some values may be outdated. Bring that replica back, or retire it`;
 }

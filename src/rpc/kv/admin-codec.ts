@@ -194,6 +194,7 @@ export const stabilizeRequest: Codec<StabilizeRequest> = recordOf<StabilizeReque
   peers: nullable(1, list(replicaId)),
   budgetMs: required(2, milliseconds),
   compact: required(3, bool),
+  accept: optional(4, bool),
 });
 
 const pullOutcome: Codec<PullOutcome> = structOf<PullOutcome>('PullOutcome')

@@ -264,6 +264,8 @@ export const pullBatch: Codec<PullBatch<KvOperation>> = structOf<PullBatch<KvOpe
       ...announcementsFrom(18),
       startsDigest: optional(23, time),
       recovered: optional(24, list(recoveredRuns)),
+      restrictions: optional(25, packedWrites),
+      stranded: optional(26, time),
     },
     (from, resumed, writes, seen, more, standing, store, left, report) => {
       return { from, resumed, writes, seen, more, standing, store, left, report };

@@ -4,7 +4,7 @@ import { type Done, fail } from '../../base/outcome.js';
 import { isAuthority, type Principal } from '../../base/principal.js';
 import { printable } from '../../base/printable.js';
 import { type Answering, CALL_NAMES, type CallName, partsOf, type Submission } from '../../kv/core/calls.js';
-import type { LinkRequest } from '../../kv/core/messages/admin.js';
+import type { LinkRequest, StabilizeRequest } from '../../kv/core/messages/admin.js';
 import type { BundleOffer, ImportBatch, ImportReply } from '../../kv/core/messages/bundle.js';
 import type { ScanRequest } from '../../kv/core/messages/read.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
@@ -59,7 +59,8 @@ class Guard {
   refusalOf(name: CallName, request: unknown, principal: Principal): BaristaError | null {
     if (principal.kind === 'anybody' || name === 'authenticate') return null;
     if (principal.kind === 'nobody') return unknownCaller();
-    if (isAuthority(principal) && isAboutRecords(name, request)) return null;
+    if (isAuthority(principal) && (isAboutRecords(name, request) || isAcceptance(name, request))) return null;
+    if (isAcceptance(name, request)) return new BaristaError('ERR_DENIED', 'only the CA may accept stranded writes');
     const refusal =
       principal.kind === 'user'
         ? refusalOfUser(needsOf(name, request), principal, this.#permissions)
@@ -106,8 +107,13 @@ function nameOf(principal: Principal): string {
   return principal.kind === 'replica' ? `replica ${baseIdOf(principal.id as ReplicaId)}` : principal.kind;
 }
 
-/** True if the call lists or writes permission records, and nothing else. */
+function isAcceptance(name: CallName, request: unknown): boolean {
+  return name === 'stabilize' && (request as StabilizeRequest).accept === true;
+}
+
+/** True if the call lists or writes permission records, or follows such a write, and nothing else. */
 function isAboutRecords(name: CallName, request: unknown): boolean {
+  if (name === 'writeState') return true;
   if (name === 'scan') return coversRange([RESERVED], (request as ScanRequest).range);
   return name === 'write' && partsOf(request as Submission<KvOperation>).every(({ key }) => isReserved(key));
 }

@@ -4,8 +4,8 @@ import type { Log } from '../../base/log.js';
 import type { Principal } from '../../base/principal.js';
 import { printable } from '../../base/printable.js';
 import type { Clock } from '../../base/time.js';
-import type { ReplicaRestrictions, Trust } from '../../kv/core/anti-entropy/trust.js';
 import type { ReplicaStorage } from '../../kv/core/ports.js';
+import type { ReplicaRestrictions, SignedRecords, Trust } from '../../kv/core/restricted/trust.js';
 import type { Write } from '../../kv/core/write.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import { auditAuthorities, auditRecords, REISSUE_ADVICE } from './audit.js';
@@ -47,6 +47,21 @@ export class PermissionStore implements Trust<KvOperation> {
   #isStale = true;
   #isRefreshDue = false;
   #readAt = Number.NEGATIVE_INFINITY;
+
+  /** The keys of the trusted records, ascending. */
+  #signed: readonly string[] = [];
+
+  readonly records: SignedRecords<KvOperation> = {
+    all: () => {
+      this.#records();
+      return this.#signed;
+    },
+    ofSelf: () => {
+      const prefix = `${RESERVED}replica/${this.self}/`;
+      return this.records.all().filter((key) => key.startsWith(prefix));
+    },
+    isSigned: (key, operation) => isReserved(key) && this.#stored(key, operation)?.isTrusted === true,
+  };
 
   constructor(parts: PermissionStoreParts) {
     this.#parts = parts;
@@ -199,6 +214,7 @@ export class PermissionStore implements Trust<KvOperation> {
     const current = currentRecords(known.values());
     auditRecords(log, this.#current, current);
     this.#known = known;
+    this.#signed = [...known].flatMap(([key, stored]) => (stored?.isTrusted === true ? [key] : []));
     this.#current = current;
     this.#isStale = false;
     this.#readAt = now;

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { baseIdOf, originOf, type ReplicaId, replicaIdOf } from '../../../src/base/ids.js';
-import type { ReplicaRestrictions } from '../../../src/kv/core/anti-entropy/trust.js';
 import { Replica } from '../../../src/kv/core/replica.js';
+import type { ReplicaRestrictions } from '../../../src/kv/core/restricted/trust.js';
 import { VersionVector } from '../../../src/kv/core/version-vector.js';
 import type { AcceptStamp } from '../../../src/kv/core/write.js';
 import { type KvOperation, kvMachine, kvOperationCodec } from '../../../src/kv/machine/kv.js';
@@ -56,6 +56,11 @@ class Site {
     if (tryPull(this.replica, from.replica, now).kind !== 'renew') return;
     this.replica.leave(now);
     this.replica = this.#open();
+  }
+
+  accept(from: Site): void {
+    this.replica.acceptFrom(from.replica.id, now);
+    this.pull(from);
   }
 
   /** Pulls one write, and is then interrupted. */
@@ -125,7 +130,7 @@ describe('a write that the unrestricted replica claims without having it', () =>
   test.each([
     ['in its log', false],
     ['compacted', true],
-  ])('is dropped and listed by the restricted replica, which has it %s', (_where, isCompacted) => {
+  ])('stays at the restricted replica, which has it %s, until it is accepted', (_where, isCompacted) => {
     const [shore, ship] = stranded();
     if (isCompacted) {
       const request = ship.replica.nextPull(shore.replica.id, { ...LIMITS, report: true });
@@ -134,46 +139,29 @@ describe('a write that the unrestricted replica claims without having it', () =>
       expect(ship.replica.reader.claimed.entryOf('plan').history).toEqual([]);
     }
     converge([[shore, ship]], isCompacted);
+    expect([get(shore.replica, 'plan'), get(ship.replica, 'plan')]).toEqual(['first', 'second']);
+    expect(shore.replica.blockedWith(ship.replica.id, now).strandedThere).toBe(1);
+    shore.accept(ship);
+    converge([[shore, ship]]);
     for (const { replica } of [shore, ship])
-      expect([get(replica, 'plan'), get(replica, 'menu')]).toEqual(['first', 'soup']);
-    expect(conflictsOf(ship.replica)).toMatchObject([{ key: 'plan', rule: 'inapplicable', lost: { client: 'bob' } }]);
+      expect([get(replica, 'plan'), get(replica, 'menu')]).toEqual(['second', 'soup']);
+    expect([conflictsOf(ship.replica), shore.replica.blockedWith(ship.replica.id, now).strandedThere]).toEqual([[], 0]);
   });
 });
 
-test('a replica behind a restricted one drops a compacted write that its upstream replica has dropped', () => {
+test('a chain of restricted replicas keeps the write of a retired one', () => {
   const [shore, office, ship, cabin] = cluster('shore', 'office', 'ship', 'cabin');
   office.put('bob', 'plan', 'secret');
   ship.pull(office);
   cabin.pull(ship);
-  for (const { replica } of [shore, ship, cabin]) replica.retire(office.replica.id);
-  // The cabin learns that all members have reported before the ship does.
-  ship.pull(cabin);
-  ship.pull(shore);
-  shore.pull(ship);
-  ship.pull(shore);
-  cabin.pull(ship);
-  fold(cabin.replica, now);
-  expect([get(cabin.replica, 'plan'), cabin.replica.logSize]).toEqual(['secret', 0]);
+  shore.replica.retire(office.replica.id);
   converge([
     [shore, ship],
     [ship, cabin],
   ]);
-  for (const { replica } of [shore, ship, cabin]) expect(get(replica, 'plan')).toBe('absent');
-});
-
-test('a write of an ended replica stays if the unrestricted replica omits it from a repair for its size', () => {
-  const [shore, office, ship] = cluster('shore', 'office', 'ship');
-  for (const client of ['ana', 'bob', 'eve']) office.put(client, 'plan', client.repeat(300_000));
-  for (const site of [shore, ship]) site.pull(office);
-  shore.replica.retire(office.replica.id);
-  converge([[shore, ship]], false);
-  const request = { ...ship.replica.nextPull(shore.replica.id, LIMITS), compare: { after: null, keysMax: 1 } };
-  const batch = serve(shore.replica, request, now);
-  expect(batch.comparison).toMatchObject({ page: { entries: [] }, writes: [] });
-  // Whatever made the values differ, the reply does not show which writes the shore lacks.
-  const comparison = batch.comparison && { ...batch.comparison, digest: 1 };
-  ship.replica.integrate(shore.replica.id, request, { ...batch, ...(comparison && { comparison }) }, now);
-  expect(get(ship.replica, 'plan').slice(0, 3)).toBe('eve');
+  expect([shore, ship, cabin].map(({ replica }) => get(replica, 'plan'))).toEqual(['absent', 'secret', 'secret']);
+  shore.accept(ship);
+  expect(get(shore.replica, 'plan')).toBe('secret');
 });
 
 describe('a replica that discards its forbidden write', () => {

@@ -1348,8 +1348,10 @@ declare class PullBatch {
     public skip?: ClockSkip;
     public startsDigest?: Int64;
     public recovered?: RecoveredRuns[];
+    public restrictions?: PackedWrites;
+    public stranded?: Int64;
 
-      constructor(args?: { sender: Origin; resumed: boolean; writes: PackedWrites; seen: VectorEntry[]; more: boolean; standing: Standing; store?: StorePage; left?: Int64; report?: Report; replaced?: VectorEntry[]; edition?: number; number?: Int64; follows?: Int64; horizon?: Horizon; corrections?: Correction[]; comparison?: Comparison; starts?: OriginStarts[]; forks?: Fork[]; gaps?: Gap[]; wall?: WallReport; skip?: ClockSkip; startsDigest?: Int64; recovered?: RecoveredRuns[]; });
+      constructor(args?: { sender: Origin; resumed: boolean; writes: PackedWrites; seen: VectorEntry[]; more: boolean; standing: Standing; store?: StorePage; left?: Int64; report?: Report; replaced?: VectorEntry[]; edition?: number; number?: Int64; follows?: Int64; horizon?: Horizon; corrections?: Correction[]; comparison?: Comparison; starts?: OriginStarts[]; forks?: Fork[]; gaps?: Gap[]; wall?: WallReport; skip?: ClockSkip; startsDigest?: Int64; recovered?: RecoveredRuns[]; restrictions?: PackedWrites; stranded?: Int64; });
   }
 
 /**
@@ -1532,8 +1534,9 @@ declare class StabilizeRequest {
     public peers?: string[];
     public budgetMs: number;
     public compact: boolean;
+    public accept?: boolean;
 
-      constructor(args?: { peers?: string[]; budgetMs: number; compact: boolean; });
+      constructor(args?: { peers?: string[]; budgetMs: number; compact: boolean; accept?: boolean; });
   }
 
 /**

@@ -10187,6 +10187,8 @@ const PullBatch = module.exports.PullBatch = class {
     this.skip = null;
     this.startsDigest = null;
     this.recovered = null;
+    this.restrictions = null;
+    this.stranded = null;
     if (args) {
       if (args.sender !== undefined && args.sender !== null) {
         this.sender = new ttypes.Origin(args.sender);
@@ -10268,6 +10270,12 @@ const PullBatch = module.exports.PullBatch = class {
       }
       if (args.recovered !== undefined && args.recovered !== null) {
         this.recovered = Thrift.copyList(args.recovered, [ttypes.RecoveredRuns]);
+      }
+      if (args.restrictions !== undefined && args.restrictions !== null) {
+        this.restrictions = new ttypes.PackedWrites(args.restrictions);
+      }
+      if (args.stranded !== undefined && args.stranded !== null) {
+        this.stranded = args.stranded;
       }
     }
   }
@@ -10515,6 +10523,21 @@ const PullBatch = module.exports.PullBatch = class {
           input.skip(ftype);
         }
         break;
+        case 25:
+        if (ftype == Thrift.Type.STRUCT) {
+          this.restrictions = new ttypes.PackedWrites();
+          this.restrictions.read(input);
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 26:
+        if (ftype == Thrift.Type.I64) {
+          this.stranded = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -10688,6 +10711,16 @@ const PullBatch = module.exports.PullBatch = class {
         }
       }
       output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    if (this.restrictions !== null && this.restrictions !== undefined) {
+      output.writeFieldBegin('restrictions', Thrift.Type.STRUCT, 25);
+      this.restrictions.write(output);
+      output.writeFieldEnd();
+    }
+    if (this.stranded !== null && this.stranded !== undefined) {
+      output.writeFieldBegin('stranded', Thrift.Type.I64, 26);
+      output.writeI64(this.stranded);
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -12713,6 +12746,7 @@ const StabilizeRequest = module.exports.StabilizeRequest = class {
     this.peers = null;
     this.budgetMs = null;
     this.compact = null;
+    this.accept = null;
     if (args) {
       if (args.peers !== undefined && args.peers !== null) {
         this.peers = Thrift.copyList(args.peers, [null]);
@@ -12726,6 +12760,9 @@ const StabilizeRequest = module.exports.StabilizeRequest = class {
         this.compact = args.compact;
       } else {
         throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field compact is unset!');
+      }
+      if (args.accept !== undefined && args.accept !== null) {
+        this.accept = args.accept;
       }
     }
   }
@@ -12769,6 +12806,13 @@ const StabilizeRequest = module.exports.StabilizeRequest = class {
           input.skip(ftype);
         }
         break;
+        case 4:
+        if (ftype == Thrift.Type.BOOL) {
+          this.accept = input.readBool();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -12800,6 +12844,11 @@ const StabilizeRequest = module.exports.StabilizeRequest = class {
     if (this.compact !== null && this.compact !== undefined) {
       output.writeFieldBegin('compact', Thrift.Type.BOOL, 3);
       output.writeBool(this.compact);
+      output.writeFieldEnd();
+    }
+    if (this.accept !== null && this.accept !== undefined) {
+      output.writeFieldBegin('accept', Thrift.Type.BOOL, 4);
+      output.writeBool(this.accept);
       output.writeFieldEnd();
     }
     output.writeFieldStop();

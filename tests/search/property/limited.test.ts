@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { searchLength } from '../../support/length.js';
 import { playLimited, type Tally } from './limited.js';
+import { playRecovery } from './limited-recovery.js';
 
 const HISTORIES = searchLength('BARISTA_LIMITED', 10, 250);
 const FIRST = Number(process.env['BARISTA_FIRST_SEED'] ?? 1);
@@ -18,6 +19,18 @@ test('replicas converge when one learns late that its writes were forbidden', { 
     if (wrong !== null) expect.fail(`seed ${seed}: ${wrong}`);
   }
   console.log(`${tally.checks} reads and final values, of which ${tally.excuses} needed an excused write`);
+});
+
+test('no write on a surviving disk is lost when disks are replaced, restored or go back', {
+  timeout: 3_600_000,
+}, () => {
+  const tally = {};
+  for (let seed = FIRST; seed < FIRST + HISTORIES; seed++) {
+    const wrong = playRecovery(seed, tally);
+    if (wrong !== null) expect.fail(`seed ${seed}: ${wrong}`);
+  }
+  console.log(`histories with each event: ${JSON.stringify(tally)}`);
+  expect(tally).toHaveProperty('accepted');
 });
 
 test.each([466, 573])(

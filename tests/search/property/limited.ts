@@ -8,9 +8,9 @@ import {
   replicaIdOf,
 } from '../../../src/base/ids.js';
 import { type Random, seededRandom } from '../../../src/base/random.js';
-import type { ReplicaRestrictions, Trust } from '../../../src/kv/core/anti-entropy/trust.js';
 import type { PullBatch } from '../../../src/kv/core/messages/messages.js';
 import { Replica } from '../../../src/kv/core/replica.js';
+import type { ReplicaRestrictions, Trust } from '../../../src/kv/core/restricted/trust.js';
 import { VersionVector } from '../../../src/kv/core/version-vector.js';
 import { type AcceptStamp, nameStamp, stampOrder } from '../../../src/kv/core/write.js';
 import { type KvOperation, kvMachine, kvOperationCodec } from '../../../src/kv/machine/kv.js';
@@ -214,11 +214,13 @@ export function playLimited(
         if (!isHonest && key.startsWith('thief/')) continue;
         const found = textUnder(replica, key, now);
         const all = written.filter((write) => write.key === key).sort(ORDER);
-        const last = all.findLast((write) => !isExcused(key, write));
+        // A forbidden write that another replica has received stays there, and is accepted.
+        const last = all.findLast((write) => !isExcused(key, write) || write.value === found);
         tally.checks += 1;
         if (last !== all.at(-1)) tally.excuses += 1;
         const value = last?.value ?? 'absent';
         if (found !== value) return `${id} has ${found} under ${key}, not ${value}`;
+        if (found !== textUnder(core('shore'), key, now)) return `${id} has ${found} under ${key}, unlike the shore`;
       }
       for (const [other, { lastOwn, origin }] of others) {
         if (!replica.seen().covers(origin, lastOwn)) return `${id} does not claim what ${other} wrote`;
@@ -280,8 +282,6 @@ export function playLimited(
   }
   const isChanged = [...views.values()].includes(LATER);
   if (isChanged) for (const id of views.keys()) views.set(id, LATER);
-  // A departed replica's write that only a restricted replica holds is dropped once every member was heard from. So the
-  // operator retires the thief.
   const retired = isHonest ? null : core('shore').retire('thief' as ReplicaId);
   if (retired !== null) return retired.message;
   // When limits change, the replicas in turn discard what they may not hold, and pull again what the others have.
@@ -290,6 +290,11 @@ export function playLimited(
     if (isChanged) now += 61_000;
     const unsettled = settle();
     if (unsettled !== null) return unsettled;
+    // The operator accepts the writes that are stranded at honest replicas.
+    for (const [to, from] of LINKS.flatMap(([a, b]) => [[a, b] as const, [b, a] as const])) {
+      if (from !== 'thief' && core(to).blockedWith(from as ReplicaId, now).strandedThere > 0)
+        core(to).acceptFrom(from as ReplicaId, now);
+    }
     const wrong = time < SETTLING_MIN ? null : disagreement();
     if (time >= SETTLING_MIN && (wrong === null || time === (isChanged ? SETTLING_MAX : SETTLING_MIN))) return wrong;
   }
@@ -323,7 +328,18 @@ function lie(batch: Batch, random: Random): Batch {
     const write = { origin, acceptTime: far, client: 'c1' as ClientId, clientTime: 1_000, key, operation };
     return { ...batch, store: null, writes: [...batch.writes, write], seen, more: batch.more && batch.store === null };
   };
-  switch (random.below(9)) {
+  const page = (entries): Batch => {
+    seen.raise(thief, far);
+    const store = { time: far, vector: seen.clone(), after: null, upTo: null, entries, forgotten: seen.clone() };
+    return { ...batch, writes: [], more: true, seen, store };
+  };
+  switch (random.below(12)) {
+    case 9:
+      return page([]);
+    case 10:
+      return page(forged(thief, 'plan').writes.slice(-1));
+    case 11:
+      return page(forged(shore, 'kiosk/a').writes.slice(-1));
     case 0:
       return forged(thief, 'plan');
     case 1:

@@ -73,14 +73,14 @@ const ROWS = {
   missingAttachments: { admits: `carrier ${PEERS}` },
   checkAttachments: { admits: 'admin' },
   holds: { admits: ANY_USER },
-  writeState: { admits: ANY_USER },
+  writeState: { admits: `${ANY_USER} authority` },
   authenticate: { admits: CALLERS.join(' '), with: () => ({ token: 'reader:secret' }) },
   status: { admits: `${ANY_USER} ${PEERS}` },
   pull: { admits: `carrier ${PEERS}`, with: ownOrigin },
   news: { admits: `carrier ${PEERS}`, with: ownOrigin },
   link: { admits: `${ADMINS} ${PEERS}`, with: (_, { caller, address }) => ({ peer: caller, address }) },
   unlink: { admits: ADMINS },
-  stabilize: { admits: ADMINS },
+  stabilize: { admits: ADMINS, with: (name) => ({ accept: name === 'accept' }) },
   retire: { admits: ADMINS },
   repairClock: { admits: ADMINS },
   store: { admits: 'admin', with: () => ({ after: null, entriesMax: 100 }) },
@@ -204,6 +204,7 @@ test('each method admits the callers of its row, and denies all others', async (
     '',
     CALLERS.filter((caller) => !shutdown.admits.includes(caller)),
   );
+  await check('stabilize', 'accept', 'authority');
   await check('shutdown', '', 'operator', ['operator']);
   expect(found).toEqual(expected);
 });

@@ -23,13 +23,9 @@ interface Range {
   readonly digest: number | null;
 }
 
-/** Gets the peer's entry for a key that a merge may have left different. True if it changed the key. */
-export type Concede<Op> = (key: string, theirs: KeyEntry<Op>) => boolean;
-
 /**
  * Background repair: compares one range of keys with each pull that asks for it. A differing range is bisected down to
- * one key, whose base and writes are merged with the peer's. So a repair never deletes what a peer merely lacks,
- * unless this replica is restricted and cannot deliver it.
+ * one key, whose base and writes are merged with the peer's. So a repair never deletes what a peer merely lacks.
  */
 export class Comparisons<Op, Value> {
   readonly #log: WriteLog<Op, Value>;
@@ -70,13 +66,7 @@ export class Comparisons<Op, Value> {
   }
 
   /** Processes the reply of a peer whose vector `theirs` this replica dominates. True if a key was repaired. */
-  take(
-    peer: ReplicaId,
-    asked: CompareRequest,
-    answer: Comparison<Op>,
-    theirs: VersionVector,
-    concede: Concede<Op> | null = null,
-  ): boolean {
+  take(peer: ReplicaId, asked: CompareRequest, answer: Comparison<Op>, theirs: VersionVector): boolean {
     const log = this.#log;
     const { compareKeys: most } = log.limits;
     const { upTo, digest, asOf, page, writes = [] } = answer;
@@ -95,10 +85,8 @@ export class Comparisons<Op, Value> {
     log.insertAllReceived(writes, { isRepair: true });
     let repaired = Math.max(changed, Number(log.storage.size > before));
     if (this.#digest(asked.after, upTo, 2 * most, asOf, theirs).digest !== digest) {
-      const adopted = this.#entriesOf(page, writes, answer).filter(
-        ([key, entry]) => this.#replay(key, entry, asOf) || concede?.(key, entry) === true,
-      );
-      repaired = Math.max(repaired, adopted.length);
+      const replayed = this.#entriesOf(page, writes, answer).filter(([key, entry]) => this.#replay(key, entry, asOf));
+      repaired = Math.max(repaired, replayed.length);
     }
     this.counts.repaired += repaired;
     return repaired > 0;

@@ -18,6 +18,22 @@ export function salvagedOf(origin: Origin): Origin {
   return originOf(quarantineIdOf(replicaIdOf(origin)), hashText(`salvaged ${origin}`) || 1);
 }
 
+/** The gap for writes that a restricted peer has, and may not pass on. It awaits a write that does not exist. */
+export function withheldGap(origin: Origin, after: number, upTo: number): Gap {
+  return { origin, after, upTo, awaited: new VersionVector([[salvagedOf(origin), 1]]) };
+}
+
+export function isWithheld({ origin, awaited }: Gap): boolean {
+  return awaited.has(salvagedOf(origin));
+}
+
+/** Returns the vector up to the gaps. Its holder has every write that it covers, or its replacement. */
+export function beforeGaps(seen: VersionVector, gaps: readonly Gap[]): VersionVector {
+  const whole = seen.clone();
+  for (const { origin, after } of gaps) whole.lower(origin, after);
+  return whole;
+}
+
 /** The ranges in which this replica may lack writes that it claims. Each origin has at most one. */
 export class Gaps {
   readonly #gaps = new Map<Origin, Gap>();
@@ -63,6 +79,16 @@ export class Gaps {
       isChanged = true;
     }
     return isChanged;
+  }
+
+  /** Removes from these gaps the part that `whole` covers. True if one has changed. */
+  fill(gaps: readonly Gap[], whole: VersionVector): boolean {
+    const filled = gaps.filter(({ origin, after }) => whole.get(origin) > after);
+    for (const gap of filled) {
+      if (whole.covers(gap.origin, gap.upTo)) this.#gaps.delete(gap.origin);
+      else this.#gaps.set(gap.origin, { ...gap, after: whole.get(gap.origin) });
+    }
+    return filled.length > 0;
   }
 
   /** Moves the part of a gap after the accept time `from` to the origin of a renamed branch. */

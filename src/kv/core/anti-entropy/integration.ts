@@ -2,6 +2,7 @@ import { isQuarantineId, type Origin, type ReplicaId, replicaIdOf } from '../../
 import { ARCHIVE_KEYS } from '../../../base/limits.js';
 import { assert, type Refused, refused } from '../../../base/outcome.js';
 import { INHERITED_HORIZON } from '../compaction/retention.js';
+import { isIncluded } from '../compaction/summary.js';
 import { ForkResolver } from '../membership/forks.js';
 import { branchOf } from '../membership/lineage.js';
 import {
@@ -17,12 +18,13 @@ import {
 } from '../messages/messages.js';
 import type { CoreParts } from '../parts.js';
 import type { AwaitedSnapshot, CompactionState, SnapshotProgress, StagedSnapshot } from '../ports.js';
+import { ownPartOf } from '../restricted/own-part.js';
+import { admitted, isAskedTooNarrowly, partOf, type ReplicaRestrictions } from '../restricted/trust.js';
 import { VersionVector } from '../version-vector.js';
 import type { Write } from '../write.js';
-import { dropCompacted, dropForgotten, joinPage } from './snapshot-transfer.js';
+import { beforeGaps, isWithheld, withheldGap } from './gaps.js';
+import { dropCompacted, dropForgotten, foldLogged, joinPage } from './snapshot-transfer.js';
 import { Staging } from './staging.js';
-import { admitted, partOf, type ReplicaRestrictions } from './trust.js';
-import { concession } from './undeliverable.js';
 import { checkBatch } from './validation.js';
 
 const NOTHING_MORE: Integrated = { kind: 'integrated', more: false, fresh: false };
@@ -38,6 +40,8 @@ export class Integration<Op, Value> {
   awaited: AwaitedSnapshot | null;
   /** Covers the writes of the snapshots that were merged in full; null once all of them are claimed. */
   snapshot: VersionVector | null;
+  /** True if an accepted pull has brought writes for a gap that compaction has passed, so that they cannot be inserted. */
+  #isRefillShort = false;
   readonly staging: Staging<Op, Value>;
   readonly forks: ForkResolver<Op, Value>;
 
@@ -88,6 +92,20 @@ export class Integration<Op, Value> {
     return this.pages && { time: this.pages.time, after: this.pages.after };
   }
 
+  /** Discards the progress with a peer whose trust has changed. Its pages so far were not taken whole. */
+  forget(peer: ReplicaId): void {
+    this.#parts.transfers.forget(peer);
+    this.#isRefillShort = false;
+    if (this.awaited !== null && replicaIdOf(this.awaited.from) === peer) [this.pages, this.#pagesPeer] = [null, null];
+  }
+
+  /** The position from which the peer may continue a snapshot. Only a part of a restricted peer's pages is taken. */
+  storeFor(peer: ReplicaId): SnapshotCursor | null {
+    const { restricted } = this.#parts;
+    const source = this.awaited === null ? peer : replicaIdOf(this.awaited.from);
+    return source === peer || !(restricted.has(source) || restricted.has(peer)) ? this.store : null;
+  }
+
   get isJoining(): boolean {
     return this.#pagesPeer !== null;
   }
@@ -119,15 +137,20 @@ export class Integration<Op, Value> {
     whole: PullBatch<Op>,
     now: number,
   ): Integrated | DeferredPull | Refused | Renewal {
-    const { transfers, clock, drift, log, members, corrections, skips, self, trust, save } = this.#parts;
+    const { transfers, clock, drift, log, members, corrections, skips, self, restricted, save } = this.#parts;
     if (members.isRetired(self))
       return refused('ERR_RETIRED', `${self} was retired, and has not taken a new incarnation yet`);
     if (!transfers.isActive(peer)) return ASK_AGAIN;
     let base = whole.resumed && request.resume !== null ? request.resume.received : request.seen;
-    const wrong = checkBatch(whole, peer, request, base, self, log) ?? this.#checkSender(whole);
+    const limits = restricted.limitsOf(peer);
+    const wrong = checkBatch(whole, peer, request, base, self, log, limits === null) ?? this.#checkSender(whole);
     if (wrong !== null) return wrong;
     if (members.runs(whole.from, whole.edition)) save();
-    const limits = trust?.limitsOf(peer) ?? null;
+    if (limits !== null) restricted.hear(peer, whole.seen, whole.stranded ?? 0);
+    if (request.resume !== null && isAskedTooNarrowly(base, limits)) {
+      this.forget(peer);
+      return ASK_AGAIN;
+    }
     if (this.staging.isInstalling && this.tidy()) return ASK_AGAIN;
     if (this.#adoptRepairs(whole, limits, now)) return ASK_AGAIN;
     const compacted = (origin: Origin): number =>
@@ -157,7 +180,7 @@ export class Integration<Op, Value> {
       members.promise(clock.latest);
       save();
     }
-    if (batch.store !== null) return this.#mergePage(peer, batch, batch.store, base);
+    if (batch.store !== null) return this.#mergePage(peer, batch, this.#allowedOf(batch.store), base);
     const outcome = this.#applyWrites(peer, batch, base);
     const { comparison } = batch;
     if (outcome.more || !request.compare || !comparison) return outcome;
@@ -166,8 +189,7 @@ export class Integration<Op, Value> {
     clock.observe(page?.time ?? 0);
     const allowed = page && { page: this.#allowedOf(page), writes: this.#validOnly(writes) };
     const answer = { ...comparison, ...allowed };
-    if (this.#parts.comparisons.take(peer, request.compare, answer, batch.seen, concession(this.#parts, batch.seen)))
-      save();
+    if (this.#parts.comparisons.take(peer, request.compare, answer, batch.seen)) save();
     return outcome;
   }
 
@@ -212,7 +234,7 @@ export class Integration<Op, Value> {
     now: number,
   ): DeferredPull | null {
     const { clock, drift, members, save } = this.#parts;
-    const acceptTime = Math.max(seen.highestTime(), limits === null ? (store?.time ?? 0) : 0);
+    const acceptTime = Math.max(seen.highestTime(), store?.time ?? 0);
     if (drift.admit(acceptTime, limits === null, now, theirs < 5)) {
       clock.observe(acceptTime);
       return null;
@@ -232,9 +254,12 @@ export class Integration<Op, Value> {
     whole: PullBatch<Op>,
     base: VersionVector,
   ): Integrated | Refused {
-    // Only unrestricted peers may send a snapshot.
-    if (whole.store !== null) return NOTHING_MORE;
-    const { batch, relayed: passedOn, denied } = admitted(whole, limits);
+    if (whole.store !== null) return this.#mergeOwnPart(limits, peer, whole, whole.store, base);
+    const { log, gaps, save } = this.#parts;
+    const { batch, relayed: passedOn, withheld, denied } = admitted(whole, limits);
+    const lacking = withheld.filter((write) => !log.seen.includes(write));
+    for (const { origin, acceptTime } of lacking) gaps.add(withheldGap(origin, acceptTime - 1, acceptTime));
+    if (lacking.length > 0) save();
     const skipped = base.clone();
     skipped.raiseTo(passedOn);
     const outcome = this.#applyWrites(peer, batch, skipped);
@@ -243,11 +268,33 @@ export class Integration<Op, Value> {
     return refused('ERR_DENIED', `replica ${peer} sent a write to ${key}, for which it has no permission`);
   }
 
+  /** Merges a restricted peer's own writes from its snapshot. */
+  #mergeOwnPart(
+    limits: ReplicaRestrictions,
+    peer: ReplicaId,
+    whole: PullBatch<Op>,
+    store: SnapshotPage<Op>,
+    base: VersionVector,
+  ): Integrated {
+    const { log, gaps } = this.#parts;
+    const { page, withheld } = ownPartOf(log, this.#allowedOf(store), limits);
+    // Of the peer's claims to other origins, those that this replica shares only say which conflicts it has judged.
+    const seen = partOf(whole.seen, limits).join(whole.seen.meet(log.seen));
+    for (const { origin } of withheld) {
+      const [after, upTo] = [log.seen.get(origin), page.vector.get(origin)];
+      if (after < upTo) gaps.add(withheldGap(origin, after, upTo));
+    }
+    return this.#mergePage(peer, { ...whole, seen }, page, base);
+  }
+
   #applyWrites(peer: ReplicaId, batch: PullBatch<Op>, base: VersionVector): Integrated {
-    const { transfers, log, members, retention, save } = this.#parts;
+    const { transfers, log, members, retention, restricted, gaps, save } = this.#parts;
     const { writes } = batch;
     this.interrupted(peer);
+    const isRefill = !gaps.isEmpty && restricted.isAccepted(peer);
+    this.#isRefillShort ||= isRefill && writes.some((write) => this.#isPassedOver(write));
     log.insertAllReceived(this.#validOnly(writes), {
+      isRepair: isRefill,
       unnamed: members.isMixed ? batch.seen : null,
       paged: this.awaited?.vector,
     });
@@ -264,6 +311,13 @@ export class Integration<Op, Value> {
     return ASK_AGAIN;
   }
 
+  /** True if the write is in a gap that is compacted here, and its key does not include it. */
+  #isPassedOver(write: Write<Op>): boolean {
+    const { log, gaps } = this.#parts;
+    if (!gaps.has(write) || !log.baseVector.includes(write)) return false;
+    return !isIncluded(log.storage.base(write.key) ?? log.archive.tombstone(write.key), write, log.rules);
+  }
+
   /** Omits the writes that no replica may hold. Every replica omits the same ones, so they can still be claimed. */
   #validOnly<W extends Pick<Write<Op>, 'key' | 'operation'>>(writes: readonly W[]): readonly W[] {
     const { trust } = this.#parts;
@@ -272,8 +326,17 @@ export class Integration<Op, Value> {
     return writes.every(isValid) ? writes : writes.filter(isValid);
   }
 
+  /**
+   * Returns the page with its valid entries. At a restricted replica, it does not stand for the replica's own writes: the
+   * sender may have claimed them without having taken all.
+   */
   #allowedOf(page: SnapshotPage<Op>): SnapshotPage<Op> {
-    return { ...page, entries: this.#validOnly(page.entries) };
+    const { log, trust } = this.#parts;
+    const own = trust?.own() ?? null;
+    const isKept = (origin: Origin): boolean =>
+      own?.isTrustedFor(origin) === true && log.seen.covers(origin, page.vector.get(origin));
+    const vector = own === null ? page.vector : page.vector.filtered((origin) => !isKept(origin));
+    return { ...page, vector, entries: this.#validOnly(page.entries) };
   }
 
   /** Claims the writes up to `target`. Those that came in a snapshot count as compacted. True if any is new. */
@@ -294,7 +357,7 @@ export class Integration<Op, Value> {
 
   /** Completes a transfer, and claims the peer's vector. */
   #finish(peer: ReplicaId, batch: PullBatch<Op>, isMarked: boolean): Integrated {
-    const { log, transfers, members, retention, corrections, gaps, save } = this.#parts;
+    const { log, transfers, members, retention, corrections, gaps, restricted, save } = this.#parts;
     const { report, replaced, edition = 1 } = batch;
     const before = [transfers.latest, this.pages, this.awaited];
     let isChanged = isMarked || (replaced !== undefined && !log.replaced.dominates(replaced));
@@ -303,6 +366,13 @@ export class Integration<Op, Value> {
     if (this.isBehind && !this.isJoining && this.#isNew) this.awaited &&= { ...this.awaited, isBehind: false };
     if (!gaps.isEmpty || batch.gaps !== undefined)
       isChanged = gaps.claiming(log.seen, batch.seen, batch.gaps ?? [], formerStamps(batch)) || isChanged;
+    // An accepted pull has refilled all gaps. Background repair fetches withheld writes from any other trusted peer.
+    const isAccepted = restricted.isAccepted(peer);
+    if (!gaps.isEmpty && restricted.limitsOf(peer) === null && !(isAccepted && this.#isRefillShort)) {
+      const filled = isAccepted ? gaps.all : gaps.all.filter(isWithheld);
+      isChanged = gaps.fill(filled, beforeGaps(batch.seen, batch.gaps ?? [])) || isChanged;
+    }
+    if (isAccepted) restricted.complete(peer);
     const fresh = this.claim(batch.seen);
     corrections.dropRepeated(this.snapshot);
     transfers.finish(peer, log.seen);
@@ -333,16 +403,19 @@ export class Integration<Op, Value> {
 
   #mergePage(
     peer: ReplicaId,
-    { from, seen: target }: PullBatch<Op>,
+    { from, seen: target, gaps: theirs = [] }: PullBatch<Op>,
     page: SnapshotPage<Op>,
     base: VersionVector,
   ): Integrated {
-    const { log, transfers, corrections, save } = this.#parts;
-    // Only one snapshot transfer runs at a time.
-    if (this.#pagesPeer !== null && this.#pagesPeer !== peer) return NOTHING_MORE;
+    const { log, transfers, corrections, restricted, gaps, save } = this.#parts;
+    // Only one snapshot transfer runs at a time, but a restricted peer cannot hold up that of a trusted one.
+    const isTrusted = restricted.limitsOf(peer) === null;
+    const other = this.#pagesPeer === peer ? null : this.#pagesPeer;
+    if (other !== null && (!isTrusted || restricted.limitsOf(other) === null)) return NOTHING_MORE;
     // Another transfer delivered these writes after the page was requested.
-    if (log.seen.dominates(page.vector)) return ASK_AGAIN;
-    const earlier = page.after === null ? null : this.pages;
+    const held = restricted.isAccepted(peer) ? beforeGaps(log.seen, gaps.all) : log.seen;
+    if (held.dominates(page.vector)) return ASK_AGAIN;
+    const earlier = page.after === null || this.storeFor(peer) === null ? null : this.pages;
     // An earlier page may lack a write that was pruned, so the peer must have the one that replaced it.
     if (page.after !== null && (earlier?.after !== page.after || !target.dominates(earlier.target))) {
       if (earlier?.after === page.after) this.pages = null;
@@ -351,13 +424,17 @@ export class Integration<Op, Value> {
     const isBehind = dropForgotten(log, page) || this.#isNew || this.isBehind;
     // The peer may have compacted more since the first page, which does not reflect that.
     const vector = (earlier ?? page).vector.meet(page.vector);
-    const allowed = this.#allowedOf(page);
-    joinPage(log, { ...allowed, entries: this.staging.stage(allowed, from, target, vector) }, target);
+    // The snapshot of a restricted peer, or of one that has not taken all of such a peer, may lack writes that it covers.
+    const isPartial = (origin: Origin): boolean =>
+      !isTrusted || theirs.some((it) => it.origin === origin && isWithheld(it));
+    const whole = page.vector.filtered((origin) => !isPartial(origin));
+    joinPage(log, { ...page, vector: whole, entries: this.staging.stage(page, from, target, vector) }, target);
     if (target.has(from)) log.addMember(from);
     this.awaited = { from, vector: page.vector.join(this.awaited?.vector), isBehind };
     this.pages = page.upTo === null ? null : { time: page.time, after: page.upTo, vector, target };
     this.#pagesPeer = page.upTo === null ? null : peer;
     if (page.upTo === null) {
+      foldLogged(log, vector.filtered(isPartial));
       this.snapshot = vector.join(this.snapshot);
       this.staging.install();
       corrections.dropRepeated(this.snapshot);

@@ -1,7 +1,6 @@
 import type { Origin } from '../../../base/ids.js';
-import { nextBase } from '../compaction/compact.js';
+import { type FoldedPrefix, foldedBase } from '../compaction/fold.js';
 import { stampsOf } from '../compaction/summary.js';
-import { Effects, setsValue } from '../log/effects.js';
 import type { Lineage } from '../membership/lineage.js';
 import { freshOrigin } from '../membership/moves.js';
 import { rewriteBase } from '../membership/rewrite.js';
@@ -13,12 +12,6 @@ import type { AcceptStamp, Write } from '../write.js';
 import type { Integration } from './integration.js';
 import { joinEntries } from './snapshot-transfer.js';
 import { hasSoundTrail } from './validation.js';
-
-/** An earlier result of `KeyExchange.fold`, and the number of claimed writes in the log that it includes. */
-export interface FoldedPrefix<Op> {
-  readonly state: Write<Op> | null;
-  readonly count: number;
-}
 
 /**
  * Exchanges the states of single keys with a store that is no replica, such as a hub. A state is a base. That store may
@@ -73,18 +66,7 @@ export class KeyExchange<Op, Value> {
     const { log } = this.#parts;
     const { state, count } = from ?? { state: this.baseOf(key), count: 0 };
     if (count === claimed.length) return state;
-    const under = log.readsOthers(key) ? log.rulesUnder((write) => log.seen.includes(write)) : log.rules;
-    const rules = { ...under, limits: { ...log.limits, trailBytesMax } };
-    const effects = new Effects(claimed, log.rules);
-    const [operations, retries]: [Write<Op>[], Write<Op>[]] = [[], []];
-    let blind: Write<Op> | undefined;
-    for (const [at, write] of claimed.entries()) {
-      const isEffective = effects.take(write);
-      if (at < count) continue;
-      if (!rules.machine.isBlind(write.operation)) (isEffective ? operations : retries).push(write);
-      else if (isEffective && setsValue(write, rules)) blind = write;
-    }
-    return nextBase(state, { blind, operations, retries, settled: 0 }, rules);
+    return foldedBase(log, key, claimed, { state, count }, trailBytesMax);
   }
 
   /** The UTC time, in milliseconds, of a date or an expiry; null if the clock is logical. */

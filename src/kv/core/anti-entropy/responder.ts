@@ -34,7 +34,7 @@ export class Responder<Op, Value> {
     }
     if (isPeer) log.addMember(request.from);
     if (isPeer && members.runs(request.from, request.edition)) save();
-    const isTrusted = isPeer && this.#parts.trust?.limitsOf(replicaIdOf(request.from)) == null;
+    const isTrusted = isPeer && this.#parts.restricted.limitsOf(replicaIdOf(request.from)) === null;
     // The clock passes the stamps of an untrusted requester only when they arrive, since that uses up its allowance.
     const limit = isTrusted || clock.kind === 'logical' ? drift.limit(true, now) : 0;
     clock.observe(corrections.without(request.seen).highestTime(limit));

@@ -2,6 +2,7 @@ import { compareKeys } from '../../../base/ids.js';
 import { iterable } from '../compaction/archive.js';
 import { joinBases, withIneffective } from '../compaction/bases.js';
 import { exactReplay, losslessReplay } from '../compaction/exact-replay.js';
+import { foldedBase } from '../compaction/fold.js';
 import {
   anchored,
   firstOf,
@@ -21,7 +22,7 @@ import type { KeyRules } from '../log/key-rules.js';
 import type { WriteLog } from '../log/write-log.js';
 import type { Conflict } from '../messages/conflict.js';
 import type { SnapshotPage } from '../messages/messages.js';
-import type { VersionVector } from '../version-vector.js';
+import { VersionVector } from '../version-vector.js';
 import { type AcceptStamp, hasSameStamp, type Write } from '../write.js';
 import type { BatchLimits } from './batch.js';
 
@@ -267,6 +268,27 @@ export function dropCompacted<Op, Value>(
   log.baseVector.merge(snapshot);
   dropAllCopies(log);
   log.truncated();
+}
+
+/**
+ * Folds the writes that `snapshot` covers from the log into the bases, because the snapshot may not include them all.
+ * They leave the log when it is claimed.
+ */
+export function foldLogged<Op, Value>(log: WriteLog<Op, Value>, snapshot: VersionVector): void {
+  const keys = new Set<string>();
+  for (const [origin, time] of snapshot.entries()) {
+    for (const { key } of iterable(log.storage.run(origin, 0, time))) keys.add(key);
+  }
+  for (const key of keys) {
+    const history = log.storage.history(key);
+    // Such a value cannot be computed here. Repair restores it from a replica that has the procedure.
+    if (history.some(({ operation }) => log.lacking.note(operation))) continue;
+    const stored = log.storage.base(key) ?? log.archive.tombstone(key);
+    const state = stored && log.withSummary(stored, log.baseVector);
+    const writes = history.filter((write) => snapshot.includes(write));
+    const base = foldedBase(log, key, writes, { state, count: 0 }, log.limits.trailBytesMax);
+    if (base !== null && base !== state) joinEntry(log, base, new VersionVector(), log.seen);
+  }
 }
 
 /** Makes the last put or delete of a key its base, if the peer has compacted it and yet sent no base with it. */

@@ -1,5 +1,6 @@
 import type { Origin, ReplicaId } from '../../../base/ids.js';
 import type { Resume } from '../messages/messages.js';
+import { isAskedTooNarrowly } from '../restricted/trust.js';
 import type { VersionVector } from '../version-vector.js';
 
 /** The state of a transfer after a reply. */
@@ -27,7 +28,7 @@ export class Transfers {
   readonly #isLimited: (peer: ReplicaId) => boolean;
   readonly #save: () => void;
 
-  /** `save` stores `latest`. Transfers from restricted peers are partial, so no other peer resumes them. */
+  /** `save` stores `latest`. Transfers from restricted peers are partial, so they are never resumed with another. */
   constructor(resume: Progress | null, isLimited: (peer: ReplicaId) => boolean, save: () => void) {
     this.#save = save;
     this.#interrupted = resume;
@@ -52,7 +53,7 @@ export class Transfers {
 
   /** The position from which the next request to `peer` resumes; null to start from `seen`. */
   resume(peer: ReplicaId, seen: VersionVector): Resume | null {
-    const from: Transfer | null = this.#active.get(peer) ?? this.#interrupted;
+    const from: Transfer | null = this.#active.get(peer) ?? (this.#isLimited(peer) ? null : this.#interrupted);
     if (from === null || from.target === null) {
       this.#active.set(peer, { received: seen, target: null });
       return null;
@@ -106,11 +107,17 @@ export class Transfers {
     this.#save();
   }
 
+  /** Discards the progress with one peer, whose trust has changed. A reply that is on its way is ignored. */
+  forget(peer: ReplicaId): void {
+    this.#active.delete(peer);
+  }
+
   /** Records a failed pull. */
   interrupt(peer: ReplicaId): void {
     const transfer = this.#active.get(peer);
     this.#active.delete(peer);
-    if (transfer?.target != null && !this.#isLimited(peer))
+    // The peer's restriction may have been lifted during the transfer.
+    if (transfer?.target != null && !this.#isLimited(peer) && !isAskedTooNarrowly(transfer.received, null))
       this.#interrupted = { received: transfer.received, target: transfer.target };
   }
 }

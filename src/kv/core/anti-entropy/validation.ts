@@ -16,12 +16,15 @@ import { areOneBatch, hasSameStamp, type Write } from '../write.js';
 /** The maximum overhead of a write, as `WriteLog.bytesOf` counts it. */
 const PART_BYTES_MAX = 32;
 
-/** The reason to refuse a peer's request or notice; null if there is none. */
+/**
+ * The reason to refuse a peer's request or notice; null if there is none. `seen` is null for a restricted peer. Its
+ * claims about this replica are not believed, and must not keep its own writes from arriving.
+ */
 export function checkRequest(
   request: PullRequest | UpdateNotice,
   self: Origin,
   terms: ClusterTerms,
-  seen: VersionVector,
+  seen: VersionVector | null,
   members: Membership,
 ): Refused | null {
   const astray = checkAddress(request, self, terms);
@@ -36,7 +39,7 @@ export function checkRequest(
   for (const claim of claimsOf(request)) {
     const many = checkSize(request.from, claim.size);
     if (many !== null) return many;
-    const forged = checkOwnStamps(request.from, claim, self, seen);
+    const forged = seen && checkOwnStamps(request.from, claim, self, seen);
     if (forged !== null) return forged;
   }
   return null;
@@ -119,11 +122,12 @@ export function checkBatch<Op, Value>(
   base: VersionVector,
   self: Origin,
   log: Pick<WriteLog<Op, Value>, 'seen' | 'order' | 'bytesOf' | 'rules'>,
+  isTrusted: boolean,
 ): Refused | null {
   const { seen, order, rules } = log;
   if (replicaIdOf(batch.from) !== peer)
     return refused('ERR_IDENTITY', `the reply is from ${batch.from} instead of ${peer}`);
-  const forged = checkOwnStamps(batch.from, batch.seen, self, seen);
+  const forged = isTrusted ? checkOwnStamps(batch.from, batch.seen, self, seen) : null;
   if (forged !== null) return forged;
   const many =
     checkSize(batch.from, seen.sizeWith(batch.seen)) ??

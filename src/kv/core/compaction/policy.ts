@@ -8,7 +8,8 @@ import { compactLog, hasExpired, type KeepsExpired } from './compact.js';
 
 /** Reasons outside compaction to keep writes in the log. */
 interface Holds<Op> {
-  readonly undeliverable: () => readonly AcceptStamp[];
+  /** The first write that this replica may yet have to withdraw. */
+  readonly undeliverable: () => AcceptStamp | null;
   /** Values that expire after this time of day are not dropped. */
   readonly expiredUpTo: number;
   readonly keepsExpired: KeepsExpired<Op>;
@@ -27,7 +28,7 @@ export function compactDue<Op, Value>(
   const isNew = log.baseTime === 0 && members.retired.every((origin) => isSameReplica(origin, self));
   // A replica that has met no other may yet be linked, and its writes merge exactly only while they are in the log.
   const isUnlinked = isNew && members.alone && isShort;
-  // No peer accepts a snapshot from a restricted replica, so it keeps its writes until they are replicated.
+  // Peers take only a part of a restricted replica's snapshot, so it keeps its writes until they are replicated.
   const overdue = trust?.own() || isUnlinked ? 0 : Math.min(retention.overdue, clock.reading(now));
   const stable = isUnlinked ? 0 : members.stable(clock.latest);
   claimOrphans(parts, integration, stable, overdue);
@@ -38,7 +39,7 @@ export function compactDue<Op, Value>(
   const upTo = Math.min(
     Math.max(sure, Math.min(overdue, clock.reading(now) - 2 * log.rules.retryWindow)),
     retention.retained,
-    ...undeliverable().map(({ acceptTime }) => acceptTime - 1),
+    (undeliverable()?.acceptTime ?? Number.POSITIVE_INFINITY) - 1,
   );
   // An operation that is still to be compacted may be dated before an expiry, and read the value.
   const expiredUpTo = Math.min(held, upTo > 0 ? upTo - clock.lead(now) : 0);

@@ -1,7 +1,6 @@
 import { isSameReplica, type Origin } from '../../../base/ids.js';
 import { ORIGINS_MAX } from '../../../base/limits.js';
 import type { Anchor, Share, Summary } from '../../../base/summary-codec.js';
-import type { ReplicaRestrictions } from '../anti-entropy/trust.js';
 import { type AcceptClock, acceptTimeSpan } from '../clock.js';
 import { iterable } from '../compaction/archive.js';
 import { firstOf } from '../compaction/summary.js';
@@ -9,6 +8,7 @@ import { withoutTrail } from '../compaction/trail.js';
 import type { KeyRules } from '../log/key-rules.js';
 import type { WriteLog } from '../log/write-log.js';
 import type { Correction, Fork, PullBatch, RestampedRun } from '../messages/messages.js';
+import type { ReplicaRestrictions } from '../restricted/trust.js';
 import type { VersionVector } from '../version-vector.js';
 import type { AcceptStamp, Draft, Write } from '../write.js';
 import { dropWrites, restamped } from './moves.js';

@@ -1,9 +1,9 @@
 import { isSameReplica, type Origin, type ReplicaId } from '../../../base/ids.js';
 import { ORIGINS_MAX } from '../../../base/limits.js';
 import { assert, type Refused, refused } from '../../../base/outcome.js';
-import type { ReplicaRestrictions } from '../anti-entropy/trust.js';
 import { ASK_AGAIN, type Fork, type Integrated, type PullBatch, type PullRequest } from '../messages/messages.js';
 import type { CoreParts } from '../parts.js';
+import type { ReplicaRestrictions } from '../restricted/trust.js';
 import type { VersionVector } from '../version-vector.js';
 import { branchOf } from './lineage.js';
 import { renamedStamp, renaming, rewriteAll } from './rewrite.js';

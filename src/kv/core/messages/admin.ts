@@ -119,6 +119,8 @@ export interface StabilizeRequest {
   readonly budgetMs: number;
   /** True to request the members' reports, and then compact the stable writes. */
   readonly compact: boolean;
+  /** True to trust the restricted ones among `peers` fully, until one pull from each is complete. */
+  readonly accept?: boolean | undefined;
 }
 
 /** How the pull from one neighbour ended. */

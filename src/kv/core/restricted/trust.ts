@@ -1,13 +1,14 @@
 import type { Origin, ReplicaId } from '../../../base/ids.js';
 import { TIME_MAX } from '../../../base/limits.js';
-import type { PullBatch, Report, Resume, UpdateNotice } from '../messages/messages.js';
-import { VersionVector } from '../version-vector.js';
-import { hasSameStamp, type Write } from '../write.js';
+import type { PullBatch, PullRequest, Report, Resume, UpdateNotice } from '../messages/messages.js';
+import type { VersionVector } from '../version-vector.js';
+import { hasSameStamp, nameStamp, type Write } from '../write.js';
 
 /*
  * A restricted replica may write only under certain keys. Its peers accept only its own writes there and those of its
  * downstream replicas, and ignore its claims about other origins. It never prunes, because one of its own writes could
- * otherwise be missing in favour of a write that it may not relay.
+ * otherwise be missing in favour of a write that it may not relay. Distrust never deletes: what a peer does not take
+ * stays at the restricted replica, until the holder of the CA accepts it.
  */
 
 /** The restrictions of one replica. */
@@ -19,6 +20,15 @@ export interface ReplicaRestrictions {
   isForged?(key: string, operation: unknown): boolean;
   /** True if the replica is trusted for `origin`: itself, or a downstream replica. */
   isTrustedFor(origin: Origin): boolean;
+}
+
+/** The records that the CA has signed. Each has a key of its own, which names its value. */
+export interface SignedRecords<Op> {
+  /** Their keys. It is another array after any write on one of them. */
+  all(): readonly string[];
+  /** The keys of the records on this replica, oldest first. */
+  ofSelf(): readonly string[];
+  isSigned(key: string, operation: Op): boolean;
 }
 
 /** The trust policy. Without one, every replica of the cluster is fully trusted. */
@@ -33,14 +43,18 @@ export interface Trust<Op> {
   isValid(key: string, operation: Op): boolean;
   /** Called before the writes on a key change. */
   changing(key: string): void;
+  /** Absent if the permissions are not kept in the store. */
+  readonly records?: SignedRecords<Op>;
 }
 
 /** The acceptable part of a restricted peer's batch. */
 export interface Admitted<Op> {
   readonly batch: PullBatch<Op>;
-  /** The omitted writes of origins that the peer is not trusted for. */
+  /** The omitted writes. */
   readonly relayed: readonly Write<Op>[];
-  /** The first forbidden write, before which the batch is truncated; null if there is none. */
+  /** Those of them that are claimed all the same: forbidden writes that their origin can no longer withdraw. */
+  readonly withheld: readonly Write<Op>[];
+  /** The sender's own first forbidden write, before which the batch is truncated; null if there is none. */
   readonly denied: Write<Op> | null;
 }
 
@@ -48,11 +62,16 @@ export function admitted<Op>(batch: PullBatch<Op>, limits: ReplicaRestrictions):
   const { replaced, report, writes, more } = batch;
   const isTrusted = ({ origin, key, operation }: Write<Op>): boolean =>
     limits.isTrustedFor(origin) && limits.isForged?.(key, operation) !== true;
-  const denied = writes.find((write) => isTrusted(write) && !limits.mayWrite(write.key)) ?? null;
+  const forbidden = writes.filter((write) => isTrusted(write) && !limits.mayWrite(write.key));
+  const denied = forbidden.find(({ origin }) => origin === batch.from) ?? null;
+  // The parts of a batch are omitted together.
+  const stamps = new Set(forbidden.map(nameStamp));
+  const isWithheld = (write: Write<Op>): boolean => stamps.size > 0 && stamps.has(nameStamp(write));
+  const isTaken = (write: Write<Op>): boolean => isTrusted(write) && !isWithheld(write);
   const end = denied === null ? writes.length : writes.findIndex((write) => hasSameStamp(write, denied));
   const part: PullBatch<Op> = {
     ...batch,
-    writes: writes.slice(0, end).filter(isTrusted),
+    writes: writes.slice(0, end).filter(isTaken),
     more: more || denied !== null,
     seen: partOf(batch.seen, limits),
     report: report === null ? null : reportOf(report, limits),
@@ -60,19 +79,37 @@ export function admitted<Op>(batch: PullBatch<Op>, limits: ReplicaRestrictions):
     gaps: batch.gaps?.filter(({ origin }) => limits.isTrustedFor(origin)),
     ...(replaced === undefined ? {} : { replaced: partOf(replaced, limits) }),
   };
-  return { batch: part, relayed: writes.slice(0, end).filter((write) => !isTrusted(write)), denied };
+  const relayed = writes.slice(0, end).filter((write) => !isTaken(write));
+  return { batch: part, relayed, withheld: relayed.filter(isWithheld), denied };
 }
 
 /** Limits a pull from a restricted peer to its trusted origins, by marking all others as received. */
-export function askWithin(seen: VersionVector, resume: Resume | null, limits: ReplicaRestrictions): Resume {
-  const received = (resume?.received ?? seen).clone();
-  for (const [origin] of seen.entries()) if (!limits.isTrustedFor(origin)) received.raise(origin, TIME_MAX);
-  return { received, target: resume?.target ?? new VersionVector() };
+export function askWithin(
+  { received, target }: Resume,
+  theirs: readonly Origin[],
+  limits: ReplicaRestrictions,
+): Resume {
+  const masked = received.clone();
+  const origins = [...Array.from(received.entries(), ([origin]) => origin), ...theirs];
+  for (const origin of origins) if (!limits.isTrustedFor(origin)) masked.raise(origin, TIME_MAX);
+  return { received: masked, target };
+}
+
+/** True if `askWithin` made the request. No replica takes its own writes from a restricted one. */
+export function isWithinLimits({ from, resume }: PullRequest): boolean {
+  return resume?.received.get(from) === TIME_MAX;
+}
+
+/** True if a request has marked writes as received that would be taken now. Its reply lacks them, so it claims nothing. */
+export function isAskedTooNarrowly(received: VersionVector, limits: ReplicaRestrictions | null): boolean {
+  for (const [origin, time] of received.entries())
+    if (time === TIME_MAX && limits?.isTrustedFor(origin) !== false) return true;
+  return false;
 }
 
 /** Keeps the origins for which the restricted peer is trusted. */
 export function partOf(vector: VersionVector, limits: ReplicaRestrictions): VersionVector {
-  return new VersionVector([...vector.entries()].filter(([origin]) => limits.isTrustedFor(origin)));
+  return vector.filtered((origin) => limits.isTrustedFor(origin));
 }
 
 function reportOf({ attestations, retired }: Report, limits: ReplicaRestrictions): Report {

@@ -1,0 +1,110 @@
+import { type ReplicaId, replicaIdOf } from '../../../base/ids.js';
+import type { PullRequest, WriteRequest } from '../messages/messages.js';
+import type { CoreParts } from '../parts.js';
+import { VersionVector } from '../version-vector.js';
+import type { Write } from '../write.js';
+import { isWithinLimits } from './trust.js';
+
+/*
+ * A record that the CA has signed proves itself, but its stamp does not: a restricted replica's peers take only its own
+ * writes. So it writes the record again. The key names the value, so any number of such writes give the same result.
+ */
+
+/** The most records on a restricted replica itself that a batch carries. */
+const OWN_RECORDS_MAX = 16;
+
+/** The records that peers do not take from this replica under their present stamps. */
+interface Foreign {
+  /** The list of all records from which these were found. */
+  readonly all: readonly string[];
+  readonly keys: readonly string[];
+  /** Covers one write of each. */
+  readonly vector: VersionVector;
+}
+
+/** Passes signed records through a restricted replica. */
+export class RecordRelay<Op, Value> {
+  readonly #parts: CoreParts<Op, Value>;
+  /** The last vector of each neighbour that does not fully trust this replica. */
+  readonly #neighbours = new Map<ReplicaId, VersionVector>();
+  #foreign: Foreign | null = null;
+
+  constructor(parts: CoreParts<Op, Value>) {
+    this.#parts = parts;
+  }
+
+  /** Records a request. It shows whether the requester trusts this replica, which its own records decide. */
+  asked(request: PullRequest): void {
+    if (isWithinLimits(request)) this.#neighbours.set(replicaIdOf(request.from), request.seen);
+    else this.#neighbours.delete(replicaIdOf(request.from));
+  }
+
+  /** Records the vector of a batch. */
+  heard(peer: ReplicaId, seen: VersionVector): void {
+    if (this.#neighbours.has(peer)) this.#neighbours.set(peer, seen);
+  }
+
+  /** The writes that this replica must accept, so that its neighbours receive every record that it has. */
+  get due(): readonly WriteRequest<Op>[] {
+    const { trust, restricted } = this.#parts;
+    if (this.#neighbours.size === 0 || trust?.records === undefined || trust.own() === null) return [];
+    const { keys, vector } = this.#findForeign(trust.records.all());
+    const lacking = [...this.#neighbours]
+      .filter(([peer]) => restricted.limitsOf(peer)?.isRevoked !== true)
+      .map(([, seen]) => seen)
+      .filter((seen) => !seen.dominates(vector));
+    if (lacking.length === 0) return [];
+    return keys.flatMap((key) => {
+      const writes = this.#writesOn(key);
+      return lacking.every((seen) => writes.some((write) => seen.includes(write))) ? [] : [repetitionOf(writes)];
+    });
+  }
+
+  /** The records that restrict this replica, and that a requester who still trusts it may lack. */
+  ownFor(request: PullRequest): readonly Write<Op>[] {
+    const [{ trust }, { seen }] = [this.#parts, request];
+    const keys = trust?.own() && !isWithinLimits(request) ? (trust.records?.ofSelf() ?? []) : [];
+    return keys
+      .slice(-OWN_RECORDS_MAX)
+      .map((key) => this.#writesOn(key))
+      .flatMap((writes) => (writes.some((write) => seen.includes(write)) ? [] : writes.slice(-1)));
+  }
+
+  /** The writes that store those of a peer's records which are signed, and new here. */
+  newOf(records: readonly Write<Op>[]): readonly WriteRequest<Op>[] {
+    const isSigned = ({ key, operation }: Write<Op>): boolean =>
+      this.#parts.trust?.records?.isSigned(key, operation) === true;
+    return records
+      .slice(0, OWN_RECORDS_MAX)
+      .filter((write) => this.#writesOn(write.key).length === 0 && isSigned(write))
+      .map((write) => repetitionOf([write]));
+  }
+
+  #findForeign(all: readonly string[]): Foreign {
+    if (this.#foreign?.all === all) return this.#foreign;
+    const limits = this.#parts.trust?.own();
+    const vector = new VersionVector();
+    const keys = all.filter((key) => {
+      const writes = this.#writesOn(key);
+      const [first] = writes;
+      if (first === undefined || writes.some(({ origin }) => limits?.isTrustedFor(origin))) return false;
+      vector.raise(first.origin, first.acceptTime);
+      return true;
+    });
+    this.#foreign = { all, keys, vector };
+    return this.#foreign;
+  }
+
+  /** The writes of a record that still have its value, oldest first. */
+  #writesOn(key: string): readonly Write<Op>[] {
+    const { storage } = this.#parts.log;
+    return [storage.base(key) ?? [], storage.history(key)].flat().filter(({ replaced }) => replaced !== true);
+  }
+}
+
+/** Writes a record again as the next operation of its client, which is never a conflict. */
+function repetitionOf<Op>(writes: readonly Write<Op>[]): WriteRequest<Op> {
+  const { client, key, operation } = writes.at(-1) as Write<Op>;
+  const clientTime = Math.max(...writes.map((write) => write.clientTime)) + 1;
+  return { client, clientTime, key, operation, after: 0, needs: null };
+}

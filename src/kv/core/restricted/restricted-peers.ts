@@ -1,0 +1,109 @@
+import { isQuarantineId, isSameReplica, type Origin, type ReplicaId, replicaIdOf } from '../../../base/ids.js';
+import { ORIGINS_MAX } from '../../../base/limits.js';
+import type { Membership } from '../membership/membership.js';
+import { VersionVector } from '../version-vector.js';
+import type { ReplicaRestrictions, Trust } from './trust.js';
+
+/** How long an acceptance waits for its pull, in milliseconds of uptime. */
+export const ACCEPTANCE_MS = 3_600_000;
+/** How long writes that a restricted peer has shown may take to arrive by another link. */
+const DETOUR_MS = 10_000;
+
+interface RestrictedPeersParts<Op> {
+  readonly trust: Trust<Op> | null;
+  readonly self: Origin;
+  readonly seen: () => VersionVector;
+  readonly members: () => Membership;
+  readonly uptime: () => number;
+}
+
+interface Heard {
+  /** The peer's whole vector. None of it is believed, beyond what the peer is trusted for. */
+  readonly vector: VersionVector;
+  /** The number of stranded writes that it has reported. */
+  readonly stranded: number;
+  /** The writes that it had and this replica lacked, at the uptime `at`; null if there were none. */
+  readonly ahead: { readonly vector: VersionVector; readonly at: number } | null;
+}
+
+/** What this replica's restricted peers hold beyond what it takes from them, and whose writes the CA has accepted. */
+export class RestrictedPeers<Op> {
+  readonly #parts: RestrictedPeersParts<Op>;
+  readonly #heard = new Map<ReplicaId, Heard>();
+  /** The peers that are fully trusted for one pull, with the uptime at which that ends. */
+  readonly #accepted = new Map<ReplicaId, number>();
+
+  constructor(parts: RestrictedPeersParts<Op>) {
+    this.#parts = parts;
+  }
+
+  /** The restrictions that apply to a peer now; null if it is fully trusted. */
+  limitsOf(peer: ReplicaId): ReplicaRestrictions | null {
+    const limits = this.#parts.trust?.limitsOf(peer) ?? null;
+    return limits?.isRevoked === false && this.isAccepted(peer) ? null : limits;
+  }
+
+  /** True if the peer is restricted, whether or not its writes are being accepted. */
+  has(peer: ReplicaId): boolean {
+    return this.#parts.trust?.limitsOf(peer) != null;
+  }
+
+  accept(peer: ReplicaId): void {
+    this.#accepted.set(peer, this.#parts.uptime() + ACCEPTANCE_MS);
+  }
+
+  isAccepted(peer: ReplicaId): boolean {
+    return this.#accepted.size > 0 && (this.#accepted.get(peer) ?? 0) > this.#parts.uptime();
+  }
+
+  get accepted(): readonly ReplicaId[] {
+    return [...this.#accepted.keys()].filter((peer) => this.isAccepted(peer));
+  }
+
+  /** Ends an acceptance, because all writes of the peer are claimed. */
+  complete(peer: ReplicaId): void {
+    this.#accepted.delete(peer);
+    this.#heard.delete(peer);
+  }
+
+  /** Records the vector of a batch, with its count of stranded writes. */
+  hear(peer: ReplicaId, vector: VersionVector, stranded: number): void {
+    const earlier = this.#heard.get(peer)?.ahead ?? null;
+    const isLacking = earlier !== null && this.#unreached(peer, earlier.vector).length > 0;
+    this.#heard.set(peer, { vector, stranded, ahead: isLacking ? earlier : { vector, at: this.#parts.uptime() } });
+  }
+
+  /** Records the entries of an update notice. No pull follows one that has only writes of other origins. */
+  hearNews(peer: ReplicaId, fresh: VersionVector): void {
+    const { vector = new VersionVector(), stranded = 0 } = this.#heard.get(peer) ?? {};
+    if (vector.sizeWith(fresh) <= ORIGINS_MAX) this.hear(peer, vector.join(fresh), stranded);
+  }
+
+  /** The origins that the peer is known to have. */
+  originsOf(peer: ReplicaId): readonly Origin[] {
+    return Array.from(this.#heard.get(peer)?.vector.entries() ?? [], ([origin]) => origin);
+  }
+
+  /** The number of writes that the peer has reported as stranded there. */
+  strandedAt(peer: ReplicaId): number {
+    return this.has(peer) ? (this.#heard.get(peer)?.stranded ?? 0) : 0;
+  }
+
+  /** The replicas whose writes the peer has had for a while, and that no other link has delivered. */
+  cutOffBy(peer: ReplicaId): readonly ReplicaId[] {
+    const ahead = this.#heard.get(peer)?.ahead ?? null;
+    if (ahead === null || this.#parts.uptime() - ahead.at < DETOUR_MS) return [];
+    return this.#unreached(peer, ahead.vector);
+  }
+
+  #unreached(peer: ReplicaId, vector: VersionVector): readonly ReplicaId[] {
+    const { self, seen, members } = this.#parts;
+    const limits = this.limitsOf(peer);
+    const lacking = Array.from(seen().missing(vector)?.entries() ?? [], ([origin]) => origin);
+    // The writes of an ended origin are stranded instead.
+    const isLive = (origin: Origin): boolean =>
+      !members().hasEnded(origin) && !isQuarantineId(replicaIdOf(origin)) && !isSameReplica(origin, self);
+    const others = lacking.filter((origin) => limits?.isTrustedFor(origin) === false && isLive(origin));
+    return [...new Set(others.map(replicaIdOf))];
+  }
+}

@@ -1,0 +1,109 @@
+import { isQuarantineId, type Origin, type ReplicaId, replicaIdOf } from '../../../base/ids.js';
+import { beforeGaps, isWithheld } from '../anti-entropy/gaps.js';
+import { iterable } from '../compaction/archive.js';
+import { stampsOf } from '../compaction/summary.js';
+import { branchOf } from '../membership/lineage.js';
+import type { Gap } from '../messages/messages.js';
+import type { CoreParts } from '../parts.js';
+import type { VersionVector } from '../version-vector.js';
+import type { AcceptStamp, Write } from '../write.js';
+import type { ReplicaRestrictions } from './trust.js';
+
+/** The most writes in the log, and the most keys, that one count examines. */
+const EXAMINED_MAX = 100_000;
+
+/** The writes of `origin` in `(after, upTo]`. */
+type Range = Omit<Gap, 'awaited'>;
+
+interface Upstream {
+  readonly origin: Origin;
+  readonly seen: VersionVector;
+  readonly gaps: readonly Gap[];
+}
+
+/**
+ * Tracks, at a restricted replica, what its trusted peers hold. A write is stranded if such a peer lacks it, does not
+ * take it from here, and cannot expect it from its origin. It stays here until the holder of the CA accepts it.
+ */
+export class Stranded<Op, Value> {
+  readonly #parts: CoreParts<Op, Value>;
+  readonly #upstream = new Map<ReplicaId, Upstream>();
+  /** The last count for each peer, and the ranges that it was made for. A count walks the store. */
+  readonly #counted = new Map<ReplicaId, { readonly ranges: string; readonly count: number }>();
+
+  constructor(parts: CoreParts<Op, Value>) {
+    this.#parts = parts;
+  }
+
+  /** Records the vector of a trusted peer. Only its batches show its gaps. */
+  note(origin: Origin, seen: VersionVector, gaps?: readonly Gap[]): void {
+    if (!this.#parts.trust?.own()) return;
+    const earlier = this.#upstream.get(replicaIdOf(origin));
+    const kept = earlier?.origin === origin ? earlier.gaps : [];
+    this.#upstream.set(replicaIdOf(origin), { origin, seen, gaps: gaps ?? kept });
+  }
+
+  /** The last vector of each trusted peer. */
+  get vectors(): readonly VersionVector[] {
+    return Array.from(this.#upstream.values(), ({ seen }) => seen);
+  }
+
+  /** The number of stranded writes that the peer lacks. A key's compacted writes count as one. */
+  countFor(peer: ReplicaId): number {
+    const { trust, members } = this.#parts;
+    const [limits, upstream] = [trust?.own() ?? null, this.#upstream.get(peer)];
+    if (limits === null || upstream === undefined || members.hasEnded(upstream.origin)) return 0;
+    const ranges = [...this.#lacked(upstream, limits), ...this.#inGaps(upstream)];
+    if (ranges.length === 0) return 0;
+    const name = ranges.map(({ origin, after, upTo }) => `${origin} ${after} ${upTo}`).join();
+    const earlier = this.#counted.get(peer);
+    // A claim may be all that is left of a write, and the peer needs that too.
+    const count = earlier?.ranges === name ? earlier.count : Math.max(1, this.#count(ranges, limits));
+    this.#counted.set(peer, { ranges: name, count });
+    return count;
+  }
+
+  #lacked({ origin: peer, seen }: Upstream, limits: ReplicaRestrictions): readonly Range[] {
+    const { log, members } = this.#parts;
+    return [...log.seen.entries()].flatMap(([origin, upTo]) => {
+      // The disk of the peer went back, and it has used these accept times again.
+      const fork = log.lineage.forks.find((it) => it.origin === origin && origin === peer && !seen.has(branchOf(it)));
+      const after = Math.min(seen.get(origin), fork?.after ?? upTo);
+      if (after >= upTo || limits.isTrustedFor(origin)) return [];
+      const isGone = members.hasEnded(origin) || isQuarantineId(replicaIdOf(origin));
+      return isGone || origin === peer || !seen.has(origin) ? [{ origin, after, upTo }] : [];
+    });
+  }
+
+  /** The ranges that the peer claims without having all their writes, while this replica has them. */
+  #inGaps({ gaps }: Upstream): readonly Range[] {
+    const { log, members, gaps: own } = this.#parts;
+    const whole = beforeGaps(log.seen, own.all);
+    return gaps
+      .filter((gap) => isWithheld(gap) || members.hasEnded(gap.origin))
+      .map(({ origin, after, upTo }) => ({ origin, after, upTo: Math.min(upTo, whole.get(origin)) }))
+      .filter(({ after, upTo }) => after < upTo);
+  }
+
+  #count(ranges: readonly Range[], limits: ReplicaRestrictions): number {
+    const { log } = this.#parts;
+    const isOwn = ({ origin }: AcceptStamp): boolean => limits.isTrustedFor(origin);
+    const hasArrived = (write: Write<Op>): boolean => limits.mayWrite(write.key) && stampsOf(write).every(isOwn);
+    const isLacked = ({ origin, acceptTime }: AcceptStamp): boolean =>
+      ranges.some((it) => it.origin === origin && it.after < acceptTime && acceptTime <= it.upTo);
+    let [count, examined] = [0, 0];
+    for (const { origin, after, upTo } of ranges) {
+      for (const write of iterable(log.storage.run(origin, after, upTo))) {
+        if (++examined > EXAMINED_MAX) break;
+        if (!hasArrived(write)) count += 1;
+      }
+    }
+    if (ranges.every(({ origin, after }) => log.baseVector.get(origin) <= after)) return count;
+    examined = 0;
+    log.archive.walk(null, false, (_key, { base }) => {
+      if (base !== null && stampsOf(base).some(isLacked) && !hasArrived(base)) count += 1;
+      return ++examined < EXAMINED_MAX;
+    });
+    return count;
+  }
+}

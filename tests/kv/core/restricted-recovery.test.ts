@@ -1,0 +1,193 @@
+import { describe, expect, test } from 'vitest';
+import { VersionVector } from '../../../src/kv/core/version-vector.js';
+import { recordKey, Shop, SIGNED } from './shop.js';
+import { append, increment, put, setAdd, setRemove } from './sites.js';
+
+/* What a restricted replica keeps and passes on when the other replicas lose their data. */
+
+function opened(links = ['depot till']) {
+  const shop = new Shop(links);
+  const [depot, till, kiosk] = ['depot', 'till', 'kiosk'].map((id) => shop.at(id));
+  shop.sync();
+  return { shop, depot, till, kiosk };
+}
+
+function restricted(links?) {
+  const all = opened(links);
+  all.depot.limit('till', 'shop/');
+  all.shop.sync();
+  return all;
+}
+
+const strandedOf = (depot, till) => [depot.blockedWith(till).strandedThere, till.blockedWith(depot).strandedHere];
+
+describe.each([
+  ['in its log', (shop) => shop.sync()],
+  ['compacted', (shop) => shop.settle()],
+])('with the writes of a restricted replica %s', (_where, pass) => {
+  test('those of a replaced depot stay there, are counted, and are accepted once', () => {
+    const { shop, depot, till } = restricted();
+    for (const key of ['a', 'b', 'c']) depot.write({ [key]: put('tea') });
+    till.write({ 'shop/sale': put('tea') });
+    pass(shop);
+    depot.replace();
+    shop.sync();
+    // One more is the record.
+    expect(strandedOf(depot, till)).toEqual([4, 4]);
+    shop.settle();
+    expect([depot.get('a'), depot.get('shop/sale'), till.get('a')]).toEqual([null, 'tea', 'tea']);
+    depot.accept(till);
+    shop.settle();
+    expect([depot.get('a'), strandedOf(depot, till), depot.replica.logSize]).toEqual(['tea', [0, 0], 0]);
+    expect(depot.replica.limitsOf('till')).not.toBeNull();
+  });
+
+  test('its share of a counter and of a set arrives without that of the lost depot', () => {
+    const { shop, depot, till } = restricted();
+    depot.write({ 'shop/sum': increment(1) });
+    const backup = depot.backup();
+    for (const [machine, by] of [
+      [depot, 10],
+      [till, 100],
+      [depot, 1_000],
+    ])
+      machine.write({ 'shop/sum': increment(by), 'shop/set': setAdd(`${by}`) });
+    till.write({ 'shop/set': setRemove('10') });
+    pass(shop);
+    depot.replace(backup);
+    shop.settle();
+    expect([depot.get('shop/sum'), depot.get('shop/set'), till.get('shop/sum')]).toEqual(['101', '["100"]', '1111']);
+    depot.accept(till);
+    expect([depot.get('shop/sum'), depot.get('shop/set')]).toEqual(['1111', '["100","1000"]']);
+  });
+
+  test('those from before its restriction wait for the acceptance, and hold up no others', () => {
+    const { shop, depot, till } = opened();
+    const early = till.write({ plan: put('early') });
+    till.write({ 'shop/1': put('tea') });
+    shop.sync();
+    depot.limit('till', 'shop/');
+    pass(shop);
+    depot.replace();
+    till.write({ 'shop/2': put('tea') });
+    shop.sync();
+    expect(['plan', 'shop/1', 'shop/2'].map((key) => depot.get(key))).toEqual([null, 'tea', 'tea']);
+    const needs = new VersionVector([[early.origin, early.acceptTime]]);
+    expect([depot.replica.read({ key: 'plan', needs }, shop.now).kind, till.get('plan')]).toEqual(['missing', 'early']);
+    depot.accept(till);
+    expect([depot.replica.read({ key: 'plan', needs }, shop.now).kind, depot.replica.gaps]).toEqual(['found', []]);
+  });
+
+  test("appends among the lost depot's arrive whole with the acceptance", () => {
+    const { shop, depot, till } = restricted();
+    for (const machine of [till, depot, till]) machine.write({ 'shop/log': append(`${machine.id};`) });
+    pass(shop);
+    depot.replace();
+    shop.sync();
+    depot.accept(till);
+    expect(depot.get('shop/log')).toBe('till;depot;till;');
+  });
+});
+
+describe('the snapshot of a stolen replica', () => {
+  function stolen(entriesOf) {
+    const { shop, depot, till } = opened();
+    till.write({ early: put('kept') });
+    shop.sync();
+    depot.limit('till', 'shop/');
+    depot.write({ price: put('2'), 'shop/price': put('2') });
+    shop.sync();
+    const stamp = till.write({ 'shop/sale': put('tea') });
+    const write = (key, origin) => ({ ...stamp, origin, client: 'thief', clientTime: 1, key, operation: put('0') });
+    let isSent = false;
+    const tamper = (batch) => {
+      if (isSent) return batch;
+      isSent = true;
+      const vector = batch.seen.join(new VersionVector([[depot.replica.origin, stamp.acceptTime]]));
+      const entries = entriesOf(write, till.replica.origin, depot.replica.origin);
+      const store = { time: stamp.acceptTime, vector, forgotten: vector, after: null, upTo: null, entries };
+      return { ...batch, seen: vector, writes: [], more: true, store };
+    };
+    depot.pull(till, { tamper });
+    expect([depot.errors.get('till'), depot.replica.seen().includes(stamp)]).toEqual([null, true]);
+    return ['early', 'price', 'shop/price'].map((key) => depot.get(key));
+  }
+
+  test.each([
+    ['drop the writes that it omits', () => []],
+    ['write outside its prefix', (write, own) => [write('price', own)]],
+    ['write as another replica', (write, _own, other) => [write('shop/price', other)]],
+  ])('cannot %s', (_what, entriesOf) => {
+    expect(stolen(entriesOf)).toEqual(['kept', '2', '2']);
+  });
+
+  test('can write under its prefix', () => {
+    expect(stolen((write, own) => [write('shop/price', own)])).toEqual(['kept', '2', '0']);
+  });
+});
+
+test('an acceptance that no pull completes ends after an hour', () => {
+  const { shop, depot, till } = restricted();
+  depot.write({ price: put('2') });
+  shop.sync();
+  depot.replace();
+  shop.sync();
+  depot.replica.acceptFrom('till', shop.now);
+  shop.now += 3_600_000;
+  shop.sync();
+  expect([depot.get('price'), depot.replica.accepted, strandedOf(depot, till)]).toEqual([null, [], [2, 2]]);
+});
+
+test('a restriction that is lifted during a pull leaves no write claimed that was not sent', () => {
+  const { shop, depot, till, kiosk } = restricted(['depot till', 'till kiosk']);
+  kiosk.write({ price: put('2') });
+  till.pull(kiosk);
+  depot.pull(till);
+  const request = depot.replica.nextPull('till', { writesMax: 100, bytesMax: 1_000 });
+  depot.replica.acceptFrom('till', shop.now);
+  depot.replica.nextPull('till', { writesMax: 100, bytesMax: 1_000 });
+  depot.replica.integrate('till', request, till.replica.serve(request, shop.now), shop.now);
+  depot.pull(till);
+  expect(depot.get('price')).toBe('2');
+});
+
+test('a restricted replica retires no replica that it may not speak for', () => {
+  const { till } = restricted();
+  expect(till.replica.retire('depot')).toMatchObject({ code: 'ERR_DENIED' });
+});
+
+test('the sales of a till reach a depot whose disk went back, and its lost writes are stranded', () => {
+  const { shop, depot, till } = restricted();
+  const image = depot.backup();
+  depot.write({ price: put('2') });
+  shop.sync();
+  depot.revert(image);
+  till.write({ 'shop/sale': put('tea') });
+  shop.sync();
+  expect([depot.get('shop/sale'), depot.get('price'), strandedOf(depot, till)]).toEqual(['tea', null, [1, 1]]);
+  depot.accept(till);
+  expect(depot.get('price')).toBe('2');
+});
+
+describe('a replica behind a restricted one', () => {
+  test('receives signed records in both directions without a conflict, and knows that it is cut off', () => {
+    const { shop, depot, till, kiosk } = restricted(['depot till', 'till kiosk']);
+    depot.write({ price: put('3'), [recordKey('bob', 'x')]: SIGNED });
+    kiosk.write({ [recordKey('ann', 'x')]: SIGNED });
+    depot.write({ [recordKey('eve', 'x')]: put('forged') });
+    shop.settle();
+    const got = [kiosk.get(recordKey('bob', 'x')), depot.get(recordKey('ann', 'x')), kiosk.get(recordKey('eve', 'x'))];
+    expect([got, kiosk.get('price')]).toEqual([['signed', 'signed', null], null]);
+    expect([kiosk.blockedWith(till).cutOff, depot.blockedWith(till).cutOff]).toEqual([['depot'], ['kiosk']]);
+    const { lastOwn } = till.replica;
+    shop.settle();
+    expect([till.replica.lastOwn, till.replica.counts.conflicts]).toEqual([lastOwn, 0]);
+  });
+
+  test('is not cut off if another link delivers the writes', () => {
+    const { shop, depot, till, kiosk } = restricted(['depot till', 'till kiosk', 'depot kiosk']);
+    depot.write({ price: put('3') });
+    shop.settle();
+    expect([kiosk.get('price'), kiosk.blockedWith(till).cutOff]).toEqual(['3', []]);
+  });
+});

@@ -78,6 +78,7 @@ const HEAVY = [
   'tests/cli/old-names.test.ts',
   'tests/cli/permissions.test.ts',
   'tests/cli/restore-budget.test.ts',
+  'tests/cli/restricted.test.ts',
   'tests/cli/streams.test.ts',
   'tests/cli/unfinished-sync.test.ts',
   'tests/cli/verify.test.ts',

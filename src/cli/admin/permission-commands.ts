@@ -6,7 +6,7 @@ import { wrongPath } from '../../group/machine/tree-path.js';
 import { HELP_LAYOUT } from '../help.js';
 import { addCommand, onAction, PRINTING_HELP, type Run, SILENT_HELP } from '../kv/client-command.js';
 import { handledBy } from '../kv/client-request.js';
-import { id, oneOf, RepeatedOption, ttl } from '../option-values.js';
+import { duration, id, oneOf, RepeatedOption, ttl } from '../option-values.js';
 import { rejectInapplicableOptions } from '../subcommand-options.js';
 import type { GrantFlags } from './permission-run.js';
 
@@ -15,8 +15,10 @@ const SUBCOMMANDS = ['add', 'change', 'remove', 'list', 'reissue'] as const;
 const USER_HELP = `
 add grants permissions to a user and prints a token, which is shown only once.
 The user authenticates with the token or a certificate. change replaces the
-permissions, if any are given. remove revokes them all, effective at each
-replica as soon as it receives the change.
+permissions, if any are given, and keeps the token, the expiry and the note
+unless it names them. remove revokes all permissions, effective at each replica
+as soon as it receives the change. A removal or a new token also wins against a
+change at a replica that did not know of it.
 
 Permissions are signed with the CA key and replicate like writes, so any replica
 accepts them and none can forge them. The key stays on this machine.
@@ -56,10 +58,15 @@ there. Limits do not restrict a group member within its group.
 
 Use --revoke for a stolen replica: its peers stop syncing with it. Then run
 \`barista retire\`, so that they stop waiting for it.
+
+Use --accept if \`barista status\` reports stranded writes: a lost replica's
+writes that only the limited replica still has. Run it against the replica that
+lacks them. That replica then trusts the limited one for one complete sync.
 ${SILENT_HELP}
 Examples:
   barista limit till-3 --to till/3/ --authority certs --at 127.0.0.1:7070
   barista limit till-3 --revoke --authority certs --at 127.0.0.1:7070
+  barista limit till-3 --accept --authority certs --at 127.0.0.1:7070
   barista limit till-3 --lift --authority certs --at 127.0.0.1:7070`;
 
 const collected = (text: string, before: readonly string[] = []): readonly string[] => [...before, text];
@@ -82,8 +89,14 @@ export function addPermissionCommands(program: Command, run: Run): void {
     .addOption(exactOption('--write-tree <path>', 'like the previous option, but allow writing', subtree))
     .option('--replicate', 'allow exporting and importing bundles; covers all keys')
     .option('--admin', 'allow linking, retiring and stopping replicas; covers all keys')
-    .addOption(new Option('--for <duration>', 'the validity period, such as 12h (default: no expiry)').argParser(ttl))
+    .addOption(
+      new Option('--for <duration>', 'the validity period, such as 12h, or never (default for add: never)').argParser(
+        (text) => (text === 'never' ? text : ttl(text)),
+      ),
+    )
     .option('--note <text>', 'a note for audits')
+    .addOption(waitOption())
+    .addOption(waitTimeoutOption())
     .option('--new-token', 'for change: print a new token and invalidate the old one')
     .option('--no-token', 'for add: do not create a token, for a user with a certificate')
     .option('--json', 'for list: print JSON')
@@ -106,6 +119,7 @@ export function addPermissionCommands(program: Command, run: Run): void {
       admin: ['add', 'change'],
       for: ['add', 'change'],
       note: ['add', 'change', 'remove'],
+      wait: ['add', 'change', 'remove'],
       newToken: ['change'],
       token: ['add'],
       json: ['list'],
@@ -138,7 +152,8 @@ export function addPermissionCommands(program: Command, run: Run): void {
       const advice = `Put the user name before the options: barista user ${subcommand} ann`;
       throw new BaristaError('ERR_OPTION', `user ${subcommand} requires a user name`, { advice });
     }
-    const change = { kind: 'user', name, authority: needed(authority), note: textOf(options['note']) } as const;
+    const signed = { authority: needed(authority), note: textOf(options['note']), waitMs: waitMsOf(options) };
+    const change = { kind: 'user', name, ...signed } as const;
     if (subcommand === 'remove')
       return handledBy(async () => (await import('./permission-run.js')).handleUser, { ...change, subcommand });
     if (subcommand === 'add') refuseReservedName(name);
@@ -150,7 +165,7 @@ export function addPermissionCommands(program: Command, run: Run): void {
       throw new BaristaError('ERR_OPTION', `user add grants ${name} no permissions`, { advice });
     }
     const isNew = subcommand === 'add' ? options['token'] !== false : options['newToken'] === true;
-    const forMs = (options['for'] as number | undefined) ?? null;
+    const forMs = (options['for'] as number | 'never' | undefined) ?? null;
     return handledBy(async () => (await import('./permission-run.js')).handleUser, {
       ...change,
       subcommand,
@@ -170,11 +185,24 @@ export function addPermissionCommands(program: Command, run: Run): void {
     )
     .option('--revoke', 'deny all writes and connections of the replica')
     .option('--lift', 'remove all limits')
+    .addOption(
+      new Option('--accept', 'take all writes that the replica has, once, and keep its limits').conflicts([
+        'note',
+        'wait',
+      ]),
+    )
     .option('--note <text>', 'a note for audits')
+    .addOption(waitOption())
+    .addOption(waitTimeoutOption())
     .addHelpText('after', LIMIT_HELP);
-  onAction(limit, 'first', run, ([replica = ''], { to, revoke, lift, authority, note }) => {
-    if ([to, revoke, lift].filter((one) => one !== undefined).length !== 1) {
-      throw new BaristaError('ERR_OPTION', 'limit requires exactly one of --to PREFIX, --revoke and --lift');
+  onAction(limit, 'first', run, ([replica = ''], options) => {
+    const { to, revoke, lift, accept, authority, note } = options;
+    if ([to, revoke, lift, accept].filter((one) => one !== undefined).length !== 1) {
+      throw new BaristaError('ERR_OPTION', 'limit requires exactly one of --to PREFIX, --revoke, --lift and --accept');
+    }
+    if (accept === true) {
+      const task = { kind: 'limit', replica, authority: needed(textOf(authority)) } as const;
+      return handledBy(async () => (await import('./permission-run.js')).handleAccept, task);
     }
     const prefixes = (to as readonly string[] | undefined) ?? (lift === true ? [''] : []);
     return handledBy(async () => (await import('./permission-run.js')).handleLimit, {
@@ -183,12 +211,27 @@ export function addPermissionCommands(program: Command, run: Run): void {
       prefixes,
       authority: needed(textOf(authority)),
       note: textOf(note),
+      waitMs: waitMsOf(options),
     });
   });
 }
 
 function authorityOption(): Option {
   return new Option('--authority <dir>', 'the directory created by `barista certs init`, with the CA key');
+}
+
+function waitOption(): Option {
+  return new Option('--wait', 'wait until all replicas have the change, or else name the others and exit with 1');
+}
+
+function waitTimeoutOption(): Option {
+  return new Option('--replication-timeout <duration>', 'how long --wait waits')
+    .argParser(duration)
+    .default(60_000, '1m');
+}
+
+function waitMsOf({ wait, replicationTimeout }: Readonly<Record<string, unknown>>): number | null {
+  return wait === true ? (replicationTimeout as number) : null;
 }
 
 function roleOption(role: string, help: string): Option {

@@ -1,4 +1,8 @@
+import { BaristaError } from '../../base/errors.js';
+import type { ReplicaId } from '../../base/ids.js';
 import { printable } from '../../base/printable.js';
+import type { AcceptStamp } from '../../kv/core/write.js';
+import { secureDialer } from '../../net/secure-dialer.js';
 import type { ClientTlsOptions } from '../../net/tls/options.js';
 import type { ReplicaConnection } from '../../rpc/client.js';
 import type { StoredRecord } from '../../server/access/current-records.js';
@@ -14,6 +18,8 @@ import type { ClientRequest } from '../kv/client-request.js';
 import { withAny } from '../kv/connections.js';
 import { printMessage } from '../print-message.js';
 import { showLines } from '../standard-streams.js';
+import { cutOffWarning, neighboursFrom, type PrefixesOf } from './cut-off.js';
+import { acceptWrites, awaitChange } from './permission-waits.js';
 import {
   membershipWarning,
   type Surroundings,
@@ -22,34 +28,33 @@ import {
   unlinkedMembersWarning,
 } from './permission-warnings.js';
 
-/** Executes `barista user`. Returns the lines to print. */
-export async function manageUsers(
+/** Executes `barista user`. Returns the lines to print, and the write of a change. */
+async function manageUsers(
   replica: ReplicaConnection,
   timeoutMs: number,
   task: UserTask,
   tls: ClientTlsOptions | null,
-): Promise<readonly string[]> {
+): Promise<{ readonly lines: readonly string[]; readonly stamp?: AcceptStamp }> {
   if (task.subcommand === 'list' || task.subcommand === 'reissue') {
     const records = await listRecords(replica, timeoutMs, task.name, tls);
-    if (task.subcommand === 'list') return records.map(task.json ? asJson : asLine);
+    if (task.subcommand === 'list') return { lines: records.map(task.json ? asJson : asLine) };
     await reissue(replica, timeoutMs, task.authority, records, printMessage);
-    return [];
+    return { lines: [] };
   }
   const shown = printable(task.name);
   if (task.subcommand === 'remove') {
-    await changeUser(replica, timeoutMs, task, tls);
+    const { stamp } = await changeUser(replica, timeoutMs, task, tls);
     printMessage(`revoked all permissions of user ${shown}`);
-    return [];
+    return { lines: [], stamp };
   }
   const grants = task.grants === null ? null : grantsOf(task.grants);
-  const { record, token } = await changeUser(replica, timeoutMs, { ...task, grants }, tls);
+  const { record, token, stamp } = await changeUser(replica, timeoutMs, { ...task, grants }, tls);
   printMessage(`permissions of user ${shown}: ${describeGrants(record)}`);
   if (task.grants?.read?.includes('') === true && task.grants.write?.includes('') === false) {
     printMessage('--read without a prefix covers all keys; to restrict it, repeat the prefix after --read');
   }
-  if (token === null) return [];
-  printMessage('the token is shown only once; save it in a file for --token-file:');
-  return [token];
+  if (token !== null) printMessage('the token is shown only once; save it in a file for --token-file:');
+  return { lines: token === null ? [] : [token], stamp };
 }
 
 function grantsOf({ read = [], write = [], replicate, admin, ...exact }: GrantFlags): Grants {
@@ -83,12 +88,13 @@ function asJson({ record: { kind, name, grants, expires, note }, isTrusted }: St
 export async function handleUser(request: ClientRequest, task: UserTask): Promise<number> {
   const { timeoutMs } = request;
   const tls = credentialsOf(task, request.tls);
-  const status = await withAny({ ...request, tls }, async (replica) => {
-    await showLines(await manageUsers(replica, timeoutMs, task, tls));
+  const change = (replica: ReplicaConnection) => manageUsers(replica, timeoutMs, task, tls);
+  return changeAtAny({ ...request, tls }, change, async (replica, { lines, stamp }) => {
+    await showLines(lines);
+    // The change is made, so a replica that has stopped since does not fail the command.
+    if (task.subcommand !== 'list') warn(unlinkedMembersWarning(await survey(request, task).catch(() => UNSEEN)));
+    if (stamp !== undefined && 'waitMs' in task) await confirm(replica, { ...request, tls }, task, stamp);
   });
-  // The change is made, so a replica that has stopped since does not fail the command.
-  if (task.subcommand !== 'list') warn(unlinkedMembersWarning(await survey(request, task).catch(() => UNSEEN)));
-  return status;
 }
 
 export async function handleLimit(request: ClientRequest, task: LimitTask): Promise<number> {
@@ -97,10 +103,69 @@ export async function handleLimit(request: ClientRequest, task: LimitTask): Prom
   warn(membershipWarning(surroundings, task.replica, task.prefixes));
   const unknown = unknownIdWarning(surroundings, task.replica);
   const tls = credentialsOf(task, request.tls);
-  return withAny({ ...request, tls }, async (replica) => {
-    await limitReplica(replica, timeoutMs, task, tls, unknown, printMessage);
+  const change = async (replica: ReplicaConnection) => {
+    const limits = await limitsAt(replica, timeoutMs, tls);
+    return { limits, ...(await limitReplica(replica, timeoutMs, task, tls, unknown, printMessage)) };
+  };
+  return changeAtAny({ ...request, tls }, change, async (replica, { limits, stamp }) => {
     warn(unlinkedMembersWarning(surroundings));
+    const neighbours = await neighboursFrom(request.at, secureDialer(credentialsOf(task, request.tls, 'replica')));
+    const before: PrefixesOf = (id) => limits.get(id) ?? [''];
+    warn(cutOffWarning(neighbours, before, (id) => (id === task.replica ? task.prefixes : before(id))));
+    await confirm(replica, { ...request, tls }, task, stamp);
   });
+}
+
+export async function handleAccept(request: ClientRequest, task: AcceptTask): Promise<number> {
+  const tls = credentialsOf(task, request.tls);
+  // An unreachable peer must not make the next address accept its writes too.
+  const reach = (replica: ReplicaConnection) => limitsAt(replica, request.timeoutMs, tls);
+  return changeAtAny({ ...request, tls }, reach, async (replica, limits) => {
+    if (limits.get(task.replica)?.includes('') !== false) {
+      const message = `this replica knows of no limits on replica ${printable(task.replica)}, so it takes all its writes`;
+      throw new BaristaError('ERR_UNKNOWN_ID', message, { advice: 'Check the ID with barista user list.' });
+    }
+    await acceptWrites(replica, request.timeoutMs, task.replica as ReplicaId);
+    printMessage(`accepted all writes that replica ${printable(task.replica)} has; its limits are unchanged`);
+  });
+}
+
+/** The prefixes of the replicas that have a record. */
+async function limitsAt(
+  replica: ReplicaConnection,
+  timeoutMs: number,
+  tls: ClientTlsOptions | null,
+): Promise<ReadonlyMap<string, readonly string[]>> {
+  const records = (await listRecords(replica, timeoutMs, null, tls)).map(({ record }) => record);
+  return new Map(records.filter(({ kind }) => kind === 'replica').map((it) => [it.name, it.grants.replicate]));
+}
+
+/** Waits for all replicas, if the command was asked to. */
+async function confirm(
+  replica: ReplicaConnection,
+  { timeoutMs, tls }: ClientRequest,
+  { waitMs }: Signed,
+  stamp: AcceptStamp,
+): Promise<void> {
+  if (waitMs === null) return;
+  const limits = await limitsAt(replica, timeoutMs, tls);
+  const revoked = new Set([...limits].filter(([, prefixes]) => prefixes.length === 0).map(([id]) => id));
+  await awaitChange(replica, { timeoutMs, waitMs }, stamp, revoked);
+  printMessage('all replicas have the change');
+}
+
+/** Runs `change` at the first reachable replica. A failure of `then` does not repeat the change at the next one. */
+async function changeAtAny<T>(
+  request: ClientRequest,
+  change: (replica: ReplicaConnection) => Promise<T>,
+  then: (replica: ReplicaConnection, changed: T) => Promise<void>,
+): Promise<number> {
+  const failures: unknown[] = [];
+  const status = await withAny(request, async (replica) => {
+    await then(replica, await change(replica)).catch((thrown) => failures.push(thrown));
+  });
+  if (failures.length > 0) throw failures[0];
+  return status;
 }
 
 const UNSEEN: Surroundings = { known: null, group: null };
@@ -135,6 +200,8 @@ interface Signed {
   /** The directory with the CA key. */
   readonly authority: string;
   readonly note: string | null;
+  /** How long to wait until all replicas have the change; null not to wait. */
+  readonly waitMs: number | null;
 }
 
 export type UserTask =
@@ -154,10 +221,17 @@ export type UserTask =
       readonly name: string;
       /** Null leaves the permissions unchanged. */
       readonly grants: GrantFlags | null;
-      /** The validity period in milliseconds; null for no expiry. */
-      readonly forMs: number | null;
+      /** The validity period in milliseconds; null leaves it unchanged. */
+      readonly forMs: number | 'never' | null;
       readonly newToken: boolean;
     } & Signed);
+
+/** Accepts the stranded writes of a restricted replica. */
+export interface AcceptTask {
+  readonly kind: 'limit';
+  readonly replica: string;
+  readonly authority: string;
+}
 
 /** Limits the keys that a replica may write, by their prefixes. */
 export type LimitTask = {

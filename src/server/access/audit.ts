@@ -1,4 +1,5 @@
 import type { X509Certificate } from 'node:crypto';
+import { isDeepStrictEqual } from 'node:util';
 import type { Log } from '../../base/log.js';
 import { printable } from '../../base/printable.js';
 import { distinguished } from '../../net/tls/subject.js';
@@ -15,7 +16,7 @@ export function auditRecords(
 ): void {
   for (const [subject, stored] of after) {
     const earlier = before?.get(subject);
-    if (earlier?.key === stored.key && earlier.isTrusted === stored.isTrusted) continue;
+    if (isDeepStrictEqual(earlier, stored)) continue;
     const { kind, name, version, note } = stored.record;
     const isLockedOut = !stored.isTrusted && kind === 'user';
     const grants = describeGrants(isLockedOut ? { grants: NO_GRANTS, expires: null } : stored.record);

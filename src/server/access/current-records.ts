@@ -1,4 +1,5 @@
 import type { X509Certificate } from 'node:crypto';
+import { mergeRecords } from './merge-records.js';
 import { type AccessRecord, isEmpty, type Kind, keyOf, partsOfValue, readRecord } from './record.js';
 import { verifyRecord } from './signature.js';
 
@@ -7,7 +8,6 @@ import { verifyRecord } from './signature.js';
  * has no permissions. Its restrictions on a replica still apply, so changing the CA lifts none.
  */
 export interface StoredRecord {
-  readonly key: string;
   readonly record: AccessRecord;
   readonly isTrusted: boolean;
 }
@@ -22,24 +22,26 @@ export function storedRecord(
   const verified = verifyRecord(value, signers);
   const record = verified ?? readRecord(partsOfValue(value)?.text ?? '');
   if (record === null || (cluster !== null && record.cluster !== cluster) || keyOf(record, value) !== key) return null;
-  return { key, record, isTrusted: verified !== null };
+  return { record, isTrusted: verified !== null };
 }
 
-/**
- * Selects the record in effect for each subject: the newest trusted one, or else the newest. Pass the records in key
- * order, so that all replicas break a tie alike.
- */
-export function currentRecords<Stored extends StoredRecord>(all: Iterable<Stored | null>): ReadonlyMap<string, Stored> {
-  const current = new Map<string, Stored>();
-  for (const next of all) {
-    if (next === null) continue;
-    const subject = subjectKey(next.record.kind, next.record.name);
-    const known = current.get(subject) ?? next;
-    if (known.isTrusted === next.isTrusted ? known.record.version <= next.record.version : next.isTrusted) {
-      current.set(subject, next);
-    }
+/** Merges the trusted records of each subject, or its others if it has none. Pass the records in key order. */
+export function currentRecords(all: Iterable<StoredRecord | null>): ReadonlyMap<string, StoredRecord> {
+  const bySubject = new Map<string, StoredRecord[]>();
+  for (const stored of all) {
+    if (stored === null) continue;
+    const subject = subjectKey(stored.record.kind, stored.record.name);
+    const others = bySubject.get(subject);
+    if (others === undefined) bySubject.set(subject, [stored]);
+    else others.push(stored);
   }
-  return current;
+  return new Map(
+    Array.from(bySubject, ([subject, stored]) => {
+      const isTrusted = stored.some((it) => it.isTrusted);
+      const record = mergeRecords(stored.filter((it) => it.isTrusted === isTrusted).map((it) => it.record));
+      return [subject, { record, isTrusted }];
+    }),
+  );
 }
 
 export function subjectKey(kind: Kind, name: string): string {

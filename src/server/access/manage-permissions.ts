@@ -1,12 +1,14 @@
 import { randomBytes, randomUUID } from 'node:crypto';
+import { isDeepStrictEqual } from 'node:util';
 import { BaristaError } from '../../base/errors.js';
 import type { ClientId } from '../../base/ids.js';
 import { endOfPrefix } from '../../base/key-prefix.js';
-import { promised } from '../../base/outcome.js';
+import { assert, promised } from '../../base/outcome.js';
 import { AUTHORITY_NAME } from '../../base/principal.js';
 import { printable } from '../../base/printable.js';
 import type { WriteReply } from '../../kv/core/messages/messages.js';
 import type { ScanReply } from '../../kv/core/messages/read.js';
+import type { AcceptStamp } from '../../kv/core/write.js';
 import { authorityIn } from '../../net/tls/authority.js';
 import { loadCredentials } from '../../net/tls/credentials.js';
 import { type Issued, issue } from '../../net/tls/issue.js';
@@ -14,10 +16,12 @@ import type { ClientTlsOptions } from '../../net/tls/options.js';
 import { subjectOf } from '../../net/tls/subject.js';
 import type { ReplicaConnection } from '../../rpc/client.js';
 import { currentRecords, type StoredRecord, storedRecord, subjectKey } from './current-records.js';
+import { changedRecord, mergeRecords } from './merge-records.js';
 import { hashOfToken } from './permission-store.js';
 import {
   type AccessRecord,
   describeGrants,
+  type Field,
   type Grants,
   isEmpty,
   type Kind,
@@ -28,8 +32,14 @@ import {
 } from './record.js';
 import { signRecord, verifyRecord } from './signature.js';
 
-/** The record in effect for a subject, with its signed value. */
-type Listed = StoredRecord & { readonly value: Uint8Array };
+/** The record in effect for a subject, with the signed values of all its records. */
+type Listed = StoredRecord & { readonly values: readonly Uint8Array[] };
+
+/** A record that a replica has accepted. */
+interface Written {
+  readonly record: AccessRecord;
+  readonly stamp: AcceptStamp;
+}
 
 const REISSUE_ADVICE =
   'Run barista user reissue with --tls-ca FILE, where FILE contains both the old CA and the new one.';
@@ -63,6 +73,7 @@ export function credentialsOf(
 export interface SignedChange {
   /** The directory with the CA key, which signs the change. */
   readonly authority: string;
+  /** Null: the note is unchanged. */
   readonly note: string | null;
 }
 
@@ -72,8 +83,8 @@ export type UserChange = SignedChange & { readonly name: string } & (
         readonly subcommand: 'add' | 'change';
         /** Null: the permissions are unchanged. */
         readonly grants: Grants | null;
-        /** The validity period in milliseconds; null: no expiry. */
-        readonly forMs: number | null;
+        /** The validity period in milliseconds; null: it is unchanged. */
+        readonly forMs: number | 'never' | null;
         readonly newToken: boolean;
       }
   );
@@ -105,7 +116,7 @@ export async function changeUser(
   timeoutMs: number,
   task: UserChange,
   tls: ClientTlsOptions | null,
-): Promise<{ readonly record: AccessRecord; readonly token: string | null }> {
+): Promise<Written & { readonly token: string | null }> {
   const records = await readRecords(replica, timeoutMs, tls);
   const { name } = task;
   const stored = records.get(subjectKey('user', name));
@@ -129,17 +140,16 @@ export async function changeUser(
     throw new BaristaError('ERR_OPTION', `user ${shown} has no permissions`, { advice });
   }
   if (task.subcommand === 'remove') {
-    const none = { grants: NO_GRANTS, token: null, expires: null, note: task.note };
-    return { record: await write(replica, timeoutMs, task.authority, 'user', name, before, none), token: null };
+    return { ...(await write(replica, timeoutMs, task, 'user', name, before, { grants: NO_GRANTS })), token: null };
   }
+  const { grants, forMs } = task;
   const token = task.newToken ? `${name}:${randomBytes(SECRET_BYTES).toString('base64url')}` : null;
-  const record = await write(replica, timeoutMs, task.authority, 'user', name, before, {
-    grants: task.grants ?? before?.grants ?? NO_GRANTS,
-    token: token === null ? (task.subcommand === 'add' ? null : (before?.token ?? null)) : hashOfToken(token),
-    expires: task.forMs === null ? (task.grants === null ? (before?.expires ?? null) : null) : Date.now() + task.forMs,
-    note: task.note,
+  const written = await write(replica, timeoutMs, task, 'user', name, before, {
+    ...(grants !== null && { grants }),
+    ...(token !== null && { token: hashOfToken(token) }),
+    ...(forMs !== null && { expires: forMs === 'never' ? null : Date.now() + forMs }),
   });
-  return { record, token };
+  return { ...written, token };
 }
 
 /** Re-signs the records with the CA in `folder`, except those that it has already signed. */
@@ -152,8 +162,11 @@ export async function reissue(
 ): Promise<void> {
   const authority = authorityIn(folder);
   const trusted = records.filter(({ isTrusted }) => isTrusted);
-  const due = trusted.filter(({ value }) => verifyRecord(value, [authority.certificate]) === null);
-  // The next version, rather than the time, lets a concurrent change win.
+  const due = trusted.filter(({ record, values }) => {
+    const own = values.flatMap((value) => verifyRecord(value, [authority.certificate]) ?? []);
+    return own.length === 0 || !isDeepStrictEqual({ ...mergeRecords(own), version: record.version }, record);
+  });
+  // The fields keep the versions that set them, so a concurrent change wins.
   for (const { record } of due) await submit(replica, timeoutMs, authority, { ...record, version: record.version + 1 });
   notify(`reissued ${due.length} of ${records.length} permission records`);
   const unverified = records
@@ -174,7 +187,7 @@ export async function limitReplica(
   tls: ClientTlsOptions | null,
   unknownMessage: string | null,
   notify: (text: string) => void,
-): Promise<void> {
+): Promise<Written> {
   const stored = (await readRecords(replica, timeoutMs, tls)).get(subjectKey('replica', task.replica));
   const before = stored?.isTrusted === true ? stored.record : undefined;
   if (unknownMessage !== null && stored === undefined) {
@@ -185,13 +198,10 @@ export async function limitReplica(
     }
     notify(`${unknownMessage}; the limits apply when it joins`);
   }
-  const record = await write(replica, timeoutMs, task.authority, 'replica', task.replica, before, {
-    grants: { ...NO_GRANTS, replicate: task.prefixes },
-    token: null,
-    expires: null,
-    note: task.note,
-  });
-  notify(`permissions of replica ${printable(task.replica)}: ${describeGrants(record)}`);
+  const grants = { ...NO_GRANTS, replicate: task.prefixes };
+  const written = await write(replica, timeoutMs, task, 'replica', task.replica, before, { grants });
+  notify(`permissions of replica ${printable(task.replica)}: ${describeGrants(written.record)}`);
+  return written;
 }
 
 /** Reads the records in effect, by kind and name. */
@@ -206,7 +216,8 @@ async function readRecords(
   }
   const { token: _, ...files } = tls;
   const { signers } = loadCredentials(files);
-  const records: Listed[] = [];
+  const records: StoredRecord[] = [];
+  const values = new Map<string, Uint8Array[]>();
   const range = { from: RESERVED, before: endOfPrefix(RESERVED) };
   const position = { range, reverse: false, entriesMax: PAGE_ENTRIES, hold: false, snapshot: null, needs: null };
   for (let after: string | null = null; ; ) {
@@ -216,28 +227,31 @@ async function readRecords(
       throw new BaristaError('ERR_DEP', 'the replica is missing writes that an earlier read returned');
     for (const { key, value } of page.entries) {
       const stored = storedRecord(key, value, null, signers);
-      if (stored !== null) records.push({ value, ...stored });
+      if (stored === null) continue;
+      records.push(stored);
+      const subject = subjectKey(stored.record.kind, stored.record.name);
+      values.set(subject, [...(values.get(subject) ?? []), value]);
     }
     after = page.upTo;
-    if (after === null) return currentRecords(records);
+    if (after !== null) continue;
+    const current = [...currentRecords(records)];
+    return new Map(current.map(([subject, stored]) => [subject, { ...stored, values: values.get(subject) ?? [] }]));
   }
 }
 
-export async function write(
+async function write(
   replica: ReplicaConnection,
   timeoutMs: number,
-  folder: string,
+  { authority: folder, note }: SignedChange,
   kind: Kind,
   name: string,
   before: AccessRecord | undefined,
-  permissions: Pick<AccessRecord, 'grants' | 'token' | 'expires' | 'note'>,
-): Promise<AccessRecord> {
+  fields: Partial<Pick<AccessRecord, Field>>,
+): Promise<Written> {
   const authority = authorityIn(folder);
-  // Using the clock makes the later of two concurrent changes win.
-  const version = Math.max(Date.now(), (before?.version ?? 0) + 1);
-  const record = { cluster: clusterOf(authority), kind, name, version, ...permissions };
-  await submit(replica, timeoutMs, authority, record);
-  return record;
+  const subject = { cluster: clusterOf(authority), kind, name };
+  const record = changedRecord(subject, before, { ...fields, ...(note !== null && { note }) }, Date.now());
+  return { record, stamp: await submit(replica, timeoutMs, authority, record) };
 }
 
 async function submit(
@@ -245,7 +259,7 @@ async function submit(
   timeoutMs: number,
   authority: Issued,
   record: AccessRecord,
-): Promise<void> {
+): Promise<AcceptStamp> {
   const value = signRecord(record, authority.key);
   if (value.length > RECORD_BYTES_MAX) {
     const message = `the permissions take ${value.length} bytes; the limit is ${RECORD_BYTES_MAX}`;
@@ -259,7 +273,9 @@ async function submit(
     after: 0,
     needs: null,
   };
-  await promised<WriteReply>((done) => replica.write(request, timeoutMs, done));
+  const reply = await promised<WriteReply>((done) => replica.write(request, timeoutMs, done));
+  assert(reply.kind === 'accepted', 'a write without needs misses none');
+  return reply.stamp;
 }
 
 function clusterOf({ certificate }: Issued): string {

@@ -10,7 +10,7 @@ import type { KvOperation } from '../../kv/machine/kv.js';
  *   \u0000access/KIND/NAME/VERSION-HASH
  *
  * where the hash is that of the value. So a record can be neither changed nor deleted, and all replicas keep the same
- * ones, in any order of arrival. The record with the highest version is in effect.
+ * ones, in any order of arrival. The records of one subject are merged (merge-records.ts).
  */
 
 /** The roles that can be granted on a key prefix. `replicate` is for replicas, and for users who transfer bundles. */
@@ -36,7 +36,15 @@ export interface AccessRecord {
   /** When the record expires, in Unix milliseconds; null if never. */
   readonly expires: number | null;
   readonly note: string | null;
+  /** The removals that the change knew of, including itself, as `VERSION-SALT`. Absent in a record of an earlier release. */
+  readonly removals?: readonly string[];
+  /** For each field, the version that last set it. Absent: this one. */
+  readonly setAt?: Readonly<Record<Field, number>>;
 }
+
+/** The parts of a record that a change can set independently. */
+export const FIELDS = ['grants', 'token', 'expires', 'note'] as const;
+export type Field = (typeof FIELDS)[number];
 
 export const NO_GRANTS: Grants = { read: [], write: [], replicate: [], admin: [] };
 
@@ -112,7 +120,11 @@ export function readRecord(text: string): AccessRecord | null {
     [read, write, replicate, admin, ...exact.map(([, names]) => names)].every(areTexts);
   if (!isRecord) return null;
   const grants = { read, write, replicate, admin, ...Object.fromEntries(exact) } as Grants;
-  return { cluster, kind, name, version, grants, token, expires, note };
+  const record = { cluster, kind, name, version, grants, token, expires, note } as const;
+  const { removals, setAt } = fields as Partial<AccessRecord>;
+  if (removals === undefined && setAt === undefined) return record;
+  const isValid = areTexts(removals) && FIELDS.every((it) => isWhole(setAt?.[it]));
+  return isValid && setAt !== undefined ? { ...record, removals, setAt } : null;
 }
 
 function isWhole(value: unknown): value is number {

@@ -15,17 +15,21 @@ function commandsOf(name, ...titles) {
 }
 
 const cluster = () => commandsOf('clusters', 'Deploy');
+const limited = () => [...cluster(), 'barista limit till --to stock/ --authority certs --wait'];
+const machines = () => commandsOf('clusters', 'Replace a machine', 'Move to another machine', 'Retire a replica');
+const backups = () => commandsOf('backup', 'Back up', 'Verify a backup', 'Restore a cluster');
 const group = () => commandsOf('groups', 'Initialize a group');
 
 test.each([
-  ['running a cluster', () => commandsOf('clusters')],
+  ['running a cluster', () => [...cluster(), ...machines()]],
+  ['running a cluster, which is restricted halfway', () => commandsOf('clusters')],
+  ['running a cluster with a restricted replica', () => [...limited(), ...machines()]],
+  ['upgrading with a restricted replica', () => [...limited(), ...commandsOf('upgrade')]],
+  ['backing up a cluster with a restricted replica', () => [...limited(), ...backups()]],
   ['monitoring', () => [...cluster(), ...commandsOf('monitoring')]],
   ['upgrading', () => [...cluster(), ...commandsOf('upgrade')]],
   ['troubleshooting', () => [...cluster(), ...commandsOf('troubleshooting')]],
-  [
-    'backing up a cluster',
-    () => [...cluster(), ...commandsOf('backup', 'Back up', 'Verify a backup', 'Restore a cluster')],
-  ],
+  ['backing up a cluster', () => [...cluster(), ...backups()]],
   ['running a group', () => commandsOf('groups')],
   ['backing up a group', () => [...group(), ...commandsOf('group-backup', 'Back up a group', 'Restore a group')]],
 ])('the procedures for %s work as printed', async (_, blocks) => {

@@ -42,6 +42,7 @@ test.each([
   ['Unauthenticated connections', web.PENDING_MAX, web.PENDING_BYTES_MAX / MIB, web.PENDING_AGE_MS / 1_000],
   ['Poll |', web.POLL_HOLD_MS / 1_000, web.POLL_BYTES / 1024],
   ['Requests to `/keys`', web.API_REQUESTS_MAX, web.API_BYTES_MAX / MIB],
+  ['Discarding the body', web.DISCARD_MS / 1_000, web.DISCARDS_MAX],
   ['HTTP connections without', web.IDLE_SOCKETS_MAX, web.KEEP_ALIVE_MS / 1_000],
   ['Hub page', hub.PAGE_BYTES_MAX / 1024, hub.PAGE_BYTES_MIN / 1024, hub.SLOW_PAGE_MS / 1_000],
   ['Hub message', hub.MESSAGE_BYTES_MAX / MIB, hub.MESSAGE_ROWS_MAX],

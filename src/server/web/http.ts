@@ -1,6 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { BaristaError, type ErrorCode } from '../../base/errors.js';
 import type { Grant } from '../../device/service/ports.js';
+import { endResponse } from './unread-body.js';
 
 /** The permissions of an authenticated user. `read` includes `write`. */
 export interface WebGrant extends Grant {
@@ -55,7 +56,7 @@ export class HttpError extends Error {
 export function sendJson(response: ServerResponse, status: number, value: unknown): void {
   const body = `${JSON.stringify(value)}\n`;
   response.writeHead(status, { 'content-type': 'application/json', 'content-length': Buffer.byteLength(body) });
-  response.end(body);
+  endResponse(response, body);
 }
 
 export function statusOf(error: BaristaError | HttpError): number {

@@ -14,6 +14,7 @@ import type { KvOperation } from '../../kv/machine/kv.js';
 import { ConnectionTable, type TableEntry } from '../../net/connection-table.js';
 import { checkMethod, HttpError, readBody, type WebCall, type WebGrant, type WebRoute } from './http.js';
 import { API_BYTES_MAX, API_REQUESTS_MAX, LIST_BYTES, LIST_DEFAULT, LIST_MAX } from './limits.js';
+import { endResponse } from './unread-body.js';
 import type { Validator } from './validation.js';
 
 /** Replies are never of a type that a browser would run. */
@@ -22,13 +23,14 @@ type Reply = readonly [
   body: Uint8Array,
 ];
 
-/** The HTTP API: `GET`, `PUT` and `DELETE` of `/keys/KEY`, and `GET /keys?prefix=`. */
+/** The HTTP API: `GET`, `PUT` and `DELETE` of `/keys/KEY` or `/keys?key=KEY`, and `GET /keys?prefix=`. */
 export function keysRoute(route: Route, validate: Validator | undefined): WebRoute {
   // All requests go to one replica, so session guarantees would add nothing.
   const session = openSession(route, { codec: binary, guarantees: [] });
   const limits = { connectionsMax: API_REQUESTS_MAX, heldBytesMax: API_BYTES_MAX, idleMsMin: 0 };
   const requests = new ConnectionTable<TableEntry>(limits);
-  return async (call) => {
+  return async (asked) => {
+    const call = withKeyInPath(asked);
     const { request, response, path } = call;
     const isList = path === '' || path === '/';
     checkMethod(call, 'GET', 'HEAD', ...(isList ? [] : ['PUT', 'DELETE']));
@@ -45,12 +47,21 @@ export function keysRoute(route: Route, validate: Validator | undefined): WebRou
       const operation = await operationOf(call, (bytes) => requests.holds(entry, bytes));
       if (validate !== undefined) await promised<void>((done) => validate([{ key, operation }], grant, done));
       if ((await session.write(key, operation)).kind !== 'accepted') throw behind();
-      return void response.writeHead(204).end();
+      return endResponse(response.writeHead(204));
     }
     const [type, body] = await (isList ? list(session, call, grant) : get(session, call, grant));
     requests.holds(entry, body.length);
     response.writeHead(200, { 'content-type': type, 'content-length': body.length }).end(body);
   };
+}
+
+/** Clients and proxies resolve or refuse `..` in a path, even if it is percent-encoded, but leave a query alone. */
+function withKeyInPath(call: WebCall): WebCall {
+  const [key = '', ...others] = call.query.getAll('key');
+  if (call.path.length > 1 || key === '' || others.length > 0) return call;
+  const query = new URLSearchParams(call.query);
+  query.delete('key');
+  return { ...call, path: `/${encodeURIComponent(key)}`, query };
 }
 
 async function operationOf(

@@ -11,6 +11,9 @@ export const PENDING_AGE_MS = 2_000;
 export const UNSENT_BYTES_MAX = 32 * 1024 * 1024;
 /** How long a closed connection may take to receive its last messages. */
 export const LINGER_MS = 5_000;
+/** How long the body of a request is discarded after its response, and for how many requests of a process at a time. */
+export const DISCARD_MS = 30_000;
+export const DISCARDS_MAX = 256;
 /** The least time between log messages about refused origins, which a client can vary at will. */
 export const REFUSAL_LOG_MS = 10_000;
 /** The time limit of the hooks `authorize` and `validate`, by default. */

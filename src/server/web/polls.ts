@@ -6,6 +6,7 @@ import { malformed } from '../../device/service/parse.js';
 import { Connection, type Connections, type Transport } from './connections.js';
 import { checkMethod, HttpError, readBody, sendJson, type WebRoute } from './http.js';
 import { LINGER_MS, POLL_BYTES, POLL_GAP_MS, POLL_HOLD_MS } from './limits.js';
+import { endResponse } from './unread-body.js';
 
 /**
  * Carries a device's messages by long polling, one per line. `/open` returns the ID of a channel. `/send` and `/poll`
@@ -39,7 +40,7 @@ export function pollRoute(all: Connections): WebRoute {
     if (channel === undefined) throw gone('it has ended, or a load balancer sent the request to another server');
     if (path === '/poll') return channel.poll(Number(count), response);
     await channel.take(Number(count), request);
-    response.writeHead(204).end();
+    endResponse(response.writeHead(204));
   };
 }
 

@@ -1681,6 +1681,8 @@ struct BundleHead {
   2: required Origin sender
   /** The writes that an importing replica must hold. */
   3: required VersionVector since
+  /** When a backup began, in milliseconds since 1970. Absent in other bundles, and up to release 0.3.0. */
+  4: optional i64 taken
 }
 
 /** The signature of a bundle (docs/internals/protocol/bundles.md). */

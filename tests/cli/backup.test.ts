@@ -98,7 +98,7 @@ test('a signed backup is restored where that signature is demanded, and another 
   });
   expect(readdirSync(folder).sort()).toEqual(['b', 'certs']);
   const { out, status } = await runHere([...words, '--signed-by', 'user-ann', '--signed-by', 'replica-hub']);
-  expect([status, out]).toEqual([0, expect.stringMatching(/\nsigned-by replica-hub\n$/)]);
+  expect([status, out]).toEqual([0, expect.stringMatching(/\nsigned-by replica-hub\n/)]);
 });
 
 test('in a folder, backups get a name each, and old ones of the same replica are removed', async () => {

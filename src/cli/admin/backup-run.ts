@@ -1,9 +1,12 @@
+import { basename } from 'node:path';
 import { SILENT_LOG } from '../../base/log.js';
 import { formatCount, printable } from '../../base/printable.js';
 import { removeUnfinished } from '../../client/bundle/file.js';
 import type { TlsOptions } from '../../net/tls/options.js';
 import { backUp } from '../../server/backup/back-up.js';
 import { type BackupContents, type GroupContents, verifyBackup } from '../../server/backup/contents.js';
+import { parseName } from '../../server/backup/folder.js';
+import { chooseBackup } from '../../server/backup/latest.js';
 import { removeUnfinishedRestore, restoreData } from '../../server/backup/restore.js';
 import { adoptBudget } from '../../server/engine.js';
 import { limitYoungGeneration } from '../../server/young-generation.js';
@@ -56,16 +59,21 @@ export async function handleBackup(request: ClientRequest, task: BackupTask): Pr
   return status;
 }
 
-export async function handleVerifyBackup({ tls }: ClientRequest, { path, reading }: VerifyBackupTask): Promise<number> {
+export async function handleVerifyBackup(
+  { tls }: ClientRequest,
+  { paths, reading }: VerifyBackupTask,
+): Promise<number> {
+  const path = chosenOf(paths);
   checkOneInput(path, reading.decrypt);
   const contents = await verifyBackup(inputPath(path), readOptionsOf(reading, tls));
   warnOfDefects(contents);
   const { from, cluster, entries, defects } = contents;
   await showLines([
-    `verified ${path}`,
+    printable(`verified ${path}`),
     `from ${from}`,
     `cluster ${cluster}`,
     `entries ${entries}`,
+    `taken ${takenOf(contents, path) ?? 'unknown'}`,
     ...contentLines(contents),
   ]);
   return defects.length > 0 ? PARTIAL_STATUS : 0;
@@ -73,9 +81,10 @@ export async function handleVerifyBackup({ tls }: ClientRequest, { path, reading
 
 /** Restores a backup to a data directory. Returns the lines to print. */
 export async function restoreLines(
-  { path, dataDir, reading, ...choices }: RestoreDataTask,
+  { paths, dataDir, reading, ...choices }: RestoreDataTask,
   tls: TlsOptions | null,
 ): Promise<readonly string[]> {
+  const path = chosenOf(paths);
   checkOneInput(path, reading.decrypt);
   let isStarted = false;
   const undo = (): void => {
@@ -98,12 +107,36 @@ export async function restoreLines(
   );
   const { cluster, entries, group } = contents;
   warnOfDefects(contents);
-  const lines = [`replica ${origin}`, `cluster ${cluster}`, `entries ${entries}`, ...contentLines(contents)];
+  const taken = takenOf(contents, path);
+  const lines = [
+    `replica ${origin}`,
+    `cluster ${cluster}`,
+    `entries ${entries}`,
+    printable(`file ${path}`),
+    `taken ${taken ?? 'unknown'}`,
+    ...contentLines(contents),
+    // A cluster with certificates may have had no permission record yet, so the note does not depend on their number.
+    `note the permissions are from ${taken ?? 'the time of the backup'}; repeat later revocations before the replica ` +
+      'serves (docs/operate/backup.md)',
+  ];
   if (group === null) return lines;
   const postgres = baseBackupOf(group);
   const postgresFlag = postgres === null ? '' : ` --postgres (PostgreSQL ${postgres.version})`;
   const flags = printable(`--group ${group.name}${group.databases.size > 0 ? ' --sql' : ''}${postgresFlag}`);
   return [...lines, `next start the replicas with ${flags}, then run: barista group init --at HOST:PORT,HOST:PORT`];
+}
+
+function chosenOf(paths: BackupPaths): string {
+  const { path, warnings } = chooseBackup(paths);
+  for (const warning of warnings) printMessage(printable(`warning: ${warning}`));
+  return path;
+}
+
+/** Returns the time of a backup in UTC. Up to release 0.3.0, only the name of a backup in a directory has it. */
+function takenOf({ takenMs }: BackupContents, path: string): string | null {
+  // `toJSON` returns null for an invalid date.
+  const text: string | null = new Date(takenMs ?? parseName(basename(path))?.takenMs ?? Number.NaN).toJSON();
+  return text?.replace(/\.\d+/, '') ?? null;
 }
 
 function contentLines({ principals, attachments, group, signer, defects }: BackupContents): readonly string[] {
@@ -170,17 +203,20 @@ export type BackupTask = {
   readonly writing: BundleWriteFlags;
 };
 
+/** A backup; or a directory or several backups, of which the latest is used. */
+type BackupPaths = readonly [string, ...string[]];
+
 /** Verifies a backup, without connecting to a replica. */
 export type VerifyBackupTask = {
   readonly kind: 'verify-backup';
-  readonly path: string;
+  readonly paths: BackupPaths;
   readonly reading: BundleReadFlags;
 };
 
 /** Restores a backup to a data directory, without connecting to a replica. */
 export type RestoreDataTask = {
   readonly kind: 'restore-data';
-  readonly path: string;
+  readonly paths: BackupPaths;
   readonly dataDir: string;
   /** The replica's id; null for the id in the backup. */
   readonly id: string | null;

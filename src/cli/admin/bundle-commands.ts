@@ -144,7 +144,8 @@ The file is renamed into place only after it is on disk and verified, so a
 failed backup never replaces an older one. Neither does a partial backup: it
 is then named FILE.partial. A stream is buffered in TMPDIR. If the connection
 is lost, the command retries for a minute. "barista restore" creates a data
-directory from the file. Prints (to standard error if FILE is -):
+directory from the file. Of a directory or of several files, --verify checks
+only the latest complete backup. Prints (to standard error if FILE is -):
   file PATH
   from ID#INCARNATION     the replica
   entries NUMBER          writes, and keys whose history was compacted
@@ -167,15 +168,18 @@ Examples:
   barista backup monday.backup --at 127.0.0.1:7070
   barista backup /media/backups --keep 14 --at 127.0.0.1:7070
   barista backup - --at 127.0.0.1:7070 | ssh vault 'cat > monday.backup'
-  barista backup monday.backup --verify`,
+  barista backup monday.backup --verify
+  barista backup /media/backups --verify`,
     );
+  // A shell pattern may expand to several backups.
+  backup.on('option:verify', () => backup.allowExcessArguments());
   backup.action(async () => {
     const [path] = backup.processedArgs as [string];
     const { keep = null, storeOnly = false, verify, timeout: timeoutMs, ...words } = backup.opts<BackupOptions>();
     if (verify === true) {
       const task = handledBy(async () => (await import('./backup-run.js')).handleVerifyBackup, {
         kind: 'verify-backup',
-        path,
+        paths: [path, ...backup.args.slice(1)],
         reading: words,
       });
       return run({ at: [], timeoutMs, tls: tlsOf(words), goal: null, task });

@@ -1,5 +1,6 @@
 import { type Command, Option } from 'commander';
 import { BaristaError } from '../../base/errors.js';
+import { readStamp } from '../../client/session/stamp.js';
 import type { AcceptStamp } from '../../kv/core/write.js';
 import { SIGNED_CA_HELP, signedByOption } from '../admin/bundle-commands.js';
 import type { BundleReadFlags } from '../admin/bundle-run.js';
@@ -161,14 +162,16 @@ Example:
     }),
   );
 
-  const restore = addWriteCommand(program, 'restore', 'nearest')
+  const restore: Command = addWriteCommand(program, 'restore', 'nearest')
     .summary('restore a backup, or re-apply an overwritten write')
     .description(
       'Re-applies an overwritten write; "history" and "conflicts" print its ID. With --data-dir, restores a ' +
         'backup to the data directory of a new replica.',
     )
-    .argument('<KEY|FILE>', 'the key, or a file created by "barista backup"; - is standard input')
-    .argument('[TIME@ID#INCARNATION]', 'the ID of the write', stamp)
+    .argument('<KEY|FILE>', 'the key; or a file or directory written by "barista backup", or - for standard input')
+    .argument('[TIME@ID#INCARNATION]', 'the ID of the write', (text): AcceptStamp | undefined =>
+      restore.getOptionValue('dataDir') === undefined ? stamp(text) : (readStamp(text) ?? undefined),
+    )
     .option('--data-dir <dir>', 'restore a backup to this directory, which must be empty or new')
     .addOption(new Option('--id <id>', 'with --data-dir: the replica ID (default: the ID in the backup)').argParser(id))
     .option(
@@ -199,20 +202,27 @@ still in effect, as a "late" one is. If the write is neither in the log nor
 listed by "conflicts", the command fails with ERR_GONE. The conflict stays
 listed until "barista dismiss". Prints nothing.
 
-Restoring a backup: the whole file is verified first. Afterwards, start a
-replica with the directory and the printed ID. The original replica must no
-longer run under that ID. The group in the backup stays dormant until "barista
-group init" creates a new group from it. That group fences the old one when
-they meet. Prints:
+Restoring a backup: of a directory or of several files, the latest complete
+backup is used. The whole file is verified first. Afterwards, start a replica
+with the directory and the printed ID. The original replica must no longer run
+under that ID. The permissions are those of the backup, so repeat later
+revocations first: see docs/operate/backup.md. The group in the backup stays
+dormant until "barista group init" creates a new group from it. That group
+fences the old one when they meet. Prints:
   replica ID#INCARNATION
   cluster NAME
   entries NUMBER          writes, and keys whose history was compacted
+  file PATH
+  taken TIME              in UTC, or "unknown"
 and the contents, as "barista backup" does.
 ${SILENT_HELP}
 Examples:
   barista restore table-4 3546816153600000@till-7#1 --at 127.0.0.1:7070
-  barista restore monday.backup --data-dir /var/lib/barista`,
+  barista restore monday.backup --data-dir /var/lib/barista
+  barista restore /media/backups --data-dir /var/lib/barista`,
     );
+  // A shell pattern may expand to several backups.
+  restore.on('option:data-dir', () => restore.allowExcessArguments());
   restore.action(async () => {
     const [word, stamp] = restore.processedArgs as [string, AcceptStamp | undefined];
     const {
@@ -228,7 +238,7 @@ Examples:
     const { decrypt, signedBy, signedCa } = reading;
     if (dataDir !== undefined && stamp === undefined) {
       const task = {
-        path: word,
+        paths: [word, ...restore.args.slice(1)] as const,
         dataDir,
         id: id ?? null,
         isStoreOnly: storeOnly === true,

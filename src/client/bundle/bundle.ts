@@ -2,13 +2,13 @@ import { BaristaError } from '../../base/errors.js';
 import { compareKeys } from '../../base/ids.js';
 import { type Done, fail, promised, succeed } from '../../base/outcome.js';
 import { PERMISSION_KEYS } from '../../base/principal.js';
-import type { BundleEnd, BundleHead, BundlePart, BundleSignature } from '../../kv/core/messages/bundle.js';
+import type { BundleEnd, BundlePart, BundleSignature } from '../../kv/core/messages/bundle.js';
 import { PROTOCOL_VERSION, type SnapshotPage } from '../../kv/core/messages/messages.js';
 import { VersionVector } from '../../kv/core/version-vector.js';
 import { areOneBatch } from '../../kv/core/write.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import type { Codec } from '../../rpc/codec.js';
-import { bundleEnd, bundleHead, bundlePart, decoded } from '../../rpc/kv/bundle-codec.js';
+import { bundleEnd, bundleHead, bundlePart, decoded, type FileHead } from '../../rpc/kv/bundle-codec.js';
 import { type BlockKind, type BlockPosition, type BundleBytes, damaged, readBlock, readStart } from './format.js';
 import { type Section, SectionIndex } from './section-index.js';
 
@@ -16,7 +16,7 @@ export type Part = BundlePart<KvOperation>;
 
 /** A fully validated bundle: it is complete, and each part continues the previous one. */
 export interface Bundle {
-  readonly head: BundleHead;
+  readonly head: FileHead;
   readonly end: BundleEnd;
   /** Identifies the snapshot in the first parts; null if the bundle has none. */
   readonly store: Pick<SnapshotPage<KvOperation>, 'time' | 'vector'> | null;
@@ -99,7 +99,7 @@ function protocolMismatch(protocol: number): BaristaError {
 /** One validation pass over a bundle, from its first part to its end. */
 class Validation {
   readonly #bytes: BundleBytes;
-  readonly #head: BundleHead;
+  readonly #head: FileHead;
   readonly #firstPart: BlockPosition;
   readonly #done: Done<Bundle>;
   /** Covers the writes of the parts that were read. */
@@ -116,7 +116,7 @@ class Validation {
   readonly #sections = new SectionIndex();
   #signature: Omit<Signed, 'end'> | null = null;
 
-  constructor(bytes: BundleBytes, head: BundleHead, firstPart: BlockPosition, done: Done<Bundle>) {
+  constructor(bytes: BundleBytes, head: FileHead, firstPart: BlockPosition, done: Done<Bundle>) {
     this.#bytes = bytes;
     this.#head = head;
     this.#firstPart = firstPart;

@@ -26,6 +26,8 @@ const ATTEMPTS_MAX = 8;
 export interface BundleSource extends Pick<BundleService<KvOperation>, 'exportBatch'> {
   /** Supplies the sections of a backup, which follow the writes. Absent: there are none. */
   readonly sections?: AsyncIterator<SectionChunk, void> | undefined;
+  /** When a backup began, in milliseconds since 1970. */
+  readonly takenMs?: number;
 }
 
 /** Receives the bytes of a bundle. */
@@ -141,7 +143,7 @@ class Export {
       const message = `the export restarted too often because ${batch.from} keeps compacting its log or changing its incarnation`;
       return this.#done(fail(new BaristaError('ERR_OVERLOADED', message)));
     }
-    const head = encoded(bundleHead, { terms, from: batch.from, since: this.#since });
+    const head = encoded(bundleHead, { terms, from: batch.from, since: this.#since, takenMs: this.#source.takenMs });
     const proceed = (): void => (isFirst ? this.#writePart(reply) : this.requestPart());
     const start = this.#then(() => this.#append('head', head, proceed));
     this.#signer?.restart();

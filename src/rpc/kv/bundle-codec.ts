@@ -71,10 +71,17 @@ export const importReply: Codec<ImportReply> = recordOf<ImportReply>('ImportRepl
   request: nullable(2, pullRequest),
 });
 
-export const bundleHead: Codec<BundleHead> = recordOf<BundleHead>('BundleHead', {
+/** The first block of a bundle file. */
+export interface FileHead extends BundleHead {
+  /** When a backup began, in milliseconds since 1970. Absent in other bundles, and up to release 0.3.0. */
+  readonly takenMs?: number | undefined;
+}
+
+export const bundleHead: Codec<FileHead> = recordOf<FileHead>('BundleHead', {
   terms: required(1, clusterTerms),
   from: required(2, origin, 'sender'),
   since: required(3, versionVector),
+  takenMs: optional(4, time, 'taken'),
 });
 
 const bundleSignature: Codec<BundleSignature> = recordOf<BundleSignature>('BundleSignature', {

@@ -21,6 +21,8 @@ export interface BackupContents {
   /** The replica that was backed up. */
   readonly from: Origin;
   readonly cluster: string;
+  /** When the backup began, in milliseconds since 1970; null if the file does not record it. */
+  readonly takenMs: number | null;
   /** Writes, and keys whose history was compacted. */
   readonly entries: number;
   /** The number of users and replicas with a permission record. */
@@ -67,6 +69,7 @@ export function contentsOf(
   const store = {
     from: head.from,
     cluster: head.terms.cluster,
+    takenMs: head.takenMs ?? null,
     entries: end.entries,
     principals,
     attachments,

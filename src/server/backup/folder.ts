@@ -6,7 +6,14 @@ import { basename, dirname, join } from 'node:path';
 /** The age at which another process's unfinished file counts as abandoned. */
 const ABANDONED_MS = 24 * 60 * 60_000;
 
-const STAMP = /^\d{8}T\d{6}Z(\.partial)?\.backup$/;
+const NAME = /^(.+-)(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z(\.partial)?\.backup$/;
+
+/** The parts of a name that `nameOf` returns. */
+export interface BackupName {
+  readonly prefix: string;
+  readonly takenMs: number;
+  readonly isPartial: boolean;
+}
 
 /** Returns the file name prefix of a replica's backups. */
 export function prefixOf(cluster: string, replica: string): string {
@@ -19,15 +26,22 @@ export function nameOf(prefix: string, time: Date, isPartial: boolean): string {
   return `${prefix}${time.toISOString().replaceAll(/[:-]|\.\d+/g, '')}${isPartial ? '.partial' : ''}.backup`;
 }
 
+/** The inverse of `nameOf`; null for any other name. */
+export function parseName(name: string): BackupName | null {
+  const [, prefix, year, month, day, hour, minute, second, partial] = NAME.exec(name) ?? [];
+  const takenMs = Date.parse(`${year}-${month}-${day}T${hour}:${minute}:${second}Z`);
+  return prefix === undefined || Number.isNaN(takenMs) ? null : { prefix, takenMs, isPartial: partial !== undefined };
+}
+
 /**
  * Removes the oldest backups of a replica, so that `keep` remain, and returns their paths. Complete and partial backups
  * are counted separately, so that partial ones never displace a complete one. `newest` stays even if the clock was set back.
  */
 export function rotate(newest: string, prefix: string, keep: number): readonly string[] {
   const [folder, own] = [dirname(newest), basename(newest)];
-  const kindOf = (name: string): string | null => {
-    const match = name.startsWith(prefix) ? STAMP.exec(name.slice(prefix.length)) : null;
-    return match === null ? null : (match[1] ?? '');
+  const kindOf = (name: string): boolean | null => {
+    const parsed = parseName(name);
+    return parsed?.prefix === prefix ? parsed.isPartial : null;
   };
   const others = readdirSync(folder).filter((name) => name !== own && kindOf(name) === kindOf(own));
   const old = others.sort().slice(0, Math.max(others.length - (keep - 1), 0));

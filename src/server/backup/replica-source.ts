@@ -49,6 +49,8 @@ export interface SourceOptions {
 /** Reads the store and the group of a running replica for a backup, resuming after short interruptions. */
 export class ReplicaSource implements BundleSource {
   readonly sections: AsyncIterator<SectionChunk, void> | undefined;
+  /** Read before the export, so that the backup has all that the replica had at this time. */
+  readonly takenMs: number = Date.now();
   /** The name of the group that `isStoreOnly` has left out; null if there is none. Set by `sections`. */
   skippedGroup: string | null = null;
   /** Undefined if the group runs no PostgreSQL. Set by `sections`. */

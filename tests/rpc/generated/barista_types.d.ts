@@ -1675,8 +1675,9 @@ declare class BundleHead {
     public terms: ClusterTerms;
     public sender: Origin;
     public since: VectorEntry[];
+    public taken?: Int64;
 
-      constructor(args?: { terms: ClusterTerms; sender: Origin; since: VectorEntry[]; });
+      constructor(args?: { terms: ClusterTerms; sender: Origin; since: VectorEntry[]; taken?: Int64; });
   }
 
 /**

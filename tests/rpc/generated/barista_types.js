@@ -14163,6 +14163,7 @@ const BundleHead = module.exports.BundleHead = class {
     this.terms = null;
     this.sender = null;
     this.since = null;
+    this.taken = null;
     if (args) {
       if (args.terms !== undefined && args.terms !== null) {
         this.terms = new ttypes.ClusterTerms(args.terms);
@@ -14178,6 +14179,9 @@ const BundleHead = module.exports.BundleHead = class {
         this.since = Thrift.copyList(args.since, [ttypes.VectorEntry]);
       } else {
         throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field since is unset!');
+      }
+      if (args.taken !== undefined && args.taken !== null) {
+        this.taken = args.taken;
       }
     }
   }
@@ -14224,6 +14228,13 @@ const BundleHead = module.exports.BundleHead = class {
           input.skip(ftype);
         }
         break;
+        case 4:
+        if (ftype == Thrift.Type.I64) {
+          this.taken = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -14255,6 +14266,11 @@ const BundleHead = module.exports.BundleHead = class {
         }
       }
       output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    if (this.taken !== null && this.taken !== undefined) {
+      output.writeFieldBegin('taken', Thrift.Type.I64, 4);
+      output.writeI64(this.taken);
       output.writeFieldEnd();
     }
     output.writeFieldStop();

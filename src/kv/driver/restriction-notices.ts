@@ -39,7 +39,7 @@ export function restrictionNotices<Op>(
   if ((lastError === 'ERR_RETIRED' || lastError === 'ERR_IDENTITY') && core.limitsOf(peer) !== null) {
     notices.push([
       `ended at ${peer}`,
-      `replica ${peer} refuses this replica with ${lastError}, but is restricted, so it cannot make it take a new incarnation. Sync with an unrestricted replica, or ${acceptHere}`,
+      `replica ${peer} refuses this replica with ${lastError}, but is restricted, so it cannot make it take a new incarnation. If its address is right, sync with an unrestricted replica, or ${acceptHere}`,
     ]);
   }
   return notices;

@@ -102,8 +102,10 @@ export class Integration<Op, Value> {
   /** The position from which the peer may continue a snapshot. Only a part of a restricted peer's pages is taken. */
   storeFor(peer: ReplicaId): SnapshotCursor | null {
     const { restricted } = this.#parts;
-    const source = this.awaited === null ? peer : replicaIdOf(this.awaited.from);
-    return source === peer || !(restricted.has(source) || restricted.has(peer)) ? this.store : null;
+    if (this.pages === null) return null;
+    const source = this.awaited && replicaIdOf(this.awaited.from);
+    const isEitherRestricted = restricted.has(peer) || (source !== null && restricted.has(source));
+    return source === peer || !isEitherRestricted ? this.store : null;
   }
 
   get isJoining(): boolean {
@@ -147,7 +149,10 @@ export class Integration<Op, Value> {
     if (wrong !== null) return wrong;
     if (members.runs(whole.from, whole.edition)) save();
     if (limits !== null) restricted.hear(peer, whole.seen, whole.stranded ?? 0);
-    if (request.resume !== null && isAskedTooNarrowly(base, limits)) {
+    if (
+      request.resume !== null &&
+      isAskedTooNarrowly(base, limits, [request.seen, request.resume.target, whole.seen])
+    ) {
       this.forget(peer);
       return ASK_AGAIN;
     }

@@ -117,7 +117,11 @@ export class Transfers {
     const transfer = this.#active.get(peer);
     this.#active.delete(peer);
     // The peer's restriction may have been lifted during the transfer.
-    if (transfer?.target != null && !this.#isLimited(peer) && !isAskedTooNarrowly(transfer.received, null))
+    if (
+      transfer?.target != null &&
+      !this.#isLimited(peer) &&
+      !isAskedTooNarrowly(transfer.received, null, [transfer.target])
+    )
       this.#interrupted = { received: transfer.received, target: transfer.target };
   }
 }

@@ -13,6 +13,9 @@ import { isWithinLimits } from './trust.js';
 /** The most records on a restricted replica itself that a batch carries. */
 const OWN_RECORDS_MAX = 16;
 
+/** The most records that one step writes. Its writes cause another pull, which is the next step. */
+const STEP_RECORDS_MAX = 64;
+
 /** The records that peers do not take from this replica under their present stamps. */
 interface Foreign {
   /** The list of all records from which these were found. */
@@ -54,10 +57,11 @@ export class RecordRelay<Op, Value> {
       .map(([, seen]) => seen)
       .filter((seen) => !seen.dominates(vector));
     if (lacking.length === 0) return [];
-    return keys.flatMap((key) => {
+    const due = keys.flatMap((key) => {
       const writes = this.#writesOn(key);
       return lacking.every((seen) => writes.some((write) => seen.includes(write))) ? [] : [repetitionOf(writes)];
     });
+    return due.slice(0, STEP_RECORDS_MAX);
   }
 
   /** The records that restrict this replica, and that a requester who still trusts it may lack. */

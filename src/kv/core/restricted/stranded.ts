@@ -11,9 +11,19 @@ import type { ReplicaRestrictions } from './trust.js';
 
 /** The most writes in the log, and the most keys, that one count examines. */
 const EXAMINED_MAX = 100_000;
+/** How often a count is repeated while further writes become stranded, in milliseconds. */
+const RECOUNT_MS = 10_000;
 
 /** The writes of `origin` in `(after, upTo]`. */
 type Range = Omit<Gap, 'awaited'>;
+
+/** A count, the ranges that it was made for, and the uptime at which it was made. */
+interface Counted {
+  readonly count: number;
+  readonly starts: string;
+  readonly ends: string;
+  readonly at: number;
+}
 
 interface Upstream {
   readonly origin: Origin;
@@ -28,8 +38,8 @@ interface Upstream {
 export class Stranded<Op, Value> {
   readonly #parts: CoreParts<Op, Value>;
   readonly #upstream = new Map<ReplicaId, Upstream>();
-  /** The last count for each peer, and the ranges that it was made for. A count walks the store. */
-  readonly #counted = new Map<ReplicaId, { readonly ranges: string; readonly count: number }>();
+  /** The last count for each peer. A count walks the store. */
+  readonly #counted = new Map<ReplicaId, Counted>();
 
   constructor(parts: CoreParts<Op, Value>) {
     this.#parts = parts;
@@ -50,16 +60,18 @@ export class Stranded<Op, Value> {
 
   /** The number of stranded writes that the peer lacks. A key's compacted writes count as one. */
   countFor(peer: ReplicaId): number {
-    const { trust, members } = this.#parts;
+    const { trust, members, retention } = this.#parts;
     const [limits, upstream] = [trust?.own() ?? null, this.#upstream.get(peer)];
     if (limits === null || upstream === undefined || members.hasEnded(upstream.origin)) return 0;
     const ranges = [...this.#lacked(upstream, limits), ...this.#inGaps(upstream)];
     if (ranges.length === 0) return 0;
-    const name = ranges.map(({ origin, after, upTo }) => `${origin} ${after} ${upTo}`).join();
+    const [starts, ends] = [ranges.map((it) => `${it.origin} ${it.after}`).join(), ranges.map((it) => it.upTo).join()];
     const earlier = this.#counted.get(peer);
+    if (earlier?.starts === starts && (earlier.ends === ends || retention.uptime < earlier.at + RECOUNT_MS))
+      return earlier.count;
     // A claim may be all that is left of a write, and the peer needs that too.
-    const count = earlier?.ranges === name ? earlier.count : Math.max(1, this.#count(ranges, limits));
-    this.#counted.set(peer, { ranges: name, count });
+    const count = Math.max(1, this.#count(ranges, limits));
+    this.#counted.set(peer, { starts, ends, at: retention.uptime, count });
     return count;
   }
 

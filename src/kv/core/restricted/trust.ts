@@ -100,10 +100,19 @@ export function isWithinLimits({ from, resume }: PullRequest): boolean {
   return resume?.received.get(from) === TIME_MAX;
 }
 
-/** True if a request has marked writes as received that would be taken now. Its reply lacks them, so it claims nothing. */
-export function isAskedTooNarrowly(received: VersionVector, limits: ReplicaRestrictions | null): boolean {
-  for (const [origin, time] of received.entries())
-    if (time === TIME_MAX && limits?.isTrustedFor(origin) !== false) return true;
+/**
+ * True if a request has marked writes as received that would be taken now. Its reply lacks them, so it must claim nothing.
+ * An origin may really have reached the last accept time, which one of the `vectors` then shows.
+ */
+export function isAskedTooNarrowly(
+  received: VersionVector,
+  limits: ReplicaRestrictions | null,
+  vectors: readonly VersionVector[],
+): boolean {
+  for (const [origin, time] of received.entries()) {
+    if (time < TIME_MAX || limits?.isTrustedFor(origin) === false) continue;
+    if (!vectors.some((vector) => vector.covers(origin, time))) return true;
+  }
   return false;
 }
 

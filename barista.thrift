@@ -2242,6 +2242,8 @@ struct GroupState {
   20: optional bool isQuiet
   /** At a leader that is not quiet, the reason: "session", "ttl", "member" or "activity". Later releases may add others. */
   21: optional string awakeReason
+  /** The numbers of the members whose permissions are revoked, as far as this replica knows. Absent: none. */
+  22: optional list<i64> revoked
 }
 
 /** Makes the replica a member of a new group, or of one that has added it. */

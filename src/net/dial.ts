@@ -82,6 +82,12 @@ export function dial(address: Address, done: Done<Socket>, options: DialOptions 
   };
   const begin = (found: readonly string[]): void => {
     if (isOver) return;
+    // The handshake would refuse it too, but callers retry often.
+    const refusal = secure?.refusalOf(expects) ?? null;
+    if (refusal !== null) {
+      end();
+      return done(fail(refusal));
+    }
     addresses = found;
     try {
       tryNext();

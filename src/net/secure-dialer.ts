@@ -9,6 +9,7 @@ import { noteHandshake } from './frames.js';
 import { CredentialFiles } from './tls/credential-files.js';
 import type { Credentials } from './tls/credentials.js';
 import type { ClientTlsOptions } from './tls/options.js';
+import { subjectOf } from './tls/subject.js';
 import { checkServer } from './tls/trust.js';
 
 /** The maximum number of servers whose TLS sessions are cached. */
@@ -35,6 +36,9 @@ interface PendingHandshake {
   readonly resumed: X509Certificate | undefined;
 }
 
+/** Returns why nothing may be sent to a replica; null if there is no such reason. */
+type Embargo = (replica: string) => BaristaError | null;
+
 /** Opens TLS 1.3 connections, and verifies that the server is a replica certified by a trusted CA. */
 export class SecureDialer {
   /** The token that authenticates the caller; undefined if the certificate does. */
@@ -46,12 +50,26 @@ export class SecureDialer {
   #credentials: Credentials;
   readonly #certified: CertifiedConnections;
   readonly #pending = new WeakMap<TLSSocket, PendingHandshake>();
+  readonly #embargo: Embargo | undefined;
+  /** The replica that the certificate of each open connection names. Empty without an embargo. */
+  readonly #servers = new Map<TLSSocket, string>();
 
-  constructor(files: CredentialFiles, token?: string) {
+  constructor(files: CredentialFiles, token?: string, embargo?: Embargo) {
     this.token = token;
+    this.#embargo = embargo;
     this.#files = files;
     this.#certified = new CertifiedConnections(files);
     this.#credentials = files.current();
+  }
+
+  /** Returns why nothing may be sent to a replica; null if it may be contacted, or is not known yet. */
+  refusalOf(replica: string | null | undefined): BaristaError | null {
+    return replica == null ? null : (this.#embargo?.(replica) ?? null);
+  }
+
+  /** Closes the connections to the replicas under the embargo, and discards their unsent data. */
+  closeRefused(): void {
+    for (const [socket, replica] of this.#servers) if (this.refusalOf(replica) !== null) socket.destroy();
   }
 
   /** Starts connecting to one of the addresses of a server's host. */
@@ -94,6 +112,8 @@ export class SecureDialer {
         if (!(thrown instanceof BaristaError)) throw thrown;
         return end(thrown.told(`cannot connect to ${formatAddress(address)}: ${thrown.message}`));
       }
+      const refusal = this.#admit(socket, certificate as X509Certificate);
+      if (refusal !== null) return end(refusal);
       socket.off('error', onError).off('close', onClose);
       this.#certified.add(socket, certificate as X509Certificate, credentials);
       noteHandshake(socket, performance.now() - begun);
@@ -106,6 +126,15 @@ export class SecureDialer {
       if (this.#sessions.size >= SESSIONS_MAX) this.#sessions.clear();
       this.#sessions.set(formatAddress(address), { ticket, certificate });
     });
+  }
+
+  /** Applies the embargo to the name in a certificate, because the caller may know only the address. */
+  #admit(socket: TLSSocket, certificate: X509Certificate): BaristaError | null {
+    const principal = this.#embargo === undefined ? null : subjectOf(certificate).principal;
+    if (principal?.kind !== 'replica') return null;
+    this.#servers.set(socket, principal.id);
+    socket.once('close', () => this.#servers.delete(socket));
+    return this.refusalOf(principal.id);
   }
 }
 

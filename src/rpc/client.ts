@@ -121,10 +121,10 @@ export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
   call(name: CallName | GroupCallName, request: unknown, timeoutMs: number, done: Done<never>): void {
     // A call with a budget is a long poll: the replica may hold it until an event occurs.
     const isLongPoll = ((request as { readonly budgetMs?: number } | undefined)?.budgetMs ?? 0) > 0;
-    let error: BaristaError | null;
-    if (this.#closed) error = this.#closedError();
-    else if (this.#pending.size >= this.#callsInFlightMax) error = this.#overloaded('calls');
-    else error = this.#send(methodOf(name, request), request, timeoutMs, isLongPoll, done as Done<unknown>);
+    const { secure, expects } = this.#security;
+    let error = this.#closed ? this.#closedError() : (secure?.refusalOf(expects) ?? null);
+    if (this.#pending.size >= this.#callsInFlightMax) error ??= this.#overloaded('calls');
+    error ??= this.#send(methodOf(name, request), request, timeoutMs, isLongPoll, done as Done<unknown>);
     // Fail asynchronously, so that a caller that retries immediately does not recurse.
     if (error !== null) process.nextTick(done, fail(error));
   }

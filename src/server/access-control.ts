@@ -1,26 +1,54 @@
 import { BaristaError } from '../base/errors.js';
-import type { ReplicaId } from '../base/ids.js';
+import { baseIdOf, type ReplicaId } from '../base/ids.js';
 import { fail, succeed } from '../base/outcome.js';
 import type { Principal } from '../base/principal.js';
 import { printable } from '../base/printable.js';
 import type { GroupService } from '../group/host/calls.js';
+import type { Access } from '../group/postgres/proxy/tls-acceptor.js';
 import { type Answering, withAnswers } from '../kv/core/calls.js';
 import type { Trust } from '../kv/core/restricted/trust.js';
 import type { KvOperation } from '../kv/machine/kv.js';
+import { SecureDialer } from '../net/secure-dialer.js';
 import type { CredentialFiles } from '../net/tls/credential-files.js';
 import { type GuardedGroup, guardedGroup } from './access/group-guard.js';
 import { guarded } from './access/guard.js';
 import { PermissionStore, type PermissionStoreParts } from './access/permission-store.js';
 import { isEmpty, NO_GRANTS } from './access/record.js';
+import { revoked } from './access/refusals.js';
 
 type Service = Answering<KvOperation, Uint8Array>;
 
+/** Permissions that report their changes, so that open connections need not wait for a periodic check. */
+class ObservedPermissions extends PermissionStore {
+  readonly listeners: (() => void)[] = [];
+  #isReportDue = false;
+
+  override refreshSoon(): void {
+    super.refreshSoon();
+    if (this.#isReportDue) return;
+    this.#isReportDue = true;
+    // The records change later in the current step.
+    queueMicrotask(() => {
+      this.#isReportDue = false;
+      for (const listener of this.listeners) listener();
+    });
+  }
+}
+
 /** Enforces permissions on a replica with certificates. */
 export class AccessControl {
-  readonly #permissions: PermissionStore;
+  /** Connects to other replicas, unless they are revoked. */
+  readonly dialer: SecureDialer;
+  readonly #certificates: CredentialFiles;
+  readonly #permissions: ObservedPermissions;
+  /** The replicas that were revoked when they were last looked up. */
+  readonly #revoked = new Set<string>();
 
   constructor(certificates: CredentialFiles, parts: Omit<PermissionStoreParts, 'authorities'>) {
-    this.#permissions = new PermissionStore({ ...parts, authorities: () => certificates.current().signers });
+    this.#certificates = certificates;
+    this.#permissions = new ObservedPermissions({ ...parts, authorities: () => certificates.current().signers });
+    this.dialer = new SecureDialer(certificates, undefined, (id) => (this.#isCutOff(id) ? revoked(id) : null));
+    this.#permissions.listeners.push(() => this.dialer.closeRefused());
     certificates.onChange(() => this.#permissions.refreshSoon());
   }
 
@@ -62,13 +90,33 @@ export class AccessControl {
   }
 
   isRevoked(replica: string): boolean {
-    return this.#permissions.isRevoked(replica as ReplicaId);
+    try {
+      if (this.#permissions.isRevoked(replica as ReplicaId)) this.#revoked.add(replica);
+      else this.#revoked.delete(replica);
+    } catch {
+      // The store's storage has failed. The group has its own, and continues with the last answer.
+    }
+    return this.#revoked.has(replica);
+  }
+
+  #isCutOff(replica: string): boolean {
+    return this.isRevoked(replica) && baseIdOf(replica as ReplicaId) !== this.#permissions.self;
+  }
+
+  /** Returns the permissions for the PostgreSQL port. */
+  postgresAccess(): Access {
+    return {
+      files: this.#certificates,
+      refusalOf: (principal) => this.#refusalAtPostgres(principal),
+      isRevoked: (replica) => this.#isCutOff(replica),
+      onChange: (listener) => this.#permissions.listeners.push(listener),
+    };
   }
 
   /**
    * Returns why a caller may not use PostgreSQL, or null. A replica may assume any role, so it must not be restricted.
    */
-  refusalAtPostgres(principal: Principal): BaristaError | null {
+  #refusalAtPostgres(principal: Principal): BaristaError | null {
     if (principal.kind === 'replica') {
       const id = principal.id as ReplicaId;
       if (!this.#permissions.isRestricted(id)) return null;

@@ -29,7 +29,6 @@ import { DEFAULT_SETTINGS } from '../kv/driver/settings.js';
 import { type KvOperation, kvMachineWith } from '../kv/machine/kv.js';
 import type { Procedures } from '../kv/machine/procedures.js';
 import type { CallListener } from '../net/call-listener.js';
-import { SecureDialer } from '../net/secure-dialer.js';
 import { monotonicMs, systemClock, systemTimers } from '../net/system.js';
 import type { TlsOptions } from '../net/tls/options.js';
 import { ReplicaConnection } from '../rpc/client.js';
@@ -163,7 +162,6 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
   const { log, metrics, cluster, tieBreak, clock, retryWindowMs, history, maxDriftMs, antiEntropyMs } = options;
   const certified = options.hasMaster ? null : cluster;
   const certificates = options.tls == null ? null : ownCertificates(options.tls, options.id, certified, log);
-  const secure = certificates === null ? undefined : new SecureDialer(certificates);
   const data = await openData(options, log, metrics);
   const { storage } = data;
   const files = options.dataDir === null ? new MemoryFiles() : new DiskFiles(options.dataDir);
@@ -193,6 +191,8 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
   };
   const parts = { cluster, self: () => data.id(), storage, clock: systemClock, log };
   const control = certificates === null ? null : new AccessControl(certificates, parts);
+  // Every connection to another replica uses this dialer, so none reaches a revoked one.
+  const secure = control?.dialer;
   const config = { life, terms, machine, storage, maxDriftMs, steady: monotonicMs, earliestMs: EARLIEST_CLOCK_MS };
   let { horizonMs } = options;
   const driver = new Driver({
@@ -267,6 +267,7 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
           reach: (expects, address) => new ReplicaConnection({ address, secure, expects }),
           linkedAt: (replica) => driver.linkTo(replica as ReplicaId)?.address ?? null,
           needsLinks: options.hasMaster,
+          isRevoked: (replica) => control?.isRevoked(replica) === true,
           locate: options.hasMaster ? undefined : locate,
           order: options.order,
           clock: { now: monotonicMs },
@@ -362,10 +363,7 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
             group,
             reach: (expects, address) => new ReplicaConnection({ address, secure, expects }),
             secure,
-            access:
-              certificates === null || control === null
-                ? undefined
-                : { files: certificates, refusalOf: (principal) => control.refusalAtPostgres(principal) },
+            access: control?.postgresAccess(),
             isRevoked: (replica) => control?.isRevoked(replica) === true,
             log,
           },

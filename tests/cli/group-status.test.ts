@@ -68,6 +68,15 @@ test.each([
   expect(waitsFor).toEqual([]);
 });
 
+test('a revocation that has not reached the leader is reported with the members that lack it', () => {
+  const { members, notices } = groupStatusJson(report(leading, stateOf(2, { revoked: [3] }), stateOf(3)));
+  expect(members.map(({ trouble }) => trouble)).toEqual([null, null, 'revoked']);
+  expect(notices).toEqual([
+    expect.stringContaining('barista group remove c'),
+    expect.stringContaining('c may still receive data from a, where'),
+  ]);
+});
+
 test('a group without a quorum shows which members it waits for, and where to rescue it', () => {
   const alone = stateOf(3, { leader: null });
   const { leader, waitsFor, notices } = groupStatusJson(report(alone));

@@ -1,6 +1,6 @@
 import { formatAddress } from '../../base/address.js';
 import { printable } from '../../base/printable.js';
-import { endOf, type GroupReport } from '../../client/group/group-report.js';
+import { endOf, type GroupReport, revokersOf } from '../../client/group/group-report.js';
 import { DORMANT_ADVICE, FENCED_ADVICE, type GroupMember, type GroupStatus } from '../../group/host/calls.js';
 import { isBehind } from '../../group/raft/entry.js';
 import { describePostgres, postgresJson, postgresNotices } from '../postgres/postgres-status.js';
@@ -29,7 +29,7 @@ interface MemberReport extends GroupMember {
 }
 
 /** `lost`: the replica is running, but no longer has this member's data. */
-type Trouble = 'no answer' | 'lost' | 'disk fails' | 'copying' | 'disk is slow' | 'far behind';
+type Trouble = 'revoked' | 'no answer' | 'lost' | 'disk fails' | 'copying' | 'disk is slow' | 'far behind';
 
 interface GroupSummary {
   readonly members: readonly MemberReport[];
@@ -137,7 +137,7 @@ export function summaryOf(report: GroupReport): GroupSummary {
     const isLeader = member.number === leader;
     const holds = known?.index ?? own?.last ?? null;
     const behind = holds === null || isLeader ? null : Math.max(last - holds, 0);
-    const trouble = troubleOf(own, state.id, behind);
+    const trouble = revokersOf(report, member.number).length > 0 ? 'revoked' : troubleOf(own, state.id, behind);
     return {
       ...member,
       address: report.elsewhere?.get(member.number) ?? member.address,
@@ -150,7 +150,7 @@ export function summaryOf(report: GroupReport): GroupSummary {
     };
   });
   const unavailable = members.filter(
-    ({ trouble }) => trouble === 'no answer' || trouble === 'lost' || trouble === 'disk fails',
+    ({ trouble }) => trouble === 'revoked' || trouble === 'no answer' || trouble === 'lost' || trouble === 'disk fails',
   );
   const waitsFor =
     leader === null ? unavailable.filter(({ part }) => part !== 'learner').map(({ replica }) => replica) : [];
@@ -168,6 +168,7 @@ export function summaryOf(report: GroupReport): GroupSummary {
       ...members.flatMap((member) =>
         answers.get(member.number)?.fencedBy === undefined ? noticeOf(member, state) : [],
       ),
+      ...members.flatMap((member) => noticeOfUnaware(report, members, member)),
       ...postgresNotices(report),
     ],
   };
@@ -222,6 +223,24 @@ function noticesOfConfiguration(
   return notices;
 }
 
+/** Names the members that have not received a revocation. They still send to the revoked member. */
+function noticeOfUnaware(
+  { state, answers }: GroupReport,
+  members: readonly MemberReport[],
+  { replica, number, trouble }: MemberReport,
+): readonly string[] {
+  if (trouble !== 'revoked') return [];
+  const unaware = members.filter((other) => {
+    const own = answers.get(other.number);
+    return other.trouble !== 'revoked' && own?.id === state.id && own.revoked?.includes(number) !== true;
+  });
+  if (unaware.length === 0) return [];
+  const names = unaware.map((other) => other.replica).join(', ');
+  return [
+    `${replica} may still receive data from ${names}, where its revocation is not in effect: link the members with barista link, and upgrade any that run an earlier version`,
+  ];
+}
+
 /** Returns advice for an unhealthy member. Replacing it requires a leader. */
 function noticeOf(
   { replica, address, part, isLeader, trouble, behind, silentMs, copying }: MemberReport,
@@ -236,6 +255,10 @@ function noticeOf(
       if (part !== 'learner') return [];
       return [
         `${replica} is not a voter yet: barista group add ${formatAddress(address)} promotes it when it has caught up`,
+      ];
+    case 'revoked':
+      return [
+        `${replica} is revoked, and counts as a failed member${hasLeader ? `: barista group remove ${replica}, then barista group add HOST:PORT for a replica with a new ID` : ''}`,
       ];
     case 'no answer':
       // The heartbeats of a quiet group are too rare to tell a dead member from a blocked port.

@@ -152,8 +152,10 @@ export class GroupAdmin {
 
   /** Transfers leadership to a member, and waits until it is the leader. */
   async moveLeader(replica: string): Promise<readonly string[]> {
-    const { members, group, id } = await this.#stateOfLeader();
+    const state = await this.#stateOfLeader();
+    const { members, group, id } = state;
     const member = memberNamed(replica, members, group);
+    refuseRevoked(state, replica);
     const { number } = member;
     // The leader accepts no writes during a transfer, so check first that the target is reachable.
     await this.#quickStateAt(await this.#finder.addressOf(member, id));
@@ -213,6 +215,7 @@ export class GroupAdmin {
     // A member number must never be reused, and those of removed members are not recorded, so derive it from the clock.
     const number = Math.max(Date.now(), ...state.members.map((member) => member.number + 1));
     const added = await this.#memberAt(address, number, part === 'voter' ? 'learner' : part);
+    refuseRevoked(state, added.replica);
     const known = state.members.find(({ replica }) => replica === added.replica);
     // An earlier command may have exited before the member caught up.
     if (known?.part === 'learner' && part === 'voter' && (await this.#stateAt(address)).number === known.number) {
@@ -276,6 +279,7 @@ export class GroupAdmin {
     const { members } = state;
     await this.#checkJoiner(state, address);
     const { replica } = await this.#memberAt(address, 0, 'learner');
+    refuseRevoked(state, replica);
     if (replica === member || !members.some((other) => other.replica === replica)) return;
     const advice = 'Nothing was changed. Specify a replica that is not a member.';
     throw new BaristaError('ERR_GROUP', `replica ${replica} is already a member`, { advice });
@@ -471,6 +475,12 @@ export function memberNamed(replica: string, members: readonly GroupMember[], gr
   throw new BaristaError('ERR_GROUP', `replica ${replica} is not a member of group ${group}`, {
     advice: `Its members are ${known}.`,
   });
+}
+
+function refuseRevoked({ members, revoked = [] }: GroupStatus, replica: string): void {
+  if (!members.some((member) => member.replica === replica && revoked.includes(member.number))) return;
+  const advice = 'Nothing was changed. Specify a replica with another ID: the group sends nothing to this one.';
+  throw new BaristaError('ERR_GROUP', `the permissions of replica ${replica} were revoked`, { advice });
 }
 
 function pause(): Promise<void> {

@@ -18,6 +18,11 @@ export interface GroupReport {
   readonly successorAt?: Address;
 }
 
+/** Returns the states of the members that report a member as revoked. */
+export function revokersOf({ state, answers }: GroupReport, member: number): readonly GroupStatus[] {
+  return [state, ...answers.values()].filter(({ id, revoked }) => id === state.id && revoked?.includes(member));
+}
+
 /** Returns the end of a member's log. */
 export function endOf(own: GroupStatus | undefined): Position {
   return { index: own?.last ?? own?.applied ?? 0, epoch: own?.lastEpoch ?? 0 };

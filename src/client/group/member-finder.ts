@@ -40,18 +40,22 @@ export class MemberFinder {
     return found.address;
   }
 
-  /** Asks all members that `state` lists. */
+  /** Asks all members that `state` lists, except the revoked ones: the request would give them the caller's token. */
   async report(state: GroupStatus): Promise<GroupReport> {
     const first = await this.#ask(state);
     // Only the leader knows the progress of the others, and it may know newer addresses.
-    const leader = [...first.answers.values()].find(
-      ({ id, leader, number }) => id === state.id && leader !== null && leader === number,
-    );
+    const [leader] = [...first.answers.values()]
+      .filter(({ id, leader, number }) => id === state.id && leader !== null && leader === number)
+      // A leader that was cut off may not have stepped down yet.
+      .sort((a, b) => (b.lastEpoch ?? 0) - (a.lastEpoch ?? 0));
     if (leader === undefined) return first;
-    return addressesOf(leader) === addressesOf(state) ? { ...first, state: leader } : this.#ask(leader);
+    const isSame = addressesOf(leader) === addressesOf(state) && `${leader.revoked}` === `${state.revoked}`;
+    return isSame ? { ...first, state: leader } : this.#ask(leader, state.revoked);
   }
 
-  async #ask(state: GroupStatus): Promise<GroupReport> {
+  /** `avoided` are members that another replica has reported as revoked. */
+  async #ask(state: GroupStatus, avoided: readonly number[] = []): Promise<GroupReport> {
+    const revoked = [...(state.revoked ?? []), ...avoided];
     const answers = new Map<number, GroupStatus>();
     const elsewhere = new Map<number, Address>();
     const seen = new Map<string, Found>();
@@ -61,6 +65,7 @@ export class MemberFinder {
       return own;
     };
     const ask = async (member: GroupMember): Promise<void> => {
+      if (revoked.includes(member.number)) return;
       const given = this.#firstOf(this.#given, member, state.id);
       const own = await stateAt(member.address);
       const isThere = own?.id === state.id && own.number === member.number;

@@ -141,6 +141,8 @@ export interface GroupStatus {
   readonly isQuiet?: boolean;
   /** At a leader that is not quiet: an `AwakeReason`, or one that a later release has added. */
   readonly awakeReason?: string;
+  /** The members whose permissions are revoked, as far as this replica knows; absent: none. */
+  readonly revoked?: readonly MemberNumber[];
 }
 
 /** Describes group data that was copied, or restored from a backup. It serves no requests until it resumes. */

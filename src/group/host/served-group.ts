@@ -83,6 +83,8 @@ export interface ServedGroupParts {
   readonly locate?: Locate | undefined;
   /** True if members may communicate only over links, so that `barista master` can partition them. */
   readonly needsLinks: boolean;
+  /** True for a replica whose permissions were revoked, which `reach` refuses. Absent: there are no permissions. */
+  readonly isRevoked?: (replica: string) => boolean;
   /** A monotonic clock. */
   readonly clock: Clock;
   readonly timers: Timers;
@@ -450,7 +452,7 @@ export class ServedGroup implements GroupService {
         done(fail(new BaristaError('ERR_GROUP', message, { advice })));
       if (identity.id !== id)
         return refuse(`this member belongs to another group, ${identity.id}`, 'Run barista group status.');
-      if (host.leader !== null)
+      if (host.leader !== null && !this.#revokedMembers().includes(host.leader))
         return refuse('the group has a leader, and needs no rescue', 'Run barista group status.');
       if (!host.members.has(host.self)) return refuse('this replica is no longer a member', 'Ask another member.');
       host.stop();
@@ -643,14 +645,17 @@ export class ServedGroup implements GroupService {
     const awakeReason = host?.awakeReason ?? null;
     const copying = this.#parts.databases?.copying ?? [];
     const lineage = this.#identity === null ? null : lineageOf(this.#identity);
+    const revoked = this.#revokedMembers();
+    const leader = host?.leader ?? null;
+    // A member with a failed disk receives no messages, so its leader is stale. So is a leader that it refuses.
+    const isLeaderStale = this.#fault !== null || (leader !== null && revoked.includes(leader));
     const order = this.#identity === null ? this.#parts.order : (this.#identity.order ?? 'raft');
     done(
       succeed({
         group: this.#parts.name,
         id: this.#identity?.id ?? null,
         number: this.#identity?.number ?? null,
-        // A member with a failed disk receives no messages, so its leader is stale.
-        leader: this.#fault === null ? (host?.leader ?? null) : null,
+        leader: isLeaderStale ? null : leader,
         members: [...(host?.members ?? [])].map(([number, member]) => ({
           number,
           part: member.part,
@@ -675,8 +680,15 @@ export class ServedGroup implements GroupService {
         ...(host === null || host.requiredVersion === 1 ? {} : { requiredVersion: host.requiredVersion }),
         ...(host?.isQuiet === true ? { isQuiet: true } : {}),
         ...(awakeReason === null ? {} : { awakeReason }),
+        ...(revoked.length === 0 ? {} : { revoked }),
       }),
     );
+  }
+
+  #revokedMembers(): readonly MemberNumber[] {
+    return [...(this.#host?.members ?? [])]
+      .filter(([, member]) => this.#parts.isRevoked?.(this.#peers.addresses.resolve(member).replica) === true)
+      .map(([number]) => number);
   }
 
   changeMembers(members: readonly GroupMember[], done: Done<number>): void {
@@ -696,7 +708,7 @@ export class ServedGroup implements GroupService {
         const advice = 'Ask the leader, which barista group status names.';
         return done(fail(new BaristaError('ERR_GROUP', 'only the leader can transfer leadership', { advice })));
       }
-      if (host.members.get(to)?.part !== 'voter') {
+      if (host.members.get(to)?.part !== 'voter' || this.#revokedMembers().includes(to)) {
         const advice = 'Choose a voter: barista group status lists them.';
         return done(fail(new BaristaError('ERR_GROUP', `member ${to} cannot lead`, { advice })));
       }

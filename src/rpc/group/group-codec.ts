@@ -363,6 +363,7 @@ export const groupState: Codec<GroupStatus> = recordOf<GroupStatus>('GroupState'
   fencedBy: optional(19, lineage),
   isQuiet: optional(20, bool),
   awakeReason: optional(21, clusterName),
+  revoked: optional(22, list(time)),
 });
 
 export const foundRequest: Codec<InitRequest> = recordOf<InitRequest>('FoundRequest', {

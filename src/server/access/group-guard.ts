@@ -5,7 +5,7 @@ import type { Principal } from '../../base/principal.js';
 import { printable } from '../../base/printable.js';
 import { type GroupCallName, type GroupService, NO_GROUP, type RaftRequest } from '../../group/host/calls.js';
 import { type EphemeralNodes, isMet, needsInGroup, onDatabase } from './needs.js';
-import { type Permissions, rechecking, refusalOfUser, revoked, unknownCaller } from './refusals.js';
+import { type Permissions, rechecking, refusalOfUser, revoked, unknownCaller, unlessRevoked } from './refusals.js';
 
 /** The state of the local member on which permissions depend. */
 export interface GuardedGroup extends GroupService {
@@ -43,7 +43,8 @@ export function guardedGroup(group: GuardedGroup, permissions: Permissions): Gro
       const check = (): BaristaError | null => refusalOf(name, request, principal, group, permissions);
       const refusal = check();
       if (refusal !== null) return done(fail(refusal));
-      const answered = name === 'watchNodes' ? rechecking(check, done) : done;
+      // The reply to a held `tell` carries log entries, and a copy of a database may take minutes.
+      const answered = name === 'watchNodes' ? rechecking(check, done) : unlessRevoked(principal, permissions, done);
       (group[name] as typeof answer).call(group, request, answered, principal);
     };
     return [name, answer];

@@ -11,7 +11,7 @@ import type { KvOperation } from '../../kv/machine/kv.js';
 import { needsOf } from './needs.js';
 import { coversRange } from './prefixes.js';
 import { isReserved, RESERVED } from './record.js';
-import { type Permissions, rechecking, refusalOfUser, revoked, unknownCaller } from './refusals.js';
+import { type Permissions, rechecking, refusalOfUser, revoked, unknownCaller, unlessRevoked } from './refusals.js';
 
 type Service = Answering<KvOperation, Uint8Array>;
 
@@ -39,7 +39,8 @@ export function guarded(service: Service, permissions: Permissions): Service {
       if (refusal !== null) done(fail(refusal));
       else if (name === 'beginImport') methods[name](request, guard.noting(principal, done), principal);
       else if (WAITING.has(name)) methods[name](request, rechecking(check, done), principal);
-      else methods[name](...args);
+      else if (name === 'authenticate') methods[name](...args);
+      else methods[name](...args.with(-2, unlessRevoked(principal, permissions, done)));
     };
     return [name, answer];
   });

@@ -1,5 +1,5 @@
 import { BaristaError } from '../../base/errors.js';
-import type { ReplicaId } from '../../base/ids.js';
+import { baseIdOf, type ReplicaId } from '../../base/ids.js';
 import { type Done, fail } from '../../base/outcome.js';
 import type { Principal } from '../../base/principal.js';
 import { printable } from '../../base/printable.js';
@@ -49,6 +49,13 @@ export function rechecking<T>(check: () => BaristaError | null, done: Done<T>): 
     const refusal = outcome.ok ? check() : null;
     done(refusal === null ? outcome : fail(refusal));
   };
+}
+
+/** Returns a `done` that withholds the reply if the caller is another replica, and has been revoked by then. */
+export function unlessRevoked<T>(principal: Principal, permissions: Permissions, done: Done<T>): Done<T> {
+  if (principal.kind !== 'replica') return done;
+  const id = baseIdOf(principal.id as ReplicaId) as ReplicaId;
+  return id === permissions.self ? done : rechecking(() => (permissions.isRevoked(id) ? revoked(id) : null), done);
 }
 
 const DENIALS: Readonly<Record<Role, string>> = {

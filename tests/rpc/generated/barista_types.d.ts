@@ -2110,8 +2110,9 @@ declare class GroupState {
     public fencedBy?: GroupLineage;
     public isQuiet?: boolean;
     public awakeReason?: string;
+    public revoked?: Int64[];
 
-      constructor(args?: { group: string; id?: string; number?: Int64; leader?: Int64; members: GroupMember[]; applied: Int64; progress: MemberProgress[]; last?: Int64; fault?: string; flushMs?: number; postgres?: PostgresState; lastEpoch?: Int64; copying?: string[]; order?: GroupOrder; version?: number; requiredVersion?: number; dormant?: DormantState; lineage?: GroupLineage; fencedBy?: GroupLineage; isQuiet?: boolean; awakeReason?: string; });
+      constructor(args?: { group: string; id?: string; number?: Int64; leader?: Int64; members: GroupMember[]; applied: Int64; progress: MemberProgress[]; last?: Int64; fault?: string; flushMs?: number; postgres?: PostgresState; lastEpoch?: Int64; copying?: string[]; order?: GroupOrder; version?: number; requiredVersion?: number; dormant?: DormantState; lineage?: GroupLineage; fencedBy?: GroupLineage; isQuiet?: boolean; awakeReason?: string; revoked?: Int64[]; });
   }
 
 /**

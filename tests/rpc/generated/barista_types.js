@@ -18755,6 +18755,7 @@ const GroupState = module.exports.GroupState = class {
     this.fencedBy = null;
     this.isQuiet = null;
     this.awakeReason = null;
+    this.revoked = null;
     if (args) {
       if (args.group !== undefined && args.group !== null) {
         this.group = args.group;
@@ -18826,6 +18827,9 @@ const GroupState = module.exports.GroupState = class {
       }
       if (args.awakeReason !== undefined && args.awakeReason !== null) {
         this.awakeReason = args.awakeReason;
+      }
+      if (args.revoked !== undefined && args.revoked !== null) {
+        this.revoked = Thrift.copyList(args.revoked, [null]);
       }
     }
   }
@@ -19017,6 +19021,21 @@ const GroupState = module.exports.GroupState = class {
           input.skip(ftype);
         }
         break;
+        case 22:
+        if (ftype == Thrift.Type.LIST) {
+          this.revoked = [];
+          const _rtmp3553 = input.readListBegin();
+          const _size552 = _rtmp3553.size || 0;
+          for (let _i554 = 0; _i554 < _size552; ++_i554) {
+            let elem555 = null;
+            elem555 = input.readI64();
+            this.revoked.push(elem555);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -19051,10 +19070,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter552 in this.members) {
-        if (this.members.hasOwnProperty(iter552)) {
-          iter552 = this.members[iter552];
-          iter552.write(output);
+      for (let iter556 in this.members) {
+        if (this.members.hasOwnProperty(iter556)) {
+          iter556 = this.members[iter556];
+          iter556.write(output);
         }
       }
       output.writeListEnd();
@@ -19068,10 +19087,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.progress !== null && this.progress !== undefined) {
       output.writeFieldBegin('progress', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.progress.length);
-      for (let iter553 in this.progress) {
-        if (this.progress.hasOwnProperty(iter553)) {
-          iter553 = this.progress[iter553];
-          iter553.write(output);
+      for (let iter557 in this.progress) {
+        if (this.progress.hasOwnProperty(iter557)) {
+          iter557 = this.progress[iter557];
+          iter557.write(output);
         }
       }
       output.writeListEnd();
@@ -19105,10 +19124,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.copying !== null && this.copying !== undefined) {
       output.writeFieldBegin('copying', Thrift.Type.LIST, 13);
       output.writeListBegin(Thrift.Type.STRING, this.copying.length);
-      for (let iter554 in this.copying) {
-        if (this.copying.hasOwnProperty(iter554)) {
-          iter554 = this.copying[iter554];
-          output.writeString(iter554);
+      for (let iter558 in this.copying) {
+        if (this.copying.hasOwnProperty(iter558)) {
+          iter558 = this.copying[iter558];
+          output.writeString(iter558);
         }
       }
       output.writeListEnd();
@@ -19152,6 +19171,18 @@ const GroupState = module.exports.GroupState = class {
     if (this.awakeReason !== null && this.awakeReason !== undefined) {
       output.writeFieldBegin('awakeReason', Thrift.Type.STRING, 21);
       output.writeString(this.awakeReason);
+      output.writeFieldEnd();
+    }
+    if (this.revoked !== null && this.revoked !== undefined) {
+      output.writeFieldBegin('revoked', Thrift.Type.LIST, 22);
+      output.writeListBegin(Thrift.Type.I64, this.revoked.length);
+      for (let iter559 in this.revoked) {
+        if (this.revoked.hasOwnProperty(iter559)) {
+          iter559 = this.revoked[iter559];
+          output.writeI64(iter559);
+        }
+      }
+      output.writeListEnd();
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -19228,13 +19259,13 @@ const FoundRequest = module.exports.FoundRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3556 = input.readListBegin();
-          const _size555 = _rtmp3556.size || 0;
-          for (let _i557 = 0; _i557 < _size555; ++_i557) {
-            let elem558 = null;
-            elem558 = new ttypes.GroupMember();
-            elem558.read(input);
-            this.members.push(elem558);
+          const _rtmp3561 = input.readListBegin();
+          const _size560 = _rtmp3561.size || 0;
+          for (let _i562 = 0; _i562 < _size560; ++_i562) {
+            let elem563 = null;
+            elem563 = new ttypes.GroupMember();
+            elem563.read(input);
+            this.members.push(elem563);
           }
           input.readListEnd();
         } else {
@@ -19277,10 +19308,10 @@ const FoundRequest = module.exports.FoundRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter559 in this.members) {
-        if (this.members.hasOwnProperty(iter559)) {
-          iter559 = this.members[iter559];
-          iter559.write(output);
+      for (let iter564 in this.members) {
+        if (this.members.hasOwnProperty(iter564)) {
+          iter564 = this.members[iter564];
+          iter564.write(output);
         }
       }
       output.writeListEnd();
@@ -19322,13 +19353,13 @@ const MembersRequest = module.exports.MembersRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3561 = input.readListBegin();
-          const _size560 = _rtmp3561.size || 0;
-          for (let _i562 = 0; _i562 < _size560; ++_i562) {
-            let elem563 = null;
-            elem563 = new ttypes.GroupMember();
-            elem563.read(input);
-            this.members.push(elem563);
+          const _rtmp3566 = input.readListBegin();
+          const _size565 = _rtmp3566.size || 0;
+          for (let _i567 = 0; _i567 < _size565; ++_i567) {
+            let elem568 = null;
+            elem568 = new ttypes.GroupMember();
+            elem568.read(input);
+            this.members.push(elem568);
           }
           input.readListEnd();
         } else {
@@ -19352,10 +19383,10 @@ const MembersRequest = module.exports.MembersRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter564 in this.members) {
-        if (this.members.hasOwnProperty(iter564)) {
-          iter564 = this.members[iter564];
-          iter564.write(output);
+      for (let iter569 in this.members) {
+        if (this.members.hasOwnProperty(iter569)) {
+          iter569 = this.members[iter569];
+          iter569.write(output);
         }
       }
       output.writeListEnd();
@@ -19759,13 +19790,13 @@ const MemberProbe = module.exports.MemberProbe = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.addresses = [];
-          const _rtmp3566 = input.readListBegin();
-          const _size565 = _rtmp3566.size || 0;
-          for (let _i567 = 0; _i567 < _size565; ++_i567) {
-            let elem568 = null;
-            elem568 = new ttypes.MemberAddress();
-            elem568.read(input);
-            this.addresses.push(elem568);
+          const _rtmp3571 = input.readListBegin();
+          const _size570 = _rtmp3571.size || 0;
+          for (let _i572 = 0; _i572 < _size570; ++_i572) {
+            let elem573 = null;
+            elem573 = new ttypes.MemberAddress();
+            elem573.read(input);
+            this.addresses.push(elem573);
           }
           input.readListEnd();
         } else {
@@ -19775,12 +19806,12 @@ const MemberProbe = module.exports.MemberProbe = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.unreachable = [];
-          const _rtmp3570 = input.readListBegin();
-          const _size569 = _rtmp3570.size || 0;
-          for (let _i571 = 0; _i571 < _size569; ++_i571) {
-            let elem572 = null;
-            elem572 = input.readI64();
-            this.unreachable.push(elem572);
+          const _rtmp3575 = input.readListBegin();
+          const _size574 = _rtmp3575.size || 0;
+          for (let _i576 = 0; _i576 < _size574; ++_i576) {
+            let elem577 = null;
+            elem577 = input.readI64();
+            this.unreachable.push(elem577);
           }
           input.readListEnd();
         } else {
@@ -19827,10 +19858,10 @@ const MemberProbe = module.exports.MemberProbe = class {
     if (this.addresses !== null && this.addresses !== undefined) {
       output.writeFieldBegin('addresses', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.addresses.length);
-      for (let iter573 in this.addresses) {
-        if (this.addresses.hasOwnProperty(iter573)) {
-          iter573 = this.addresses[iter573];
-          iter573.write(output);
+      for (let iter578 in this.addresses) {
+        if (this.addresses.hasOwnProperty(iter578)) {
+          iter578 = this.addresses[iter578];
+          iter578.write(output);
         }
       }
       output.writeListEnd();
@@ -19839,10 +19870,10 @@ const MemberProbe = module.exports.MemberProbe = class {
     if (this.unreachable !== null && this.unreachable !== undefined) {
       output.writeFieldBegin('unreachable', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.I64, this.unreachable.length);
-      for (let iter574 in this.unreachable) {
-        if (this.unreachable.hasOwnProperty(iter574)) {
-          iter574 = this.unreachable[iter574];
-          output.writeI64(iter574);
+      for (let iter579 in this.unreachable) {
+        if (this.unreachable.hasOwnProperty(iter579)) {
+          iter579 = this.unreachable[iter579];
+          output.writeI64(iter579);
         }
       }
       output.writeListEnd();
@@ -19967,12 +19998,12 @@ const TellRequest = module.exports.TellRequest = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.ancestors = [];
-          const _rtmp3576 = input.readListBegin();
-          const _size575 = _rtmp3576.size || 0;
-          for (let _i577 = 0; _i577 < _size575; ++_i577) {
-            let elem578 = null;
-            elem578 = input.readString();
-            this.ancestors.push(elem578);
+          const _rtmp3581 = input.readListBegin();
+          const _size580 = _rtmp3581.size || 0;
+          for (let _i582 = 0; _i582 < _size580; ++_i582) {
+            let elem583 = null;
+            elem583 = input.readString();
+            this.ancestors.push(elem583);
           }
           input.readListEnd();
         } else {
@@ -20023,10 +20054,10 @@ const TellRequest = module.exports.TellRequest = class {
     if (this.ancestors !== null && this.ancestors !== undefined) {
       output.writeFieldBegin('ancestors', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRING, this.ancestors.length);
-      for (let iter579 in this.ancestors) {
-        if (this.ancestors.hasOwnProperty(iter579)) {
-          iter579 = this.ancestors[iter579];
-          output.writeString(iter579);
+      for (let iter584 in this.ancestors) {
+        if (this.ancestors.hasOwnProperty(iter584)) {
+          iter584 = this.ancestors[iter584];
+          output.writeString(iter584);
         }
       }
       output.writeListEnd();
@@ -20191,13 +20222,13 @@ const ResumeRequest = module.exports.ResumeRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3581 = input.readListBegin();
-          const _size580 = _rtmp3581.size || 0;
-          for (let _i582 = 0; _i582 < _size580; ++_i582) {
-            let elem583 = null;
-            elem583 = new ttypes.GroupMember();
-            elem583.read(input);
-            this.members.push(elem583);
+          const _rtmp3586 = input.readListBegin();
+          const _size585 = _rtmp3586.size || 0;
+          for (let _i587 = 0; _i587 < _size585; ++_i587) {
+            let elem588 = null;
+            elem588 = new ttypes.GroupMember();
+            elem588.read(input);
+            this.members.push(elem588);
           }
           input.readListEnd();
         } else {
@@ -20240,10 +20271,10 @@ const ResumeRequest = module.exports.ResumeRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter584 in this.members) {
-        if (this.members.hasOwnProperty(iter584)) {
-          iter584 = this.members[iter584];
-          iter584.write(output);
+      for (let iter589 in this.members) {
+        if (this.members.hasOwnProperty(iter589)) {
+          iter589 = this.members[iter589];
+          iter589.write(output);
         }
       }
       output.writeListEnd();
@@ -21090,13 +21121,13 @@ const SqlAnswer = module.exports.SqlAnswer = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.columns = [];
-          const _rtmp3586 = input.readListBegin();
-          const _size585 = _rtmp3586.size || 0;
-          for (let _i587 = 0; _i587 < _size585; ++_i587) {
-            let elem588 = null;
-            elem588 = new ttypes.SqlColumn();
-            elem588.read(input);
-            this.columns.push(elem588);
+          const _rtmp3591 = input.readListBegin();
+          const _size590 = _rtmp3591.size || 0;
+          for (let _i592 = 0; _i592 < _size590; ++_i592) {
+            let elem593 = null;
+            elem593 = new ttypes.SqlColumn();
+            elem593.read(input);
+            this.columns.push(elem593);
           }
           input.readListEnd();
         } else {
@@ -21106,21 +21137,21 @@ const SqlAnswer = module.exports.SqlAnswer = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.rows = [];
-          const _rtmp3590 = input.readListBegin();
-          const _size589 = _rtmp3590.size || 0;
-          for (let _i591 = 0; _i591 < _size589; ++_i591) {
-            let elem592 = null;
-            elem592 = [];
-            const _rtmp3594 = input.readListBegin();
-            const _size593 = _rtmp3594.size || 0;
-            for (let _i595 = 0; _i595 < _size593; ++_i595) {
-              let elem596 = null;
-              elem596 = new ttypes.SqlValue();
-              elem596.read(input);
-              elem592.push(elem596);
+          const _rtmp3595 = input.readListBegin();
+          const _size594 = _rtmp3595.size || 0;
+          for (let _i596 = 0; _i596 < _size594; ++_i596) {
+            let elem597 = null;
+            elem597 = [];
+            const _rtmp3599 = input.readListBegin();
+            const _size598 = _rtmp3599.size || 0;
+            for (let _i600 = 0; _i600 < _size598; ++_i600) {
+              let elem601 = null;
+              elem601 = new ttypes.SqlValue();
+              elem601.read(input);
+              elem597.push(elem601);
             }
             input.readListEnd();
-            this.rows.push(elem592);
+            this.rows.push(elem597);
           }
           input.readListEnd();
         } else {
@@ -21171,10 +21202,10 @@ const SqlAnswer = module.exports.SqlAnswer = class {
     if (this.columns !== null && this.columns !== undefined) {
       output.writeFieldBegin('columns', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.columns.length);
-      for (let iter597 in this.columns) {
-        if (this.columns.hasOwnProperty(iter597)) {
-          iter597 = this.columns[iter597];
-          iter597.write(output);
+      for (let iter602 in this.columns) {
+        if (this.columns.hasOwnProperty(iter602)) {
+          iter602 = this.columns[iter602];
+          iter602.write(output);
         }
       }
       output.writeListEnd();
@@ -21183,14 +21214,14 @@ const SqlAnswer = module.exports.SqlAnswer = class {
     if (this.rows !== null && this.rows !== undefined) {
       output.writeFieldBegin('rows', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.LIST, this.rows.length);
-      for (let iter598 in this.rows) {
-        if (this.rows.hasOwnProperty(iter598)) {
-          iter598 = this.rows[iter598];
-          output.writeListBegin(Thrift.Type.STRUCT, iter598.length);
-          for (let iter599 in iter598) {
-            if (iter598.hasOwnProperty(iter599)) {
-              iter599 = iter598[iter599];
-              iter599.write(output);
+      for (let iter603 in this.rows) {
+        if (this.rows.hasOwnProperty(iter603)) {
+          iter603 = this.rows[iter603];
+          output.writeListBegin(Thrift.Type.STRUCT, iter603.length);
+          for (let iter604 in iter603) {
+            if (iter603.hasOwnProperty(iter604)) {
+              iter604 = iter603[iter604];
+              iter604.write(output);
             }
           }
           output.writeListEnd();
@@ -21345,13 +21376,13 @@ const SqlRequest = module.exports.SqlRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.parameters = [];
-          const _rtmp3601 = input.readListBegin();
-          const _size600 = _rtmp3601.size || 0;
-          for (let _i602 = 0; _i602 < _size600; ++_i602) {
-            let elem603 = null;
-            elem603 = new ttypes.SqlParameter();
-            elem603.read(input);
-            this.parameters.push(elem603);
+          const _rtmp3606 = input.readListBegin();
+          const _size605 = _rtmp3606.size || 0;
+          for (let _i607 = 0; _i607 < _size605; ++_i607) {
+            let elem608 = null;
+            elem608 = new ttypes.SqlParameter();
+            elem608.read(input);
+            this.parameters.push(elem608);
           }
           input.readListEnd();
         } else {
@@ -21472,10 +21503,10 @@ const SqlRequest = module.exports.SqlRequest = class {
     if (this.parameters !== null && this.parameters !== undefined) {
       output.writeFieldBegin('parameters', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.parameters.length);
-      for (let iter604 in this.parameters) {
-        if (this.parameters.hasOwnProperty(iter604)) {
-          iter604 = this.parameters[iter604];
-          iter604.write(output);
+      for (let iter609 in this.parameters) {
+        if (this.parameters.hasOwnProperty(iter609)) {
+          iter609 = this.parameters[iter609];
+          iter609.write(output);
         }
       }
       output.writeListEnd();
@@ -22004,13 +22035,13 @@ const SqlDatabases = module.exports.SqlDatabases = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.databases = [];
-          const _rtmp3606 = input.readListBegin();
-          const _size605 = _rtmp3606.size || 0;
-          for (let _i607 = 0; _i607 < _size605; ++_i607) {
-            let elem608 = null;
-            elem608 = new ttypes.SqlDatabaseState();
-            elem608.read(input);
-            this.databases.push(elem608);
+          const _rtmp3611 = input.readListBegin();
+          const _size610 = _rtmp3611.size || 0;
+          for (let _i612 = 0; _i612 < _size610; ++_i612) {
+            let elem613 = null;
+            elem613 = new ttypes.SqlDatabaseState();
+            elem613.read(input);
+            this.databases.push(elem613);
           }
           input.readListEnd();
         } else {
@@ -22034,10 +22065,10 @@ const SqlDatabases = module.exports.SqlDatabases = class {
     if (this.databases !== null && this.databases !== undefined) {
       output.writeFieldBegin('databases', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.databases.length);
-      for (let iter609 in this.databases) {
-        if (this.databases.hasOwnProperty(iter609)) {
-          iter609 = this.databases[iter609];
-          iter609.write(output);
+      for (let iter614 in this.databases) {
+        if (this.databases.hasOwnProperty(iter614)) {
+          iter614 = this.databases[iter614];
+          iter614.write(output);
         }
       }
       output.writeListEnd();

@@ -84,6 +84,7 @@ interface UpstreamConnection {
 export class PostgresProxy {
   readonly #backend: ProxyBackend;
   readonly #secure: SecureDialer | undefined;
+  readonly #access: Access | undefined;
   /** Null if the server has no certificates. */
   readonly #tlsAcceptor: TlsAcceptor | null;
   readonly #log: Log;
@@ -95,11 +96,15 @@ export class PostgresProxy {
   readonly #members: MemberConnections;
   /** The connections authenticated by a certificate, each with a check that it is still permitted. */
   readonly #permitted = new Map<Socket, () => boolean>();
+  /** The connections from other members, each with the replica that its certificate names. */
+  readonly #fromReplicas = new Map<Socket, string>();
   readonly #timer: NodeJS.Timeout;
 
   constructor(backend: ProxyBackend, { secure, access, certificate }: ProxySecurity, log: Log) {
     this.#backend = backend;
     this.#secure = secure;
+    this.#access = access;
+    access?.onChange(() => this.#closeRevoked());
     this.#tlsAcceptor =
       access === undefined && certificate === undefined ? null : new TlsAcceptor(access, certificate, log);
     this.#log = log;
@@ -135,6 +140,11 @@ export class PostgresProxy {
   #check(): void {
     for (const [socket, isPermitted] of this.#permitted) if (!isPermitted()) socket.destroy();
     this.#members.check();
+  }
+
+  /** The periodic check would let a revoked member receive WAL for another half second. */
+  #closeRevoked(): void {
+    for (const [socket, replica] of this.#fromReplicas) if (this.#access?.isRevoked(replica) === true) socket.destroy();
   }
 
   #accept(socket: Socket): void {
@@ -315,6 +325,11 @@ export class PostgresProxy {
 
   async #serveMember(socket: Socket, request: MemberRequest, principal: Principal | null): Promise<void> {
     const backend = this.#backend;
+    if (principal?.kind === 'replica') {
+      if (this.#access?.isRevoked(principal.id) === true) return answerMember(socket, false);
+      this.#fromReplicas.set(socket, principal.id);
+      socket.on('close', () => this.#fromReplicas.delete(socket));
+    }
     const hasCertificates = this.#tlsAcceptor?.hasCertificates === true;
     const certified = principal?.kind === 'replica' ? backend.numberOf(baseIdOf(principal.id as ReplicaId)) : undefined;
     const member = hasCertificates ? certified : request.member;

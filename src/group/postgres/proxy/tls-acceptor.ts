@@ -13,6 +13,9 @@ export interface Access {
   readonly files: CredentialFiles;
   /** Returns why a user or a replica may not use PostgreSQL now; null if it may. */
   readonly refusalOf: (principal: Principal) => BaristaError | null;
+  readonly isRevoked: (replica: string) => boolean;
+  /** Registers a function that is called after the permissions may have changed. */
+  readonly onChange: (listener: () => void) => void;
 }
 
 /** Performs the TLS handshakes of the proxy, and authorizes clients. It needs `access`, `certificate` or both. */

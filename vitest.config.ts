@@ -138,6 +138,7 @@ const HEAVY = [
   'tests/net/tls/chains.test.ts',
   'tests/rpc/deltas.test.ts',
   'tests/rpc/packed-writes.test.ts',
+  'tests/server/access/denials.test.ts',
   'tests/server/access/group.test.ts',
   'tests/server/access/matrix.test.ts',
   'tests/server/access/revoked.test.ts',

@@ -3,13 +3,15 @@ import { baseIdOf, type ReplicaId } from '../base/ids.js';
 import { fail, succeed } from '../base/outcome.js';
 import type { Principal } from '../base/principal.js';
 import { printable } from '../base/printable.js';
-import type { GroupService } from '../group/host/calls.js';
+import { type GroupCallName, type GroupService, NO_GROUP } from '../group/host/calls.js';
 import type { Access } from '../group/postgres/proxy/tls-acceptor.js';
-import { type Answering, withAnswers } from '../kv/core/calls.js';
+import { type Answering, CALL_NAMES, withAnswers } from '../kv/core/calls.js';
 import type { Trust } from '../kv/core/restricted/trust.js';
 import type { KvOperation } from '../kv/machine/kv.js';
 import { SecureDialer } from '../net/secure-dialer.js';
+import { systemTimers } from '../net/system.js';
 import type { CredentialFiles } from '../net/tls/credential-files.js';
+import { DenialLog } from './access/denial-log.js';
 import { type GuardedGroup, guardedGroup } from './access/group-guard.js';
 import { guarded } from './access/guard.js';
 import { PermissionStore, type PermissionStoreParts } from './access/permission-store.js';
@@ -17,6 +19,9 @@ import { isEmpty, NO_GRANTS } from './access/record.js';
 import { revoked } from './access/refusals.js';
 
 type Service = Answering<KvOperation, Uint8Array>;
+
+/** The form of the tokens that `barista user` prints. A name that contains a colon might contain a secret. */
+const ISSUED_TOKEN = /^[^:]{1,64}:[\w-]{32}$/;
 
 /** Permissions that report their changes, so that open connections need not wait for a periodic check. */
 class ObservedPermissions extends PermissionStore {
@@ -41,15 +46,21 @@ export class AccessControl {
   readonly dialer: SecureDialer;
   readonly #certificates: CredentialFiles;
   readonly #permissions: ObservedPermissions;
+  readonly #denials: DenialLog;
   /** The replicas that were revoked when they were last looked up. */
   readonly #revoked = new Set<string>();
 
   constructor(certificates: CredentialFiles, parts: Omit<PermissionStoreParts, 'authorities'>) {
     this.#certificates = certificates;
+    this.#denials = new DenialLog(parts.log, systemTimers);
     this.#permissions = new ObservedPermissions({ ...parts, authorities: () => certificates.current().signers });
     this.dialer = new SecureDialer(certificates, undefined, (id) => (this.#isCutOff(id) ? revoked(id) : null));
     this.#permissions.listeners.push(() => this.dialer.closeRefused());
     certificates.onChange(() => this.#permissions.refreshSoon());
+  }
+
+  close(): void {
+    this.#denials.close();
   }
 
   /** The notices about permissions, for the status. */
@@ -71,7 +82,9 @@ export class AccessControl {
       authenticate: ({ token }, done) => {
         const user = permissions.holderOf(token);
         if (user !== null) return done(succeed({ user }));
-        done(fail(new BaristaError('ERR_DENIED', 'the token is invalid, expired or revoked')));
+        const error = new BaristaError('ERR_DENIED', 'the token is invalid, expired or revoked');
+        this.#denials.invalidToken(this.#nameIn(token), error);
+        done(fail(error));
       },
       status: (done, principal) =>
         service.status((outcome) => {
@@ -81,12 +94,19 @@ export class AccessControl {
           );
         }, principal),
     });
-    return guarded(answering, permissions);
+    const names = CALL_NAMES.filter((name) => name !== 'authenticate');
+    return this.#denials.watch(guarded(answering, permissions), names);
+  }
+
+  /** The user that an invalid token names; null if that text could be anything, such as a password for another system. */
+  #nameIn(token: string): string | null {
+    const name = token.slice(0, Math.max(0, token.lastIndexOf(':')));
+    return ISSUED_TOKEN.test(token) || this.#permissions.grantsOf({ kind: 'user', name }) !== null ? name : null;
   }
 
   /** Returns the group service for callers over the network. */
   guardGroup(group: GuardedGroup): GroupService {
-    return guardedGroup(group, this.#permissions);
+    return this.#denials.watch(guardedGroup(group, this.#permissions), Object.keys(NO_GROUP) as GroupCallName[]);
   }
 
   isRevoked(replica: string): boolean {
@@ -109,6 +129,7 @@ export class AccessControl {
       files: this.#certificates,
       refusalOf: (principal) => this.#refusalAtPostgres(principal),
       isRevoked: (replica) => this.#isCutOff(replica),
+      onDenied: (principal, error) => this.#denials.denied(principal, 'postgres', error),
       onChange: (listener) => this.#permissions.listeners.push(listener),
     };
   }

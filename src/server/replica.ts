@@ -317,6 +317,7 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
     web?.close();
     disk?.close();
     watch?.close();
+    control?.close();
     metadr?.close();
     resqlite?.close();
     baristaSql?.close();

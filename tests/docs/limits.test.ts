@@ -6,6 +6,7 @@ import * as hub from '../../src/hub/limits.js';
 import { CORE_LIMITS } from '../../src/kv/core/limits.js';
 import { DEFAULT_SETTINGS, RENEWALS_MAX } from '../../src/kv/driver/settings.js';
 import * as rpc from '../../src/net/limits.js';
+import * as denials from '../../src/server/access/denial-log.js';
 import * as web from '../../src/server/web/limits.js';
 
 const MIB = 1024 * 1024;
@@ -30,6 +31,7 @@ test.each([
   ['Waiting watches', DEFAULT_SETTINGS.watchesMax],
   ['Waiting `stabilize` calls', DEFAULT_SETTINGS.stabilizeCallsMax],
   ['Calls in flight per client', session.CALLS_MAX],
+  ['Log lines about', denials.DENIAL_LINES_MAX, denials.DENIAL_CALLERS_MAX],
   ['Watches per client', session.WATCHES_MAX],
   ['Frame on the wire', rpc.FRAME_BYTES_MAX / MIB],
   ['Stall that closes', rpc.STALL_BYTES_MIN / 1024, rpc.STALL_MS_MAX / 1_000],

@@ -15,6 +15,7 @@ const folder = mkdtempSync(join(tmpdir(), 'barista-certificates-'));
 const certs = join(folder, 'certs');
 let cluster = null;
 let replicas = [];
+let log = '';
 
 function barista(...words) {
   return execa(process.execPath, [CLI, ...words]);
@@ -26,6 +27,9 @@ beforeAll(async () => {
   await barista('certs', 'add', certs, 'replica', 'till');
   const words = ['cluster', '3', '--group', '--postgres', '--tls-cert', certs, '--json'];
   cluster = execa(process.execPath, [CLI, ...words], { reject: false });
+  cluster.stderr.on('data', (text) => {
+    log += text;
+  });
   const [line] = await once(createInterface({ input: cluster.stdout }), 'line');
   ({ replicas } = JSON.parse(line));
 });
@@ -86,6 +90,9 @@ test('clients without a certificate or permission are refused with advice', asyn
     message: 'user ben has no permissions',
     hint: expect.stringContaining('barista user add ben --read'),
   });
+  await expect.poll(() => log).toMatch(/postgres.*to user ben: user ben has no permissions/);
+  expect(log).toMatch(/postgres.*to user ann: the certificate of ann is not for role/);
+  expect(log).toMatch(/postgres.*to an anonymous caller: this server accepts only TLS/);
 });
 
 test('a handshake without SSLRequest negotiates the protocol that libpq requires', async () => {

@@ -101,7 +101,8 @@ test('rotating the CA keeps users, tokens and limits, and is audited', async () 
   expect([await reads('ann'), await reads('ben')]).toEqual(['done', DENIED]);
   expect((await barista('user list --authority new')).out).toBe(listed);
   await expectLimits();
-  expect(audits.map(({ audit, change, name }) => `${audit} ${change ?? name}`)).toEqual([
+  const changes = audits.filter(({ audit }) => audit !== 'denied');
+  expect(changes.map(({ audit, change, name }) => `${audit} ${change ?? name}`)).toEqual([
     'authority added',
     ...['lost', 'till', 'ann', 'ben'].map((name) => `rights ${name}`),
     'authority removed',

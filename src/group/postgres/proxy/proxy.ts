@@ -1,7 +1,7 @@
 import { createServer, type Server, type Socket } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Address } from '../../../base/address.js';
-import { messageOf } from '../../../base/errors.js';
+import { type BaristaError, messageOf } from '../../../base/errors.js';
 import { baseIdOf, type ReplicaId } from '../../../base/ids.js';
 import type { Log } from '../../../base/log.js';
 import type { Principal } from '../../../base/principal.js';
@@ -142,6 +142,11 @@ export class PostgresProxy {
     this.#members.check();
   }
 
+  /** `principal` is null without TLS. */
+  #denied(principal: Principal | null, error: BaristaError): void {
+    this.#access?.onDenied(principal ?? { kind: 'nobody' }, error);
+  }
+
   /** The periodic check would let a revoked member receive WAL for another half second. */
   #closeRevoked(): void {
     for (const [socket, replica] of this.#fromReplicas) if (this.#access?.isRevoked(replica) === true) socket.destroy();
@@ -194,9 +199,16 @@ export class PostgresProxy {
         return closeWith(socket, writeError('0A000', 'this server supports only protocol 3'));
       const role = first.parameters.get('user') ?? '';
       const refusal = role === OWN_ROLE ? OWN_ROLE_REFUSAL : (tlsAcceptor?.refusalOf(principal, role) ?? null);
-      if (refusal !== null) return closeWith(socket, writeError('28000', refusal.message, refusal.advice));
+      if (refusal !== null) {
+        this.#denied(principal, refusal);
+        return closeWith(socket, writeError('28000', refusal.message, refusal.advice));
+      }
       if (tlsAcceptor?.hasCertificates === true) {
-        this.#permitted.set(socket, () => tlsAcceptor.refusalOf(principal, role) === null);
+        this.#permitted.set(socket, () => {
+          const lapse = tlsAcceptor.refusalOf(principal, role);
+          if (lapse !== null) this.#denied(principal, lapse);
+          return lapse === null;
+        });
         socket.on('close', () => this.#permitted.delete(socket));
       }
       return this.#serveClient(socket, first, opening, tlsAcceptor?.needsPassword(principal) === true);
@@ -257,6 +269,8 @@ export class PostgresProxy {
           return upstream;
         }
         upstream.socket.destroy();
+        // PostgreSQL logs its own refusals.
+        if (response.kind !== 'error') this.#denied(null, MISSING_CERTIFICATE);
         closeWith(client, refusal);
         return null;
       }
@@ -326,7 +340,10 @@ export class PostgresProxy {
   async #serveMember(socket: Socket, request: MemberRequest, principal: Principal | null): Promise<void> {
     const backend = this.#backend;
     if (principal?.kind === 'replica') {
-      if (this.#access?.isRevoked(principal.id) === true) return answerMember(socket, false);
+      if (this.#access?.isRevoked(principal.id) === true) {
+        this.#denied(principal, refuse('its permissions were revoked', 'Remove it from the group.'));
+        return answerMember(socket, false);
+      }
       this.#fromReplicas.set(socket, principal.id);
       socket.on('close', () => this.#fromReplicas.delete(socket));
     }

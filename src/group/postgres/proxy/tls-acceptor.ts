@@ -14,6 +14,8 @@ export interface Access {
   /** Returns why a user or a replica may not use PostgreSQL now; null if it may. */
   readonly refusalOf: (principal: Principal) => BaristaError | null;
   readonly isRevoked: (replica: string) => boolean;
+  /** Reports that a login was refused, or that a session was closed for lack of permission. */
+  readonly onDenied: (principal: Principal, error: BaristaError) => void;
   /** Registers a function that is called after the permissions may have changed. */
   readonly onChange: (listener: () => void) => void;
 }

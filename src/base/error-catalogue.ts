@@ -355,6 +355,8 @@ export const REASONS = {
   'not-bootstrapped': '`ERR_GROUP`: the replica is configured for a group that has not been initialized yet.',
   'still-executing': '`ERR_SQL_BUSY`: the query was still executing when its time limit expired.',
   'result-lost': '`ERR_OUTCOME`: the write was applied once, but its result was not kept for a retry.',
+  'limit-reached':
+    '`ERR_OVERLOADED`: the limit on databases or links is reached. Retrying does not help until one is removed.',
   locked: '`ERR_SQL_BUSY`: a transaction of another process holds the write lock.',
   'locked-by-caller': '`ERR_SQL_BUSY`: a transaction of the calling process holds the write lock.',
   'closed-by-caller': '`ERR_CLOSED`: the program closed its own client or replica.',

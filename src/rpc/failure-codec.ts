@@ -7,7 +7,7 @@ import { errorCodeText, exceptionType, message } from './schema.js';
 
 /**
  * Encodes the error of a call. The advice is for clients in other languages; this client takes it from its own
- * catalogue.
+ * catalogue, except at a permanent limit, where the catalogue's advice to retry would be wrong.
  */
 export const failure: Codec<BaristaError> = structOf<BaristaError>('Failure')
   .required(1, 'code', errorCodeText)
@@ -16,7 +16,10 @@ export const failure: Codec<BaristaError> = structOf<BaristaError>('Failure')
   .optional(4, 'reason', errorCodeText)
   .build((code, message, advice, reason) =>
     isErrorCode(code)
-      ? BaristaError.of(code, message, { reason: reasonOf(code, message, reason) })
+      ? BaristaError.of(code, message, {
+          reason: reasonOf(code, message, reason),
+          ...(reason === 'limit-reached' && { advice }),
+        })
       : new BaristaError('ERR_PROTOCOL', `unknown error code ${code}: ${message} ${advice}`),
   );
 
@@ -29,6 +32,7 @@ function reasonOf(code: ErrorCode, text: string, reason: string | null): ErrorRe
   if (code === 'ERR_GROUP' && text.endsWith(NOT_INITIALIZED)) return 'not-bootstrapped';
   if ((code === 'ERR_SQL_BUSY' || code === 'ERR_OUTCOME') && text === TAKES_LONGER) return 'still-executing';
   if (code === 'ERR_OUTCOME' && text === RESULT_LOST) return 'result-lost';
+  if (code === 'ERR_OVERLOADED' && text === 'the group has reached its limit of 64 databases') return 'limit-reached';
   return undefined;
 }
 

@@ -55,6 +55,22 @@ describe('routing', () => {
 describe('a statement', () => {
   const statement = () => new GroupRetry('sql', { kind: 'run', clientTime: 7, isAgain: false }, { what: 'run' });
 
+  test.each([
+    ['limit-reached', { kind: 'fail', afterMs: 0, error: { code: 'ERR_OVERLOADED', reason: 'limit-reached' } }],
+    [undefined, { kind: 'wait' }],
+  ])('that is refused with the reason %s is retried only if that can help', (reason, step) => {
+    const retry = statement();
+    retry.round(10_000);
+    retry.attempt(10_000);
+    retry.received(fail(error('ERR_OVERLOADED')));
+    retry.attempt(10_000);
+    const refusal = error('ERR_OVERLOADED', { reason });
+    const response = retry.received(fail(refusal));
+    expect(retry.isEnough(response.value)).toBe(step.kind === 'fail');
+    expect(retry.afterRound(response, { leftMs: 9_990, elapsedMs: 10 })).toMatchObject(step);
+    expect(retry.isOutcomeUnknown(refusal)).toBe(false);
+  });
+
   test('is retried under the same sequence number, and marked as a retry', () => {
     const retry = statement();
     retry.round(10_000);

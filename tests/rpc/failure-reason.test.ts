@@ -11,6 +11,11 @@ test('a reason crosses the wire, whatever the message says', () => {
   expect(received('ERR_SQL_BUSY', 'the statement takes longer than it may', 'locked').reason).toBe('locked');
 });
 
+test('a permanent limit keeps its own advice', () => {
+  const sent = new BaristaError('ERR_OVERLOADED', 'full', { reason: 'limit-reached', advice: 'Drop one.' });
+  expect(decode(failure, encode(failure, sent))).toMatchObject({ reason: 'limit-reached', advice: 'Drop one.' });
+});
+
 test('a reason of a later release is ignored', () => {
   const error = received('ERR_SQL_BUSY', 'busy', 'from-the-future');
   expect([error.code, error.reason]).toEqual(['ERR_SQL_BUSY', undefined]);
@@ -20,6 +25,8 @@ test.each([
   ['ERR_SQL_BUSY', 'the statement takes longer than it may', 'still-executing'],
   ['ERR_OUTCOME', 'the request was executed, but its result is no longer available', 'result-lost'],
   ['ERR_GROUP', 'group shop is not founded here yet', 'not-bootstrapped'],
+  ['ERR_OVERLOADED', 'the group has reached its limit of 64 databases', 'limit-reached'],
+  ['ERR_OVERLOADED', '10000 commands are waiting to commit', undefined],
   ['ERR_SQL', 'the statement takes longer than it may', undefined],
   ['ERR_SQL', 'no such table: group shop is not founded here yet', undefined],
   ['ERR_SQL_BUSY', 'locked by the statement takes longer than it may', undefined],

@@ -112,17 +112,17 @@ export class GroupRetry<Request extends object, Reply> {
     if (neverArrived || !mayStillCommit(error.code)) this.#unresolved -= 1;
     if (!neverArrived && error.code !== 'ERR_GROUP') this.#mayBeQueued = true;
     if (!GROUP_REFUSALS.includes(error.code)) return outcome;
-    // A member's refusal is more informative than that of a replica outside the group.
-    if (this.#best === null || ('refusal' in this.#best && isFromNonMember(this.#best.refusal))) {
-      this.#best = { refusal: error };
-    }
+    // A member's refusal is more informative than that of a replica outside the group, and a final one is the most.
+    const isBetter = ({ refusal }: { readonly refusal: BaristaError }): boolean =>
+      isFromNonMember(refusal) || error.reason === 'limit-reached';
+    if (this.#best === null || ('refusal' in this.#best && isBetter(this.#best))) this.#best = { refusal: error };
     return succeed(this.#best);
   }
 
   /** True if the round need not try another member. */
   isEnough(response: MemberResponse<Reply>): boolean {
     if ('reply' in response) return this.#rules.isEnough?.(response.reply) !== false;
-    return LEADER_REFUSALS.includes(response.refusal.code);
+    return LEADER_REFUSALS.includes(response.refusal.code) || response.refusal.reason === 'limit-reached';
   }
 
   /** Takes the result of the round's failover. */
@@ -148,7 +148,7 @@ export class GroupRetry<Request extends object, Reply> {
 
   #refused(refusal: BaristaError, { leftMs, elapsedMs }: CallTime): GroupStep<Reply> {
     const { pin, what } = this.#rules;
-    const isFinal = refusal.reason === 'result-lost';
+    const isFinal = refusal.reason === 'result-lost' || refusal.reason === 'limit-reached';
     this.#previous = refusal;
     if (pin !== undefined && this.#wasUnpinned) {
       // A refusal does not pin the member. But another member would have to restart a long query.

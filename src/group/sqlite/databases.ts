@@ -169,8 +169,8 @@ export class MemberDatabases implements GroupDatabases {
         );
       }
       if (isNew && !this.#makeRoom(host)) {
-        const message = `the group has reached its limit of ${DATABASES_MAX} databases`;
-        return done(fail(new BaristaError('ERR_OVERLOADED', message)));
+        // A deposed leader may have missed a drop, and the client does not retry a final refusal.
+        return host.confirm(budgetMs, (index) => done(index.ok ? fail(noRoom(name, host)) : index));
       }
     }
     this.#open(name, host).write(request, done);
@@ -272,6 +272,18 @@ export class MemberDatabases implements GroupDatabases {
     this.#discardWhenUnused(name, database, host);
     return database;
   }
+}
+
+/** The refusal of a new database. It is final only if committed databases take all the room. */
+function noRoom(name: string, host: DatabaseHost): BaristaError {
+  const committed = host.sql.databases();
+  if (committed.size < DATABASES_MAX || committed.has(name)) {
+    const message = `${DATABASES_MAX} databases are open, including some that have no committed write yet`;
+    return new BaristaError('ERR_OVERLOADED', message);
+  }
+  const advice = 'Nothing was changed. Drop a database that is no longer needed, or use another group.';
+  const message = `the group has reached its limit of ${DATABASES_MAX} databases`;
+  return new BaristaError('ERR_OVERLOADED', message, { advice, reason: 'limit-reached' });
 }
 
 function notStarted(): BaristaError {

@@ -12,7 +12,7 @@ import { REAL_SYSTEM } from '../../../src/group/sqlite/system.js';
 
 const PAGES = Buffer.alloc(3 * 4096, 7);
 
-function member(prepare = () => undefined) {
+function member(prepare = () => undefined, startProcess = REAL_SYSTEM.start) {
   const root = mkdtempSync(join(tmpdir(), 'barista-absent-'));
   const folder = join(root, 'sql');
   mkdirSync(folder);
@@ -21,7 +21,7 @@ function member(prepare = () => undefined) {
   const warnings = [];
   const start = (path, part, { onReport, onEnd }) => {
     const ended = (why) => running.delete(process) && onEnd(why);
-    const process = REAL_SYSTEM.start(path, part, { onReport, onEnd: ended });
+    const process = startProcess(path, part, { onReport, onEnd: ended });
     running.add(process);
     return process;
   };
@@ -61,7 +61,7 @@ function member(prepare = () => undefined) {
     };
     return decodeAnswer((await promised((done) => databases.sql(request, done))).answer, Number);
   };
-  return { root, folder, databases, running, warnings, ask };
+  return { root, folder, databases, host, running, warnings, ask };
 }
 
 test('queries, drops and failed changes of absent databases keep no process, folder or slot', async () => {
@@ -79,6 +79,23 @@ test('queries, drops and failed changes of absent databases keep no process, fol
   await expect.poll(() => [running.size, readdirSync(folder)], { timeout: 60_000 }).toEqual([1, ['shop']]);
   expect((await ask('shop', 'read', 'select * from orders')).failure).toBeNull();
 });
+
+test.each([
+  [64, 'limit-reached'],
+  [63, undefined],
+])(
+  'with 64 open databases, of which %i are committed, another is refused with the reason %s',
+  async (count, reason) => {
+    const idle = (_path, _part, { onEnd }) => ({ send: () => undefined, kill: () => onEnd('SIGKILL') });
+    const { databases, host, ask } = member(undefined, idle);
+    const names = new Map(Array.from({ length: count }, (_, i) => [`db${i}`, 1]));
+    host.sql = { answerTo: () => undefined, databases: () => names };
+    databases.restore(names, 1);
+    if (count < 64) ask('pending', 'run', 'create table t(x)').catch(() => undefined);
+    const refusal = await ask('more', 'run', 'create table t(x)').catch((thrown) => thrown);
+    expect([refusal.code, refusal.reason]).toEqual(['ERR_OVERLOADED', reason]);
+  },
+);
 
 test.each([[null], ['{"flushed":'], ['null']])('a file whose note is %s is set aside', async (note) => {
   const { root, warnings, ask } = member((folder) => {

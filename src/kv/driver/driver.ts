@@ -404,7 +404,10 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
     }
     const old = this.#links.get(peer);
     if (old === undefined && this.#links.size >= settings.linksMax) {
-      return done(fail(new BaristaError('ERR_OVERLOADED', `a replica has at most ${settings.linksMax} links`)));
+      const details = { advice: 'Remove a link first: barista unlink.', reason: 'limit-reached' } as const;
+      return done(
+        fail(new BaristaError('ERR_OVERLOADED', `a replica has at most ${settings.linksMax} links`, details)),
+      );
     }
     if (incarnation !== null) this.#replica.meet(originOf(peer, incarnation));
     this.#gate.changed('claims');

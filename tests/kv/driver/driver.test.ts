@@ -136,3 +136,13 @@ describe('the driver', () => {
     expect(keys).toEqual(Array.from({ length: 25 }, (_, i) => `k${String(i).padStart(2, '0')}`));
   });
 });
+
+test('a link beyond the limit is refused as permanent', () => {
+  const world = new World();
+  const [a, b, c] = [world.start('a', { linksMax: 1 }), world.start('b'), world.start('c')];
+  world.link(a, b);
+  const request = { peer: c.id, address: c.host.address, incarnation: null };
+  expect(world.answer((done) => a.line.link(request, 1_000, done))).toMatchObject({
+    error: { code: 'ERR_OVERLOADED', reason: 'limit-reached' },
+  });
+});

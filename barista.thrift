@@ -1416,6 +1416,12 @@ struct RetireRequest {
   1: required string id
 }
 
+/** Reports that a complete backup of the replica was verified and stored under its final name. */
+struct RecordBackupRequest {
+  /** The milliseconds since the backup began. A duration does not depend on the caller's wall clock. */
+  1: required i64 ageMs
+}
+
 /** An accept time that is further ahead of the replica's time of day than its drift limit allows. */
 struct Drift {
   /** The replica that assigned it. */
@@ -1812,6 +1818,8 @@ service Admin {
   EmptyMessage shutdown(1: EmptyMessage request) throws (1: Failure failure)
   /** Checks the content of the attachments under the next keys against its hash. */
   CheckAttachmentsReply checkAttachments(1: CheckAttachmentsRequest request) throws (1: Failure failure)
+  /** Stores the time of a backup for the metrics. Replicas up to 0.3.0 do not have this call. */
+  EmptyMessage recordBackup(1: RecordBackupRequest request) throws (1: Failure failure)
 }
 
 /*

@@ -138,6 +138,7 @@ import NewsRequest = ttypes.NewsRequest
 import LinkRequest = ttypes.LinkRequest
 import UnlinkRequest = ttypes.UnlinkRequest
 import RetireRequest = ttypes.RetireRequest
+import RecordBackupRequest = ttypes.RecordBackupRequest
 import Drift = ttypes.Drift
 import Progress = ttypes.Progress
 import LinkStatus = ttypes.LinkStatus
@@ -341,6 +342,16 @@ declare class Client {
      * Checks the content of the attachments under the next keys against its hash.
      */
     checkAttachments(request: CheckAttachmentsRequest, callback?: (error: ttypes.Failure, response: CheckAttachmentsReply)=>void): void;
+
+    /**
+     * Stores the time of a backup for the metrics. Replicas up to 0.3.0 do not have this call.
+     */
+    recordBackup(request: RecordBackupRequest): Promise<EmptyMessage>;
+
+    /**
+     * Stores the time of a backup for the metrics. Replicas up to 0.3.0 do not have this call.
+     */
+    recordBackup(request: RecordBackupRequest, callback?: (error: ttypes.Failure, response: EmptyMessage)=>void): void;
   }
 
 declare class Processor {
@@ -362,4 +373,5 @@ declare class Processor {
     process_importBatch(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_shutdown(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_checkAttachments(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
+    process_recordBackup(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
 }

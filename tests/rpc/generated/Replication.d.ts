@@ -138,6 +138,7 @@ import NewsRequest = ttypes.NewsRequest
 import LinkRequest = ttypes.LinkRequest
 import UnlinkRequest = ttypes.UnlinkRequest
 import RetireRequest = ttypes.RetireRequest
+import RecordBackupRequest = ttypes.RecordBackupRequest
 import Drift = ttypes.Drift
 import Progress = ttypes.Progress
 import LinkStatus = ttypes.LinkStatus

@@ -1425,6 +1425,15 @@ declare class RetireRequest {
   }
 
 /**
+ * Reports that a complete backup of the replica was verified and stored under its final name.
+ */
+declare class RecordBackupRequest {
+    public ageMs: Int64;
+
+      constructor(args?: { ageMs: Int64; });
+  }
+
+/**
  * An accept time that is further ahead of the replica's time of day than its drift limit allows.
  */
 declare class Drift {

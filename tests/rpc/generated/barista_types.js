@@ -11443,6 +11443,60 @@ const RetireRequest = module.exports.RetireRequest = class {
   }
 
 };
+const RecordBackupRequest = module.exports.RecordBackupRequest = class {
+  constructor(args) {
+    this.ageMs = null;
+    if (args) {
+      if (args.ageMs !== undefined && args.ageMs !== null) {
+        this.ageMs = args.ageMs;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field ageMs is unset!');
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.I64) {
+          this.ageMs = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 0:
+          input.skip(ftype);
+          break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('RecordBackupRequest');
+    if (this.ageMs !== null && this.ageMs !== undefined) {
+      output.writeFieldBegin('ageMs', Thrift.Type.I64, 1);
+      output.writeI64(this.ageMs);
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
 const Drift = module.exports.Drift = class {
   constructor(args) {
     this.origin = null;

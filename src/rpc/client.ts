@@ -3,8 +3,7 @@ import { type Address, formatAddress } from '../base/address.js';
 import { BaristaError, toBaristaError } from '../base/errors.js';
 import { type Done, fail, type Outcome, succeed } from '../base/outcome.js';
 import { RingMap } from '../base/ring-map.js';
-import type { GroupCallName } from '../group/host/calls.js';
-import { Caller, type CallName } from '../kv/core/calls.js';
+import { Caller } from '../kv/core/calls.js';
 import type { Identity } from '../kv/core/messages/admin.js';
 import type { KvOperation } from '../kv/machine/kv.js';
 import { type DialOptions, dial } from '../net/dial.js';
@@ -26,7 +25,7 @@ import type { SecureDialer } from '../net/secure-dialer.js';
 import { BinaryReader, BinaryWriter, HAS_DELTAS, MessageHeader, MessageType, REPORTS_PROGRESS } from '../net/thrift.js';
 import { Deltas } from './deltas.js';
 import { applicationException } from './failure-codec.js';
-import { type Method, methodOf } from './services.js';
+import { type Method, methodOf, type ServedCallName } from './services.js';
 
 const NO_NAME = new Uint8Array();
 const AUTHENTICATION_MS = 30_000;
@@ -118,7 +117,7 @@ export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
     });
   }
 
-  call(name: CallName | GroupCallName, request: unknown, timeoutMs: number, done: Done<never>): void {
+  call(name: ServedCallName, request: unknown, timeoutMs: number, done: Done<never>): void {
     // A call with a budget is a long poll: the replica may hold it until an event occurs.
     const isLongPoll = ((request as { readonly budgetMs?: number } | undefined)?.budgetMs ?? 0) > 0;
     const { secure, expects } = this.#security;

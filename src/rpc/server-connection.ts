@@ -35,6 +35,7 @@ import {
 import type { Turns } from '../net/turns.js';
 import { Deltas } from './deltas.js';
 import { applicationException } from './failure-codec.js';
+import { NO_BACKUP_RECORD, type RecordBackup } from './record-backup.js';
 import { METHODS, type Method, type ReplyForm } from './services.js';
 
 /** The header of a progress report on a partial frame. Its sequence id carries the number of bytes received. */
@@ -516,9 +517,15 @@ export type Answers = Answering<KvOperation, Uint8Array>;
 type Answer = (request: unknown, done: Done<never>, principal: Principal) => void;
 
 /** Every method of barista.thrift, dispatched to `service`, or to `group` for group calls. */
-export function servedMethods(service: Answers, group: GroupService, metrics?: Metrics): readonly ServedMethod[] {
+export function servedMethods(
+  service: Answers,
+  group: GroupService,
+  metrics?: Metrics,
+  recordBackup: RecordBackup = NO_BACKUP_RECORD,
+): readonly ServedMethod[] {
   return Object.values(METHODS).map((method) => {
     const { call } = method;
+    if (call === 'recordBackup') return served(method as Method<unknown, unknown>, recordBackup as Answer, metrics);
     const answer: Answer = isGroupCall(call)
       ? (group[call] as Answer).bind(group)
       : (request, done, principal) => answerCall(service, call, request, done, principal);

@@ -91,6 +91,7 @@ import { historyReply, historyRequest } from './kv/history-codec.js';
 import { sentOperation } from './kv/operation-codec.js';
 import { newsRequest, pullBatch, pullRequest } from './kv/pull-codec.js';
 import { watchReply, watchRequest } from './kv/watch-codec.js';
+import { recordBackupRequest } from './record-backup.js';
 import {
   acceptStamp,
   clientId,
@@ -374,6 +375,9 @@ export const authenticateReply: Codec<AuthenticateReply> = structOf<Authenticate
   .required(1, 'user', clusterName, ({ user }) => user.name)
   .build((name) => ({ user: { kind: 'user', name } }));
 
+/** The calls of the store, of the group, and of the server itself. */
+export type ServedCallName = CallName | GroupCallName | 'recordBackup';
+
 /** The encoding of a method's replies. */
 export interface ReplyForm<Reply> {
   readonly replyHead: Uint8Array;
@@ -387,7 +391,7 @@ export interface ReplyForm<Reply> {
 /** A method of barista.thrift. */
 export interface Method<Request, Reply> extends ReplyForm<Reply> {
   /** The call to the replica that the method makes. */
-  readonly call: CallName | GroupCallName;
+  readonly call: ServedCallName;
   readonly service: string;
   /** The name in barista.thrift. */
   readonly name: string;
@@ -401,7 +405,7 @@ export interface Method<Request, Reply> extends ReplyForm<Reply> {
 }
 
 /** The calls that replicas repeat on a link, with vectors that change little from one to the next. */
-const DELTA_CALLS: ReadonlySet<CallName | GroupCallName> = new Set(['pull', 'news', 'beginImport', 'importBatch']);
+const DELTA_CALLS: ReadonlySet<ServedCallName> = new Set(['pull', 'news', 'beginImport', 'importBatch']);
 
 export const METHODS = {
   put: method('write', 'KeyValue', 'put', putRequest, writeReply),
@@ -460,6 +464,7 @@ export const METHODS = {
     attachments.checkAttachmentsRequest,
     attachments.checkAttachmentsReply,
   ),
+  recordBackup: method('recordBackup', 'Admin', 'recordBackup', recordBackupRequest, empty),
   change: method('agree', 'Tree', 'change', changeRequest, changeReply),
   changeMany: method('changeMany', 'Tree', 'changeMany', changeManyRequest, changeManyReply),
   openSession: method('agree', 'Tree', 'openSession', sessionRequest, changeReply),
@@ -485,7 +490,7 @@ export const METHODS = {
 } as const;
 
 /** The method for a call. Requests that older replicas know are sent in the form that they know. */
-export function methodOf(call: CallName | GroupCallName, request: unknown): Method<unknown, unknown> {
+export function methodOf(call: ServedCallName, request: unknown): Method<unknown, unknown> {
   let method: unknown = METHOD_OF.get(call);
   if (call === 'write') method = writeMethodOf(request as Submission<KvOperation>);
   if (call === 'agree') method = AGREE_METHODS[(request as ProposeRequest).action.kind];
@@ -494,7 +499,7 @@ export function methodOf(call: CallName | GroupCallName, request: unknown): Meth
 
 const AGREE_METHODS = { change: METHODS.change, open: METHODS.openSession, end: METHODS.endSession };
 
-const METHOD_OF: ReadonlyMap<CallName | GroupCallName, unknown> = new Map(
+const METHOD_OF: ReadonlyMap<ServedCallName, unknown> = new Map(
   Object.values(METHODS).map((method) => [method.call, method]),
 );
 
@@ -506,7 +511,7 @@ function writeMethodOf(request: Submission<KvOperation>) {
 }
 
 function method<Request, Reply>(
-  call: CallName | GroupCallName,
+  call: ServedCallName,
   service: string,
   name: string,
   request: Codec<Request>,

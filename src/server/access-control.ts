@@ -14,9 +14,10 @@ import type { CredentialFiles } from '../net/tls/credential-files.js';
 import { DenialLog } from './access/denial-log.js';
 import { type GuardedGroup, guardedGroup } from './access/group-guard.js';
 import { guarded } from './access/guard.js';
+import { needsOf } from './access/needs.js';
 import { PermissionStore, type PermissionStoreParts } from './access/permission-store.js';
 import { isEmpty, NO_GRANTS } from './access/record.js';
-import { revoked } from './access/refusals.js';
+import { refusalOfUser, revoked, unknownCaller } from './access/refusals.js';
 
 type Service = Answering<KvOperation, Uint8Array>;
 
@@ -107,6 +108,22 @@ export class AccessControl {
   /** Returns the group service for callers over the network. */
   guardGroup(group: GuardedGroup): GroupService {
     return this.#denials.watch(guardedGroup(group, this.#permissions), Object.keys(NO_GROUP) as GroupCallName[]);
+  }
+
+  /** Returns why a caller may not record a backup, or null. It takes the same permission as making one. */
+  refusalToRecordBackup(principal: Principal): BaristaError | null {
+    const refusal = this.#refusalToBackUp(principal);
+    if (refusal !== null) this.#denials.denied(principal, 'recordBackup', refusal);
+    return refusal;
+  }
+
+  #refusalToBackUp(principal: Principal): BaristaError | null {
+    if (principal.kind === 'anybody') return null;
+    if (principal.kind === 'nobody') return unknownCaller();
+    if (principal.kind === 'user')
+      return refusalOfUser(needsOf('exportBatch', undefined), principal, this.#permissions);
+    if (baseIdOf(principal.id as ReplicaId) === this.#permissions.self) return null;
+    return new BaristaError('ERR_DENIED', `replica ${printable(principal.id)} may not back up another replica`);
   }
 
   isRevoked(replica: string): boolean {

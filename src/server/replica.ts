@@ -32,6 +32,7 @@ import type { CallListener } from '../net/call-listener.js';
 import { monotonicMs, systemClock, systemTimers } from '../net/system.js';
 import type { TlsOptions } from '../net/tls/options.js';
 import { ReplicaConnection } from '../rpc/client.js';
+import type { RecordBackup } from '../rpc/record-backup.js';
 import { type Listener, listen } from '../rpc/server.js';
 import { withoutReserved } from './access/reserved.js';
 import { AccessControl } from './access-control.js';
@@ -39,6 +40,7 @@ import { ContentStore } from './attachments/content-store.js';
 import { DiskFiles, MemoryFiles } from './attachments/files.js';
 import { GRACE_MS_DEFAULT } from './attachments/limits.js';
 import { AttachmentService } from './attachments/service.js';
+import { LastBackup } from './backup/last-backup.js';
 import { CertificateWatch, ownCertificates } from './certificates.js';
 import { type DataOptions, openData } from './data.js';
 import { FileGroupDisk } from './group-disk.js';
@@ -147,6 +149,8 @@ export interface RunningReplica {
   origin(): Origin;
   status(done: Done<Status>): void;
   access(): Access;
+  /** The time since the last complete backup of this replica began; infinite if there is none. */
+  backupAgeMs(): number;
   /** Reloads all certificates. If a file is invalid, the previous certificate stays in use. */
   reloadCertificates(): void;
   /** Closes links, connections and data, in this order, then calls `done`. */
@@ -304,6 +308,17 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
       const devices = web && { devices: web.counts().connected, ...(web.url !== null && { web: web.url }) };
       done(succeed({ ...rest, notices: all, accepted: driver.accepted, ...access(), ...devices }));
     });
+  const lastBackup = new LastBackup(options.dataDir, log);
+  const recordBackup: RecordBackup = ({ ageMs }, done, principal) => {
+    const refusal = control?.refusalToRecordBackup(principal) ?? null;
+    if (refusal !== null) return done(fail(refusal));
+    try {
+      lastBackup.record(ageMs, systemClock.now());
+    } catch (thrown) {
+      return done(fail(toBaristaError(thrown, 'ERR_STORAGE')));
+    }
+    done(succeed(undefined));
+  };
   const local = withoutReserved(withAnswers<KvOperation, Uint8Array>(driver, attachments.calls));
   let isClosed = false;
   const openWeb = async (): Promise<Web> => {
@@ -342,7 +357,7 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
       const service = { ...(control?.guard(open) ?? open), arriving: () => driver.arriving() };
       if (group !== null) await promised<void>((done) => group.open(done));
       const answers = group === null ? NO_GROUP : (control?.guardGroup(group) ?? group);
-      const serving = { host, port, service, group: answers, tls: certificates, log, metrics };
+      const serving = { host, port, service, group: answers, recordBackup, tls: certificates, log, metrics };
       const listening = await promised<Listener>((done) => listen(serving, done));
       listener = listening;
       if (group !== null && options.metadrPort !== undefined) {
@@ -432,6 +447,7 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
     origin,
     status,
     access,
+    backupAgeMs: () => lastBackup.ageMs(systemClock.now()),
     reloadCertificates: () => {
       certificates?.reload();
       postgres?.reloadCertificate();

@@ -73,6 +73,7 @@ export const CALLS = [
     readAttachment: { name: { key: 'k', hash: 'b', size: 2 }, offset: 1, bytesMax: 9, replicates: true },
     missingAttachments: { skip: 1 },
     checkAttachments: { after: 'k' },
+    recordBackup: { ageMs: 5 },
   }).map(([name, request]) => ({ name, method: METHODS[name], frame: callFrame(METHODS[name], request) })),
   { name: 'holds', method: METHODS.holds, frame: callFrame(METHODS.holds, { needs, budgetMs: 1 }) },
   {

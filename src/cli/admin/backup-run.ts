@@ -39,12 +39,19 @@ export async function handleBackup(request: ClientRequest, task: BackupTask): Pr
   limitYoungGeneration(undefined);
   let status = 0;
   await withReplica(request, async (replica) => {
-    const { file, bytes, contents, skippedGroup, kept, removed } = await withProgress(removeUnfinished, (onProgress) =>
-      backUp(replica, { ...options, onProgress }),
+    const { file, bytes, contents, skippedGroup, kept, removed, unrecorded } = await withProgress(
+      removeUnfinished,
+      (onProgress) => backUp(replica, { ...options, onProgress }),
     );
     warnOfDefects(contents);
     if (kept !== null)
       printMessage(printable(`warning: this backup is partial, so it is ${file}, and ${kept} is unchanged`));
+    if (unrecorded !== null)
+      printMessage(
+        printable(
+          `warning: the backup is complete, but the replica could not store its time for the metrics: ${unrecorded.message}`,
+        ),
+      );
     if (kept !== null || contents.defects.length > 0) status = PARTIAL_STATUS;
     await showLinesBeside(path, [
       `file ${file === path ? task.path : file}`,

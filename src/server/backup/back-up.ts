@@ -3,7 +3,7 @@ import { dirname, join } from 'node:path';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
 import { fileError } from '../../base/file-error.js';
 import { replicaIdOf } from '../../base/ids.js';
-import { assert, promised } from '../../base/outcome.js';
+import { assert, type Done, promised } from '../../base/outcome.js';
 import { awaitClaims } from '../../client/await-claims.js';
 import type { ExportResult } from '../../client/bundle/export.js';
 import { type BundleWriteOptions, type CheckedBundle, exportBundleTo, readBundleIn } from '../../client/bundle/file.js';
@@ -11,6 +11,7 @@ import { finalPathOf, isStream } from '../../client/files/paths.js';
 import { syncDirectory } from '../../disk/node/directory.js';
 import { CATCHING_UP, type Status } from '../../kv/core/messages/admin.js';
 import { VersionVector } from '../../kv/core/version-vector.js';
+import { monotonicMs } from '../../net/system.js';
 import type { ReplicaConnection } from '../../rpc/client.js';
 import { readAttachments } from './attachments.js';
 import { type BackupContents, checkDatabase, contentsOf } from './contents.js';
@@ -42,6 +43,8 @@ export interface Backup {
   readonly kept: string | null;
   /** The older backups that were removed. */
   readonly removed: readonly string[];
+  /** Why the replica has not stored the time of this complete backup; null if it has, or need not. */
+  readonly unrecorded: BaristaError | null;
 }
 
 /** Backs up a running replica. Older backups are removed only after the new one is durable and was read back. */
@@ -52,6 +55,7 @@ export async function backUp(replica: ReplicaConnection, options: BackupOptions)
     const advice = 'Specify an existing directory, or omit --keep.';
     throw new BaristaError('ERR_OPTION', `--keep requires a directory, and ${path} is not one`, { advice });
   }
+  const beganAt = monotonicMs();
   const status = await promised<Status>((done) => replica.status(timeoutMs, done));
   const { origin, terms } = status;
   const prefix = prefixOf(terms.cluster, replicaIdOf(origin));
@@ -75,13 +79,30 @@ export async function backUp(replica: ReplicaConnection, options: BackupOptions)
   );
   const [result] = checked;
   assert(result !== undefined, 'the backup was not verified before it was renamed');
+  let removed: readonly string[];
   try {
     if (isFile) syncDirectory(dirname(target));
-    const removed = keep === null ? [] : rotate(result.file, prefix, keep);
-    return { ...result, bytes, skippedGroup: source.skippedGroup, removed };
+    removed = keep === null ? [] : rotate(result.file, prefix, keep);
   } catch (thrown) {
     throw fileError('ERR_OUTPUT', thrown, 'update', dirname(target));
   }
+  const { skippedGroup } = source;
+  // The reader of a stream may fail after the last byte, or discard it.
+  const counts = isFile && result.contents.defects.length === 0 && skippedGroup === null;
+  const unrecorded = counts ? await record(replica, Math.ceil(monotonicMs() - beganAt), timeoutMs) : null;
+  return { ...result, bytes, skippedGroup, removed, unrecorded };
+}
+
+/** Reports a complete backup to its replica. Returns a failure, since the backup is sound regardless. */
+function record(replica: ReplicaConnection, ageMs: number, timeoutMs: number): Promise<BaristaError | null> {
+  return promised<void>((done) => replica.call('recordBackup', { ageMs }, timeoutMs, done as Done<never>)).then(
+    () => null,
+    (thrown: unknown) => {
+      const error = toBaristaError(thrown);
+      // An earlier version has no metric that could be wrong.
+      return error.code === 'ERR_UNKNOWN_METHOD' ? null : error;
+    },
+  );
 }
 
 /** An export has only the writes that the replica claims, but its reads show others too. */

@@ -72,6 +72,7 @@ const ROWS = {
   readAttachment: { keys: `${READERS} ${PEERS}`, with: (key) => ({ name: { key, hash: '0'.repeat(64), size: 1 } }) },
   missingAttachments: { admits: `carrier ${PEERS}` },
   checkAttachments: { admits: 'admin' },
+  recordBackup: { admits: 'carrier' },
   holds: { admits: ANY_USER },
   writeState: { admits: `${ANY_USER} authority` },
   authenticate: { admits: CALLERS.join(' '), with: () => ({ token: 'reader:secret' }) },

@@ -55,6 +55,7 @@ const SERVICES: Readonly<Record<MethodName, ServiceName>> = {
   readAttachment: 'client',
   missingAttachments: 'replication',
   checkAttachments: 'admin',
+  recordBackup: 'admin',
   pull: 'replication',
   news: 'replication',
   status: 'admin',

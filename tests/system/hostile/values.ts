@@ -169,6 +169,7 @@ export const REQUESTS: Readonly<Record<MethodName, Fields>> = {
   },
   missingAttachments: { 1: i32(1) },
   checkAttachments: { 1: text('k') },
+  recordBackup: { 1: i64(5) },
   exportBatch: {
     1: vector(entry('stranger', 0)),
     2: struct({ 1: vector(entry('stranger', 0)), 2: vector(entry('stranger', 0)) }),

@@ -1,5 +1,5 @@
 import type { ErrorCode } from '../../base/errors.js';
-import { type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';
+import { incarnationOf, type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import { HYBRID_TICKS_PER_MS } from '../core/clock.js';
 import { retiredPeers } from '../core/membership/retired-peers.js';
 import type { ReplicaStorage } from '../core/ports.js';
@@ -17,6 +17,12 @@ export interface Observation {
   readonly origin: Origin;
   /** The reason why the replica refuses writes; null if it accepts them. */
   readonly refusal: string | null;
+  /** True while the storage cannot be read or written. */
+  readonly storageFails: boolean;
+  /** The member with the lowest incarnation. Linked replicas agree on it, and other clusters have another. */
+  readonly oldestMember: Origin;
+  /** True if the replica knows no other member. */
+  readonly isAlone: boolean;
   /** True while the replica is catching up, and so meets no session's needs. */
   readonly isBehind: boolean;
   readonly logWrites: number;
@@ -91,7 +97,7 @@ export function observe<Op>({ core, storage, links, refusal, waiting, now }: Obs
   const isHybrid = core.terms.clock === 'hybrid';
   const today = core.timeOfDay(now);
   const ageOf = (date: number): number | null => (isHybrid ? Math.max((today - date) / HYBRID_TICKS_PER_MS, 0) : null);
-  const { stable } = core;
+  const { stable, members } = core;
   const everywhere = new VersionVector([...seen.entries()].map(([origin]) => [origin, stable]));
   const unstable = lagOf(storage, everywhere, seen, ageOf);
   const peers = awaitedLinks(core, links.values())
@@ -112,6 +118,9 @@ export function observe<Op>({ core, storage, links, refusal, waiting, now }: Obs
   return {
     origin: core.origin,
     refusal: refusal ?? core.copied,
+    storageFails: refusal !== null,
+    oldestMember: members.reduce(older, core.origin),
+    isAlone: members.every((member) => member === core.origin),
     isBehind: core.isBehind,
     logWrites: storage.size,
     ...core.counts,
@@ -123,6 +132,11 @@ export function observe<Op>({ core, storage, links, refusal, waiting, now }: Obs
     waiting,
     peers,
   };
+}
+
+function older(a: Origin, b: Origin): Origin {
+  const lead = incarnationOf(b) - incarnationOf(a);
+  return lead > 0 || (lead === 0 && a < b) ? a : b;
 }
 
 /** Without an agreed time, a clock is as right as the peer that is closest to it. */

@@ -1,13 +1,14 @@
-import type { ErrorCode } from '../../base/errors.js';
+import { ERROR_CODES } from '../../base/errors.js';
 import type { GroupStatus, MemberProgress, PostgresState } from '../../group/host/calls.js';
 import type { UplinkState } from '../../hub/site/uplink.js';
 import type { Status } from '../../kv/core/messages/admin.js';
 import type { Observation, PeerObservation } from '../../kv/driver/observation.js';
 import type { Load } from '../../net/connection-table.js';
+import { METHODS } from '../../rpc/services.js';
 import type { AttachmentCounts } from '../attachments/service.js';
 import type { WebCounts } from '../web/web.js';
 import type { DiskUse } from './disk.js';
-import { BOUNDS_SECONDS, type Meter, type OperationStats } from './meter.js';
+import { BOUNDS_SECONDS, type Meter, OperationStats, type ResultCode } from './meter.js';
 
 /** The state from which the metrics of one scrape are computed. */
 export interface Readings {
@@ -22,6 +23,8 @@ export interface Readings {
   /** Null if the data is in memory. */
   readonly disk: DiskUse | null;
   readonly access: Pick<Status, 'open' | 'certificatesEnd'>;
+  /** Infinite if the replica was never backed up. */
+  readonly backupAgeMs: number;
   /** The replica's group status; null if it is not a member. */
   readonly group: GroupStatus | null;
   /** Why the replica is not ready; null if it is. */
@@ -44,6 +47,16 @@ export interface MetricKind {
 
 const POSTGRES_ROLES: readonly PostgresState['role'][] = ['serves', 'leads', 'follows', 'prepares'];
 
+/*
+ * `rate` and `increase` miss the first value of a series, so each series that an alert or a panel passes to them starts
+ * at 0. All pairs of method and code would be thousands of series, so errors have a counter of their own.
+ */
+const METHOD_NAMES: readonly string[] = Object.values(METHODS).map(({ name }) => name);
+const TIMED_METHODS: readonly string[] = ['get', 'put', 'write', 'batch', 'remove'];
+const CALL_CODES: readonly ResultCode[] = ['ok', 'ERR_OVERLOADED'];
+const STORAGE_CODES: readonly ResultCode[] = ['ok', 'ERR_STORAGE', 'ERR_CORRUPT', 'ERR_CLOSED', 'ERR_INTERNAL'];
+const UNUSED = new OperationStats();
+
 /** Every metric of a replica. Labels have low cardinality: methods, error codes and replicas, never keys or clients. */
 export const METRICS: readonly MetricKind[] = [
   gauge('barista_info', 'Always 1; the labels give the replica, cluster and version', ({ replica, ...rest }) => [
@@ -62,10 +75,14 @@ export const METRICS: readonly MetricKind[] = [
   counter(
     'barista_calls_total',
     'Completed calls by method and code; ERR_DEP: required writes were missing',
-    ({ meter }) => [...meter.calls].flatMap(([method, stats]) => resultsOf(stats, { method })),
+    ({ meter }) => callsOf(meter, METHOD_NAMES).flatMap(([method, stats]) => resultsOf(stats, CALL_CODES, { method })),
   ),
+  counter('barista_call_errors_total', 'Failed calls of all methods, by code', ({ meter }) => {
+    const all = [...meter.calls.values()];
+    return ERROR_CODES.map((code) => [all.reduce((sum, { results }) => sum + (results.get(code) ?? 0), 0), { code }]);
+  }),
   histogram('barista_call_seconds', 'Time from the arrival of a call to its reply', ({ meter }) =>
-    [...meter.calls].flatMap(([method, stats]) => bucketsOf(stats, { method })),
+    callsOf(meter, TIMED_METHODS).flatMap(([method, stats]) => bucketsOf(stats, { method })),
   ),
   gauge('barista_waiting_calls', 'Calls currently waiting, by what they wait for', ({ replica }) =>
     Object.entries(replica.waiting).map(([what, count]) => [count, { for: what }]),
@@ -95,11 +112,18 @@ export const METRICS: readonly MetricKind[] = [
     ({ web }) => (web ? [[web.rejected]] : []),
   ),
 
-  counter('barista_flushes_total', 'Flushes that calls waited for, by code', ({ meter }) => resultsOf(meter.flushes)),
+  gauge('barista_disk_fails', '1 while the replica rejects writes because of a disk failure', ({ replica }) => [
+    [Number(replica.storageFails)],
+  ]),
+  counter('barista_flushes_total', 'Flushes that calls waited for, by code', ({ meter }) =>
+    resultsOf(meter.flushes, STORAGE_CODES),
+  ),
   histogram('barista_flush_seconds', 'Longest wait of any call for each flush', ({ meter }) =>
     bucketsOf(meter.flushes),
   ),
-  counter('barista_checkpoints_total', 'Checkpoints, by code', ({ meter }) => resultsOf(meter.checkpoints)),
+  counter('barista_checkpoints_total', 'Checkpoints, by code', ({ meter }) =>
+    resultsOf(meter.checkpoints, STORAGE_CODES),
+  ),
   histogram('barista_checkpoint_seconds', 'Duration of checkpoints', ({ meter }) => bucketsOf(meter.checkpoints)),
 
   gauge('barista_keys', 'Approximate number of keys', ({ replica }) => [[replica.keys]]),
@@ -137,6 +161,11 @@ export const METRICS: readonly MetricKind[] = [
   ),
   gauge('barista_disk_size_bytes', 'Size of the disk of the data directory', ({ disk }) =>
     disk === null ? [] : [[disk.size]],
+  ),
+  gauge(
+    'barista_backup_age_seconds',
+    "Time since this replica's last complete backup began; +Inf if it has none",
+    (now) => [[now.backupAgeMs / 1_000, { cluster_name: now.cluster, cluster_id: clusterIdOf(now) }]],
   ),
 
   gauge('barista_unstable_seconds', 'Age of the oldest write that some member may be missing', ({ replica }) =>
@@ -179,6 +208,9 @@ export const METRICS: readonly MetricKind[] = [
   peerCounter('barista_peer_pulls_failed_total', 'Failed pulls from the peer', ({ pulls }) => pulls.failed),
   peerCounter('barista_peer_pulled_writes_total', 'Writes pulled from the peer', ({ pulls }) => pulls.writes),
 
+  groupGauge('barista_group_info', 'Always 1; the ID distinguishes groups that have the same name', ({ id }) =>
+    id === null ? [] : [[1, { group_id: id }]],
+  ),
   groupGauge('barista_group_leads', '1 if the replica is the leader of its group', ({ leader, number }) => [
     [Number(leader === number)],
   ]),
@@ -305,8 +337,23 @@ function seconds(ms: number | null): Sample[] {
   return ms === null ? [] : [[ms / 1_000]];
 }
 
-function resultsOf({ results: endings }: OperationStats, labels: Labels = {}): Sample[] {
-  return [...endings].map(([code, count]: ['ok' | ErrorCode, number]) => [count, { ...labels, code }]);
+/**
+ * Identifies the replicas that one backup covers. The name cannot, since many clusters keep the default. The members of
+ * a group need no links if they do not use the store, and the group then has all their data.
+ */
+function clusterIdOf({ replica, group }: Readings): string {
+  const groupId = replica.isAlone && replica.keys === 0 ? group?.id : null;
+  return groupId ?? replica.oldestMember;
+}
+
+/** The methods that were called, and those in `always`. */
+function callsOf({ calls }: Meter, always: readonly string[]): (readonly [string, OperationStats])[] {
+  return [...new Set([...always, ...calls.keys()])].map((method) => [method, calls.get(method) ?? UNUSED]);
+}
+
+/** The counts of the codes that occurred, and of those in `always`. */
+function resultsOf({ results }: OperationStats, always: readonly ResultCode[], labels: Labels = {}): Sample[] {
+  return [...new Set([...always, ...results.keys()])].map((code) => [results.get(code) ?? 0, { ...labels, code }]);
 }
 
 function bucketsOf({ durations }: OperationStats, labels: Labels = {}): Sample[] {

@@ -141,6 +141,7 @@ export class MonitoringServer {
       web: this.#replica.web?.counts(),
       disk,
       access: this.#replica.access(),
+      backupAgeMs: this.#replica.backupAgeMs(),
       group: await groupOf(this.#replica),
       unready: notReadyReason(replica, disk),
       version: version(),

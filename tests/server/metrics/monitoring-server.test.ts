@@ -6,8 +6,10 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { execa } from 'execa';
 import { expect, onTestFinished, test } from 'vitest';
+import { ERROR_CODES } from '../../../src/base/errors.js';
 import { promised } from '../../../src/base/outcome.js';
 import { ReplicaConnection } from '../../../src/rpc/client.js';
+import { METHODS } from '../../../src/rpc/services.js';
 import { METRICS } from '../../../src/server/metrics/metric-list.js';
 import { CLI } from '../../support/barista.js';
 
@@ -66,6 +68,7 @@ test('a server exports metrics of its activity, but no identities or data', asyn
   expect(text).not.toContain('secret');
   expect(text).toContain('\nbarista_calls_total{method="put",code="ok"} 1\n');
   expect(text).toContain('\nbarista_calls_total{method="link",code="ERR_IDENTITY"} 1\n');
+  expect(text).toContain('\nbarista_call_errors_total{code="ERR_IDENTITY"} 1\n');
   expect(text).toContain('\nbarista_call_seconds_count{method="get"} 1\n');
   expect(text).toContain('\nbarista_keys 1\n');
   for (const name of ['tombstones', 'conflicts', 'keys_repaired_total'])
@@ -76,7 +79,7 @@ test('a server exports metrics of its activity, but no identities or data', asyn
   expect(text.split('\n')).toEqual(expect.arrayContaining(types));
   // A line that is no comment is a name, its labels and a number.
   const lines = text.split('\n').filter((line) => line !== '' && !line.startsWith('#'));
-  expect(lines.filter((line) => !/^\w+(\{(\w+="[^"]*",?)+\})? -?[\d.e+-]+$/.test(line))).toEqual([]);
+  expect(lines.filter((line) => !/^\w+(\{(\w+="[^"]*",?)+\})? (-?[\d.e+-]+|\+Inf)$/.test(line))).toEqual([]);
 
   expect(await page(metricsPort, '/health')).toEqual({ status: 200, text: 'the process lives\n' });
   expect(await page(metricsPort, '/ready?now')).toEqual({ status: 200, text: 'ready\n' });
@@ -86,6 +89,22 @@ test('a server exports metrics of its activity, but no identities or data', asyn
     text: 'not found; available: /metrics, /health, /ready, /primary, /replica\n',
   });
   expect(await isLoaded(watched)).toBe(true);
+});
+
+test('the counters whose rates the alerts and the dashboard take start at 0', async () => {
+  const { text } = await page((await start('--metrics-port', '0')).said.metricsPort, '/metrics');
+  const series = [
+    'barista_flushes_total{code="ERR_STORAGE"}',
+    'barista_checkpoints_total{code="ERR_STORAGE"}',
+    ...ERROR_CODES.map((code) => `barista_call_errors_total{code="${code}"}`),
+    ...Object.values(METHODS).flatMap(({ name }) =>
+      ['ok', 'ERR_OVERLOADED'].map((code) => `barista_calls_total{method="${name}",code="${code}"}`),
+    ),
+    ...['get', 'put', 'write', 'batch', 'remove'].map(
+      (method) => `barista_call_seconds_bucket{method="${method}",le="+Inf"}`,
+    ),
+  ];
+  expect(series.filter((one) => !text.includes(`\n${one} 0\n`))).toEqual([]);
 });
 
 test('a server without monitoring does not load the metrics code', async () => {

@@ -1,10 +1,16 @@
 # Prometheus alert rules for Barista. Add this file to `rule_files`. Replicas are expected to be offline at times, so
 # the thresholds are generous. Adjust them to your network.
+#
+# One Prometheus may watch several clusters, even with the same names and replica IDs. So the rules keep the labels of
+# each target, and identify a cluster by `cluster_id` and a group by `group_id`.
+#
+# `increase` misses what a counter reached before its first scrape. So for a process that started within the same
+# range, the rules also read the counter itself.
 groups:
   - name: barista
     rules:
       - alert: BaristaDown
-        expr: up{job="barista"} == 0
+        expr: up{job=~"barista.*"} == 0
         for: 5m
         labels: { severity: critical }
         annotations:
@@ -20,7 +26,9 @@ groups:
           action: Request /ready on its metrics port for the reason.
 
       - alert: BaristaDiskFails
-        expr: sum by (instance) (increase(barista_flushes_total{code!="ok"}[5m])) > 0
+        expr: >-
+          max_over_time(barista_disk_fails[5m]) == 1
+          or sum without (code) (increase(barista_flushes_total{code!="ok"}[5m])) > 0
         labels: { severity: critical }
         annotations:
           summary: "Disk writes are failing on {{ $labels.instance }}"
@@ -35,11 +43,28 @@ groups:
           action: Free disk space, or move the data directory to a larger disk. If the log is growing, see BaristaCompactionWaits.
 
       - alert: BaristaCheckpointsFail
-        expr: sum by (instance) (increase(barista_checkpoints_total{code!="ok"}[15m])) > 0
+        expr: >-
+          sum without (code) (increase(barista_checkpoints_total{code!="ok"}[15m])) > 0
+          or sum without (code) (barista_checkpoints_total{code!="ok"}) > 0 and time() - process_start_time_seconds < 900
         labels: { severity: warning }
         annotations:
           summary: "Checkpoints are failing on {{ $labels.instance }}, and its write-ahead log is growing"
           action: Check the replica's log output for the cause, and free disk space. No data is lost, but a restart takes longer.
+
+      # The subquery remembers the backup of a replica that is down.
+      - alert: BaristaBackupOld
+        expr: |-
+          min without (instance) (
+            barista_backup_age_seconds
+            unless on (cluster_name, cluster_id) barista_backup_age_seconds < 36 * 3600
+            unless on (cluster_name, cluster_id)
+              time() - max_over_time((time() - barista_backup_age_seconds)[36h:5m]) < 36 * 3600
+          )
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "Cluster {{ $labels.cluster_name }} ({{ $labels.cluster_id }}) has no complete backup from the last 36 hours"
+          action: Run `barista backup` to a file or a directory, and check that it exits with status 0. Then check its schedule.
 
       - alert: BaristaPeerUnreached
         expr: barista_peer_up == 0
@@ -66,14 +91,18 @@ groups:
           action: The metric barista_waits_for names the lagging replicas. Reconnect them, run `barista retire`, or wait for the horizon.
 
       - alert: BaristaKeysRepaired
-        expr: increase(barista_keys_repaired_total[1h]) > 0
+        expr: >-
+          increase(barista_keys_repaired_total[1h]) > 0
+          or barista_keys_repaired_total > 0 and time() - process_start_time_seconds < 3600
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} repaired keys that differed from a peer's"
           action: Run `barista verify` and `barista conflicts`. If no replica was restored, retired or offline for long, check the disks.
 
       - alert: BaristaConflictsEvicted
-        expr: increase(barista_conflicts_evicted_total[1h]) > 0
+        expr: >-
+          increase(barista_conflicts_evicted_total[1h]) > 0
+          or barista_conflicts_evicted_total > 0 and time() - process_start_time_seconds < 3600
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} reached the conflict limit and dropped the oldest conflicts"
@@ -96,7 +125,7 @@ groups:
           action: The writes are kept at the peer. Set any clock that is wrong, and follow the notice of `barista status`.
 
       - alert: BaristaOverloaded
-        expr: sum by (instance) (rate(barista_calls_total{code="ERR_OVERLOADED"}[5m])) > 1
+        expr: sum without (method, code) (rate(barista_calls_total{code="ERR_OVERLOADED"}[5m])) > 1
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -105,7 +134,7 @@ groups:
 
       - alert: BaristaSlow
         expr: >-
-          histogram_quantile(0.99, sum by (instance, le)
+          histogram_quantile(0.99, sum without (method)
           (rate(barista_call_seconds_bucket{method=~"get|put|write|batch|remove"}[5m]))) > 0.5
         for: 15m
         labels: { severity: warning }
@@ -121,8 +150,18 @@ groups:
           summary: "{{ $labels.instance }} has {{ $value }} connections, and the limit is 10,000"
           action: Look for clients that leak connections, or spread the clients over more replicas.
 
+      # Servers up to 0.3.0 export no group ID. While a group has such a member, the last clause matches it by name.
       - alert: BaristaGroupStands
-        expr: max by (group) (barista_group_has_leader) == 0
+        expr: |-
+          max without (instance) (
+            (barista_group_info or ignoring (group_id) barista_group_has_leader)
+            and ignoring (group_id) barista_group_has_leader == 0
+            unless on (group_id) (barista_group_info and ignoring (group_id) barista_group_has_leader == 1)
+            unless on (group) (
+              barista_group_has_leader == 1
+              and on (group) (barista_group_has_leader unless ignoring (group_id) barista_group_info)
+            )
+          )
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -153,8 +192,18 @@ groups:
           summary: "The disk of {{ $labels.instance }} is failing or too slow for group {{ $labels.group }}"
           action: Free disk space, or use a faster disk. The member rejoins automatically.
 
+      # The clauses are those of BaristaGroupStands.
       - alert: BaristaPostgresNoPrimary
-        expr: max by (group) (barista_postgres_role{role="serves"}) == 0
+        expr: |-
+          max without (instance) (
+            (barista_group_info or ignoring (group_id) barista_group_has_leader)
+            and ignoring (group_id, role) barista_postgres_role{role="serves"} == 0
+            unless on (group_id) (barista_group_info and ignoring (group_id, role) barista_postgres_role{role="serves"} == 1)
+            unless on (group) (
+              barista_postgres_role{role="serves"} == 1
+              and on (group) (barista_group_has_leader unless ignoring (group_id) barista_group_info)
+            )
+          )
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -170,7 +219,11 @@ groups:
           action: Run `barista group status`, which prints the problem as a notice.
 
       - alert: BaristaPostgresPaused
-        expr: max by (group) (barista_postgres_paused) == 1
+        expr: |-
+          max without (instance) (
+            (barista_group_info or ignoring (group_id) barista_postgres_paused)
+            and ignoring (group_id) barista_postgres_paused == 1
+          )
         for: 2h
         labels: { severity: warning }
         annotations:

@@ -150,7 +150,7 @@ export const REQUESTS: Readonly<Record<MethodName, Fields>> = {
   unlink: { 1: text('stranger') },
   retire: { 1: text('stranger') },
   authenticate: { 1: text('no token') },
-  stabilize: { 1: list(WireType.string, [text('stranger')]), 2: i32(1), 3: bool(false) },
+  stabilize: { 1: list(WireType.string, [text('stranger')]), 2: i32(1), 3: bool(false), 4: bool(false) },
   store: { 1: text('key 1'), 2: i32(1) },
   log: { 1: stamp('stranger', 1), 2: i32(1) },
   digest: { 1: text('a'), 2: text('z'), 3: list(WireType.string, [text('k')]), 4: i32(1), 5: i64(1), 6: bool(true) },

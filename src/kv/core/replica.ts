@@ -4,7 +4,7 @@ import { isRefused, type Refused, refused } from '../../base/outcome.js';
 import type { StateMachine } from '../../base/state-machine.js';
 import { Acceptor } from './acceptor.js';
 import { Comparisons } from './anti-entropy/comparison.js';
-import { beforeGaps, Gaps } from './anti-entropy/gaps.js';
+import { Gaps } from './anti-entropy/gaps.js';
 import { Integration } from './anti-entropy/integration.js';
 import { KeyExchange } from './anti-entropy/key-exchange.js';
 import { Responder } from './anti-entropy/responder.js';
@@ -52,7 +52,14 @@ import { Reader } from './reader.js';
 import { RecordRelay } from './restricted/record-relay.js';
 import { RestrictedPeers } from './restricted/restricted-peers.js';
 import { Stranded } from './restricted/stranded.js';
-import { askWithin, newsWithin, partOf, type ReplicaRestrictions, type Trust } from './restricted/trust.js';
+import {
+  askWithin,
+  isWithinLimits,
+  newsWithin,
+  partOf,
+  type ReplicaRestrictions,
+  type Trust,
+} from './restricted/trust.js';
 import { Undeliverable } from './restricted/undeliverable.js';
 import { stateOf } from './state.js';
 import { type Clocks, TimeOfDay, type TimeOfDayState } from './time-of-day.js';
@@ -367,6 +374,7 @@ export class Replica<Op, Value> {
     if (this.copied !== null) return this.refusalOf(request) as Refused;
     if (request.from === NOBODY) return this.#responder.serve(request, now);
     this.#relay.asked(request);
+    if (!isWithinLimits(request)) this.#parts.comparisons.forgetUnrepaired(replicaIdOf(request.from));
     this.#noteClaims(request.from, request.seen, now);
     // A new replica must not trust this one until the record happens to arrive. That may follow much of the data.
     const restrictions = this.#relay.ownFor(request);
@@ -396,14 +404,13 @@ export class Replica<Op, Value> {
   nextPull(peer: ReplicaId, limits: PullLimits): PullRequest {
     const seen = this.#log.seen.clone();
     const { transfers, restricted, gaps } = this.#parts;
-    // An accepted pull also fetches the writes that are missing in gaps.
     const isAccepted = restricted.isAccepted(peer);
-    const held = isAccepted ? beforeGaps(seen, gaps.all) : seen;
+    const held = isAccepted ? restricted.heldBefore(peer, gaps.all) : seen;
     const resume = transfers.resume(peer, held);
     const from = resume ?? { received: held, target: new VersionVector() };
     const theirs = this.limitsOf(peer);
     // The keys of stranded writes differ, and no repair would change that.
-    const mayCompare = !restricted.has(peer) && this.#stranded.countFor(peer) === 0;
+    const mayCompare = !restricted.has(peer) && this.#stranded.countByClaims(peer) === 0;
     return {
       terms: this.terms,
       from: this.origin,

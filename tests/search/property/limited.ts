@@ -292,7 +292,7 @@ export function playLimited(
     if (unsettled !== null) return unsettled;
     // The operator accepts the writes that are stranded at honest replicas.
     for (const [to, from] of LINKS.flatMap(([a, b]) => [[a, b] as const, [b, a] as const])) {
-      if (from !== 'thief' && core(to).blockedWith(from as ReplicaId, now).strandedThere > 0)
+      if ((isHonest || from !== 'thief') && core(to).blockedWith(from as ReplicaId, now).strandedThere > 0)
         core(to).acceptFrom(from as ReplicaId, now);
     }
     const wrong = time < SETTLING_MIN ? null : disagreement();

@@ -14,6 +14,8 @@ const RANGE_BYTES_MAX = 2 * 1024 * 1024;
 /** The rate limit for digests, across all peers. */
 const KEYS_PER_MS = 32;
 const BURST_MS = 250;
+/** The most unrepaired keys that are remembered for one peer. */
+const UNREPAIRED_MAX = 1_000;
 
 interface Range {
   /** The last key of the range; null if no key follows. */
@@ -30,6 +32,8 @@ interface Range {
 export class Comparisons<Op, Value> {
   readonly #log: WriteLog<Op, Value>;
   readonly #next = new Map<ReplicaId, CompareRequest>();
+  /** By peer, the keys that still differed after a repair, because this replica has more than the peer. */
+  readonly #unrepaired = new Map<ReplicaId, Set<string>>();
   /** The wall clock time at which the rate limit has recovered. */
   #freeAt = 0;
   /** The number of ranges that were found equal, and of keys that were repaired, since the start. */
@@ -42,6 +46,16 @@ export class Comparisons<Op, Value> {
   /** True while a difference from the peer is being located. */
   isLocating(peer: ReplicaId): boolean {
     return this.request(peer).keysMax < this.#log.limits.compareKeys;
+  }
+
+  /** The number of keys that the peer must repair from this replica, as of their last comparison. */
+  unrepaired(peer: ReplicaId): number {
+    return this.#unrepaired.get(peer)?.size ?? 0;
+  }
+
+  /** Forgets those keys, because the peer is fetching them. */
+  forgetUnrepaired(peer: ReplicaId): void {
+    this.#unrepaired.delete(peer);
   }
 
   request(peer: ReplicaId): CompareRequest {
@@ -78,15 +92,21 @@ export class Comparisons<Op, Value> {
     }
     const after = differs && page !== undefined ? page.upTo : upTo;
     this.#next.set(peer, { after, keysMax: after === null ? most : Math.min(2 * asked.keysMax, most) });
-    if (own !== null && own === digest) this.counts.equal += 1;
+    if (own !== null && own === digest) {
+      this.counts.equal += 1;
+      const unrepaired = this.#unrepaired.get(peer);
+      for (const key of unrepaired ?? []) if (isWithin(key, { after: asked.after, upTo })) unrepaired?.delete(key);
+    }
     if (!differs || page === undefined) return false;
     const before = log.storage.size;
     const changed = joinPage(log, page, theirs);
     log.insertAllReceived(writes, { isRepair: true });
     let repaired = Math.max(changed, Number(log.storage.size > before));
     if (this.#digest(asked.after, upTo, 2 * most, asOf, theirs).digest !== digest) {
-      const replayed = this.#entriesOf(page, writes, answer).filter(([key, entry]) => this.#replay(key, entry, asOf));
-      repaired = Math.max(repaired, replayed.length);
+      for (const [key, entry] of this.#entriesOf(page, writes, answer)) {
+        if (this.#replay(key, entry, asOf)) repaired = Math.max(repaired, 1);
+        else if (this.#differs(key, entry, asOf)) this.#noteUnrepaired(peer, key);
+      }
     }
     this.counts.repaired += repaired;
     return repaired > 0;
@@ -101,15 +121,25 @@ export class Comparisons<Op, Value> {
     const [own, history] = [log.storage.base(key), log.storage.history(key)];
     const base = own && replayFromPeer(own, theirs, log.rules);
     if (base === null) return false;
-    const digestOf = (entry: KeyEntry<Op>): number => {
+    const isRepair = this.#differs(key, theirs, asOf) && !this.#differs(key, theirs, asOf, { base, history });
+    if (isRepair) log.setBase(key, base);
+    return isRepair;
+  }
+
+  /** True if the peer's entry gives another value than `ours`, which is by default the local one. */
+  #differs(key: string, theirs: KeyEntry<Op>, asOf: number, ours?: KeyEntry<Op>): boolean {
+    const { storage, rules } = this.#log;
+    const [a, b] = [theirs, ours ?? { base: storage.base(key), history: storage.history(key) }].map((entry) => {
       const digest = new Digest();
-      this.#add(digest, key, foldHistory(entry.base, entry.history, log.rules), asOf);
+      this.#add(digest, key, foldHistory(entry.base, entry.history, rules), asOf);
       return digest.value();
-    };
-    const wanted = digestOf(theirs);
-    if (digestOf({ base: own, history }) === wanted || digestOf({ base, history }) !== wanted) return false;
-    log.setBase(key, base);
-    return true;
+    });
+    return a !== b;
+  }
+
+  #noteUnrepaired(peer: ReplicaId, key: string): void {
+    const keys = this.#unrepaired.get(peer) ?? new Set();
+    if (keys.size < UNREPAIRED_MAX) this.#unrepaired.set(peer, keys.add(key));
   }
 
   /** The peer's entry for each key of the page that either side has; none if the reply omits some of its data. */

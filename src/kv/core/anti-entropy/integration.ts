@@ -185,14 +185,14 @@ export class Integration<Op, Value> {
       members.promise(clock.latest);
       save();
     }
-    if (batch.store !== null) return this.#mergePage(peer, batch, this.#allowedOf(batch.store), base);
+    if (batch.store !== null) return this.#mergePage(peer, batch, this.#allowedOf(batch.store, peer), base);
     const outcome = this.#applyWrites(peer, batch, base);
     const { comparison } = batch;
     if (outcome.more || !request.compare || !comparison) return outcome;
     const { page, writes = [] } = comparison;
     if (this.awaited !== null || (page?.time ?? 0) > limit) return outcome;
     clock.observe(page?.time ?? 0);
-    const allowed = page && { page: this.#allowedOf(page), writes: this.#validOnly(writes) };
+    const allowed = page && { page: this.#allowedOf(page, peer), writes: this.#validOnly(writes) };
     const answer = { ...comparison, ...allowed };
     if (this.#parts.comparisons.take(peer, request.compare, answer, batch.seen)) save();
     return outcome;
@@ -282,7 +282,7 @@ export class Integration<Op, Value> {
     base: VersionVector,
   ): Integrated {
     const { log, gaps } = this.#parts;
-    const { page, withheld } = ownPartOf(log, this.#allowedOf(store), limits);
+    const { page, withheld } = ownPartOf(log, this.#allowedOf(store, peer), limits);
     // Of the peer's claims to other origins, those that this replica shares only say which conflicts it has judged.
     const seen = partOf(whole.seen, limits).join(whole.seen.meet(log.seen));
     for (const { origin } of withheld) {
@@ -293,10 +293,10 @@ export class Integration<Op, Value> {
   }
 
   #applyWrites(peer: ReplicaId, batch: PullBatch<Op>, base: VersionVector): Integrated {
-    const { transfers, log, members, retention, restricted, gaps, save } = this.#parts;
+    const { transfers, log, members, retention, restricted, save } = this.#parts;
     const { writes } = batch;
     this.interrupted(peer);
-    const isRefill = !gaps.isEmpty && restricted.isAccepted(peer);
+    const isRefill = restricted.isAccepted(peer);
     this.#isRefillShort ||= isRefill && writes.some((write) => this.#isPassedOver(write));
     log.insertAllReceived(this.#validOnly(writes), {
       isRepair: isRefill,
@@ -335,9 +335,10 @@ export class Integration<Op, Value> {
    * Returns the page with its valid entries. At a restricted replica, it does not stand for the replica's own writes: the
    * sender may have claimed them without having taken all.
    */
-  #allowedOf(page: SnapshotPage<Op>): SnapshotPage<Op> {
-    const { log, trust } = this.#parts;
-    const own = trust?.own() ?? null;
+  #allowedOf(page: SnapshotPage<Op>, peer: ReplicaId): SnapshotPage<Op> {
+    const { log, trust, restricted } = this.#parts;
+    // An accepted pull has asked for claimed writes, and ends only once a snapshot has covered them.
+    const own = restricted.isAccepted(peer) ? null : (trust?.own() ?? null);
     const isKept = (origin: Origin): boolean =>
       own?.isTrustedFor(origin) === true && log.seen.covers(origin, page.vector.get(origin));
     const vector = own === null ? page.vector : page.vector.filtered((origin) => !isKept(origin));
@@ -418,8 +419,7 @@ export class Integration<Op, Value> {
     const other = this.#pagesPeer === peer ? null : this.#pagesPeer;
     if (other !== null && (!isTrusted || restricted.limitsOf(other) === null)) return NOTHING_MORE;
     // Another transfer delivered these writes after the page was requested.
-    const held = restricted.isAccepted(peer) ? beforeGaps(log.seen, gaps.all) : log.seen;
-    if (held.dominates(page.vector)) return ASK_AGAIN;
+    if (restricted.heldBefore(peer, gaps.all).dominates(page.vector)) return ASK_AGAIN;
     const earlier = page.after === null || this.storeFor(peer) === null ? null : this.pages;
     // An earlier page may lack a write that was pruned, so the peer must have the one that replaced it.
     if (page.after !== null && (earlier?.after !== page.after || !target.dominates(earlier.target))) {

@@ -1,4 +1,4 @@
-import { type ReplicaId, replicaIdOf } from '../../../base/ids.js';
+import { isSameReplica, type ReplicaId, replicaIdOf } from '../../../base/ids.js';
 import type { PullRequest, WriteRequest } from '../messages/messages.js';
 import type { CoreParts } from '../parts.js';
 import { VersionVector } from '../version-vector.js';
@@ -86,12 +86,12 @@ export class RecordRelay<Op, Value> {
 
   #findForeign(all: readonly string[]): Foreign {
     if (this.#foreign?.all === all) return this.#foreign;
-    const limits = this.#parts.trust?.own();
+    const { self } = this.#parts;
     const vector = new VersionVector();
     const keys = all.filter((key) => {
       const writes = this.#writesOn(key);
       const [first] = writes;
-      if (first === undefined || writes.some(({ origin }) => limits?.isTrustedFor(origin))) return false;
+      if (first === undefined || writes.some(({ origin }) => isSameReplica(origin, self))) return false;
       vector.raise(first.origin, first.acceptTime);
       return true;
     });

@@ -1,6 +1,8 @@
 import { isQuarantineId, isSameReplica, type Origin, type ReplicaId, replicaIdOf } from '../../../base/ids.js';
 import { ORIGINS_MAX } from '../../../base/limits.js';
+import { beforeGaps } from '../anti-entropy/gaps.js';
 import type { Membership } from '../membership/membership.js';
+import type { Gap } from '../messages/messages.js';
 import { VersionVector } from '../version-vector.js';
 import type { ReplicaRestrictions, Trust } from './trust.js';
 
@@ -30,8 +32,8 @@ interface Heard {
 export class RestrictedPeers<Op> {
   readonly #parts: RestrictedPeersParts<Op>;
   readonly #heard = new Map<ReplicaId, Heard>();
-  /** The peers that are fully trusted for one pull, with the uptime at which that ends. */
-  readonly #accepted = new Map<ReplicaId, number>();
+  /** The peers that are fully trusted for one pull, with the uptime at which that ends. See `heldBefore` for `isWhole`. */
+  readonly #accepted = new Map<ReplicaId, { readonly until: number; readonly isWhole: boolean }>();
 
   constructor(parts: RestrictedPeersParts<Op>) {
     this.#parts = parts;
@@ -49,11 +51,25 @@ export class RestrictedPeers<Op> {
   }
 
   accept(peer: ReplicaId): void {
-    this.#accepted.set(peer, this.#parts.uptime() + ACCEPTANCE_MS);
+    const { trust, seen, uptime } = this.#parts;
+    const { vector = new VersionVector(), stranded = 0 } = this.#heard.get(peer) ?? {};
+    const others = vector.filtered((origin) => trust?.limitsOf(peer)?.isTrustedFor(origin) === false);
+    this.#accepted.set(peer, { until: uptime() + ACCEPTANCE_MS, isWhole: stranded > 0 && seen().dominates(others) });
+  }
+
+  /**
+   * The writes that a pull from the peer need not deliver. An accepted pull also fetches those in gaps, and everything if
+   * the peer has stranded writes although this replica covers its vector.
+   */
+  heldBefore(peer: ReplicaId, gaps: readonly Gap[]): VersionVector {
+    const { self, seen } = this.#parts;
+    if (!this.isAccepted(peer)) return seen();
+    if (this.#accepted.get(peer)?.isWhole !== true) return beforeGaps(seen(), gaps);
+    return seen().filtered((origin) => origin === self);
   }
 
   isAccepted(peer: ReplicaId): boolean {
-    return this.#accepted.size > 0 && (this.#accepted.get(peer) ?? 0) > this.#parts.uptime();
+    return this.#accepted.size > 0 && (this.#accepted.get(peer)?.until ?? 0) > this.#parts.uptime();
   }
 
   get accepted(): readonly ReplicaId[] {

@@ -60,6 +60,12 @@ export class Stranded<Op, Value> {
 
   /** The number of stranded writes that the peer lacks. A key's compacted writes count as one. */
   countFor(peer: ReplicaId): number {
+    // No vector shows some of them, such as the bases of a snapshot whose source was lost.
+    return this.countByClaims(peer) || (this.#parts.trust?.own() ? this.#parts.comparisons.unrepaired(peer) : 0);
+  }
+
+  /** Like `countFor`, for the writes that the vectors and gaps show. */
+  countByClaims(peer: ReplicaId): number {
     const { trust, members, retention } = this.#parts;
     const [limits, upstream] = [trust?.own() ?? null, this.#upstream.get(peer)];
     if (limits === null || upstream === undefined || members.hasEnded(upstream.origin)) return 0;
@@ -78,12 +84,12 @@ export class Stranded<Op, Value> {
   #lacked({ origin: peer, seen }: Upstream, limits: ReplicaRestrictions): readonly Range[] {
     const { log, members } = this.#parts;
     return [...log.seen.entries()].flatMap(([origin, upTo]) => {
-      // The disk of the peer went back, and it has used these accept times again.
-      const fork = log.lineage.forks.find((it) => it.origin === origin && origin === peer && !seen.has(branchOf(it)));
+      // A disk went back, and the peer has yet to learn that its writes under these accept times are another branch.
+      const fork = log.lineage.forks.find((it) => it.origin === origin && !seen.has(branchOf(it)));
       const after = Math.min(seen.get(origin), fork?.after ?? upTo);
       if (after >= upTo || limits.isTrustedFor(origin)) return [];
       const isGone = members.hasEnded(origin) || isQuarantineId(replicaIdOf(origin));
-      return isGone || origin === peer || !seen.has(origin) ? [{ origin, after, upTo }] : [];
+      return isGone || fork !== undefined || origin === peer || !seen.has(origin) ? [{ origin, after, upTo }] : [];
     });
   }
 

@@ -1317,7 +1317,7 @@ struct PullBatch {
   23: optional i64 startsDigest
   /** Only with a snapshot page or a comparison. */
   24: optional list<RecoveredRuns> recovered
-  /** The signed records that restrict the responder, if the requester does not seem to know them. */
+  /** The signed records on a restricted responder and on the requester, if that does not seem to know them. */
   25: optional PackedWrites restrictions
   /** The number of writes that the requester lacks, and does not take from this restricted responder. Absent: 0. */
   26: optional i64 stranded

@@ -174,6 +174,7 @@ export class Replica<Op, Value> {
       uptime,
       areMembersCurrent: () => this.membership.areCurrent,
       prunes: () => !trust?.own(),
+      mayBeOmitted: (of) => trust?.isRestricted(replicaIdOf(of)) === true,
       beforeChange: (key, write) => {
         this.reader.changing(key, write);
         trust?.changing(key);
@@ -377,7 +378,7 @@ export class Replica<Op, Value> {
     if (!isWithinLimits(request)) this.#parts.comparisons.forgetUnrepaired(replicaIdOf(request.from));
     this.#noteClaims(request.from, request.seen, now);
     // A new replica must not trust this one until the record happens to arrive. That may follow much of the data.
-    const restrictions = this.#relay.ownFor(request);
+    const restrictions = this.#relay.restrictionsFor(request);
     const batch = this.#responder.serve(request, now);
     if (isRefused(batch) || !this.#parts.trust?.own()) return batch;
     const stranded = this.#stranded.countFor(replicaIdOf(request.from));

@@ -56,8 +56,8 @@ export class PermissionStore implements Trust<KvOperation> {
       this.#records();
       return this.#signed;
     },
-    ofSelf: () => {
-      const prefix = `${RESERVED}replica/${this.self}/`;
+    on: (replica) => {
+      const prefix = `${RESERVED}replica/${baseIdOf(replica)}/`;
       return this.records.all().filter((key) => key.startsWith(prefix));
     },
     isSigned: (key, operation) => isReserved(key) && this.#stored(key, operation)?.isTrusted === true,

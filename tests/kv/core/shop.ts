@@ -40,6 +40,7 @@ function trustOver(self: string, storage: MemoryStorage<never>) {
         };
   return {
     limitsOf: (id) => (isWider(id, self) ? null : restrictionsOf(id)),
+    isRestricted: (id) => prefixOf(id) !== '',
     own: () => restrictionsOf(self),
     refusalOf: (key) => (restrictionsOf(self)?.mayWrite(key) === false ? 'forbidden' : null),
     isValid: () => true,
@@ -48,7 +49,7 @@ function trustOver(self: string, storage: MemoryStorage<never>) {
     },
     records: {
       all: () => current().keys,
-      ofSelf: () => current().keys.filter((key) => key.startsWith(recordKey(self, ''))),
+      on: (id) => current().keys.filter((key) => key.startsWith(recordKey(baseIdOf(id), ''))),
       isSigned,
     },
   };

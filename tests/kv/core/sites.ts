@@ -233,6 +233,7 @@ export class Site {
         : null;
     const trust = {
       limitsOf,
+      isRestricted: (id) => restricted.has(id),
       own: () => limitsOf(this.#id),
       refusalOf: () => null,
       isValid: () => true,

@@ -79,6 +79,7 @@ class Site {
       limits: { aloneWritesMax: 0 },
       trust: {
         limitsOf: (id) => (isUpstream(baseIdOf(id), this.#id) ? null : restrictionsOf(baseIdOf(id))),
+        isRestricted: (id) => baseIdOf(id) in prefixes,
         own: () => restrictionsOf(this.#id),
         refusalOf: () => null,
         isValid: () => true,

@@ -112,7 +112,7 @@ const isAny = (it: number | readonly string[]): boolean => (typeof it === 'numbe
 /** The writes of a history, and which of them each disk has shown. */
 class History {
   readonly #machines: readonly Machine[];
-  readonly #writes = new Map<string, { stamp; text: string; by: Machine; isAlone: boolean }[]>();
+  readonly #writes = new Map<string, { stamp; text: string; by: Machine }[]>();
   /** By machine and key, the writes that count in its value. */
   readonly #shown = new Map<Machine, Map<string, readonly object[]>>();
 
@@ -127,10 +127,7 @@ class History {
     const operationOf = (key: string) =>
       key.endsWith('sum') ? increment(4 ** numberOf(key)) : (key.endsWith('set') ? setAdd : put)(`${numberOf(key)}`);
     const stamp = by.write(Object.fromEntries(keys.map((key) => [key, operationOf(key)])));
-    // A batch with a part outside the prefix is withheld whole.
-    const isAlone = keys.every((key) => key.startsWith(PREFIXES[by.id]));
-    for (const key of stamp === null ? [] : keys)
-      this.#writes.get(key).push({ stamp, text: `${numberOf(key)}`, by, isAlone });
+    for (const key of stamp === null ? [] : keys) this.#writes.get(key).push({ stamp, text: `${numberOf(key)}`, by });
   }
 
   forget(machine: Machine): void {
@@ -159,9 +156,13 @@ class History {
     // A replica whose disk went back to an ended incarnation is refused, and only a trusted peer can renew it.
     if (from.replica.limitsOf(to.id) !== null || from.replica.membership.hasEnded(to.replica.origin)) return null;
     for (const key of KEYS) {
+      if (!key.startsWith(PREFIXES[from.id])) continue;
       const there = this.#counted(to, key);
+      // A later put had replaced it in a snapshot, for which the neighbour claimed it. That put may be lost since.
+      const wasReplaced = (it) =>
+        key.endsWith('put') && to.replica.seen().includes(it.stamp) && this.#writes.get(key).at(-1) !== it;
       const lacking = this.#counted(from, key).find(
-        (it) => it.by === from && it.isAlone && !this.#stands(key, it, there),
+        (it) => it.by === from && !this.#stands(key, it, there) && !wasReplaced(it),
       );
       if (lacking) return `${to.id} lacks write ${lacking.text} of ${lacking.stamp.origin} on ${key}`;
     }

@@ -71,6 +71,7 @@ function trustOf(self: string, view: () => View): Trust<KvOperation> {
       const name = nameOf(id);
       return view()[name] === null || isAbove(view(), name, self) ? null : limitsOf(view(), name);
     },
+    isRestricted: (id) => view()[nameOf(id)] !== null,
     own: () => (view()[self] === null ? null : limitsOf(view(), self)),
     refusalOf: () => null,
     isValid: (key) => key !== 'forbidden',

@@ -23,7 +23,7 @@ import { admitted, isAskedTooNarrowly, partOf, type ReplicaRestrictions } from '
 import { VersionVector } from '../version-vector.js';
 import type { Write } from '../write.js';
 import { beforeGaps, isWithheld, withheldGap } from './gaps.js';
-import { dropCompacted, dropForgotten, foldLogged, joinPage } from './snapshot-transfer.js';
+import { dropCompacted, dropForgotten, joinPage } from './snapshot-transfer.js';
 import { Staging } from './staging.js';
 import { checkBatch } from './validation.js';
 
@@ -185,14 +185,14 @@ export class Integration<Op, Value> {
       members.promise(clock.latest);
       save();
     }
-    if (batch.store !== null) return this.#mergePage(peer, batch, this.#allowedOf(batch.store, peer), base);
+    if (batch.store !== null) return this.#mergePage(peer, batch, this.#allowedOf(batch.store), base);
     const outcome = this.#applyWrites(peer, batch, base);
     const { comparison } = batch;
     if (outcome.more || !request.compare || !comparison) return outcome;
     const { page, writes = [] } = comparison;
     if (this.awaited !== null || (page?.time ?? 0) > limit) return outcome;
     clock.observe(page?.time ?? 0);
-    const allowed = page && { page: this.#allowedOf(page, peer), writes: this.#validOnly(writes) };
+    const allowed = page && { page: this.#allowedOf(page), writes: this.#validOnly(writes) };
     const answer = { ...comparison, ...allowed };
     if (this.#parts.comparisons.take(peer, request.compare, answer, batch.seen)) save();
     return outcome;
@@ -282,7 +282,7 @@ export class Integration<Op, Value> {
     base: VersionVector,
   ): Integrated {
     const { log, gaps } = this.#parts;
-    const { page, withheld } = ownPartOf(log, this.#allowedOf(store, peer), limits);
+    const { page, withheld } = ownPartOf(log, this.#allowedOf(store), limits);
     // Of the peer's claims to other origins, those that this replica shares only say which conflicts it has judged.
     const seen = partOf(whole.seen, limits).join(whole.seen.meet(log.seen));
     for (const { origin } of withheld) {
@@ -331,18 +331,8 @@ export class Integration<Op, Value> {
     return writes.every(isValid) ? writes : writes.filter(isValid);
   }
 
-  /**
-   * Returns the page with its valid entries. At a restricted replica, it does not stand for the replica's own writes: the
-   * sender may have claimed them without having taken all.
-   */
-  #allowedOf(page: SnapshotPage<Op>, peer: ReplicaId): SnapshotPage<Op> {
-    const { log, trust, restricted } = this.#parts;
-    // An accepted pull has asked for claimed writes, and ends only once a snapshot has covered them.
-    const own = restricted.isAccepted(peer) ? null : (trust?.own() ?? null);
-    const isKept = (origin: Origin): boolean =>
-      own?.isTrustedFor(origin) === true && log.seen.covers(origin, page.vector.get(origin));
-    const vector = own === null ? page.vector : page.vector.filtered((origin) => !isKept(origin));
-    return { ...page, vector, entries: this.#validOnly(page.entries) };
+  #allowedOf(page: SnapshotPage<Op>): SnapshotPage<Op> {
+    return { ...page, entries: this.#validOnly(page.entries) };
   }
 
   /** Claims the writes up to `target`. Those that came in a snapshot count as compacted. True if any is new. */
@@ -409,7 +399,7 @@ export class Integration<Op, Value> {
 
   #mergePage(
     peer: ReplicaId,
-    { from, seen: target, gaps: theirs = [] }: PullBatch<Op>,
+    { from, seen: target }: PullBatch<Op>,
     page: SnapshotPage<Op>,
     base: VersionVector,
   ): Integrated {
@@ -429,17 +419,12 @@ export class Integration<Op, Value> {
     const isBehind = dropForgotten(log, page) || this.#isNew || this.isBehind;
     // The peer may have compacted more since the first page, which does not reflect that.
     const vector = (earlier ?? page).vector.meet(page.vector);
-    // The snapshot of a restricted peer, or of one that has not taken all of such a peer, may lack writes that it covers.
-    const isPartial = (origin: Origin): boolean =>
-      !isTrusted || theirs.some((it) => it.origin === origin && isWithheld(it));
-    const whole = page.vector.filtered((origin) => !isPartial(origin));
-    joinPage(log, { ...page, vector: whole, entries: this.staging.stage(page, from, target, vector) }, target);
+    joinPage(log, { ...page, entries: this.staging.stage(page, from, target, vector) }, target);
     if (target.has(from)) log.addMember(from);
     this.awaited = { from, vector: page.vector.join(this.awaited?.vector), isBehind };
     this.pages = page.upTo === null ? null : { time: page.time, after: page.upTo, vector, target };
     this.#pagesPeer = page.upTo === null ? null : peer;
     if (page.upTo === null) {
-      foldLogged(log, vector.filtered(isPartial));
       this.snapshot = vector.join(this.snapshot);
       this.staging.install();
       corrections.dropRepeated(this.snapshot);

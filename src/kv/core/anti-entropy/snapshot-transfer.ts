@@ -156,7 +156,8 @@ function joinEntry<Op, Value>(
   }
   if (entry.summary?.trail === undefined) {
     // The peer has compacted these operations. If its base does not include one, that had no effect there.
-    const isCompacted = (write: Write<Op>): boolean => !isBlind(write.operation) && compacted.includes(write);
+    const isCompacted = (write: Write<Op>): boolean =>
+      !isBlind(write.operation) && compacted.includes(write) && !log.options.mayBeOmitted(write.origin);
     other = withIneffective(
       other,
       mergeWrites(storage.history(key), ours.writes, log.order).filter(isCompacted),
@@ -248,11 +249,8 @@ export function dropCompacted<Op, Value>(
   claims: VersionVector,
   isComplete: boolean,
 ): void {
-  const keys = new Set<string>();
-  for (const [origin, time] of snapshot.entries()) {
-    for (const { key } of iterable(log.storage.run(origin, 0, time))) keys.add(key);
-  }
-  for (const key of keys) {
+  foldLogged(log, snapshot.filtered(log.options.mayBeOmitted));
+  for (const key of loggedKeys(log, snapshot)) {
     keepOmitted(log, key, snapshot, isComplete);
     if (log.storage.base(key) === null) noteForgotten(log, key, snapshot, claims);
     const isKept = log.storage.history(key).map((write) => !snapshot.includes(write));
@@ -270,16 +268,20 @@ export function dropCompacted<Op, Value>(
   log.truncated();
 }
 
-/**
- * Folds the writes that `snapshot` covers from the log into the bases, because the snapshot may not include them all.
- * They leave the log when it is claimed.
- */
-export function foldLogged<Op, Value>(log: WriteLog<Op, Value>, snapshot: VersionVector): void {
+/** The keys of the writes in the log that the vector covers. */
+function loggedKeys<Op, Value>(log: WriteLog<Op, Value>, vector: VersionVector): ReadonlySet<string> {
   const keys = new Set<string>();
-  for (const [origin, time] of snapshot.entries()) {
+  for (const [origin, time] of vector.entries()) {
     for (const { key } of iterable(log.storage.run(origin, 0, time))) keys.add(key);
   }
-  for (const key of keys) {
+  return keys;
+}
+
+/**
+ * Folds the writes that `snapshot` covers from the log into the bases, because the snapshot may not include them all.
+ */
+function foldLogged<Op, Value>(log: WriteLog<Op, Value>, snapshot: VersionVector): void {
+  for (const key of loggedKeys(log, snapshot)) {
     const history = log.storage.history(key);
     // Such a value cannot be computed here. Repair restores it from a replica that has the procedure.
     if (history.some(({ operation }) => log.lacking.note(operation))) continue;

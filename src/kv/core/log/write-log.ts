@@ -62,6 +62,11 @@ interface WriteLogOptions {
   readonly areMembersCurrent: () => boolean;
   /** False while pruning is forbidden. */
   readonly prunes: () => boolean;
+  /**
+   * True for an origin of a restricted replica. Peers may claim its writes without having taken them all, so a snapshot
+   * that lacks one of them does not prove that it was overwritten, or had no effect.
+   */
+  readonly mayBeOmitted: (origin: Origin) => boolean;
   /** Called before a key changes, with the arriving write; null for any other change. */
   readonly beforeChange: (key: string, write: AcceptStamp | null) => void;
   /** The replica's total uptime in milliseconds. */
@@ -72,6 +77,7 @@ const DEFAULTS: WriteLogOptions = {
   isWhole: false,
   areMembersCurrent: () => true,
   prunes: () => true,
+  mayBeOmitted: () => false,
   beforeChange: () => undefined,
   uptime: () => 0,
 };

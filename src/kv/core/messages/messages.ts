@@ -173,7 +173,7 @@ export interface PullBatch<Op> extends Announcements {
   /** Set only if the batch has bases, which may include such writes. */
   readonly recovered?: readonly RecoveredRuns[] | undefined;
   readonly comparison?: Comparison<Op> | undefined;
-  /** The signed records that restrict the responder, if the requester does not seem to know them. */
+  /** The signed records on a restricted responder and on the requester, if that does not seem to know them. */
   readonly restrictions?: readonly Write<Op>[] | undefined;
   /** The number of writes that the requester lacks, and does not take from this restricted responder; absent: 0. */
   readonly stranded?: number | undefined;

@@ -10,8 +10,8 @@ import { isWithinLimits } from './trust.js';
  * writes. So it writes the record again. The key names the value, so any number of such writes give the same result.
  */
 
-/** The most records on a restricted replica itself that a batch carries. */
-const OWN_RECORDS_MAX = 16;
+/** The most records on its two sides that a batch carries. */
+const RESTRICTIONS_MAX = 32;
 
 /** The most records that one step writes. Its writes cause another pull, which is the next step. */
 const STEP_RECORDS_MAX = 64;
@@ -64,12 +64,12 @@ export class RecordRelay<Op, Value> {
     return due.slice(0, STEP_RECORDS_MAX);
   }
 
-  /** The records that restrict this replica, and that a requester who still trusts it may lack. */
-  ownFor(request: PullRequest): readonly Write<Op>[] {
-    const [{ trust }, { seen }] = [this.#parts, request];
-    const keys = trust?.own() && !isWithinLimits(request) ? (trust.records?.ofSelf() ?? []) : [];
-    return keys
-      .slice(-OWN_RECORDS_MAX)
+  /** The records by which a requester that still trusts this replica decides whether it may, and that it may lack. */
+  restrictionsFor(request: PullRequest): readonly Write<Op>[] {
+    const [{ trust, self }, { from, seen }] = [this.#parts, request];
+    if (!trust?.own() || isWithinLimits(request)) return [];
+    return [self, from]
+      .flatMap((origin) => trust.records?.on(replicaIdOf(origin)).slice(-RESTRICTIONS_MAX / 2) ?? [])
       .map((key) => this.#writesOn(key))
       .flatMap((writes) => (writes.some((write) => seen.includes(write)) ? [] : writes.slice(-1)));
   }
@@ -79,7 +79,7 @@ export class RecordRelay<Op, Value> {
     const isSigned = ({ key, operation }: Write<Op>): boolean =>
       this.#parts.trust?.records?.isSigned(key, operation) === true;
     return records
-      .slice(0, OWN_RECORDS_MAX)
+      .slice(0, RESTRICTIONS_MAX)
       .filter((write) => this.#writesOn(write.key).length === 0 && isSigned(write))
       .map((write) => repetitionOf([write]));
   }

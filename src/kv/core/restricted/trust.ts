@@ -2,7 +2,7 @@ import type { Origin, ReplicaId } from '../../../base/ids.js';
 import { TIME_MAX } from '../../../base/limits.js';
 import type { PullBatch, PullRequest, Report, Resume, UpdateNotice } from '../messages/messages.js';
 import type { VersionVector } from '../version-vector.js';
-import { hasSameStamp, nameStamp, type Write } from '../write.js';
+import { hasSameStamp, type Write } from '../write.js';
 
 /*
  * A restricted replica may write only under certain keys. Its peers accept only its own writes there and those of its
@@ -26,8 +26,8 @@ export interface ReplicaRestrictions {
 export interface SignedRecords<Op> {
   /** Their keys. It is another array after any write on one of them. */
   all(): readonly string[];
-  /** The keys of the records on this replica, oldest first. */
-  ofSelf(): readonly string[];
+  /** The keys of the records on a replica, oldest first. */
+  on(replica: ReplicaId): readonly string[];
   isSigned(key: string, operation: Op): boolean;
 }
 
@@ -35,6 +35,8 @@ export interface SignedRecords<Op> {
 export interface Trust<Op> {
   /** The restrictions of another replica; null if it is fully trusted. */
   limitsOf(replica: ReplicaId): ReplicaRestrictions | null;
+  /** True unless the replica may write every key, even if this one trusts it fully. */
+  isRestricted(replica: ReplicaId): boolean;
   /** The restrictions of this replica; null if it has none. */
   own(): ReplicaRestrictions | null;
   /** The reason to refuse a client's operation; null if it is permitted. */
@@ -62,12 +64,10 @@ export function admitted<Op>(batch: PullBatch<Op>, limits: ReplicaRestrictions):
   const { replaced, report, writes, more } = batch;
   const isTrusted = ({ origin, key, operation }: Write<Op>): boolean =>
     limits.isTrustedFor(origin) && limits.isForged?.(key, operation) !== true;
-  const forbidden = writes.filter((write) => isTrusted(write) && !limits.mayWrite(write.key));
-  const denied = forbidden.find(({ origin }) => origin === batch.from) ?? null;
-  // The parts of a batch are omitted together.
-  const stamps = new Set(forbidden.map(nameStamp));
-  const isWithheld = (write: Write<Op>): boolean => stamps.size > 0 && stamps.has(nameStamp(write));
+  // The permitted parts of a batch are taken. A base could not say that it lacks one of an origin's operations.
+  const isWithheld = (write: Write<Op>): boolean => isTrusted(write) && !limits.mayWrite(write.key);
   const isTaken = (write: Write<Op>): boolean => isTrusted(write) && !isWithheld(write);
+  const denied = writes.find((write) => write.origin === batch.from && isWithheld(write)) ?? null;
   const end = denied === null ? writes.length : writes.findIndex((write) => hasSameStamp(write, denied));
   const part: PullBatch<Op> = {
     ...batch,

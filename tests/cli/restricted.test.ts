@@ -77,6 +77,8 @@ describe('with a restricted till', { timeout: 120_000 }, () => {
     }
     await expect.poll(() => site.admits('depot', ann), PATIENCE).toBe(true);
     expect([await site.get('depot', 'order/1'), await site.get('till', 'order/1')]).toEqual(['', 'tea']);
+    const backup = await site.own('depot', `backup ${site.file('early')}`);
+    expect([backup.status, backup.out]).toEqual([3, expect.stringMatching(/^stale .* stranded/m)]);
     await must(site.ca('depot', 'limit till --accept'));
     expect(await site.get('depot', 'order/1')).toBe('tea');
     for (const id of ['depot', 'till']) await expect.poll(() => site.notices(id), PATIENCE).toBe('');
@@ -105,6 +107,31 @@ describe('with a restricted till', { timeout: 120_000 }, () => {
     expect((await site.ca('depot', 'limit tull --accept')).error).toContain('knows of no limits on replica tull');
     await must(site.ca('depot', 'limit till --revoke --wait'));
     expect((await site.ca('depot', 'limit till --accept')).error).toContain('Nothing was accepted');
+  });
+
+  test('a replaced depot does not report that all replicas have a change, if the till knows of more', async () => {
+    const site = await shop({ depot: [], till: ['depot'], van: ['depot'] });
+    await must(site.ca('depot', 'limit till --to till/ --wait'));
+    await site.stop('van');
+    await site.lose('depot');
+    await site.start('depot');
+    await expect.poll(() => site.notices('depot'), PATIENCE).toContain('stranded');
+    const { error } = await site.ca('depot', 'user add ann --read --wait --replication-timeout 1s');
+    expect(error).toMatch(/have not confirmed the change: .*van/);
+  });
+
+  test("a removal reaches a restored depot in the till's bundle", async () => {
+    const site = await limited();
+    const ann = await must(site.ca('depot', 'user add ann --read --wait'));
+    await must(site.own('depot', `backup ${site.file('nightly')}`));
+    await must(site.ca('depot', 'user remove ann --wait'));
+    await must(site.own('till', `export ${site.file('bundle')}`));
+    await site.stop('till');
+    await site.lose('depot');
+    await must(runHere(['restore', site.file('nightly'), '--data-dir', site.file('depot')]));
+    await site.start('depot');
+    expect((await site.own('depot', `import ${site.file('bundle')}`)).error).toContain('limit till --accept');
+    expect(await site.admits('depot', ann)).toBe(false);
   });
 
   test('a kiosk behind it gets removals, and the operator hears that it is cut off', async () => {

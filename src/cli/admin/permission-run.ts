@@ -5,7 +5,7 @@ import type { AcceptStamp } from '../../kv/core/write.js';
 import { secureDialer } from '../../net/secure-dialer.js';
 import type { ClientTlsOptions } from '../../net/tls/options.js';
 import type { ReplicaConnection } from '../../rpc/client.js';
-import type { StoredRecord } from '../../server/access/current-records.js';
+import { type StoredRecord, subjectKey } from '../../server/access/current-records.js';
 import {
   changeUser,
   credentialsOf,
@@ -13,7 +13,7 @@ import {
   listRecords,
   reissue,
 } from '../../server/access/manage-permissions.js';
-import { describeGrants, type Grants } from '../../server/access/record.js';
+import { describeGrants, type Grants, isEmpty } from '../../server/access/record.js';
 import type { ClientRequest } from '../kv/client-request.js';
 import { withAny } from '../kv/connections.js';
 import { printMessage } from '../print-message.js';
@@ -93,7 +93,9 @@ export async function handleUser(request: ClientRequest, task: UserTask): Promis
     await showLines(lines);
     // The change is made, so a replica that has stopped since does not fail the command.
     if (task.subcommand !== 'list') warn(unlinkedMembersWarning(await survey(request, task).catch(() => UNSEEN)));
-    if (stamp !== undefined && 'waitMs' in task) await confirm(replica, { ...request, tls }, task, stamp);
+    if (stamp === undefined || !('waitMs' in task)) return;
+    const granted = task.subcommand === 'remove' ? null : subjectKey('user', task.name);
+    await confirm(replica, { ...request, tls }, task, stamp, granted);
   });
 }
 
@@ -112,7 +114,8 @@ export async function handleLimit(request: ClientRequest, task: LimitTask): Prom
     const neighbours = await neighboursFrom(request.at, secureDialer(credentialsOf(task, request.tls, 'replica')));
     const before: PrefixesOf = (id) => limits.get(id) ?? [''];
     warn(cutOffWarning(neighbours, before, (id) => (id === task.replica ? task.prefixes : before(id))));
-    await confirm(replica, { ...request, tls }, task, stamp);
+    const granted = task.prefixes.length === 0 ? null : subjectKey('replica', task.replica);
+    await confirm(replica, { ...request, tls }, task, stamp, granted);
   });
 }
 
@@ -140,17 +143,23 @@ async function limitsAt(
   return new Map(records.filter(({ kind }) => kind === 'replica').map((it) => [it.name, it.grants.replicate]));
 }
 
-/** Waits for all replicas, if the command was asked to. */
+/** Waits for all replicas, if the command was asked to. `granted` is the subject that must then have permissions. */
 async function confirm(
   replica: ReplicaConnection,
   { timeoutMs, tls }: ClientRequest,
   { waitMs }: Signed,
   stamp: AcceptStamp,
+  granted: string | null,
 ): Promise<void> {
   if (waitMs === null) return;
   const limits = await limitsAt(replica, timeoutMs, tls);
   const revoked = new Set([...limits].filter(([, prefixes]) => prefixes.length === 0).map(([id]) => id));
   await awaitChange(replica, { timeoutMs, waitMs }, stamp, revoked);
+  const records = (await listRecords(replica, timeoutMs, null, tls)).map(({ record }) => record);
+  if (records.some(({ kind, name, grants }) => subjectKey(kind, name) === granted && isEmpty(grants))) {
+    const advice = 'If the access is intended, grant it again.';
+    throw new BaristaError('ERR_DENIED', 'the change has no effect: a removal at another replica wins', { advice });
+  }
   printMessage('all replicas have the change');
 }
 

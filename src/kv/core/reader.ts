@@ -348,7 +348,7 @@ export class Reader<Op, Value> {
 
   /** The replication state of a write, from the members' attestations and from `heard`. */
   stateOf(stamp: AcceptStamp, heard: Heard): WriteState {
-    const { self, log, members, integration, clock } = this.#parts;
+    const { self, log, members, integration, clock, restricted } = this.#parts;
     const claimed = this.claimedFor(stamp);
     if (claimed === null) return { holders: [], waitsFor: members.view(), stable: false };
     const { origin, acceptTime } = claimed;
@@ -367,7 +367,7 @@ export class Reader<Op, Value> {
     const stable = isEverywhere || (isAttested && (isMembers || view.every((member) => holders.has(member))));
     return {
       holders: [...holders].sort(compareOrigins),
-      waitsFor: stable ? [] : view.filter((member) => !holders.has(member)),
+      waitsFor: [...(stable ? [] : view.filter((member) => !holders.has(member))), ...restricted.strangers],
       stable,
     };
   }

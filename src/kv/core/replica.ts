@@ -282,7 +282,8 @@ export class Replica<Op, Value> {
   acceptFrom(peer: ReplicaId, now: number): void {
     const { restricted } = this.#parts;
     this.#observe(now);
-    if (!restricted.has(peer) || restricted.isAccepted(peer)) return;
+    // It is null for a peer that is unrestricted, or accepted already.
+    if (restricted.limitsOf(peer)?.isRevoked !== false) return;
     restricted.accept(peer);
     this.#integration.forget(peer);
   }
@@ -373,7 +374,11 @@ export class Replica<Op, Value> {
     if (refusal !== null) return refusal;
     if (isTrusted) this.#integration.forks.check(request);
     if (this.copied !== null) return this.refusalOf(request) as Refused;
-    if (request.from === NOBODY) return this.#responder.serve(request, now);
+    if (request.from === NOBODY) {
+      // The importer of a bundle cannot ask for the records that it lacks.
+      for (const record of this.#relay.lackedBy([request.seen])) this.accept(record, now);
+      return this.#responder.serve(request, now);
+    }
     this.#relay.asked(request);
     if (!isWithinLimits(request)) this.#parts.comparisons.forgetUnrepaired(replicaIdOf(request.from));
     this.#noteClaims(request.from, request.seen, now);

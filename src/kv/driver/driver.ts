@@ -6,14 +6,7 @@ import type { Cancel } from '../../base/time.js';
 import { reversePull } from '../core/anti-entropy/reverse-pull.js';
 import type { AuthenticateReply, AuthenticateRequest, Submission } from '../core/calls.js';
 import type { KeepsExpired } from '../core/compaction/compact.js';
-import type {
-  ClockRepair,
-  LinkRequest,
-  RetireRequest,
-  StabilizeReply,
-  StabilizeRequest,
-  UnlinkRequest,
-} from '../core/messages/admin.js';
+import type { ClockRepair, LinkRequest, RetireRequest, UnlinkRequest } from '../core/messages/admin.js';
 import type { Conflict } from '../core/messages/conflict.js';
 import type {
   DeferredPull,
@@ -175,6 +168,13 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
       neighbours: () => this.#links.keys(),
       isRetired: (peer) => this.isRetired(peer),
       pullFrom: (peer, done) => this.#pullFrom(peer, done),
+      accept: (peer) => {
+        this.#replica.acceptFrom(peer, config.clock.now());
+        // The peer must pull too: only its request shows that this replica was retired or superseded.
+        this.#links.get(peer)?.wake();
+      },
+      isAccepting: (peer) => this.#replica.accepted.includes(peer),
+      isPushing: (peer) => this.#links.get(peer)?.oneWay === 'in',
       answer: (done, outcomes) => this.#gate.answer(done, succeed({ outcomes, seen: this.#replica.seen() })),
     });
     this.#surveys = new SurveyHandler({
@@ -252,6 +252,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
   readonly store: Calls['store'] = (request, done) => this.#answers.store(request, done);
   readonly log: Calls['log'] = (request, done) => this.#answers.log(request, done);
   readonly digest: Calls['digest'] = (request, done) => this.#answers.digests.digest(request, done);
+  readonly stabilize: Calls['stabilize'] = (request, done) => this.#stabilizer.stabilize(request, done);
   readonly exportBatch: Calls['exportBatch'] = (request, done) => this.bundles.exportBatch(request, done);
   readonly beginImport: Calls['beginImport'] = (offer, done) => this.bundles.beginImport(offer, done);
   readonly importBatch: Calls['importBatch'] = (batch, done) => this.bundles.importBatch(batch, done);
@@ -268,21 +269,6 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
   /** The conflicts that are retained outside the log. */
   retainedConflicts(): readonly Conflict<KvOperation>[] {
     return this.#replica.retainedConflicts;
-  }
-
-  stabilize(request: StabilizeRequest, done: Done<StabilizeReply>): void {
-    for (const peer of request.accept === true ? (request.peers ?? []) : []) {
-      this.#replica.acceptFrom(peer, this.#config.clock.now());
-      // The peer must pull too: only its request shows that this replica was retired or superseded.
-      this.#links.get(peer)?.wake();
-    }
-    this.#stabilizer.stabilize(request, (outcome) => {
-      if (!outcome.ok || request.accept !== true) return done(outcome);
-      // A pull also ends early for a new incarnation, or for the snapshot of another peer.
-      const { accepted } = this.#replica;
-      const outcomes = outcome.value.outcomes.map((it) => (accepted.includes(it.peer) ? { ...it, done: false } : it));
-      done(succeed({ ...outcome.value, outcomes }));
-    });
   }
 
   write(request: Submission<KvOperation>, done: Done<WriteReply>): void {

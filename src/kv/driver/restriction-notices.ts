@@ -1,6 +1,7 @@
 import { formatAddress } from '../../base/address.js';
 import { baseIdOf, type ReplicaId } from '../../base/ids.js';
 import { formatCount } from '../../base/printable.js';
+import { STRANDED_AT } from '../core/messages/admin.js';
 import type { Replica } from '../core/replica.js';
 import type { Link } from './link.js';
 
@@ -26,7 +27,7 @@ export function restrictionNotices<Op>(
   if (strandedThere > 0) {
     notices.push([
       `stranded at ${peer}`,
-      `${writes(strandedThere)} stranded at replica ${peer}: this replica lacks them, and does not take them from a restricted replica. They are kept there. If you trust its data, ${acceptHere}`,
+      `${writes(strandedThere)} ${STRANDED_AT} ${peer}: this replica lacks them, and does not take them from a restricted replica. They are kept there. If you trust its data, ${acceptHere}`,
     ]);
   }
   if (cutOff.length > 0) {

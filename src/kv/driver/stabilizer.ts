@@ -1,15 +1,23 @@
 import { BaristaError } from '../../base/errors.js';
 import type { ReplicaId } from '../../base/ids.js';
-import { type Done, fail } from '../../base/outcome.js';
+import { type Done, fail, succeed } from '../../base/outcome.js';
 import type { PullOutcome, StabilizeReply, StabilizeRequest } from '../core/messages/admin.js';
 import type { Compactor } from './compactor.js';
 import type { DriverContext } from './context.js';
+
+const PUSH_CHECK_MS = 100;
 
 interface StabilizerParts extends DriverContext {
   readonly compactor: Compactor;
   neighbours(): Iterable<ReplicaId>;
   isRetired(peer: ReplicaId): boolean;
   pullFrom(peer: ReplicaId, done: Done<void>): void;
+  /** Trusts a restricted peer for one pull. */
+  accept(peer: ReplicaId): void;
+  /** True until that pull is complete. */
+  isAccepting(peer: ReplicaId): boolean;
+  /** True if the peer cannot be reached, and pushes its writes. */
+  isPushing(peer: ReplicaId): boolean;
   /** Answers once everything received so far is durable. */
   answer(done: Done<StabilizeReply>, outcomes: readonly PullOutcome[]): void;
 }
@@ -59,13 +67,24 @@ export class Stabilizer {
       else answer();
     };
     for (const peer of outcomes.keys()) {
-      this.#parts.pullFrom(peer, (outcome) => {
+      const isAccepted = request.accept === true && request.peers !== null;
+      const ended: Done<void> = (outcome) => {
         const error = outcome.ok ? null : { code: outcome.error.code, message: outcome.error.message };
-        outcomes.set(peer, { peer, done: outcome.ok, error });
+        // A pull also ends early for a new incarnation, or for the snapshot of another peer.
+        outcomes.set(peer, { peer, done: outcome.ok && !(isAccepted && this.#parts.isAccepting(peer)), error });
         pulling.delete(peer);
         endIfPulled();
-      });
+      };
+      if (isAccepted) this.#parts.accept(peer);
+      if (isAccepted && this.#parts.isPushing(peer)) this.#awaitPush(peer, () => answered, ended);
+      else this.#parts.pullFrom(peer, ended);
     }
     endIfPulled();
+  }
+
+  /** Waits until a push of the peer has completed its acceptance, unless the call is answered before. */
+  #awaitPush(peer: ReplicaId, isAnswered: () => boolean, done: Done<void>): void {
+    if (!this.#parts.isAccepting(peer)) return done(succeed(undefined));
+    if (!isAnswered()) this.#parts.timers.after(PUSH_CHECK_MS, () => this.#awaitPush(peer, isAnswered, done));
   }
 }

@@ -1,4 +1,5 @@
 import type { X509Certificate } from 'node:crypto';
+import { isDeepStrictEqual } from 'node:util';
 import { mergeRecords } from './merge-records.js';
 import { type AccessRecord, isEmpty, type Kind, keyOf, partsOfValue, readRecord } from './record.js';
 import { verifyRecord } from './signature.js';
@@ -10,6 +11,8 @@ import { verifyRecord } from './signature.js';
 export interface StoredRecord {
   readonly record: AccessRecord;
   readonly isTrusted: boolean;
+  /** True if a later change is not applied, because no trusted CA has signed it. */
+  readonly isOutdated?: true;
 }
 
 /** Parses and verifies the value of a reserved key; null if it is not a record of `cluster` (null: of any). */
@@ -39,9 +42,18 @@ export function currentRecords(all: Iterable<StoredRecord | null>): ReadonlyMap<
     Array.from(bySubject, ([subject, stored]) => {
       const isTrusted = stored.some((it) => it.isTrusted);
       const record = mergeRecords(stored.filter((it) => it.isTrusted === isTrusted).map((it) => it.record));
-      return [subject, { record, isTrusted }];
+      const isOutdated = isTrusted && hasUnsignedChange(record, stored);
+      return [subject, { record, isTrusted, ...(isOutdated && { isOutdated }) }];
     }),
   );
+}
+
+/** True if an untrusted record would change the permissions. A replica that missed a CA rotation brings such records. */
+function hasUnsignedChange(current: AccessRecord, stored: readonly StoredRecord[]): boolean {
+  const changedAt = Math.max(...Object.values(current.setAt ?? {}));
+  if (!stored.some(({ isTrusted, record }) => !isTrusted && record.version > changedAt)) return false;
+  const { grants, token, expires } = mergeRecords(stored.map(({ record }) => record));
+  return !isDeepStrictEqual([grants, token, expires], [current.grants, current.token, current.expires]);
 }
 
 export function subjectKey(kind: Kind, name: string): string {

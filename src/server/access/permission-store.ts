@@ -24,6 +24,8 @@ import {
 
 /** How long new CA certificates may go unnoticed. */
 const REFRESH_MS = 60_000;
+/** The most users and replicas that a notice names. */
+const NAMED_MAX = 8;
 
 export interface PermissionStoreParts {
   readonly cluster: string;
@@ -86,7 +88,13 @@ export class PermissionStore implements Trust<KvOperation> {
 
   /** A notice for the status if records need to be reissued; else null. */
   notice(): string | null {
-    const count = [...this.#records().values()].filter(needsReissue).length;
+    const all = [...this.#records().values()];
+    const outdated = all.filter(({ isOutdated }) => isOutdated).map(({ record }) => printable(record.name));
+    if (outdated.length > 0) {
+      const names = outdated.slice(0, NAMED_MAX).join(', ');
+      return `changes of permissions that no trusted CA signed are not applied, so revoked access may work: ${outdated.length} (${names}). Repeat them, or run barista user reissue with the old CA and the new one in --tls-ca`;
+    }
+    const count = all.filter(needsReissue).length;
     if (count === 0) return null;
     return `permission records that no trusted CA signed: ${count}. Their users are denied access, and their restrictions still apply. ${REISSUE_ADVICE}`;
   }

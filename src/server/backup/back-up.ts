@@ -9,7 +9,7 @@ import type { ExportResult } from '../../client/bundle/export.js';
 import { type BundleWriteOptions, type CheckedBundle, exportBundleTo, readBundleIn } from '../../client/bundle/file.js';
 import { finalPathOf, isStream } from '../../client/files/paths.js';
 import { syncDirectory } from '../../disk/node/directory.js';
-import { CATCHING_UP, type Status } from '../../kv/core/messages/admin.js';
+import { CATCHING_UP, STRANDED_AT, type Status } from '../../kv/core/messages/admin.js';
 import { VersionVector } from '../../kv/core/version-vector.js';
 import { monotonicMs } from '../../net/system.js';
 import type { ReplicaConnection } from '../../rpc/client.js';
@@ -20,6 +20,11 @@ import { ReplicaSource, type SourceOptions } from './replica-source.js';
 import { type Defect, MANIFEST_SECTION, readDefects, readGroup } from './sections.js';
 
 const BEHIND: Defect = { kind: 'stale', what: 'the store, because the replica was catching up and may lack most keys' };
+
+const STRANDED: Defect = {
+  kind: 'stale',
+  what: 'the store, because it lacks writes that are stranded at a restricted peer',
+};
 
 /** How long a backup waits for a running sync, whose writes the replica already shows. */
 const SYNC_WAIT_MS = 5_000;
@@ -112,6 +117,7 @@ async function defectsOfStore(
   timeoutMs: number,
 ): Promise<readonly Defect[]> {
   if (status.notices?.some((notice) => notice.startsWith(CATCHING_UP))) return [BEHIND];
+  if (status.notices?.some((notice) => notice.includes(STRANDED_AT))) return [STRANDED];
   const origins = await awaitClaims(replica, status, Math.min(SYNC_WAIT_MS, timeoutMs), timeoutMs);
   if (origins.length === 0) return [];
   const whose = [...new Set(origins.map(replicaIdOf))].join(', ');

@@ -138,6 +138,25 @@ test('an acceptance that no pull completes ends after an hour', () => {
   expect([depot.get('price'), depot.replica.accepted, strandedOf(depot, till)]).toEqual([null, [], [2, 2]]);
 });
 
+test('an acceptance ends with a change of the limits', () => {
+  const { shop, depot } = restricted();
+  depot.replica.acceptFrom('till', shop.now);
+  expect(depot.replica.accepted).toEqual(['till']);
+  depot.limit('till', 'shop/1');
+  expect(depot.replica.accepted).toEqual([]);
+});
+
+test('a record returns to a depot whose disk went back, although that has written since', () => {
+  const { shop, depot } = restricted();
+  const image = depot.backup();
+  depot.write({ [recordKey('ann', 'x')]: SIGNED });
+  shop.sync();
+  depot.revert(image);
+  depot.write({ price: put('2') });
+  shop.sync();
+  expect(depot.get(recordKey('ann', 'x'))).toBe('signed');
+});
+
 test('a restriction that is lifted during a pull leaves no write claimed that was not sent', () => {
   const { shop, depot, till, kiosk } = restricted(['depot till', 'till kiosk']);
   kiosk.write({ price: put('2') });

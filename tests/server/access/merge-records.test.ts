@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { seededRandom } from '../../../src/base/random.js';
+import { currentRecords } from '../../../src/server/access/current-records.js';
 import { changedRecord, mergeRecords } from '../../../src/server/access/merge-records.js';
 import { isEmpty, NO_GRANTS, readRecord, textOfRecord } from '../../../src/server/access/record.js';
 
@@ -35,6 +36,19 @@ test('no token works after a removal or a new token that knew of it, whatever th
       if (isRemoval && granter) expect(knew.get(granter).had.has(record), `seed ${seed}`).toBe(true);
     }
   }
+});
+
+test('a removal that only the former CA has signed is reported, until it is reissued or the user is added anew', () => {
+  const added = changedRecord(ANN, undefined, { grants: reading('a'), token: 'one' }, 1);
+  const removed = changedRecord(ANN, added, { grants: NO_GRANTS }, 10);
+  const isOutdated = (...trusted) => {
+    const former = [added, removed].map((record) => ({ record, isTrusted: false }));
+    return currentRecords([...former, ...trusted.map((record) => ({ record, isTrusted: true }))]).get('user ann')
+      .isOutdated;
+  };
+  expect(isOutdated({ ...added, version: 2 })).toBe(true);
+  expect(isOutdated({ ...added, version: 2 }, { ...removed, version: 11 })).toBeUndefined();
+  expect(isOutdated(changedRecord(ANN, undefined, { grants: reading('b') }, 20))).toBeUndefined();
 });
 
 test('of the records of an earlier release the newest applies, and a later change builds on it', () => {

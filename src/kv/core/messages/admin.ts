@@ -64,6 +64,9 @@ export interface LinkStatus {
 /** The beginning of the notice of a replica that has only a part of a snapshot. A backup looks for it. */
 export const CATCHING_UP = 'this replica is catching up';
 
+/** A part of the notice of a replica that lacks the stranded writes of a peer. A backup looks for it. */
+export const STRANDED_AT = 'stranded at replica';
+
 export interface Status {
   readonly origin: Origin;
   readonly terms: ClusterTerms;

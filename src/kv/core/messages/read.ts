@@ -106,7 +106,7 @@ export interface WriteStateRequest {
 export interface WriteState {
   /** The replicas that hold it on disk, by id. */
   readonly holders: readonly Origin[];
-  /** The members that are not known to hold it, by id. */
+  /** The members that are not known to hold it, by id, and then the replicas that only a restricted peer knows. */
   readonly waitsFor: readonly Origin[];
   /** True if every member holds it. */
   readonly stable: boolean;

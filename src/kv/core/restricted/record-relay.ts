@@ -49,19 +49,23 @@ export class RecordRelay<Op, Value> {
 
   /** The writes that this replica must accept, so that its neighbours receive every record that it has. */
   get due(): readonly WriteRequest<Op>[] {
-    const { trust, restricted } = this.#parts;
-    if (this.#neighbours.size === 0 || trust?.records === undefined || trust.own() === null) return [];
+    if (this.#neighbours.size === 0) return [];
+    const served = [...this.#neighbours].filter(([peer]) => this.#parts.restricted.limitsOf(peer)?.isRevoked !== true);
+    return this.lackedBy(served.map(([, seen]) => seen)).slice(0, STEP_RECORDS_MAX);
+  }
+
+  /** The writes that repeat the records which the holders of these vectors lack, and do not take from this replica. */
+  lackedBy(vectors: readonly VersionVector[]): readonly WriteRequest<Op>[] {
+    const { trust, log } = this.#parts;
+    if (trust?.records === undefined || trust.own() === null) return [];
     const { keys, vector } = this.#findForeign(trust.records.all());
-    const lacking = [...this.#neighbours]
-      .filter(([peer]) => restricted.limitsOf(peer)?.isRevoked !== true)
-      .map(([, seen]) => seen)
-      .filter((seen) => !seen.dominates(vector));
+    // A disk that went back covers the stamps of the records that it has lost.
+    const lacking = vectors.map((seen) => log.lineage.rebased(seen)).filter((seen) => !seen.dominates(vector));
     if (lacking.length === 0) return [];
-    const due = keys.flatMap((key) => {
+    return keys.flatMap((key) => {
       const writes = this.#writesOn(key);
       return lacking.every((seen) => writes.some((write) => seen.includes(write))) ? [] : [repetitionOf(writes)];
     });
-    return due.slice(0, STEP_RECORDS_MAX);
   }
 
   /** The records by which a requester that still trusts this replica decides whether it may, and that it may lack. */

@@ -1,7 +1,7 @@
 import { isQuarantineId, isSameReplica, type Origin, type ReplicaId, replicaIdOf } from '../../../base/ids.js';
 import { ORIGINS_MAX } from '../../../base/limits.js';
 import { beforeGaps } from '../anti-entropy/gaps.js';
-import type { Membership } from '../membership/membership.js';
+import { type Membership, newestOf } from '../membership/membership.js';
 import type { Gap } from '../messages/messages.js';
 import { VersionVector } from '../version-vector.js';
 import type { ReplicaRestrictions, Trust } from './trust.js';
@@ -28,12 +28,21 @@ interface Heard {
   readonly ahead: { readonly vector: VersionVector; readonly at: number } | null;
 }
 
+interface Acceptance {
+  /** The uptime at which it ends. */
+  readonly until: number;
+  /** The number of records on the peer. A later one, such as a revocation, ends the acceptance. */
+  readonly records: number;
+  /** True to fetch everything. See `heldBefore`. */
+  readonly isWhole: boolean;
+}
+
 /** What this replica's restricted peers hold beyond what it takes from them, and whose writes the CA has accepted. */
 export class RestrictedPeers<Op> {
   readonly #parts: RestrictedPeersParts<Op>;
   readonly #heard = new Map<ReplicaId, Heard>();
-  /** The peers that are fully trusted for one pull, with the uptime at which that ends. See `heldBefore` for `isWhole`. */
-  readonly #accepted = new Map<ReplicaId, { readonly until: number; readonly isWhole: boolean }>();
+  /** The peers that are fully trusted for one pull. */
+  readonly #accepted = new Map<ReplicaId, Acceptance>();
 
   constructor(parts: RestrictedPeersParts<Op>) {
     this.#parts = parts;
@@ -54,7 +63,8 @@ export class RestrictedPeers<Op> {
     const { trust, seen, uptime } = this.#parts;
     const { vector = new VersionVector(), stranded = 0 } = this.#heard.get(peer) ?? {};
     const others = vector.filtered((origin) => trust?.limitsOf(peer)?.isTrustedFor(origin) === false);
-    this.#accepted.set(peer, { until: uptime() + ACCEPTANCE_MS, isWhole: stranded > 0 && seen().dominates(others) });
+    const isWhole = stranded > 0 && seen().dominates(others);
+    this.#accepted.set(peer, { until: uptime() + ACCEPTANCE_MS, records: this.#recordsOn(peer), isWhole });
   }
 
   /**
@@ -69,7 +79,16 @@ export class RestrictedPeers<Op> {
   }
 
   isAccepted(peer: ReplicaId): boolean {
-    return this.#accepted.size > 0 && (this.#accepted.get(peer)?.until ?? 0) > this.#parts.uptime();
+    const acceptance = this.#accepted.get(peer);
+    return (
+      acceptance !== undefined &&
+      acceptance.until > this.#parts.uptime() &&
+      acceptance.records === this.#recordsOn(peer)
+    );
+  }
+
+  #recordsOn(peer: ReplicaId): number {
+    return this.#parts.trust?.records?.on(peer).length ?? 0;
   }
 
   get accepted(): readonly ReplicaId[] {
@@ -100,9 +119,20 @@ export class RestrictedPeers<Op> {
     return Array.from(this.#heard.get(peer)?.vector.entries() ?? [], ([origin]) => origin);
   }
 
+  /** The replicas that restricted peers know and this one does not, as after the loss of its disk. They may be members. */
+  get strangers(): readonly Origin[] {
+    const { members, self } = this.#parts;
+    const isStranger = (origin: Origin): boolean =>
+      members().latestOf(replicaIdOf(origin)) === 0 && !isQuarantineId(replicaIdOf(origin));
+    const known = [...this.#heard.keys()].filter((peer) => this.limitsOf(peer)?.isRevoked === false);
+    const origins = known.flatMap((peer) => this.originsOf(peer)).filter(isStranger);
+    const all = new VersionVector(origins.map((origin) => [origin, 0]));
+    return [...newestOf(self, all).values()].filter((origin) => origin !== self);
+  }
+
   /** The number of writes that the peer has reported as stranded there. */
   strandedAt(peer: ReplicaId): number {
-    return this.has(peer) ? (this.#heard.get(peer)?.stranded ?? 0) : 0;
+    return this.#parts.trust?.limitsOf(peer)?.isRevoked === false ? (this.#heard.get(peer)?.stranded ?? 0) : 0;
   }
 
   /** The replicas whose writes the peer has had for a while, and that no other link has delivered. */

@@ -62,6 +62,7 @@ export class PermissionStore implements Trust<KvOperation> {
       const prefix = `${RESERVED}replica/${baseIdOf(replica)}/`;
       return this.records.all().filter((key) => key.startsWith(prefix));
     },
+    isKey: isReserved,
     isSigned: (key, operation) => isReserved(key) && this.#stored(key, operation)?.isTrusted === true,
   };
 

@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { NO_WRITES } from '../../../src/kv/core/compaction/summary.js';
 import { VersionVector } from '../../../src/kv/core/version-vector.js';
 import { recordKey, Shop, SIGNED } from './shop.js';
 import { append, increment, put, setAdd, setRemove } from './sites.js';
@@ -110,6 +111,7 @@ describe('the snapshot of a stolen replica', () => {
     };
     depot.pull(till, { tamper });
     expect([depot.errors.get('till'), depot.replica.seen().includes(stamp)]).toEqual([null, true]);
+    expect(depot.storage.base(recordKey('till', 'shop/'))?.summary).toBeUndefined();
     return ['early', 'price', 'shop/price'].map((key) => depot.get(key));
   }
 
@@ -117,6 +119,14 @@ describe('the snapshot of a stolen replica', () => {
     ['drop the writes that it omits', () => []],
     ['write outside its prefix', (write, own) => [write('price', own)]],
     ['write as another replica', (write, _own, other) => [write('shop/price', other)]],
+    [
+      'turn the record of its restriction into a total',
+      (write, own) => {
+        const record = { ...write(recordKey('till', 'shop/'), own), operation: SIGNED };
+        const shares = [{ origin: own, first: record.acceptTime, acceptTime: record.acceptTime, sum: 0 }];
+        return [{ ...record, summary: { ...NO_WRITES, shares, kind: 'other' } }];
+      },
+    ],
   ])('cannot %s', (_what, entriesOf) => {
     expect(stolen(entriesOf)).toEqual(['kept', '2', '2']);
   });

@@ -50,6 +50,7 @@ function trustOver(self: string, storage: MemoryStorage<never>) {
     records: {
       all: () => current().keys,
       on: (id) => current().keys.filter((key) => key.startsWith(recordKey(baseIdOf(id), ''))),
+      isKey: (key) => key.startsWith(RECORDS),
       isSigned,
     },
   };

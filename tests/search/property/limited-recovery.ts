@@ -161,9 +161,9 @@ class History {
       // A later put had replaced it in a snapshot, for which the neighbour claimed it. That put may be lost since.
       const wasReplaced = (it) =>
         key.endsWith('put') && to.replica.seen().includes(it.stamp) && this.#writes.get(key).at(-1) !== it;
-      const lacking = this.#counted(from, key).find(
-        (it) => it.by === from && !this.#stands(key, it, there) && !wasReplaced(it),
-      );
+      // A replaced replica may have got its earlier writes back only in an unfinished snapshot.
+      const own = this.#counted(from, key).filter((it) => it.by === from && from.replica.seen().includes(it.stamp));
+      const lacking = own.find((it) => !this.#stands(key, it, there) && !wasReplaced(it));
       if (lacking) return `${to.id} lacks write ${lacking.text} of ${lacking.stamp.origin} on ${key}`;
     }
     return null;

@@ -332,7 +332,10 @@ export class Integration<Op, Value> {
   }
 
   #allowedOf(page: SnapshotPage<Op>): SnapshotPage<Op> {
-    return { ...page, entries: this.#validOnly(page.entries) };
+    const records = this.#parts.trust?.records;
+    // A record is a plain put. Merged with a summary, it would become a total, which is no record any more.
+    const isPlain = ({ key, summary }: Write<Op>): boolean => summary === undefined || records?.isKey(key) !== true;
+    return { ...page, entries: this.#validOnly(page.entries).filter(isPlain) };
   }
 
   /** Claims the writes up to `target`. Those that came in a snapshot count as compacted. True if any is new. */

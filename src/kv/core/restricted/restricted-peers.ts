@@ -103,7 +103,9 @@ export class RestrictedPeers<Op> {
 
   /** Records the vector of a batch, with its count of stranded writes. */
   hear(peer: ReplicaId, vector: VersionVector, stranded: number): void {
-    const earlier = this.#heard.get(peer)?.ahead ?? null;
+    const ahead = this.#heard.get(peer)?.ahead ?? null;
+    // The peer may have lost its disk since.
+    const earlier = ahead && { ...ahead, vector: ahead.vector.meet(vector) };
     const isLacking = earlier !== null && this.#unreached(peer, earlier.vector).length > 0;
     this.#heard.set(peer, { vector, stranded, ahead: isLacking ? earlier : { vector, at: this.#parts.uptime() } });
   }

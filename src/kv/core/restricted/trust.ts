@@ -28,6 +28,8 @@ export interface SignedRecords<Op> {
   all(): readonly string[];
   /** The keys of the records on a replica, oldest first. */
   on(replica: ReplicaId): readonly string[];
+  /** True if the key is reserved for a record. */
+  isKey(key: string): boolean;
   isSigned(key: string, operation: Op): boolean;
 }
 

@@ -1,8 +1,8 @@
 import { isQuarantineId, type Origin, type ReplicaId, replicaIdOf } from '../../../base/ids.js';
-import { ARCHIVE_KEYS } from '../../../base/limits.js';
+import { ARCHIVE_KEYS, TIME_MAX } from '../../../base/limits.js';
 import { assert, type Refused, refused } from '../../../base/outcome.js';
 import { INHERITED_HORIZON } from '../compaction/retention.js';
-import { isIncluded } from '../compaction/summary.js';
+import { isIncluded, isOneWrite } from '../compaction/summary.js';
 import { ForkResolver } from '../membership/forks.js';
 import { branchOf } from '../membership/lineage.js';
 import {
@@ -267,6 +267,8 @@ export class Integration<Op, Value> {
     if (lacking.length > 0) save();
     const skipped = base.clone();
     skipped.raiseTo(passedOn);
+    // This batch may make the peer trusted for such an origin. The transfer must then begin again, or it would claim them.
+    for (const { origin } of passedOn) if (!limits.isTrustedFor(origin)) skipped.raise(origin, TIME_MAX);
     const outcome = this.#applyWrites(peer, batch, skipped);
     if (denied === null) return outcome;
     const key = JSON.stringify(denied.key);
@@ -333,8 +335,8 @@ export class Integration<Op, Value> {
 
   #allowedOf(page: SnapshotPage<Op>): SnapshotPage<Op> {
     const records = this.#parts.trust?.records;
-    // A record is a plain put. Merged with a summary, it would become a total, which is no record any more.
-    const isPlain = ({ key, summary }: Write<Op>): boolean => summary === undefined || records?.isKey(key) !== true;
+    // A record is a plain put. Merged with operations, it would become a total, which is no record any more.
+    const isPlain = (entry: Write<Op>): boolean => records?.isKey(entry.key) !== true || isOneWrite(entry);
     return { ...page, entries: this.#validOnly(page.entries).filter(isPlain) };
   }
 

@@ -162,6 +162,13 @@ export function stampsOf<Op>(base: Write<Op>): readonly AcceptStamp[] {
   return [base, ...anchors, ...shares.filter(({ acceptTime }) => acceptTime > legacy)];
 }
 
+/** True if the base is a single put or delete. Its summary may still name retries. */
+export function isOneWrite(base: Write<unknown>): boolean {
+  if (base.summary === undefined) return true;
+  const { anchor, shares, trail, legacy } = base.summary;
+  return shares.length === 0 && trail === undefined && legacy === 0 && anchor !== null && hasSameStamp(anchor, base);
+}
+
 export interface Joined<Op> {
   readonly base: Write<Op>;
   /** The side whose value is not in the result; null if both are. */

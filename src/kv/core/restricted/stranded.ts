@@ -55,11 +55,12 @@ export class Stranded<Op, Value> {
 
   /** The last vector of each trusted peer. */
   get vectors(): readonly VersionVector[] {
-    return Array.from(this.#upstream.values(), ({ seen }) => seen);
+    return [...this.#upstream.keys()].flatMap((peer) => this.#upstreamOf(peer)?.seen ?? []);
   }
 
   /** The number of stranded writes that the peer lacks. A key's compacted writes count as one. */
   countFor(peer: ReplicaId): number {
+    if (this.#upstreamOf(peer) === undefined) return 0;
     // No vector shows some of them, such as the bases of a snapshot whose source was lost.
     return this.countByClaims(peer) || (this.#parts.trust?.own() ? this.#parts.comparisons.unrepaired(peer) : 0);
   }
@@ -67,7 +68,7 @@ export class Stranded<Op, Value> {
   /** Like `countFor`, for the writes that the vectors and gaps show. */
   countByClaims(peer: ReplicaId): number {
     const { trust, members, retention } = this.#parts;
-    const [limits, upstream] = [trust?.own() ?? null, this.#upstream.get(peer)];
+    const [limits, upstream] = [trust?.own() ?? null, this.#upstreamOf(peer)];
     if (limits === null || upstream === undefined || members.hasEnded(upstream.origin)) return 0;
     const ranges = [...this.#lacked(upstream, limits), ...this.#inGaps(upstream)];
     if (ranges.length === 0) return 0;
@@ -79,6 +80,12 @@ export class Stranded<Op, Value> {
     const count = Math.max(1, this.#count(ranges, limits));
     this.#counted.set(peer, { starts, ends, at: retention.uptime, count });
     return count;
+  }
+
+  /** Undefined also for a peer that was restricted since. */
+  #upstreamOf(peer: ReplicaId): Upstream | undefined {
+    const upstream = this.#upstream.get(peer);
+    return upstream && this.#parts.restricted.has(peer) ? undefined : upstream;
   }
 
   #lacked({ origin: peer, seen }: Upstream, limits: ReplicaRestrictions): readonly Range[] {

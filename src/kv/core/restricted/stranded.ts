@@ -94,7 +94,9 @@ export class Stranded<Op, Value> {
       // A disk went back, and the peer has yet to learn that its writes under these accept times are another branch.
       const fork = log.lineage.forks.find((it) => it.origin === origin && !seen.has(branchOf(it)));
       const after = Math.min(seen.get(origin), fork?.after ?? upTo);
-      if (after >= upTo || limits.isTrustedFor(origin)) return [];
+      // Until it does, this replica refuses its batches, even if it has no write of the other branch.
+      const isRefused = fork !== undefined && seen.covers(origin, fork.first);
+      if ((after >= upTo && !isRefused) || limits.isTrustedFor(origin)) return [];
       const isGone = members.hasEnded(origin) || isQuarantineId(replicaIdOf(origin));
       return isGone || fork !== undefined || origin === peer || !seen.has(origin) ? [{ origin, after, upTo }] : [];
     });

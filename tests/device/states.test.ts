@@ -119,6 +119,22 @@ describe('a device', () => {
     expect(device.problems).toMatchObject([{ kind: 'lost', writes: [{ key: 'order' }] }]);
   });
 
+  test('hears of a loss on a key that it does not follow, many states after its write', async () => {
+    const world = new World();
+    const [a, b] = await world.cluster('a', 'b');
+    const device = await world.device([b], { follow: ['menu/'] });
+    await device.collection('').put('order', 'tea');
+    await device.sync();
+    b.put('menu/tea', 'new');
+    await world.pass(1_000);
+    a.put('order', 'coffee');
+    await world.exchange(a, b);
+    // The loss arrives with the next state, which needs a change of a followed key.
+    b.put('menu/tea', 'newer');
+    await device.sync();
+    expect(device.problems).toMatchObject([{ kind: 'lost', writes: [{ key: 'order' }] }]);
+  });
+
   test('hides a value when it expires, without a server', async () => {
     const world = new World();
     const [a] = await world.cluster('a');

@@ -116,6 +116,10 @@ describe.skipIf(MISSING !== null)('a hub of release 63b92299', { timeout: 600_00
     };
     await a.kill();
     a = await start(CLI, 'a', { peer: b });
+    // The old release sends nothing while it lacks a write that the hub has. A new replica records its feeds soon after
+    // its start, in keys that no scan shows. That must precede the sale, which the old replica is seen to receive.
+    await run(old, 'put price 3');
+    await hubHas(Object.assign(values, { price: '3' }));
     await sell(a, '69');
     await b.has(values);
     await a.kill();

@@ -15,7 +15,7 @@ import { DenialLog } from './access/denial-log.js';
 import { type GuardedGroup, guardedGroup } from './access/group-guard.js';
 import { guarded } from './access/guard.js';
 import { needsOf } from './access/needs.js';
-import { PermissionStore, type PermissionStoreParts } from './access/permission-store.js';
+import { nameInToken, PermissionStore, type PermissionStoreParts } from './access/permission-store.js';
 import { isEmpty, NO_GRANTS } from './access/record.js';
 import { refusalOfUser, revoked, unknownCaller } from './access/refusals.js';
 
@@ -101,7 +101,7 @@ export class AccessControl {
 
   /** The user that an invalid token names; null if that text could be anything, such as a password for another system. */
   #nameIn(token: string): string | null {
-    const name = token.slice(0, Math.max(0, token.lastIndexOf(':')));
+    const name = nameInToken(token);
     return ISSUED_TOKEN.test(token) || this.#permissions.grantsOf({ kind: 'user', name }) !== null ? name : null;
   }
 

@@ -45,10 +45,13 @@ export async function acceptWrites(replica: ReplicaConnection, timeoutMs: number
     const reply = await promised<StabilizeReply>((done) => replica.stabilize(request, BUDGET_MS + timeoutMs, done));
     const { done, error } = reply.outcomes[0] as PullOutcome;
     if (done) return;
-    failingSince = error === null ? null : (failingSince ?? performance.now());
-    if (error === null) continue;
+    if (error === null) {
+      failingSince = null;
+      continue;
+    }
+    failingSince ??= performance.now();
     const isFinal = error.code === 'ERR_NOT_LINKED' || error.code === 'ERR_DENIED';
-    if (!isFinal && performance.now() - (failingSince ?? 0) < FAILING_MS) continue;
+    if (!isFinal && performance.now() - failingSince < FAILING_MS) continue;
     const advice =
       error.code === 'ERR_DENIED'
         ? 'Nothing was accepted. The writes of a revoked replica can be accepted only after barista limit --to.'

@@ -1,6 +1,6 @@
 import { formatAddress } from '../../base/address.js';
 import { printable } from '../../base/printable.js';
-import { endOf, type GroupReport, revokersOf } from '../../client/group/group-report.js';
+import { endOf, type GroupReport, isReportedRevoked } from '../../client/group/group-report.js';
 import { DORMANT_ADVICE, FENCED_ADVICE, type GroupMember, type GroupStatus } from '../../group/host/calls.js';
 import { isBehind } from '../../group/raft/entry.js';
 import { describePostgres, postgresJson, postgresNotices } from '../postgres/postgres-status.js';
@@ -137,7 +137,7 @@ export function summaryOf(report: GroupReport): GroupSummary {
     const isLeader = member.number === leader;
     const holds = known?.index ?? own?.last ?? null;
     const behind = holds === null || isLeader ? null : Math.max(last - holds, 0);
-    const trouble = revokersOf(report, member.number).length > 0 ? 'revoked' : troubleOf(own, state.id, behind);
+    const trouble = isReportedRevoked(report, member.number) ? 'revoked' : troubleOf(own, state.id, behind);
     return {
       ...member,
       address: report.elsewhere?.get(member.number) ?? member.address,

@@ -1,6 +1,6 @@
 import { formatAddress } from '../../base/address.js';
 import { printable } from '../../base/printable.js';
-import { type GroupReport, revokersOf } from '../../client/group/group-report.js';
+import { type GroupReport, isReportedRevoked } from '../../client/group/group-report.js';
 import { isQuorumChanging, postgresPeersOf, QUORUM_CHANGING } from '../../client/group/postgres-members.js';
 import type { PostgresState } from '../../group/host/calls.js';
 
@@ -83,7 +83,7 @@ function noticeOfLostQuorum(report: GroupReport): readonly string[] {
   const absent = voters.filter(({ number }) => report.answers.get(number)?.id !== report.state.id);
   if (!peers.some(({ hasLeader }) => hasLeader) || 2 * absent.length < voters.length) return [];
   return absent.map(({ replica, number }) => {
-    const start = revokersOf(report, number).length > 0 ? '' : 'start it, or ';
+    const start = isReportedRevoked(report, number) ? '' : 'start it, or ';
     return `PostgreSQL cannot commit without ${replica}: ${start}continue without it: barista group remove ${replica}`;
   });
 }

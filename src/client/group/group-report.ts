@@ -18,9 +18,9 @@ export interface GroupReport {
   readonly successorAt?: Address;
 }
 
-/** Returns the states of the members that report a member as revoked. */
-export function revokersOf({ state, answers }: GroupReport, member: number): readonly GroupStatus[] {
-  return [state, ...answers.values()].filter(({ id, revoked }) => id === state.id && revoked?.includes(member));
+/** True if any member of the group reports this member as revoked. */
+export function isReportedRevoked({ state, answers }: GroupReport, member: number): boolean {
+  return [state, ...answers.values()].some(({ id, revoked }) => id === state.id && revoked?.includes(member));
 }
 
 /** Returns the end of a member's log. */

@@ -114,9 +114,9 @@ export class PermissionStore implements Trust<KvOperation> {
     return token === undefined || token === record.token ? record.grants : null;
   }
 
-  /** The user that a token authenticates; null if it is invalid. A token starts with the user name. */
+  /** The user that a token authenticates; null if it is invalid. */
   holderOf(token: string): Extract<Principal, { kind: 'user' }> | null {
-    const name = token.slice(0, Math.max(0, token.lastIndexOf(':')));
+    const name = nameInToken(token);
     const record = this.#recordOf('user', name);
     const given = Buffer.from(hashOfToken(token), 'hex');
     const due = Buffer.alloc(given.length);
@@ -250,4 +250,9 @@ function describePrefixes(prefixes: readonly string[]): string {
   return prefixes.length === 0
     ? 'revoked'
     : `restricted to ${prefixes.map((prefix) => JSON.stringify(prefix)).join(' and ')}`;
+}
+
+/** A token starts with the user name and a colon. Returns an empty string if it has no colon. */
+export function nameInToken(token: string): string {
+  return token.slice(0, Math.max(0, token.lastIndexOf(':')));
 }

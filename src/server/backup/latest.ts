@@ -1,7 +1,8 @@
-import { readdirSync, statSync } from 'node:fs';
+import { readdirSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { BaristaError } from '../../base/errors.js';
 import { fileError } from '../../base/file-error.js';
+import { isFolder } from '../../net/tls/folder.js';
 import { type BackupName, parseName } from './folder.js';
 
 /** How far the clock that named a backup may be ahead of this machine's without a warning. */
@@ -25,8 +26,9 @@ interface DatedFile extends BackupName {
  * Throws ERR_BUNDLE if a directory has no backup, and ERR_OPTION if the choice would be a guess.
  */
 export function chooseBackup(paths: readonly [string, ...string[]]): ChosenBackup {
-  const isFolder = paths.length === 1 && isDirectory(paths[0]);
-  const files = isFolder ? backupsIn(paths[0]) : paths;
+  // A path that cannot be examined counts as a file. Opening it reports the error.
+  const isDirectory = paths.length === 1 && isFolder(paths[0]);
+  const files = isDirectory ? backupsIn(paths[0]) : paths;
   const [first, second] = files;
   if (first === undefined) {
     const advice = 'Specify the directory that `barista backup` writes to, or a file.';
@@ -40,7 +42,7 @@ export function chooseBackup(paths: readonly [string, ...string[]]): ChosenBacku
   dated.sort((a, b) => b.takenMs - a.takenMs);
   const undated = files.filter((path) => parseName(basename(path)) === null);
   const [newest] = dated;
-  if (newest === undefined || (!isFolder && undated.length > 0)) {
+  if (newest === undefined || (!isDirectory && undated.length > 0)) {
     const message = `cannot choose the latest backup, because these names have no time: ${listOf(undated)}`;
     throw new BaristaError('ERR_OPTION', message, { advice: 'Specify one file.' });
   }
@@ -60,15 +62,6 @@ export function chooseBackup(paths: readonly [string, ...string[]]): ChosenBacku
     ...(takenMs > Date.now() + AHEAD_MS_MAX ? [`${path} is dated in the future, so it may not be the latest`] : []),
   ];
   return { path, warnings };
-}
-
-function isDirectory(path: string): boolean {
-  try {
-    return statSync(path).isDirectory();
-  } catch {
-    // Opening the path reports the error.
-    return false;
-  }
 }
 
 function backupsIn(folder: string): readonly string[] {

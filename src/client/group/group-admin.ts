@@ -479,7 +479,7 @@ export function memberNamed(replica: string, members: readonly GroupMember[], gr
 
 function refuseRevoked({ members, revoked = [] }: GroupStatus, replica: string): void {
   if (!members.some((member) => member.replica === replica && revoked.includes(member.number))) return;
-  const advice = 'Nothing was changed. Specify a replica with another ID: the group sends nothing to this one.';
+  const advice = 'Nothing was changed. Specify another replica. The group does not replicate to a revoked one.';
   throw new BaristaError('ERR_GROUP', `the permissions of replica ${replica} were revoked`, { advice });
 }
 

@@ -29,8 +29,8 @@ export interface CoreParts<Op, Value> {
   readonly transfers: Transfers;
   readonly retention: Retention;
   readonly comparisons: Comparisons<Op, Value>;
-  /** Null if every replica is fully trusted. */
   readonly restricted: RestrictedPeers<Op>;
+  /** Null if every replica is fully trusted. */
   readonly trust: Trust<Op> | null;
   /** Stores the replica's metadata. */
   readonly save: () => void;

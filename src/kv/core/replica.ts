@@ -382,7 +382,7 @@ export class Replica<Op, Value> {
     this.#relay.asked(request);
     if (!isWithinLimits(request)) this.#parts.comparisons.forgetUnrepaired(replicaIdOf(request.from));
     this.#noteClaims(request.from, request.seen, now);
-    // A new replica must not trust this one until the record happens to arrive. That may follow much of the data.
+    // Send the restrictions first. In log order they may follow much data, which a new requester would accept in full.
     const restrictions = this.#relay.restrictionsFor(request);
     const batch = this.#responder.serve(request, now);
     if (isRefused(batch) || !this.#parts.trust?.own()) return batch;

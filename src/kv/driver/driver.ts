@@ -639,7 +639,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
   #open(): void {
     const { accepted } = this.#replica;
     this.#replica = this.#config.openReplica(this.peers);
-    // An accepted pull may show that this replica needs a new incarnation, and must then go on.
+    // An accepted pull may force a new incarnation, which reopens the core. The acceptance must survive that.
     for (const peer of accepted) this.#replica.acceptFrom(peer, this.#config.clock.now());
     this.#answers.open(this.#replica);
   }

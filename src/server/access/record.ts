@@ -38,7 +38,7 @@ export interface AccessRecord {
   readonly note: string | null;
   /** The removals that the change knew of, including itself, as `VERSION-SALT`. Absent in a record of an earlier release. */
   readonly removals?: readonly string[];
-  /** For each field, the version that last set it. Absent: this one. */
+  /** For each field, the version that last set it. If absent, `version` set all fields. */
   readonly setAt?: Readonly<Record<Field, number>>;
 }
 

@@ -121,7 +121,7 @@ export class RestrictedPeers<Op> {
     return Array.from(this.#heard.get(peer)?.vector.entries() ?? [], ([origin]) => origin);
   }
 
-  /** The replicas that restricted peers know and this one does not, as after the loss of its disk. They may be members. */
+  /** The possible members that only restricted peers have reported, as after the loss of the local disk. */
   get strangers(): readonly Origin[] {
     const { members, self } = this.#parts;
     const isStranger = (origin: Origin): boolean =>

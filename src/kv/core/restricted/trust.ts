@@ -37,7 +37,7 @@ export interface SignedRecords<Op> {
 export interface Trust<Op> {
   /** The restrictions of another replica; null if it is fully trusted. */
   limitsOf(replica: ReplicaId): ReplicaRestrictions | null;
-  /** True unless the replica may write every key, even if this one trusts it fully. */
+  /** True if the replica may not write every key. Unlike `limitsOf`, it ignores whether the local replica trusts it. */
   isRestricted(replica: ReplicaId): boolean;
   /** The restrictions of this replica; null if it has none. */
   own(): ReplicaRestrictions | null;

@@ -57,7 +57,7 @@ export class Undeliverable<Op, Value> {
     const rest = { rule: 'inapplicable', winner: null, concurrent: 'unknown' } as const;
     for (const write of writes)
       log.ledger.add({ key: write.key, lost: nameOf(write), operation: write.operation, ...rest });
-    // A transfer in progress may have delivered some of them, and would go on to claim them.
+    // A transfer in progress may have delivered some of the dropped writes, and would claim them when it completes.
     transfers.reset();
     if (!writes.some(({ operation }) => log.rules.machine.isBlind(operation))) return;
     for (const [origin, time] of [...log.seen.entries()]) {

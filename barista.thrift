@@ -316,6 +316,18 @@ struct AbsentReply {
    * time and reads as of no earlier time.
    */
   1: optional i64 expired
+  /**
+   * Set if the key was written: the last write of each origin that its absence depends on, usually one delete. The client
+   * adds it to the session's dependencies for the key.
+   */
+  2: optional VersionVector basis
+}
+
+/** A key that a reply omits, although it was written. */
+struct AbsentKey {
+  1: required string key
+  /** As in an AbsentReply. */
+  2: required VersionVector basis
 }
 
 /** Exactly one field is set. `missing` is tested before `absent`. */
@@ -349,6 +361,10 @@ struct Lookups {
   1: required list<Lookup> lookups
   /** The highest `expired` of all absent keys; their AbsentReply has none here. */
   2: optional i64 expired
+  /** The `basis` of at most 256 absent keys; their AbsentReply has none here. */
+  3: optional list<AbsentKey> absent
+  /** The `basis` of further absent keys. The client adds it to the dependencies of every key that the request covers. */
+  4: optional VersionVector unnamed
 }
 
 /** Exactly one field is set. Values of more than 8 MiB together are rejected with ERR_FRAME_TOO_LARGE. */
@@ -401,6 +417,9 @@ struct ScanPage {
   3: optional i64 snapshot
   /** As in AbsentReply: the latest expiry among the keys that the page omits. */
   4: optional i64 expired
+  /** As in Lookups, for the keys that the page omits. */
+  5: optional list<AbsentKey> absent
+  6: optional VersionVector unnamed
 }
 
 /** Exactly one field is set. */
@@ -526,6 +545,9 @@ struct WatchChanges {
   2: required WatchCursor cursor
   /** True if more may remain: send the next request immediately. */
   3: required bool more
+  /** As in Lookups, for the keys that a watch from the start omits because their deletes are compacted. */
+  4: optional list<AbsentKey> absent
+  5: optional VersionVector unnamed
 }
 
 /** Exactly one field is set. */
@@ -658,6 +680,8 @@ struct HistoryPage {
   2: required list<PastWrite> writes
   /** True if writes remain after these. */
   3: required bool more
+  /** As in an AbsentReply, if the key is absent. */
+  4: optional VersionVector basis
 }
 
 /** Exactly one field is set. */

@@ -154,6 +154,7 @@ const HEAVY = [
   'tests/system/processes/tools.test.ts',
   'tests/system/releases/clocks.test.ts',
   'tests/system/releases/devices.test.ts',
+  'tests/system/releases/sessions.test.ts',
 ];
 
 const isLong = (path: string): boolean => path.endsWith('.long.test.ts');

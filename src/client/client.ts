@@ -183,7 +183,7 @@ export class Client {
       (outcome) => {
         if (outcome.ok && outcome.value.kind === 'found') {
           this.session.found(key, outcome.value.stamp, undefined, outcome.value.basis);
-        } else if (outcome.ok && outcome.value.kind === 'absent') this.session.missed(outcome.value);
+        } else if (outcome.ok && outcome.value.kind === 'absent') this.session.absent(key, outcome.value);
         done(outcome);
       },
     );
@@ -198,7 +198,7 @@ export class Client {
       (connection, answer) => connection.readMany(request, this.#timeoutMs, answer),
       (outcome) => {
         if (outcome.ok && outcome.value.kind === 'values') {
-          this.session.missed(outcome.value);
+          this.session.omitted(outcome.value, (key) => keys.includes(key));
           for (const [i, found] of outcome.value.values.entries()) {
             if (found !== null) this.session.found(keys[i] as string, found.stamp, undefined, found.basis);
           }

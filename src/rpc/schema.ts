@@ -4,6 +4,7 @@ import { type ErrorCode, isErrorCode } from '../base/errors.js';
 import { type ClientId, incarnationOf, type Origin, originOf, type ReplicaId, replicaIdOf } from '../base/ids.js';
 import { ARCHIVE_KEYS, DEFAULT_LIMITS } from '../base/limits.js';
 import { WireType } from '../base/thrift-types.js';
+import type { AbsentKey } from '../kv/core/messages/read.js';
 import { VersionVector } from '../kv/core/version-vector.js';
 import type { AcceptStamp } from '../kv/core/write.js';
 import { FieldError, malformed } from '../net/field-error.js';
@@ -284,6 +285,11 @@ export const missingReply: Codec<Missing> = structOf<Missing>('MissingReply')
   .required(1, 'missing', versionVector)
   .optional(2, 'lost', bool)
   .build((missing, lost) => (lost === true ? { kind: 'missing', missing, lost } : { kind: 'missing', missing }));
+
+export const absentKey: Codec<AbsentKey> = structOf<AbsentKey>('AbsentKey')
+  .required(1, 'key', key)
+  .required(2, 'basis', versionVector)
+  .build((key, basis) => ({ key, basis }));
 
 /** The fields that are not null. */
 export function present({

@@ -93,6 +93,7 @@ import { newsRequest, pullBatch, pullRequest } from './kv/pull-codec.js';
 import { watchReply, watchRequest } from './kv/watch-codec.js';
 import { recordBackupRequest } from './record-backup.js';
 import {
+  absentKey,
   acceptStamp,
   clientId,
   clusterName,
@@ -239,7 +240,8 @@ const foundReply: Codec<Found> = structOf<Found>('FoundReply')
 
 const absentReply: Codec<Absent> = structOf<Absent>('AbsentReply')
   .optional(1, 'expired', time, (reply) => reply.expired ?? null)
-  .build((expired) => (expired === null ? { kind: 'absent' } : { kind: 'absent', expired }));
+  .optional(2, 'basis', versionVector, (reply) => reply.basis ?? null)
+  .build((expired, basis) => ({ kind: 'absent', ...(expired === null ? {} : { expired }), ...(basis && { basis }) }));
 
 export const getReply: Codec<GetReply> = unionOf<GetReply>('GetReply')
   .arm(1, 'found', foundReply, (reply) => reply.kind === 'found')
@@ -305,7 +307,15 @@ const foundOrNull = mapped<Lookup, FoundValue<Uint8Array> | null>(
 const lookups: Codec<Values> = structOf<Values>('Lookups')
   .required(1, 'lookups', list(foundOrNull), (reply) => reply.values)
   .optional(2, 'expired', time, (reply) => reply.expired ?? null)
-  .build((values, expired) => (expired === null ? { kind: 'values', values } : { kind: 'values', values, expired }));
+  .optional(3, 'absent', list(absentKey), (reply) => reply.absent ?? null)
+  .optional(4, 'unnamed', versionVector, (reply) => reply.unnamed ?? null)
+  .build((values, expired, absent, unnamed) => ({
+    kind: 'values',
+    values,
+    ...(expired === null ? {} : { expired }),
+    ...(absent && { absent }),
+    ...(unnamed && { unnamed }),
+  }));
 
 export const getManyReply: Codec<ReadManyReply<Uint8Array>> = unionOf<Values | Missing>('GetManyReply')
   .arm(1, 'values', lookups, (reply) => reply.kind === 'values')
@@ -358,6 +368,8 @@ const scanPage: Codec<Page> = structOf<Page>('ScanPage').buildWith(
     upTo: nullable(2, key),
     snapshot: nullable(3, time),
     expired: optional(4, time),
+    absent: optional(5, list(absentKey)),
+    unnamed: optional(6, versionVector),
   },
   () => ({ kind: 'page' }),
 );

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from types import MappingProxyType
-from typing import Dict, FrozenSet, Iterable, Mapping, Optional, Tuple
+from typing import Callable, Dict, FrozenSet, Iterable, Mapping, NamedTuple, Optional, Tuple
 
 from .writes import Operation, Origin, Stamp, Write
 
@@ -16,6 +16,14 @@ MONOTONIC_WRITES = "monotonic-writes"
 GUARANTEES: Tuple[str, ...] = (READ_YOUR_WRITES, MONOTONIC_READS, WRITES_FOLLOW_READS, MONOTONIC_WRITES)
 
 DEFAULT_GUARANTEES: Tuple[str, ...] = (READ_YOUR_WRITES, MONOTONIC_READS)
+
+
+class Omissions(NamedTuple):
+    """The writes, usually deletes, because of which a reply omits keys."""
+
+    absent: Mapping[str, Mapping[Origin, int]]
+    #: Those of further keys, which may be any that the request covers.
+    unnamed: Mapping[Origin, int]
 
 
 class SessionState:
@@ -36,6 +44,8 @@ class SessionState:
         if unknown:
             raise ValueError(f"no such guarantee: {', '.join(unknown)}; there are {', '.join(GUARANTEES)}")
         self._needs: Dict[str, Mapping[Origin, int]] = {}
+        # The dependencies of every key that ``_needs`` does not name.
+        self._other_needs: Mapping[Origin, int] = {}
         # The dependencies of writes: earlier reads (writes-follow-reads) and writes (monotonic-writes), if requested.
         self._write_needs: Dict[Origin, int] = {}
         self._client_time = 0
@@ -60,13 +70,13 @@ class SessionState:
         """Return the dependencies of a read of the key."""
         if len(self.guarantees) == len(GUARANTEES):
             return dict(self._write_needs)
-        return self._needs.get(key, {})
+        return self._needs.get(key, self._other_needs)
 
     def needs_under(self, prefix: str) -> Mapping[Origin, int]:
         """Return the dependencies of a read of all keys with the prefix."""
         if len(self.guarantees) == len(GUARANTEES):
             return dict(self._write_needs)
-        return _together(needs for key, needs in self._needs.items() if key.startswith(prefix))
+        return _together([self._other_needs, *(needs for key, needs in self._needs.items() if key.startswith(prefix))])
 
     def needs_of_all(self, keys: Iterable[str]) -> Mapping[Origin, int]:
         """Return the dependencies of a read of all these keys."""
@@ -89,12 +99,32 @@ class SessionState:
         """Record a read of the value that ``stamp`` wrote.
 
         If several writes produced the value, ``basis`` has the last from each origin, and adds to the key's
-        dependencies. A read of an absent key is not recorded.
+        dependencies.
         """
         for write in [stamp, *(Stamp(time, origin) for origin, time in basis.items())]:
             self._observe(write, WRITES_FOLLOW_READS)
             if MONOTONIC_READS in self.guarantees:
                 self._need(key, write, replaces=not basis)
+
+    def absent(self, key: str, basis: Mapping[Origin, int]) -> None:
+        """Record a read of an absent key. ``basis`` has the delete, and is empty if the key was never written."""
+        if self._follow(basis):
+            self._needs[key] = _together([self._needs.get(key, self._other_needs), basis])
+
+    def omitted(self, omissions: Omissions, is_covered: Callable[[str], bool]) -> None:
+        """Record the keys that a reply omits. ``is_covered`` is true for the keys that its request covers."""
+        for key, basis in omissions.absent.items():
+            self.absent(key, basis)
+        if self._follow(omissions.unnamed):
+            self._other_needs = _together([self._other_needs, omissions.unnamed])
+            for key in filter(is_covered, self._needs):
+                self._needs[key] = _together([self._needs[key], omissions.unnamed])
+
+    def _follow(self, basis: Mapping[Origin, int]) -> bool:
+        """Order later writes after the basis of an absence. Return True if later reads depend on it too."""
+        for origin, time in basis.items():
+            self._observe(Stamp(time, origin), WRITES_FOLLOW_READS)
+        return bool(basis) and MONOTONIC_READS in self.guarantees
 
     @property
     def as_of(self) -> Optional[int]:
@@ -107,7 +137,7 @@ class SessionState:
         self._highest = max(self._highest, expired)
 
     def _need(self, key: str, stamp: Stamp, replaces: bool) -> None:
-        needs = {} if replaces else dict(self._needs.get(key, {}))
+        needs = {} if replaces else dict(self._needs.get(key, self._other_needs))
         needs[stamp.origin] = max(needs.get(stamp.origin, 0), stamp.accept_time)
         self._needs[key] = needs
 

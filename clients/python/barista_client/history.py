@@ -7,7 +7,7 @@ from typing import Any, Dict, List, NamedTuple, Optional, Tuple, Union
 from ._generated.barista import KeyValue, ttypes
 from .connection import Connection
 from .errors import BaristaError
-from .replies import malformed, missing_of, one_of, stamp_of
+from .replies import malformed, missing_of, one_of, stamp_of, times_of
 from .writes import Operation, Origin, Stamp
 
 #: The number of writes in one request.
@@ -137,10 +137,10 @@ def _writes_of(page: ttypes.HistoryPage) -> List[PastWrite]:
 
 def read_history(
     connection: Connection, request: ttypes.HistoryRequest
-) -> Tuple[List[PastWrite], Optional[ttypes.AcceptStamp]]:
-    """Fetch a page, with the base first. Also return the position of the next page, or None."""
+) -> Tuple[List[PastWrite], Optional[ttypes.AcceptStamp], Dict[Origin, int]]:
+    """Fetch a page, with the base first. Also return the position of the next page or None, and the key's delete."""
     page = _read_page(connection, request)
-    return _writes_of(page), page.writes[-1].stamp if page.more else None
+    return _writes_of(page), page.writes[-1].stamp if page.more else None, times_of(page.basis or [])
 
 
 class Loser(NamedTuple):

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from typing import Any, Dict, Iterable, List, Mapping, Optional
+from typing import Any, Dict, Iterable, List, Mapping, Optional, Union
 
 from ._generated.barista import ttypes
 from .checks import TIME_MAX
 from .connection import Connection
 from .errors import BaristaError, MissingError
+from .guarantees import Omissions
 from .writes import Origin, Stamp
 
 
@@ -39,6 +40,12 @@ def time_of(time: Optional[int]) -> int:
 
 def times_of(vector: Iterable[ttypes.VectorEntry]) -> Dict[Origin, int]:
     return {origin_of(entry.origin): time_of(entry.acceptTime) for entry in vector}
+
+
+def omissions_of(reply: Union[ttypes.Lookups, ttypes.WatchChanges]) -> Omissions:
+    if any(not isinstance(absent.key, str) or absent.basis is None for absent in reply.absent or []):
+        raise malformed("an absent key is incomplete")
+    return Omissions({absent.key: times_of(absent.basis) for absent in reply.absent or []}, times_of(reply.unnamed or []))
 
 
 def missing_of(connection: Connection, reply: ttypes.MissingReply) -> MissingError:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import threading
 import time
 import uuid
-from typing import Any, Callable, Dict, Iterable, Iterator, List, Mapping, Optional, Sequence, Type, TypeVar, Union
+from typing import Any, Callable, Dict, Iterable, Iterator, List, Mapping, NamedTuple, Optional, Sequence, Type, TypeVar, Union
 from types import TracebackType
 
 from ._generated.barista import KeyValue
@@ -13,7 +13,7 @@ from ._generated.barista import ttypes
 from .checks import check_batch, check_id, check_key
 from .connection import Connection, Endpoint
 from .errors import REFUSALS, TRY_NEXT, BaristaError, MissingError, UnreachableError
-from .guarantees import DEFAULT_GUARANTEES, SessionState
+from .guarantees import DEFAULT_GUARANTEES, Omissions, SessionState
 from .history import (
     CONFLICTS,
     HISTORY_WRITES,
@@ -28,7 +28,7 @@ from .history import (
     read_loser,
     restoring,
 )
-from .replies import malformed, missing_of, one_of, stamp_of, time_of, times_of, vector_of
+from .replies import malformed, missing_of, omissions_of, one_of, stamp_of, time_of, times_of, vector_of
 from .tls import Tls
 from .watch import SLICE, Watch, position_of
 from .writes import Operation, Origin, Stamp, Write
@@ -102,8 +102,9 @@ class Session:
             needs = vector_of(self._state.needs_of(key))
             request = ttypes.GetRequest(key=key, needs=needs, asOf=self._state.as_of)
             found = self._first(lambda connection: _read(connection, request))
-            if isinstance(found, int):
-                self._state.missed(found)
+            if isinstance(found, _Absent):
+                self._state.missed(found.expired)
+                self._state.absent(key, found.basis)
                 return None
             value, stamp, basis = found
             self._state.found(key, stamp, basis)
@@ -163,10 +164,11 @@ class Session:
         with self._lock:
             needs = vector_of(self._state.needs_of_all(asked))
             request = ttypes.GetManyRequest(keys=asked, needs=needs, asOf=self._state.as_of)
-            found, expired = self._first(lambda connection: _read_many(connection, request))
+            found, expired, omissions = self._first(lambda connection: _read_many(connection, request))
             self._state.missed(expired)
             for key, (_, stamp, basis) in found.items():
                 self._state.found(key, stamp, basis)
+            self._state.omitted(omissions, set(asked).__contains__)
             return {key: value for key, (value, _, _) in found.items()}
 
     def merge(
@@ -210,9 +212,10 @@ class Session:
             with self._lock:
                 needs = vector_of(self._state.needs_of(key))
                 request = ttypes.HistoryRequest(key=key, after=after, writesMax=HISTORY_WRITES, needs=needs)
-                page, after = self._first(lambda connection: read_history(connection, request))
+                page, after, basis = self._first(lambda connection: read_history(connection, request))
                 if page:
                     self._state.found(key, page[-1].stamp, newest(page))
+                self._state.absent(key, basis)
             yield from page
             if after is None:
                 return
@@ -289,11 +292,15 @@ class Session:
                 raise BaristaError("ERR_CLOSED", "the session was closed")
             connections = [Connection(other.endpoint, self._timeout + SLICE, self._tls) for other in self._connections]
             needs = vector_of(self._state.needs_under(prefix))
-        return Watch(connections, prefix, position, needs, self._saw)
+        return Watch(connections, prefix, position, needs, self._saw, self._omitted)
 
     def _saw(self, key: str, stamp: Stamp, basis: Mapping[Origin, int]) -> None:
         with self._lock:
             self._state.found(key, stamp, basis)
+
+    def _omitted(self, prefix: str, omissions: Omissions) -> None:
+        with self._lock:
+            self._state.omitted(omissions, lambda key: key.startswith(prefix))
 
     def close(self) -> None:
         """Close the connections. Later calls raise ERR_CLOSED."""
@@ -415,8 +422,8 @@ def _union(operation: Operation) -> Any:
 
 def _read_many(
     connection: Connection, request: ttypes.GetManyRequest
-) -> tuple[Dict[str, tuple[bytes, Stamp, Dict[Origin, int]]], int]:
-    """Return the values found, and the highest expiry timestamp among the absent keys or 0."""
+) -> tuple[Dict[str, tuple[bytes, Stamp, Dict[Origin, int]]], int, Omissions]:
+    """Return the values found, the highest expiry timestamp among the absent keys or 0, and their deletes."""
     reply = one_of(connection.call(KeyValue, "getMany", request), "values", "missing")
     if isinstance(reply, ttypes.MissingReply):
         raise missing_of(connection, reply)
@@ -428,18 +435,23 @@ def _read_many(
         one = one_of(lookup, "found", "absent")
         if not isinstance(one, ttypes.AbsentReply):
             found[key] = _found(one)
-    return found, time_of(reply.expired or 0)
+    return found, time_of(reply.expired or 0), omissions_of(reply)
+
+
+class _Absent(NamedTuple):
+    #: The expiry timestamp of the key, or 0 if it did not expire.
+    expired: int
+    basis: Mapping[Origin, int]
 
 
 def _read(
     connection: Connection, request: ttypes.GetRequest
-) -> Union[tuple[bytes, Stamp, Dict[Origin, int]], int]:
-    """Return the value found. For an absent key, return its expiry timestamp, or 0 if it did not expire."""
+) -> Union[tuple[bytes, Stamp, Dict[Origin, int]], _Absent]:
     reply = one_of(connection.call(KeyValue, "get", request), "found", "absent", "missing")
     if isinstance(reply, ttypes.MissingReply):
         raise missing_of(connection, reply)
     if isinstance(reply, ttypes.AbsentReply):
-        return time_of(reply.expired or 0)
+        return _Absent(time_of(reply.expired or 0), times_of(reply.basis or []))
     return _found(reply)
 
 

@@ -16,7 +16,8 @@ from thrift.transport.TTransport import TMemoryBuffer
 from ._generated.barista import KeyValue, ttypes
 from .connection import LIST_SIZE_MAX, Connection
 from .errors import TRY_NEXT, BaristaError, MissingError, UnreachableError
-from .replies import malformed, missing_of, one_of, stamp_of, times_of
+from .guarantees import Omissions
+from .replies import malformed, missing_of, omissions_of, one_of, stamp_of, times_of
 from .writes import Origin, Stamp
 
 #: The number of changes in one request.
@@ -60,10 +61,12 @@ class Watch(Iterator[Change]):
         position: ttypes.WatchFrom,
         needs: Optional[List[ttypes.VectorEntry]],
         on_read: Callable[[str, Stamp, Mapping[Origin, int]], None],
+        on_omitted: Callable[[str, Omissions], None],
     ) -> None:
         self._connections = connections
         self._prefix = prefix
         self._on_read = on_read
+        self._on_omitted = on_omitted
         self._name = str(uuid.uuid4())
         self._closed = threading.Event()
         self._changes: Deque[ttypes.WatchChange] = deque()
@@ -93,6 +96,7 @@ class Watch(Iterator[Change]):
                 if self._closed.is_set():
                     break
                 raise
+            self._on_omitted(self._prefix, omissions_of(reply))
             self._cursor = self._end if reply.changes else reply.cursor
             self._end = reply.cursor
             self._changes.extend(reply.changes)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import unittest
 
 from barista_client import GUARANTEES, Operation, Origin, Stamp
-from barista_client.guarantees import SessionState
+from barista_client.guarantees import Omissions, SessionState
 
 A = Origin("a", 1)
 B = Origin("b", 1)
@@ -32,6 +32,15 @@ class SessionStateTest(unittest.TestCase):
         self.assertEqual(state.needs_of("k"), {B: 4})
         state.wrote("k", Stamp(5, A))
         self.assertEqual((state.needs_of("k"), state.needs_of("l")), ({A: 5}, {}))
+
+    def test_deletes_that_a_reply_does_not_name_count_for_every_key_that_it_covers(self) -> None:
+        state = SessionState("c")
+        for key in ("in/read", "out"):
+            state.found(key, Stamp(1, A))
+        state.omitted(Omissions({"in/named": {A: 3}}, {B: 4}), lambda key: key.startswith("in/"))
+        needs = [state.needs_of(key) for key in ("in/read", "in/named", "in/other", "out")]
+        self.assertEqual(needs, [{A: 1, B: 4}, {A: 3, B: 4}, {B: 4}, {A: 1}])
+        self.assertEqual((state.needs_under("else/"), state.next_write("k", PUT).after), ({B: 4}, 4))
 
     def test_each_read_guarantee_asks_only_for_its_own_half(self) -> None:
         own = SessionState("c", ["read-your-writes"])

@@ -255,6 +255,28 @@ class SessionTest(Pair):
             session.roam(self.b)
             self.assertIsNone(session.get("none"))
 
+    def test_a_session_that_found_a_key_deleted_depends_on_the_delete(self) -> None:
+        reads = {
+            "get": lambda session, key: self.assertIsNone(session.get(key)),
+            "get_many": lambda session, key: self.assertEqual(session.get_many([key, "never"]), {}),
+            "history": lambda session, key: list(session.history(key)),
+        }
+        for name, read in reads.items():
+            key = f"deleted/{name}"
+            with self.subTest(name), connect(self.a, timeout=TIMEOUT) as writer:
+                writer.put(key, b"v")
+                self.exchange()
+                self.setUp()
+                writer.delete(key)
+                with connect(self.a, guarantees=["monotonic-reads", "writes-follow-reads"], timeout=TIMEOUT) as session:
+                    read(session, key)
+                    session.roam(self.b)
+                    self.assertIsNone(session.get("never"))
+                    for call in (lambda: session.get(key), lambda: session.put("answer", b"gone")):
+                        self.assertRaises(MissingError, call)
+                    self.exchange()
+                    self.assertIsNone(session.get(key))
+
     def test_the_first_replica_that_can_serve_the_session_does(self) -> None:
         with connect(self.b, timeout=TIMEOUT) as session:
             session.put("both", b"mine")

@@ -249,7 +249,8 @@ class ReplicaSession<V> implements Session<V> {
       connection.read(request, timeoutMs, done),
     );
     if (reply.kind === 'absent') {
-      this.#needs.missed(reply);
+      if (reply.basis !== undefined) this.#route.hear(reply.basis.highestTime());
+      this.#needs.absent(key, reply);
       return { kind: 'absent' };
     }
     if (reply.kind === 'missing') return missingOf(reply);
@@ -273,7 +274,6 @@ class ReplicaSession<V> implements Session<V> {
       connection.readMany(request, timeoutMs, done),
     );
     if (reply.kind === 'missing') return missingOf(reply);
-    this.#needs.missed(reply);
     const values = new Map<string, Found<V>>();
     for (const [i, key] of asked.entries()) {
       const found = reply.values[i] ?? null;
@@ -285,6 +285,7 @@ class ReplicaSession<V> implements Session<V> {
       if (read !== null) values.set(key, read);
       this.#needs.found(key, found.stamp, before[i] ?? null, found.basis);
     }
+    this.#needs.omitted(reply, (key) => asked.includes(key));
     return { kind: 'found', values };
   }
 
@@ -309,7 +310,8 @@ class ReplicaSession<V> implements Session<V> {
           hold ? { pin } : {},
         );
         if (reply.kind === 'missing') return missingOf(reply);
-        this.#needs.missed(reply);
+        // The program never sees the page whose request releases the snapshot.
+        if (asked.hold || asked.snapshot === null) this.#needs.omitted(reply, (key) => isInRange(asked.range, key));
         return reply;
       },
       read: ({ key, value, basis, ...found }: ScanEntry<Uint8Array>) => {
@@ -401,7 +403,11 @@ class ReplicaSession<V> implements Session<V> {
     if (reply.kind === 'missing') {
       throw missingWrites(`no responding replica has the write ${nameStamp(stamp)}`, reply);
     }
-    return (reply.writes[0] ?? reply.base)?.fate ?? null;
+    const fate = (reply.writes[0] ?? reply.base)?.fate ?? null;
+    // The program learns which write has kept its own from taking effect, and that may be a delete.
+    if (fate !== null && 'by' in fate && fate.by !== null) this.#needs.found(key, fate.by.stamp, ADD_TO_NEEDS);
+    this.#needs.absent(key, reply);
+    return fate;
   }
 
   async batch(parts: readonly BatchPart<V>[], options: CallOptions = {}): Promise<Batch> {
@@ -468,7 +474,9 @@ class ReplicaSession<V> implements Session<V> {
         (connection, timeoutMs, done) => connection.watch(request, timeoutMs, done),
         { waitsMs: budgetMs, isWatch: true },
       );
-      if (reply.kind === 'changes') needs = null;
+      if (reply.kind === 'missing') return reply;
+      needs = null;
+      this.#needs.omitted(reply, (key) => key.startsWith(prefix));
       return reply;
     };
     const forget = (from: WatchFrom): void => {
@@ -521,6 +529,7 @@ class ReplicaSession<V> implements Session<V> {
     const history = historyOf(this.#codec, key, reply, tolerate);
     const shown = writesReadIn(reply);
     if (shown !== null) this.#needs.found(key, shown.last, ADD_TO_NEEDS, shown.all);
+    this.#needs.absent(key, reply);
     return history;
   }
 

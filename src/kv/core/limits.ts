@@ -38,6 +38,8 @@ export interface CoreLimits {
   readonly startsMax: number;
   /** The most tombstones of deletes that are kept, and separately of expired values. The oldest are dropped first. */
   readonly tombstonesMax: number;
+  /** The most absent keys that a reply names, and the most tombstones that a page examines. */
+  readonly absentKeysMax: number;
   /** The most conflicts that are kept after compaction, their size in bytes, and for how many milliseconds of uptime. */
   readonly conflictsMax: number;
   readonly conflictBytesMax: number;
@@ -73,6 +75,7 @@ export const CORE_LIMITS: CoreLimits = {
   basePageEntriesMax: 16_384,
   startsMax: 1_024,
   tombstonesMax: 100_000,
+  absentKeysMax: 256,
   conflictsMax: 10_000,
   conflictBytesMax: 32 * 1024 * 1024,
   conflictMsMax: 30 * 86_400_000,

@@ -2,6 +2,7 @@ import { BaristaError } from '../../base/errors.js';
 import { hashText } from '../../base/hash.js';
 import { compareOrigins, isQuarantineId, type Origin, quarantineIdOf, replicaIdOf } from '../../base/ids.js';
 import { isRefused, type Refused, refused } from '../../base/outcome.js';
+import { Absences, isAbsent, type Lookup } from './absences.js';
 import { salvagedOf } from './anti-entropy/gaps.js';
 import type { Integration } from './anti-entropy/integration.js';
 import type { Collected } from './anti-entropy/surveyor.js';
@@ -48,6 +49,7 @@ export interface Heard {
 /** Serves reads. It changes only the clock, which advances past each observed expiry. `now` is in milliseconds. */
 export class Reader<Op, Value> {
   readonly #parts: ReaderParts<Op, Value>;
+  readonly #absences: Absences<Op, Value>;
   readonly #snapshots: Snapshots<Op, Value>;
   readonly watches: Watches<Op, Value>;
   readonly claimed: ClaimedState<Op, Value>;
@@ -61,14 +63,18 @@ export class Reader<Op, Value> {
   constructor(parts: ReaderParts<Op, Value>) {
     this.#parts = parts;
     this.claimed = new ClaimedState(parts);
+    const awaited = (): VersionVector | null => parts.integration.awaited?.vector ?? null;
+    const absences = new Absences({ log: parts.log, gaps: parts.gaps, awaited });
+    this.#absences = absences;
     let named = 0;
     this.#snapshots = new Snapshots({
       read: (key, seen, asOf) => this.#readTogether(key, seen, asOf),
       readEntry: (key, entry, seen, asOf) =>
         this.#isTorn(entry.base, seen)
           ? this.#behind()
-          : this.#foundOf(key, parts.log.readEntry(key, entry, seen), asOf),
+          : this.#lookupOf(key, parts.log.readEntry(key, entry, seen), asOf, seen),
       walk: (after, reverse, visit) => parts.log.archive.walk(after, reverse, visit),
+      absences,
       seen: () => parts.log.seen,
       limits: parts.log.limits,
       name: (now) => hashText(`${parts.self} ${parts.life} ${now} ${++named}`),
@@ -80,7 +86,7 @@ export class Reader<Op, Value> {
     const walk = new LogWalk(log, isGone);
     const isBehind = (): boolean => parts.integration.isBehind;
     const timeOfDay = (now: number): number => clock.timeOfDay(now);
-    this.watches = new Watches({ log, walk, gaps: parts.gaps, isBehind, timeOfDay, pin: parts.pin });
+    this.watches = new Watches({ log, walk, gaps: parts.gaps, absences, isBehind, timeOfDay, pin: parts.pin });
     this.#conflicts = new Conflicts({ log, walk, isBehind, namesOverwritten: (origin) => members.isCurrent(origin) });
   }
 
@@ -165,10 +171,10 @@ export class Reader<Op, Value> {
     if (unmet !== null) return unmet;
     const { log } = this.#parts;
     const asOf = this.#begin(request, now);
-    const found = this.#foundOf(request.key, log.read(request.key), asOf);
+    const found = this.#lookupOf(request.key, log.read(request.key), asOf);
     const missed = this.#end();
-    if (found === null) return missed === null ? { kind: 'absent' } : { kind: 'absent', ...missed };
     if (isRefused(found)) return found;
+    if (isAbsent(found)) return { kind: 'absent', ...missed, ...(found.absence && { basis: found.absence }) };
     const { value, stamp, date, expires, basis } = found;
     // Most values have no further fields, and spreading an object is slow.
     return (date ?? expires ?? basis) === undefined ? { kind: 'found', value, stamp } : { kind: 'found', ...found };
@@ -185,15 +191,17 @@ export class Reader<Op, Value> {
     const found = keys.map((key) =>
       keys.length > 1
         ? this.#readTogether(key, log.seen, asOf)
-        : this.#foundOf(key, log.readTogether(key, log.seen), asOf),
+        : this.#lookupOf(key, log.readTogether(key, log.seen), asOf, log.seen),
     );
     const missed = this.#end();
     const values: (FoundValue<Value> | null)[] = [];
-    for (const value of found) {
-      if (value !== null && isRefused(value)) return value;
-      values.push(value);
+    const omitted = this.#absences.list();
+    for (const [at, value] of found.entries()) {
+      if (isRefused(value)) return value;
+      if (isAbsent(value)) omitted.add(keys[at] as string, value.absence);
+      values.push(isAbsent(value) ? null : value);
     }
-    return { kind: 'values', values, ...missed };
+    return { kind: 'values', values, ...missed, ...omitted.omissions };
   }
 
   /** Reads a page of a range from one snapshot. The session's needs are checked when the snapshot is taken. */
@@ -228,11 +236,11 @@ export class Reader<Op, Value> {
     return expired === 0 ? null : { expired };
   }
 
-  #readTogether(key: string, seen: VersionVector, asOf: number): FoundValue<Value> | Refused | null {
+  #readTogether(key: string, seen: VersionVector, asOf: number): Lookup<Value> | Refused {
     const { log } = this.#parts;
     return this.#isTorn(log.storage.base(key), seen)
       ? this.#behind()
-      : this.#foundOf(key, log.readTogether(key, seen), asOf);
+      : this.#lookupOf(key, log.readTogether(key, seen), asOf, seen);
   }
 
   /** True if a snapshot page has delivered one part of a batch whose other parts may still follow. */
@@ -269,7 +277,9 @@ export class Reader<Op, Value> {
     const unmet = this.unmet(request.needs);
     if (unmet !== null) return unmet;
     const { log, clock, skips } = this.#parts;
-    const page = historyPage(log, request, (stamp) => this.#stageOf(stamp, heard), clock.timeOfDay(now));
+    const shown = historyPage(log, request, (stamp) => this.#stageOf(stamp, heard), clock.timeOfDay(now));
+    const basis = log.read(request.key) === null ? this.#absences.of(request.key, null) : null;
+    const page = basis === null ? shown : { ...shown, basis };
     if (skips.last === null) return page;
     const writes = page.writes.map((write) => {
       const { fate } = write;
@@ -397,6 +407,14 @@ export class Reader<Op, Value> {
     return isOfAll && everywhere.seen.covers(origin, acceptTime) && log.seen.dominates(everywhere.seen);
   }
 
+  /** Like `#foundOf`, with the basis of an absence. With `seen`, the read omits the batches that it does not cover. */
+  #lookupOf(key: string, folded: ValueUnder<Op, Value>, asOf: number, seen?: VersionVector): Lookup<Value> | Refused {
+    const found = this.#foundOf(key, folded, asOf);
+    if (found !== null) return found;
+    const isShown = seen && ((write: Write<Op>): boolean => write.part !== true || seen.includes(write));
+    return { absence: this.#absences.of(key, folded?.kind === 'value' ? folded : null, isShown) };
+  }
+
   /** The value under the key at the time of day `asOf`. */
   #foundOf(key: string, folded: ValueUnder<Op, Value>, asOf: number): FoundValue<Value> | Refused | null {
     if (folded === null) return null;
@@ -412,7 +430,8 @@ export class Reader<Op, Value> {
     }
     const stamp = stampOf(last);
     const { gaps } = this.#parts;
-    const basis = gaps.isEmpty ? folded.basis : gaps.basisOf(stamp, folded.basis);
+    const all = this.#absences.ofValue(key, folded);
+    const basis = gaps.isEmpty ? all : gaps.basisOf(stamp, all);
     const date = this.dateOf(last);
     if (expires === null && basis === null) return date === undefined ? { value, stamp } : { value, stamp, date };
     return {

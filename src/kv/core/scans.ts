@@ -1,7 +1,8 @@
 import { compareKeys, compareKeysDescending } from '../../base/ids.js';
 import { isRefused, type Refused, refused } from '../../base/outcome.js';
+import { type Absences, isAbsent, type Lookup, NEVER_WRITTEN, type OmissionList } from './absences.js';
 import type { CoreLimits } from './limits.js';
-import type { KeyRange, ScanEntry, ScanReply, ScanRequest } from './messages/read.js';
+import type { KeyRange, Omissions, ScanEntry, ScanReply, ScanRequest } from './messages/read.js';
 import type { KeyEntry, ReplicaStorage } from './ports.js';
 import type { VersionVector } from './version-vector.js';
 
@@ -17,8 +18,8 @@ const KEPT_BYTES_MAX = 32 * 1024 * 1024;
 /** The estimated overhead of a saved value, in bytes. */
 const KEPT_BYTES_MIN = 128;
 
-/** The value of a key in a snapshot: null if it was absent, a refusal if it cannot be computed. */
-type SavedValue<Value> = Omit<ScanEntry<Value>, 'key'> | Refused | null;
+/** The value of a key in a snapshot, or its absence. A refusal if it cannot be computed. */
+type SavedValue<Value> = Lookup<Value> | Refused;
 
 /** A consistent view for the rest of a scan: the current state, overlaid with the old values of changed keys. */
 interface Snapshot<Value> {
@@ -35,7 +36,7 @@ interface Snapshot<Value> {
   usedAt: number;
 }
 
-type Cut<Value> = Pick<Extract<ScanReply<Value>, { kind: 'page' }>, 'entries' | 'upTo'>;
+type Cut<Value> = Pick<Extract<ScanReply<Value>, { kind: 'page' }>, 'entries' | 'upTo' | keyof Omissions>;
 
 interface SnapshotParts<Op, Value> {
   /** The current value of the key as of `asOf`, without the batch parts that `seen` does not cover. */
@@ -46,6 +47,7 @@ interface SnapshotParts<Op, Value> {
   /** Like `read`, for a caller that has the key's entry. */
   readonly readEntry: (key: string, entry: KeyEntry<Op>, seen: VersionVector, asOf: number) => SavedValue<Value>;
   readonly walk: ReplicaStorage<Op>['walk'];
+  readonly absences: Absences<Op, Value>;
   /** Returns a unique id for a new snapshot. */
   readonly name: (now: number) => number;
 }
@@ -129,11 +131,10 @@ export class Snapshots<Op, Value> {
     { seen, asOf, kept }: Pick<Snapshot<Value>, 'seen' | 'asOf' | 'kept'>,
   ): Cut<Value> | Refused {
     const { range, reverse, after } = request;
+    const { absences, limits } = this.#parts;
     const compare = reverse ? compareKeysDescending : compareKeys;
-    const page = new Page<Value>(
-      Math.min(request.entriesMax, this.#parts.limits.scanEntriesMax),
-      this.#parts.limits.scanKeysMax,
-    );
+    const omitted = absences.list();
+    const page = new Page<Value>(Math.min(request.entriesMax, limits.scanEntriesMax), limits.scanKeysMax, omitted);
     const savedKeys = [...kept.keys()].filter((key) => isAhead(request, after, key)).sort(compare);
     let at = 0;
     /** Adds the saved keys before `key`; all of them if that is null. */
@@ -143,7 +144,7 @@ export class Snapshots<Op, Value> {
         was !== undefined && (key === null || compare(was, key) < 0);
         was = savedKeys[++at]
       ) {
-        if (!page.hasRoom() || !page.take(was, kept.get(was) ?? null)) return false;
+        if (!page.hasRoom() || !page.take(was, kept.get(was) ?? NEVER_WRITTEN)) return false;
       }
       return true;
     };
@@ -154,14 +155,19 @@ export class Snapshots<Op, Value> {
     const end = reverse ? range.from : range.before;
     const isPast = (key: string): boolean =>
       end !== null && (reverse ? compareKeys(key, end) < 0 : compareKeys(key, end) >= 0);
-    this.#parts.walk(after ?? (reverse ? range.before : range.from), reverse, (key, entry) => {
+    const start = after ?? (reverse ? range.before : range.from);
+    this.#parts.walk(start, reverse, (key, entry) => {
       if (isPast(key) || !addSaved(key) || !page.hasRoom()) return false;
       const isKept = savedKeys[at] === key;
       if (isKept) at += 1;
-      return page.take(key, isKept ? (kept.get(key) ?? null) : this.#parts.readEntry(key, entry, seen, asOf));
+      return page.take(key, isKept ? (kept.get(key) ?? NEVER_WRITTEN) : this.#parts.readEntry(key, entry, seen, asOf));
     });
     addSaved(null);
-    return page.cut;
+    const { cut } = page;
+    if (isRefused(cut)) return cut;
+    const reaches = (key: string): boolean => !isPast(key) && (cut.upTo === null || compare(key, cut.upTo) <= 0);
+    absences.addCompacted(omitted, { after: start, reverse, reaches });
+    return { ...cut, ...omitted.omissions };
   }
 
   #evictOldest(): void {
@@ -180,13 +186,15 @@ class Page<Value> {
   readonly #entriesMax: number;
   readonly #keysMax: number;
   readonly #entries: ScanEntry<Value>[] = [];
+  readonly #omitted: OmissionList;
   #bytes = 0;
   #examined = 0;
   #last: string | null = null;
   #refused: Refused | null = null;
   #isCut = false;
 
-  constructor(entriesMax: number, keysMax: number) {
+  constructor(entriesMax: number, keysMax: number, omitted: OmissionList) {
+    this.#omitted = omitted;
     this.#entriesMax = entriesMax;
     this.#keysMax = keysMax;
   }
@@ -200,14 +208,17 @@ class Page<Value> {
 
   /** Adds the next key. False if its value cannot be computed, which ends the page before it. */
   take(key: string, found: SavedValue<Value>): boolean {
-    if (found !== null && isRefused(found)) {
+    if (isRefused(found)) {
       if (this.#examined === 0) this.#refused = found;
       this.#isCut = true;
       return false;
     }
     this.#examined += 1;
     this.#last = key;
-    if (found === null) return true;
+    if (isAbsent(found)) {
+      this.#omitted.add(key, found.absence);
+      return true;
+    }
     const { value, stamp, date, expires, basis } = found;
     this.#entries.push((date ?? expires ?? basis) === undefined ? { key, value, stamp } : { key, ...found });
     this.#bytes += bytesOf(key, found);
@@ -231,6 +242,6 @@ function isAhead(
 }
 
 function bytesOf<Value>(key: string, kept: SavedValue<Value>): number {
-  const value = kept === null || isRefused(kept) ? null : kept.value;
+  const value = isRefused(kept) || isAbsent(kept) ? null : kept.value;
   return KEPT_BYTES_MIN + 2 * key.length + (ArrayBuffer.isView(value) ? value.byteLength : 0);
 }

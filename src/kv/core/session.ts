@@ -2,6 +2,7 @@ import type { ClientId } from '../../base/ids.js';
 import { salvagedOf } from './anti-entropy/gaps.js';
 import { acceptTimeSpan } from './clock.js';
 import type { BatchPart, BatchRequest, ReadRequest, WriteRequest } from './messages/messages.js';
+import type { Omissions } from './messages/read.js';
 import { VersionVector } from './version-vector.js';
 import type { AcceptStamp } from './write.js';
 
@@ -117,6 +118,34 @@ export class Session<Op> {
     this.#highest = Math.max(this.#highest, expired);
   }
 
+  /** Records a read that found the key absent. The session depends on `basis`, the delete, as it would on a put. */
+  absent(key: string, reply: { readonly expired?: number; readonly basis?: VersionVector }): void {
+    this.missed(reply);
+    const { basis } = reply;
+    if (basis === undefined || !this.#follow(basis)) return;
+    const needs = this.needsOf(key);
+    if (needs?.dominates(basis) !== true) this.#track(key, basis.join(needs));
+  }
+
+  /** Records the keys that a reply omits. `isIn` is true for the keys that its request covers. */
+  omitted(reply: Omissions & { readonly expired?: number }, isIn: (key: string) => boolean): void {
+    this.missed(reply);
+    const { absent = [], unnamed } = reply;
+    for (const { key, basis } of absent) this.absent(key, { basis });
+    if (unnamed === undefined || !this.#follow(unnamed)) return;
+    if (!this.#otherNeeds.dominates(unnamed)) this.#otherNeeds = this.#otherNeeds.join(unnamed);
+    for (const [key, needs] of this.#needs) {
+      if (isIn(key) && !needs.dominates(unnamed)) this.#needs.set(key, needs.join(unnamed));
+    }
+  }
+
+  /** Makes later writes follow the basis of an absence. True if the needs of keys must record it too. */
+  #follow(basis: VersionVector): boolean {
+    this.heard(basis.highestTime());
+    if (this.#guarantees.has('writes-follow-reads')) this.#writeNeeds.merge(basis);
+    return this.#guarantees.has('monotonic-reads') && !this.#isCausal;
+  }
+
   /** Records a replica's clock. Later writes follow it, without further needs. */
   heard(acceptTime: number): void {
     this.#highest = Math.max(this.#highest, acceptTime);
@@ -201,6 +230,10 @@ export class Session<Op> {
     if (this.#isCausal) return;
     const needs = replace ? new VersionVector() : (this.needsOf(key)?.clone() ?? new VersionVector());
     needs.raise(stamp.origin, stamp.acceptTime);
+    this.#track(key, needs);
+  }
+
+  #track(key: string, needs: VersionVector): void {
     this.#needs.delete(key);
     this.#needs.set(key, needs);
     if (this.#needs.size > KEYS_MAX) this.#evict(KEYS_MAX / 2);

@@ -1,5 +1,7 @@
+import { compareKeys } from '../../base/ids.js';
 import { countBefore } from '../../base/maps.js';
 import { isRefused, type Refused, refused } from '../../base/outcome.js';
+import type { Absences } from './absences.js';
 import type { BatchLimits } from './anti-entropy/batch.js';
 import type { Gaps } from './anti-entropy/gaps.js';
 import { isSuperseded } from './log/effects.js';
@@ -32,6 +34,7 @@ export interface WatchesParts<Op, Value> {
   readonly log: WriteLog<Op, Value>;
   readonly walk: LogWalk<Op, Value>;
   readonly gaps: Gaps;
+  readonly absences: Absences<Op, Value>;
   /** True while this replica's claims have gaps. */
   readonly isBehind: () => boolean;
   /** The time against which values expire. */
@@ -61,6 +64,7 @@ const FIRST_BATCH_COMPACTED = refused(
 );
 
 type Reply<Value> = WatchReply<Value> | Refused;
+type Changes<Value> = Extract<WatchReply<Value>, { kind: 'changes' }>;
 
 /**
  * Serves watches without per-watch state. A watch is a pull filtered by prefix: it gets the claimed writes beyond its
@@ -191,7 +195,7 @@ export class Watches<Op, Value> {
    * `target` up to the snapshot's time. So any replica can continue it, however much that replica has compacted.
    */
   #nextOfBase(prefix: string, cursor: WatchCursor, limits: BatchLimits, now: number): Reply<Value> {
-    const { log, pin, timeOfDay } = this.#parts;
+    const { log, absences, pin, timeOfDay } = this.#parts;
     const { told, store } = cursor;
     const time = store?.time ?? Math.max(log.baseTime, log.baseVector.highestTime());
     const target = store === null ? log.seen.join(log.baseVector) : cursor.target;
@@ -202,7 +206,17 @@ export class Watches<Op, Value> {
     const isWhole = !this.hasUnclaimed;
     const page = new Page<Value>(limits);
     let after = store?.after ?? null;
-    const soFar = (): WatchReply<Value> => replyOf(page.changes, { told, target, store: { time, after } }, true);
+    // A watch from the start receives no change for an absent key, and so reads that it is absent.
+    const omitted = told.highestTime() === 0 ? absences.list() : null;
+    const withOmissions = (reply: Changes<Value>, last: string | null): Changes<Value> => {
+      if (omitted === null) return reply;
+      const reaches = (key: string): boolean =>
+        key.startsWith(prefix) && (last === null || compareKeys(key, last) <= 0);
+      absences.addCompacted(omitted, { after: store?.after ?? prefix, reverse: false, reaches });
+      return { ...reply, ...omitted.omissions };
+    };
+    const soFar = (): WatchReply<Value> =>
+      withOmissions(replyOf(page.changes, { told, target, store: { time, after } }, true), after);
     for (const trace of this.#prefixes.traces(prefix, after, told, upTo)) {
       if (page.isFull) {
         // Otherwise compaction could move a busy key beyond the extent of every pass.
@@ -211,13 +225,25 @@ export class Watches<Op, Value> {
       }
       const change = this.#lastChangeOf(trace, told, asOf, isWhole);
       if (change !== null && isRefused(change)) return page.changes.length === 0 ? change : soFar();
+      if (change === null) omitted?.add(trace.key, this.#absenceOf(trace.key, asOf, isWhole));
       const write = trace.writes.at(-1) ?? trace.base;
       page.add(change, write === null ? 0 : log.bytesOf(write) + (trace.loser === null ? 0 : log.bytesOf(trace.loser)));
       after = trace.key;
     }
     // A client derives its position after each change from the reply's cursor, so the pass ends with an empty reply.
     if (page.changes.length > 0) return soFar();
-    return replyOf([], { told: told.join(upTo), target: target.join(log.seen), store: null }, true);
+    return withOmissions(
+      replyOf([], { told: told.join(upTo), target: target.join(log.seen), store: null }, true),
+      null,
+    );
+  }
+
+  /** The basis of the key's absence among the claimed writes; null if it has a value, or was never written. */
+  #absenceOf(key: string, asOf: number, isWhole: boolean): VersionVector | null {
+    const { log, absences } = this.#parts;
+    const { folded } = this.#claimedOf(key, isWhole);
+    if (folded?.kind === 'unknown' || isThere(folded, asOf)) return null;
+    return absences.of(key, folded, isWhole ? undefined : (write) => log.seen.includes(write));
   }
 
   /** The reason why the keys may not show all changes from `told` to `upTo`; null if they do. */
@@ -283,7 +309,7 @@ export class Watches<Op, Value> {
     isWhole: boolean,
     isBase = false,
   ): Change<Value> | Refused | null {
-    const { log } = this.#parts;
+    const { log, gaps, absences } = this.#parts;
     const { rules, order } = log;
     const { key } = write;
     const { history, takesEffect, folded } = this.#claimedOf(key, isWhole);
@@ -315,7 +341,9 @@ export class Watches<Op, Value> {
     }
     if (folded?.kind === 'unknown') return refused('ERR_PROCEDURE', missingProcedureMessage(key, folded));
     const { expires = null } = folded ?? {};
-    const basis = this.#parts.gaps.basisOf(last, folded?.basis ?? null);
+    const all = folded === null ? this.#absenceOf(key, asOf, isWhole) : absences.ofValue(key, folded);
+    const isOnlyLast = folded === null && all?.size === 1 && all.get(last.origin) === last.acceptTime;
+    const basis = gaps.basisOf(last, isOnlyLast ? null : all);
     return {
       key,
       ...nameOf(write),
@@ -348,7 +376,7 @@ function targetOf(from: WatchFrom): VersionVector {
   return new VersionVector(from.kind === 'stamp' ? [[from.stamp.origin, from.stamp.acceptTime]] : []);
 }
 
-function replyOf<Value>(changes: readonly Change<Value>[], cursor: WatchCursor, more: boolean): WatchReply<Value> {
+function replyOf<Value>(changes: readonly Change<Value>[], cursor: WatchCursor, more: boolean): Changes<Value> {
   return { kind: 'changes', changes, cursor, more };
 }
 

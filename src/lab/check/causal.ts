@@ -5,6 +5,7 @@ import { momentOf } from './expiry.js';
 import type { Client, Operation, ReadStep, StampedWrite, Step } from './operation.js';
 import type { PossibleStamps } from './possible-stamps.js';
 import type { Recording } from './recording.js';
+import { type Removals, shownBy } from './removals.js';
 import type { Findings } from './report.js';
 
 /** For each session, by its index, the highest client time of its writes that are in the past; -1 for none. */
@@ -19,11 +20,12 @@ type Past = readonly number[];
 export function checkCausal(
   { clients }: Recording,
   stamps: PossibleStamps,
+  removals: Removals,
   excuses: Excuses,
   findings: Findings,
 ): void {
   const sessions = [...clients.values()].filter(({ guarantees }) => guarantees.size === 4);
-  if (sessions.length > 0) new CausalCheck(sessions, stamps, excuses, findings).run();
+  if (sessions.length > 0) new CausalCheck(sessions, stamps, removals, excuses, findings).run();
 }
 
 /** The writes of one session on one key, by client time. */
@@ -36,6 +38,7 @@ class CausalCheck {
   readonly #sessions: readonly Client[];
   readonly #indexes: ReadonlyMap<Client, number>;
   readonly #stamps: PossibleStamps;
+  readonly #removals: Removals;
   readonly #excuses: Excuses;
   readonly #findings: Findings;
   readonly #pasts: number[][];
@@ -44,7 +47,14 @@ class CausalCheck {
   /** The acknowledged writes on each key, grouped by session. */
   readonly #acknowledged = new Map<string, Writes[]>();
 
-  constructor(sessions: readonly Client[], stamps: PossibleStamps, excuses: Excuses, findings: Findings) {
+  constructor(
+    sessions: readonly Client[],
+    stamps: PossibleStamps,
+    removals: Removals,
+    excuses: Excuses,
+    findings: Findings,
+  ) {
+    this.#removals = removals;
     this.#excuses = excuses;
     this.#sessions = sessions;
     this.#indexes = new Map(sessions.map((client, index) => [client, index]));
@@ -104,7 +114,10 @@ class CausalCheck {
   #read(index: number, reads: readonly ReadStep[]): void {
     const past = this.#pasts[index] as number[];
     for (const read of reads) this.#check(past, read);
-    for (const { found } of reads) if (found !== null) this.#follow(past, found);
+    for (const read of reads) {
+      const shown = shownBy(read, this.#removals);
+      if (shown !== null) this.#follow(past, shown);
+    }
   }
 
   #check(past: Past, read: ReadStep): void {

@@ -16,6 +16,7 @@ import type { State } from './state.js';
 
 /** Writes that leave their key absent from some time on, sorted by that time. */
 interface Removals {
+  readonly operations: readonly Operation[];
   readonly times: readonly number[];
   /** At each index, the latest write so far in total order; null if the position of one of them is unknown. */
   readonly last: readonly (StampedWrite | null)[];
@@ -138,6 +139,26 @@ export class PossibleStamps {
     return stamped.candidates.length === 0 || stamped.candidates.some((operation) => this.mayBeGone(operation, moment));
   }
 
+  /**
+   * The operations that may have removed the key at or after `operation`, by that moment. Null if the position of one is
+   * unknown.
+   */
+  removalsOf(operation: Operation, { by, asOf }: Moment): readonly Operation[] | null {
+    const { deletes, lasting } = this.#removalsOf(operation.key);
+    const found: Operation[] = [];
+    for (const [{ operations, times, last }, upTo] of [[deletes, by] as const, [lasting, asOf] as const]) {
+      for (let at = countBefore(times.length, (i) => (times[i] as number) <= upTo) - 1; at >= 0; at--) {
+        const latest = last[at] as StampedWrite | null;
+        if (latest === null) return null;
+        if (this.isBefore(latest, operation)) break;
+        const removal = operations[at] as Operation;
+        if (removal.begin > by) continue;
+        if (removal.stampedWrites.some((stamped) => !this.isBefore(stamped, operation))) found.push(removal);
+      }
+    }
+    return found;
+  }
+
   #mayBeRemoved(operation: Operation, { times, last }: Removals, upTo: number): boolean {
     const count = countBefore(times.length, (at) => (times[at] as number) <= upTo);
     if (count === 0) return false;
@@ -185,6 +206,6 @@ export class PossibleStamps {
       }
       last.push(latest ?? null);
     }
-    return { times: timed.map(({ time }) => time), last };
+    return { operations: timed.map(({ operation }) => operation), times: timed.map(({ time }) => time), last };
   }
 }

@@ -6,6 +6,7 @@ import type { Claims, Client, Operation, ReadStep } from './operation.js';
 import { covers, type StampedWrite } from './operation.js';
 import type { PossibleStamps } from './possible-stamps.js';
 import type { Recording } from './recording.js';
+import type { Removal, Removals } from './removals.js';
 import type { CheckName, Findings } from './report.js';
 
 /** A replica honours an expiry that a session has seen up to this far beyond its time of day: a minute. */
@@ -24,24 +25,28 @@ interface Needs {
   /** The latest such write that cannot lose its effect to a write that is ordered before it. */
   sure: StampedWrite | null;
   isFoundReplaced: boolean;
+  /** The latest removal that the session has read, unless it has read a put since. */
+  removal: Removal | null;
+  isRemovalReplaced: boolean;
 }
 
 /**
  * Checks read-your-writes and monotonic-reads (Terry et al., PDIS 1994, under these names), per key, for the sessions
  * that asked for them. A read returns nothing that is ordered before the session's last write of the key, or before the
- * value of it that the session read last. In the set form the read also comes from a replica that claims to hold that
+ * value or the delete of it that the session read last. In the set form the read also comes from a replica that claims to hold that
  * write.
  */
 export function checkReadGuarantees(
   { clients, header }: Recording,
   stamps: PossibleStamps,
+  removals: Removals,
   excuses: Excuses,
   findings: Findings,
 ): void {
   for (const client of clients.values()) {
     const { guarantees } = client;
     if (!guarantees.has('read-your-writes') && !guarantees.has('monotonic-reads')) continue;
-    new SessionCheck(client, header.dated === true, stamps, excuses, findings).run();
+    new SessionCheck(client, header.dated === true, stamps, removals, excuses, findings).run();
   }
 }
 
@@ -49,13 +54,22 @@ class SessionCheck {
   readonly #client: Client;
   readonly #isDated: boolean;
   readonly #stamps: PossibleStamps;
+  readonly #removals: Removals;
   readonly #excuses: Excuses;
   readonly #findings: Findings;
   readonly #needs = new Map<string, Needs>();
   /** The latest expiry that was reported to the client. */
   #expired = 0;
 
-  constructor(client: Client, isDated: boolean, stamps: PossibleStamps, excuses: Excuses, findings: Findings) {
+  constructor(
+    client: Client,
+    isDated: boolean,
+    stamps: PossibleStamps,
+    removals: Removals,
+    excuses: Excuses,
+    findings: Findings,
+  ) {
+    this.#removals = removals;
     this.#isDated = isDated;
     this.#excuses = excuses;
     this.#client = client;
@@ -82,21 +96,30 @@ class SessionCheck {
     needs.changes = [];
     needs.own = operation;
     needs.isOwnReplaced = false;
-    if (this.#asks('read-your-writes')) needs.isFoundReplaced = true;
+    if (!this.#asks('read-your-writes')) return;
+    needs.isFoundReplaced = true;
+    needs.isRemovalReplaced = true;
   }
 
-  #read({ key, found, expires }: ReadStep): void {
+  #read(read: ReadStep): void {
+    const { key, found, expires } = read;
+    const needs = this.#needsOf(key);
     if (found === null) {
       this.#expired = Math.max(this.#expired, expires ?? 0);
+      const removal = this.#removals.get(read);
+      if (removal === undefined) return;
+      if (needs.removal !== null && this.#stamps.order(removal.earliest, needs.removal.earliest) < 0) return;
+      needs.removal = removal;
+      needs.isRemovalReplaced = false;
       return;
     }
-    const needs = this.#needsOf(key);
     needs.found = this.#later(needs.found, found);
     if (this.#stamps.isWriteSure(found)) needs.sure = this.#later(needs.sure, found);
     needs.isFoundReplaced = false;
     // A read replaces the earlier needs only if a single write may have set the value. Otherwise it adds to them.
     if (!this.#asks('monotonic-reads') || !mayBeSet(found)) return;
     needs.isOwnReplaced = true;
+    needs.removal = null;
     needs.changes = [];
   }
 
@@ -107,6 +130,7 @@ class SessionCheck {
 
   #check(read: ReadStep): void {
     this.#checkGone(read);
+    this.#checkRemoved(read);
     const { own, changes, found, sure, isOwnReplaced, isFoundReplaced } = this.#needsOf(read.key);
     if (this.#asks('read-your-writes')) for (const change of changes) this.#checkHeld(read, change);
     if (own !== null && this.#asks('read-your-writes')) {
@@ -151,6 +175,27 @@ class SessionCheck {
     });
   }
 
+  /** Checks that after a client has read that a key was deleted, it is shown no value from before that delete. */
+  #checkRemoved(read: ReadStep): void {
+    const { removal, isRemovalReplaced, own } = this.#needsOf(read.key);
+    if (removal === null || !this.#asks('monotonic-reads')) return;
+    const { possible, earliest } = removal;
+    const { found, seen } = read;
+    const knew = (): string => `its client had found the key absent after ${describeWrite(earliest)}`;
+    this.#findings.looked('monotonic-reads');
+    if (found !== null && this.#stamps.isBeforeWrite(found, earliest)) {
+      const needed = [...possible, ...(isRemovalReplaced && own !== null ? own.stampedWrites : [])];
+      const excuse =
+        this.#excuses.ofStale(needed, read) ?? this.#excuses.ofOutliving(found, earliest.operation as Operation);
+      this.#findings.judge('monotonic-reads', excuse, () => `${describeRead(read)}: ${knew()}`);
+    }
+    if (seen === null || isRemovalReplaced || possible.length > 1) return;
+    this.#findings.looked('monotonic-reads-set');
+    this.#checkCovered('monotonic-reads-set', seen, possible, () => {
+      return `${describeRead(read)}: ${knew()}, which the replica does not claim`;
+    });
+  }
+
   #checkHeld(read: ReadStep, own: Operation): void {
     if (read.seen === null) return;
     this.#findings.looked('read-your-writes-set');
@@ -182,7 +227,16 @@ class SessionCheck {
   #needsOf(key: string): Needs {
     let needs = this.#needs.get(key);
     if (needs === undefined) {
-      needs = { own: null, changes: [], isOwnReplaced: false, found: null, sure: null, isFoundReplaced: false };
+      needs = {
+        own: null,
+        changes: [],
+        isOwnReplaced: false,
+        found: null,
+        sure: null,
+        isFoundReplaced: false,
+        removal: null,
+        isRemovalReplaced: false,
+      };
       this.#needs.set(key, needs);
     }
     return needs;

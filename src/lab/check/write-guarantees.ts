@@ -12,6 +12,7 @@ import {
 } from './operation.js';
 import type { PossibleStamps } from './possible-stamps.js';
 import type { Recording } from './recording.js';
+import { type Removals, shownBy } from './removals.js';
 import type { CheckName, Findings } from './report.js';
 import { describeState } from './state.js';
 
@@ -35,23 +36,25 @@ interface Need {
 export function checkWriteGuarantees(
   recording: Recording,
   stamps: PossibleStamps,
+  removals: Removals,
   excuses: Excuses,
   findings: Findings,
 ): void {
-  checkGuarantee('writes-follow-reads', recording, stamps, excuses, findings);
-  checkGuarantee('monotonic-writes', recording, stamps, excuses, findings);
+  checkGuarantee('writes-follow-reads', recording, stamps, removals, excuses, findings);
+  checkGuarantee('monotonic-writes', recording, stamps, removals, excuses, findings);
 }
 
 function checkGuarantee(
   guarantee: WriteGuarantee,
   recording: Recording,
   stamps: PossibleStamps,
+  removals: Removals,
   excuses: Excuses,
   findings: Findings,
 ): void {
   const needs = new Map<number, Map<number, Need[]>>();
   const sessions = [...recording.clients.values()].filter(({ guarantees }) => guarantees.has(guarantee));
-  for (const client of sessions) collect(client, guarantee, stamps, findings, needs);
+  for (const client of sessions) collect(client, guarantee, stamps, removals, findings, needs);
   for (const byNeeded of needs.values()) for (const list of byNeeded.values()) keepHighest(list);
   const check: CheckName = `${guarantee}-set`;
   for (const state of recording.states) {
@@ -76,6 +79,7 @@ function collect(
   client: Client,
   guarantee: WriteGuarantee,
   stamps: PossibleStamps,
+  removals: Removals,
   findings: Findings,
   needs: Map<number, Map<number, Need[]>>,
 ): void {
@@ -84,8 +88,11 @@ function collect(
   const known = new Map<number, StampedWrite>();
   /** The last need that was recorded, by the origin of the write and the origin of what it needs. */
   const noted = new Map<number, Map<number, Need>>();
-  const learn = (stamped: StampedWrite): void => {
+  const follow = (stamped: StampedWrite): void => {
     if (last === null || order(last, stamped) < 0) last = stamped;
+  };
+  const learn = (stamped: StampedWrite): void => {
+    follow(stamped);
     const there = known.get(stamped.origin.index);
     if (there === undefined || there.time < stamped.time) known.set(stamped.origin.index, stamped);
   };
@@ -97,7 +104,11 @@ function collect(
     if (!isSame) for (const stamped of learnt.splice(0)) learn(stamped);
     parts = step.kind === 'write' ? step.operation : null;
     if (step.kind === 'read') {
-      if (guarantee === 'writes-follow-reads' && step.found !== null) learnt.push(step.found);
+      if (guarantee !== 'writes-follow-reads') continue;
+      const shown = shownBy(step, removals);
+      const removal = removals.get(step);
+      if (shown !== null) learnt.push(shown);
+      else if (removal !== undefined) follow(removal.earliest);
       continue;
     }
     if (step.isFirst) {

@@ -23,6 +23,7 @@ const SMALL_CORE: Partial<CoreLimits> = {
   basePageKeysMax: 3,
   basePageEntriesMax: 2,
   tombstonesMax: 16,
+  absentKeysMax: 2,
   conflictsMax: 8,
   conflictBytesMax: 1_000,
   conflictMsMax: 600_000,

@@ -129,6 +129,7 @@ const historyPage: Codec<Page> = structOf<Page>('HistoryPage').buildWith(
     base: nullable(1, pastBase),
     writes: required(2, list(pastWrite)),
     more: required(3, bool),
+    basis: optional(4, versionVector),
   },
   () => ({ kind: 'history' }),
 );

@@ -1,7 +1,8 @@
 import type { Change, WatchCursor, WatchFrom, WatchReply, WatchRequest } from '../../kv/core/messages/watch.js';
 import { malformed } from '../../net/field-error.js';
-import { bool, type Codec, list, mapped, required, structOf, unionOf } from '../codec.js';
+import { bool, type Codec, list, mapped, optional, required, structOf, unionOf } from '../codec.js';
 import {
+  absentKey,
   acceptStamp,
   clientId,
   elementsMax,
@@ -96,6 +97,8 @@ const watchChanges: Codec<Changes> = structOf<Changes>('WatchChanges').buildWith
     changes: required(1, list(watchChange)),
     cursor: required(2, watchCursor),
     more: required(3, bool),
+    absent: optional(4, list(absentKey)),
+    unnamed: optional(5, versionVector),
   },
   () => ({ kind: 'changes' }),
 );

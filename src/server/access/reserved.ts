@@ -45,11 +45,12 @@ export function withoutReserved(service: Service): Service {
     scan: (request, done, principal) => {
       const isAdmitted = principal !== undefined && principal.kind !== 'anybody';
       if (isAdmitted && coversRange([RESERVED], request.range)) return service.scan(request, done, principal);
-      const answered: typeof done = (outcome) => done(skipping(omitting(outcome, 'entries'), request.reverse));
+      const answered: typeof done = (outcome) =>
+        done(skipping(omitting(omitting(outcome, 'entries'), 'absent'), request.reverse));
       service.scan(request, answered, principal);
     },
     watch: (request, done, principal) =>
-      service.watch(request, (outcome) => done(omitting(outcome, 'changes')), principal),
+      service.watch(request, (outcome) => done(omitting(omitting(outcome, 'changes'), 'absent')), principal),
     conflicts: (request, done, principal) =>
       service.conflicts(request, (outcome) => done(omitting(outcome, 'conflicts')), principal),
     store: (request, done, principal) =>

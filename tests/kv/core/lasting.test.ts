@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest';
 import type { ClientId } from '../../../src/base/ids.js';
 import type { WriteRequest } from '../../../src/kv/core/messages/messages.js';
 import { GUARANTEES, type Guarantee, Session } from '../../../src/kv/core/session.js';
+import { VersionVector } from '../../../src/kv/core/version-vector.js';
 import { checkOperation, type KvOperation } from '../../../src/kv/machine/kv.js';
 import {
   clusterOf,
@@ -370,8 +371,8 @@ describe('a session that has seen a value expire', () => {
     pull(b, a, undefined, 1_010);
     const session = new Session<KvOperation>('s' as ClientId, guarantees);
     const reply = a.read(session.read('k'), 1_150);
-    expect(reply).toEqual({ kind: 'absent', expired: END });
-    session.missed(reply as { expired: number });
+    expect(reply).toEqual({ kind: 'absent', expired: END, basis: expect.any(VersionVector) });
+    session.absent('k', reply as { expired: number });
     return { b, session };
   }
 

@@ -311,6 +311,53 @@ const PLANTED: readonly (readonly [name: string, check: CheckName, story: Story,
     story('monotonic-reads').write('d', 'k', 'x', A1).read('c', 'k', 'x', A1).read('c', 'k', null, null),
   ],
   [
+    'a value that returns after its client found it deleted',
+    'monotonic-reads',
+    story('monotonic-reads')
+      .write('d', 'k', 'x', A1)
+      .read('c', 'k', 'x', A1)
+      .write('d', 'k', null, A2)
+      .read('c', 'k', null, null)
+      .read('c', 'k', 'x', A1),
+  ],
+  [
+    'a value from before a delete that the replica of an earlier read claimed',
+    'monotonic-reads',
+    story('monotonic-reads')
+      .write('d', 'k', 'x', A1)
+      .write('d', 'k', null, A2)
+      .read('c', 'k', null, null, [A2])
+      .read('c', 'k', 'x', A1),
+  ],
+  [
+    'an answer by a replica that does not claim the delete that the client read',
+    'monotonic-reads-set',
+    story('monotonic-reads').write('d', 'k', null, B2).read('c', 'k', null, null, [B2]).read('c', 'k', null, null, []),
+  ],
+  [
+    'a write before a delete that its client had read',
+    'writes-follow-reads',
+    story('writes-follow-reads').write('d', 'k', null, B2).read('c', 'k', null, null, [B2]).write('c', 'l', 'y', A1),
+  ],
+  [
+    'a write held without the delete that its client had read',
+    'writes-follow-reads-set',
+    story('writes-follow-reads')
+      .write('d', 'k', null, B2)
+      .read('c', 'k', null, null, [B2])
+      .write('c', 'l', 'y', A3)
+      .state({ seen: [A3], log: [logged(A3, 'c:1', 'l', 'y')], store: [['l', 'y', A3]] }),
+  ],
+  [
+    'a delete seen without its cause',
+    'causal',
+    new Story()
+      .write('d', 'copy', 'x', A1)
+      .write('d', 'k', null, B2)
+      .read('c', 'k', null, null, [B2])
+      .read('c', 'copy', null, null),
+  ],
+  [
     'an answer by who does not claim what the client read',
     'monotonic-reads-set',
     story('monotonic-reads').write('d', 'k', 'x', B2).read('c', 'k', 'x', B2).read('c', 'k', 'x', B2, [A1]),
@@ -485,6 +532,13 @@ describe('the checkers, given a planted fault:', () => {
   test('an acknowledgement without a write, even if its replica was since retired', () => {
     const wrote = story('read-your-writes').write('d', 'k', 'y', A3).write('c', 'k', 'x', B2).life('retired', 'b');
     expect(wrote.read('c', 'k', 'y', A3, [A3]).broken()).toEqual(['read-your-writes-set']);
+  });
+
+  test('an absent key shows no delete if its replica may have had no write of it', () => {
+    const deleted = story().write('d', 'k', 'x', A1).write('d', 'k', null, A2);
+    expect(deleted.read('c', 'k', null, null).read('c', 'k', null, null, []).read('c', 'k', 'x', A1).broken()).toEqual(
+      [],
+    );
   });
 
   test('an acknowledged write that is nowhere', () => {

@@ -1,6 +1,14 @@
 import type { GuaranteeName, ReadEvent, Stamp, Vector, WriteEvent } from '../../../src/lab/check/history.js';
 import type { CheckName } from '../../../src/lab/check/report.js';
-import { acknowledged, covers, momentOf, type NaiveFacts, type NaiveOperation } from './naive-facts.js';
+import {
+  acknowledged,
+  covers,
+  isRepeated,
+  mayBeThere,
+  momentOf,
+  type NaiveFacts,
+  type NaiveOperation,
+} from './naive-facts.js';
 
 type Step = WriteEvent | ReadEvent;
 
@@ -9,7 +17,10 @@ export function naiveSessions(facts: NaiveFacts): readonly (readonly [CheckName,
   const asking = (...all: readonly GuaranteeName[]): string[] =>
     facts.clients.filter((client) => all.every((guarantee) => facts.guarantees(client).includes(guarantee)));
   const ryw = asking('read-your-writes').flatMap((client) => ownWrites(facts, client));
-  const reads = asking('monotonic-reads').flatMap((client) => earlierReads(facts, client));
+  const reads = asking('monotonic-reads').flatMap((client) => [
+    ...earlierReads(facts, client),
+    ...earlierRemovals(facts, client),
+  ]);
   const follow = asking('writes-follow-reads').flatMap((client) => knownBefore(facts, client, 'read'));
   const writes = asking('monotonic-writes').flatMap((client) => knownBefore(facts, client, 'write'));
   const four = asking('read-your-writes', 'monotonic-reads', 'writes-follow-reads', 'monotonic-writes');
@@ -90,6 +101,59 @@ function earlierReads(facts: NaiveFacts, client: string): Judged[] {
   });
 }
 
+/** The stamps of the removals that a read of an absent key may have shown, in order; none if that is unknown. */
+function removalsAt(facts: NaiveFacts, read: Step): readonly Stamp[] {
+  if (read.type !== 'read' || read.stamp !== undefined) return [];
+  const { client, key, seen } = read;
+  const moment = momentOf(read);
+  const onKey = facts.operations.filter((it) => it.key === key);
+  const steps = facts.steps(client);
+  const known = steps.slice(0, steps.indexOf(read)).filter((it) => it.type === 'read' && it.key === key && it.stamp);
+  const claimed = onKey
+    .flatMap(({ stamps }) => stamps)
+    .filter((it) => seen && covers(seen, it) && facts.isStampSure(it));
+  const wasRead = facts.guarantees(client).includes('monotonic-reads') ? known.at(-1)?.stamp : undefined;
+  const stamp = seen === undefined ? wasRead : claimed.sort((a, b) => facts.order(a, b)).at(-1);
+  const floor = stamp && facts.operationAt(stamp);
+  if (stamp === undefined || floor == null || !facts.isStampSure(stamp)) return [];
+  if (seen !== undefined && facts.mayBeSkipped(stamp, floor, seen, moment.by)) return [];
+  const removals = onKey.filter((it) => {
+    const isDeleted = it.value === null && (it.first?.begin ?? -1) <= moment.by;
+    return mayBeThere(it) && (isDeleted || (it.ttl !== undefined && facts.earliestEnd(it) <= moment.asOf));
+  });
+  if (removals.some((it) => isRepeated(it) || it.stamps.length === 0)) return [];
+  const sent = removals.filter((it) => (it.first?.begin ?? -1) <= moment.by);
+  const possible = sent.flatMap(({ stamps }) => (stamps.every((it) => facts.isBefore(it, floor)) ? [] : stamps));
+  return possible.every((it) => facts.isStampSure(it)) ? possible.sort((a, b) => facts.order(a, b)) : [];
+}
+
+/** The stamp that the step has written, or has certainly read. */
+function stampAt(facts: NaiveFacts, step: Step): Stamp | undefined {
+  const possible = removalsAt(facts, step);
+  return step.stamp ?? (possible.length === 1 ? possible[0] : undefined);
+}
+
+/** Each read against the latest removal of the key that the session had read since it last read a value. */
+function earlierRemovals(facts: NaiveFacts, client: string): Judged[] {
+  const steps = facts.steps(client);
+  return steps.flatMap((read, at) => {
+    if (read.type !== 'read') return [];
+    const before = facts.before(client, at).filter(({ key }) => key === read.key);
+    const since = before.slice(before.findLastIndex((it) => it.type === 'read' && it.stamp !== undefined) + 1);
+    const absent = since.map((step) => ({ step, possible: removalsAt(facts, step) })).filter((it) => it.possible[0]);
+    const top = absent.sort((a, b) => facts.order(a.possible[0] as Stamp, b.possible[0] as Stamp)).at(-1);
+    if (top === undefined) return [];
+    const { step, possible } = top;
+    const isWritten = since.slice(since.indexOf(step)).some((it) => isNewest(facts, client, it, read.key));
+    const isReplaced = isWritten && facts.guarantees(client).includes('read-your-writes');
+    const { seen, stamp } = read;
+    return {
+      isOld: stamp !== undefined && facts.isBeforeStamp(stamp, possible[0] as Stamp),
+      isUnclaimed: seen !== undefined && !isReplaced && possible.length === 1 && isLacking(seen, possible),
+    };
+  });
+}
+
 /** True if the step is an accepted write of the key, and the session had none with a later client time before. */
 function isNewest(facts: NaiveFacts, client: string, step: Step, key: string): boolean {
   if (!isAccepted(step) || step.key !== key) return false;
@@ -103,6 +167,8 @@ interface Pair {
   /** Stamps under which replicas accepted a write from its client, and what its session knew before. */
   readonly write: Stamp;
   readonly known: readonly Stamp[];
+  /** For each absent key that it had read, the earliest removal that explains it. */
+  readonly removals: readonly Stamp[];
 }
 
 function knownBefore(facts: NaiveFacts, client: string, type: 'read' | 'write'): Pair[] {
@@ -111,15 +177,15 @@ function knownBefore(facts: NaiveFacts, client: string, type: 'read' | 'write'):
     if (step.type !== 'write') return [];
     const operation = facts.operationOf(step);
     if (operation.first !== step) return [];
-    const known = facts
-      .before(client, at)
-      .flatMap((it) => (it.type === type && it.stamp !== undefined ? [it.stamp] : []));
-    return operation.stamps.map((write) => ({ write, known }));
+    const before = facts.before(client, at).filter((it) => it.type === type);
+    const known = before.map((it) => stampAt(facts, it)).filter((it) => it !== undefined);
+    const removals = before.flatMap((it) => removalsAt(facts, it).slice(0, 1));
+    return operation.stamps.map((write) => ({ write, known, removals }));
   });
 }
 
-function isOutOfOrder(facts: NaiveFacts, { write, known }: Pair): boolean {
-  return known.some((stamp) => facts.order(stamp, write) >= 0);
+function isOutOfOrder(facts: NaiveFacts, { write, known, removals }: Pair): boolean {
+  return [...known, ...removals].some((stamp) => facts.order(stamp, write) >= 0);
 }
 
 function isApart(facts: NaiveFacts, { write, known }: Pair): boolean {
@@ -140,7 +206,7 @@ function isCausalBroken(facts: NaiveFacts, clients: readonly string[]): boolean 
     if (pasts.has(name)) return all;
     pasts.set(name, all);
     for (const step of facts.before(client, at)) {
-      const stamp = step.type === 'read' ? step.stamp : undefined;
+      const stamp = step.type === 'read' ? stampAt(facts, step) : undefined;
       const operation = step.type === 'write' ? facts.operationOf(step) : stamp && facts.operationAt(stamp);
       if (operation == null || operation.first === null || !clients.includes(operation.client)) continue;
       all.add(operation);

@@ -185,7 +185,7 @@ class Player {
     const keys = Array.from({ length: this.#spec.keys }, (_, i) => `k${i}`);
     const before = keys.map((key) => session.needsOf(key));
     const reply = replica.reader.readMany({ keys, needs: session.readMany(keys), ...session.reading }, 0);
-    if (reply.kind === 'values') session.missed(reply);
+    if (reply.kind === 'values') session.omitted(reply, () => true);
     const seen = claimsOf(replica, session);
     const { client } = session;
     const together = this.#events.length;
@@ -219,7 +219,7 @@ class Player {
       session.found(key, reply.stamp, undefined, reply.basis);
       this.#events.push({ ...head, ...foundOf(reply) });
     } else if (reply.kind === 'absent') {
-      session.missed(reply);
+      session.absent(key, reply);
       this.#events.push({ ...head, ...absentOf(reply) });
     } else this.#events.push({ ...head, outcome: reply.kind === 'refused' ? 'failed' : reply.kind });
   }

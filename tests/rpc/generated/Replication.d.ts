@@ -57,6 +57,7 @@ import WriteReply = ttypes.WriteReply
 import GetRequest = ttypes.GetRequest
 import FoundReply = ttypes.FoundReply
 import AbsentReply = ttypes.AbsentReply
+import AbsentKey = ttypes.AbsentKey
 import GetReply = ttypes.GetReply
 import GetManyRequest = ttypes.GetManyRequest
 import Lookup = ttypes.Lookup

@@ -480,8 +480,19 @@ declare class FoundReply {
  */
 declare class AbsentReply {
     public expired?: Int64;
+    public basis?: VectorEntry[];
 
-      constructor(args?: { expired?: Int64; });
+      constructor(args?: { expired?: Int64; basis?: VectorEntry[]; });
+  }
+
+/**
+ * A key that a reply omits, although it was written.
+ */
+declare class AbsentKey {
+    public key: string;
+    public basis: VectorEntry[];
+
+      constructor(args?: { key: string; basis: VectorEntry[]; });
   }
 
 /**
@@ -520,8 +531,10 @@ declare class Lookup {
 declare class Lookups {
     public lookups: Lookup[];
     public expired?: Int64;
+    public absent?: AbsentKey[];
+    public unnamed?: VectorEntry[];
 
-      constructor(args?: { lookups: Lookup[]; expired?: Int64; });
+      constructor(args?: { lookups: Lookup[]; expired?: Int64; absent?: AbsentKey[]; unnamed?: VectorEntry[]; });
   }
 
 /**
@@ -571,8 +584,10 @@ declare class ScanPage {
     public upTo?: string;
     public snapshot?: Int64;
     public expired?: Int64;
+    public absent?: AbsentKey[];
+    public unnamed?: VectorEntry[];
 
-      constructor(args?: { entries: ScanEntry[]; upTo?: string; snapshot?: Int64; expired?: Int64; });
+      constructor(args?: { entries: ScanEntry[]; upTo?: string; snapshot?: Int64; expired?: Int64; absent?: AbsentKey[]; unnamed?: VectorEntry[]; });
   }
 
 /**
@@ -691,8 +706,10 @@ declare class WatchChanges {
     public changes: WatchChange[];
     public cursor: WatchCursor;
     public more: boolean;
+    public absent?: AbsentKey[];
+    public unnamed?: VectorEntry[];
 
-      constructor(args?: { changes: WatchChange[]; cursor: WatchCursor; more: boolean; });
+      constructor(args?: { changes: WatchChange[]; cursor: WatchCursor; more: boolean; absent?: AbsentKey[]; unnamed?: VectorEntry[]; });
   }
 
 /**
@@ -813,8 +830,9 @@ declare class HistoryPage {
     public base?: PastBase;
     public writes: PastWrite[];
     public more: boolean;
+    public basis?: VectorEntry[];
 
-      constructor(args?: { base?: PastBase; writes: PastWrite[]; more: boolean; });
+      constructor(args?: { base?: PastBase; writes: PastWrite[]; more: boolean; basis?: VectorEntry[]; });
   }
 
 /**

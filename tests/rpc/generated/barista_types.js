@@ -2621,9 +2621,13 @@ const FoundReply = module.exports.FoundReply = class {
 const AbsentReply = module.exports.AbsentReply = class {
   constructor(args) {
     this.expired = null;
+    this.basis = null;
     if (args) {
       if (args.expired !== undefined && args.expired !== null) {
         this.expired = args.expired;
+      }
+      if (args.basis !== undefined && args.basis !== null) {
+        this.basis = Thrift.copyList(args.basis, [ttypes.VectorEntry]);
       }
     }
   }
@@ -2645,9 +2649,22 @@ const AbsentReply = module.exports.AbsentReply = class {
           input.skip(ftype);
         }
         break;
-        case 0:
+        case 2:
+        if (ftype == Thrift.Type.LIST) {
+          this.basis = [];
+          const _rtmp346 = input.readListBegin();
+          const _size45 = _rtmp346.size || 0;
+          for (let _i47 = 0; _i47 < _size45; ++_i47) {
+            let elem48 = null;
+            elem48 = new ttypes.VectorEntry();
+            elem48.read(input);
+            this.basis.push(elem48);
+          }
+          input.readListEnd();
+        } else {
           input.skip(ftype);
-          break;
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -2662,6 +2679,103 @@ const AbsentReply = module.exports.AbsentReply = class {
     if (this.expired !== null && this.expired !== undefined) {
       output.writeFieldBegin('expired', Thrift.Type.I64, 1);
       output.writeI64(this.expired);
+      output.writeFieldEnd();
+    }
+    if (this.basis !== null && this.basis !== undefined) {
+      output.writeFieldBegin('basis', Thrift.Type.LIST, 2);
+      output.writeListBegin(Thrift.Type.STRUCT, this.basis.length);
+      for (let iter49 in this.basis) {
+        if (this.basis.hasOwnProperty(iter49)) {
+          iter49 = this.basis[iter49];
+          iter49.write(output);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
+const AbsentKey = module.exports.AbsentKey = class {
+  constructor(args) {
+    this.key = null;
+    this.basis = null;
+    if (args) {
+      if (args.key !== undefined && args.key !== null) {
+        this.key = args.key;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field key is unset!');
+      }
+      if (args.basis !== undefined && args.basis !== null) {
+        this.basis = Thrift.copyList(args.basis, [ttypes.VectorEntry]);
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field basis is unset!');
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.STRING) {
+          this.key = input.readString();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 2:
+        if (ftype == Thrift.Type.LIST) {
+          this.basis = [];
+          const _rtmp351 = input.readListBegin();
+          const _size50 = _rtmp351.size || 0;
+          for (let _i52 = 0; _i52 < _size50; ++_i52) {
+            let elem53 = null;
+            elem53 = new ttypes.VectorEntry();
+            elem53.read(input);
+            this.basis.push(elem53);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('AbsentKey');
+    if (this.key !== null && this.key !== undefined) {
+      output.writeFieldBegin('key', Thrift.Type.STRING, 1);
+      output.writeString(this.key);
+      output.writeFieldEnd();
+    }
+    if (this.basis !== null && this.basis !== undefined) {
+      output.writeFieldBegin('basis', Thrift.Type.LIST, 2);
+      output.writeListBegin(Thrift.Type.STRUCT, this.basis.length);
+      for (let iter54 in this.basis) {
+        if (this.basis.hasOwnProperty(iter54)) {
+          iter54 = this.basis[iter54];
+          iter54.write(output);
+        }
+      }
+      output.writeListEnd();
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -2787,12 +2901,12 @@ const GetManyRequest = module.exports.GetManyRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.keys = [];
-          const _rtmp346 = input.readListBegin();
-          const _size45 = _rtmp346.size || 0;
-          for (let _i47 = 0; _i47 < _size45; ++_i47) {
-            let elem48 = null;
-            elem48 = input.readString();
-            this.keys.push(elem48);
+          const _rtmp356 = input.readListBegin();
+          const _size55 = _rtmp356.size || 0;
+          for (let _i57 = 0; _i57 < _size55; ++_i57) {
+            let elem58 = null;
+            elem58 = input.readString();
+            this.keys.push(elem58);
           }
           input.readListEnd();
         } else {
@@ -2802,13 +2916,13 @@ const GetManyRequest = module.exports.GetManyRequest = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.needs = [];
-          const _rtmp350 = input.readListBegin();
-          const _size49 = _rtmp350.size || 0;
-          for (let _i51 = 0; _i51 < _size49; ++_i51) {
-            let elem52 = null;
-            elem52 = new ttypes.VectorEntry();
-            elem52.read(input);
-            this.needs.push(elem52);
+          const _rtmp360 = input.readListBegin();
+          const _size59 = _rtmp360.size || 0;
+          for (let _i61 = 0; _i61 < _size59; ++_i61) {
+            let elem62 = null;
+            elem62 = new ttypes.VectorEntry();
+            elem62.read(input);
+            this.needs.push(elem62);
           }
           input.readListEnd();
         } else {
@@ -2836,10 +2950,10 @@ const GetManyRequest = module.exports.GetManyRequest = class {
     if (this.keys !== null && this.keys !== undefined) {
       output.writeFieldBegin('keys', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRING, this.keys.length);
-      for (let iter53 in this.keys) {
-        if (this.keys.hasOwnProperty(iter53)) {
-          iter53 = this.keys[iter53];
-          output.writeString(iter53);
+      for (let iter63 in this.keys) {
+        if (this.keys.hasOwnProperty(iter63)) {
+          iter63 = this.keys[iter63];
+          output.writeString(iter63);
         }
       }
       output.writeListEnd();
@@ -2848,10 +2962,10 @@ const GetManyRequest = module.exports.GetManyRequest = class {
     if (this.needs !== null && this.needs !== undefined) {
       output.writeFieldBegin('needs', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.needs.length);
-      for (let iter54 in this.needs) {
-        if (this.needs.hasOwnProperty(iter54)) {
-          iter54 = this.needs[iter54];
-          iter54.write(output);
+      for (let iter64 in this.needs) {
+        if (this.needs.hasOwnProperty(iter64)) {
+          iter64 = this.needs[iter64];
+          iter64.write(output);
         }
       }
       output.writeListEnd();
@@ -2939,6 +3053,8 @@ const Lookups = module.exports.Lookups = class {
   constructor(args) {
     this.lookups = null;
     this.expired = null;
+    this.absent = null;
+    this.unnamed = null;
     if (args) {
       if (args.lookups !== undefined && args.lookups !== null) {
         this.lookups = Thrift.copyList(args.lookups, [ttypes.Lookup]);
@@ -2947,6 +3063,12 @@ const Lookups = module.exports.Lookups = class {
       }
       if (args.expired !== undefined && args.expired !== null) {
         this.expired = args.expired;
+      }
+      if (args.absent !== undefined && args.absent !== null) {
+        this.absent = Thrift.copyList(args.absent, [ttypes.AbsentKey]);
+      }
+      if (args.unnamed !== undefined && args.unnamed !== null) {
+        this.unnamed = Thrift.copyList(args.unnamed, [ttypes.VectorEntry]);
       }
     }
   }
@@ -2964,13 +3086,13 @@ const Lookups = module.exports.Lookups = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.lookups = [];
-          const _rtmp356 = input.readListBegin();
-          const _size55 = _rtmp356.size || 0;
-          for (let _i57 = 0; _i57 < _size55; ++_i57) {
-            let elem58 = null;
-            elem58 = new ttypes.Lookup();
-            elem58.read(input);
-            this.lookups.push(elem58);
+          const _rtmp366 = input.readListBegin();
+          const _size65 = _rtmp366.size || 0;
+          for (let _i67 = 0; _i67 < _size65; ++_i67) {
+            let elem68 = null;
+            elem68 = new ttypes.Lookup();
+            elem68.read(input);
+            this.lookups.push(elem68);
           }
           input.readListEnd();
         } else {
@@ -2980,6 +3102,38 @@ const Lookups = module.exports.Lookups = class {
         case 2:
         if (ftype == Thrift.Type.I64) {
           this.expired = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 3:
+        if (ftype == Thrift.Type.LIST) {
+          this.absent = [];
+          const _rtmp370 = input.readListBegin();
+          const _size69 = _rtmp370.size || 0;
+          for (let _i71 = 0; _i71 < _size69; ++_i71) {
+            let elem72 = null;
+            elem72 = new ttypes.AbsentKey();
+            elem72.read(input);
+            this.absent.push(elem72);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 4:
+        if (ftype == Thrift.Type.LIST) {
+          this.unnamed = [];
+          const _rtmp374 = input.readListBegin();
+          const _size73 = _rtmp374.size || 0;
+          for (let _i75 = 0; _i75 < _size73; ++_i75) {
+            let elem76 = null;
+            elem76 = new ttypes.VectorEntry();
+            elem76.read(input);
+            this.unnamed.push(elem76);
+          }
+          input.readListEnd();
         } else {
           input.skip(ftype);
         }
@@ -2998,10 +3152,10 @@ const Lookups = module.exports.Lookups = class {
     if (this.lookups !== null && this.lookups !== undefined) {
       output.writeFieldBegin('lookups', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.lookups.length);
-      for (let iter59 in this.lookups) {
-        if (this.lookups.hasOwnProperty(iter59)) {
-          iter59 = this.lookups[iter59];
-          iter59.write(output);
+      for (let iter77 in this.lookups) {
+        if (this.lookups.hasOwnProperty(iter77)) {
+          iter77 = this.lookups[iter77];
+          iter77.write(output);
         }
       }
       output.writeListEnd();
@@ -3010,6 +3164,30 @@ const Lookups = module.exports.Lookups = class {
     if (this.expired !== null && this.expired !== undefined) {
       output.writeFieldBegin('expired', Thrift.Type.I64, 2);
       output.writeI64(this.expired);
+      output.writeFieldEnd();
+    }
+    if (this.absent !== null && this.absent !== undefined) {
+      output.writeFieldBegin('absent', Thrift.Type.LIST, 3);
+      output.writeListBegin(Thrift.Type.STRUCT, this.absent.length);
+      for (let iter78 in this.absent) {
+        if (this.absent.hasOwnProperty(iter78)) {
+          iter78 = this.absent[iter78];
+          iter78.write(output);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    if (this.unnamed !== null && this.unnamed !== undefined) {
+      output.writeFieldBegin('unnamed', Thrift.Type.LIST, 4);
+      output.writeListBegin(Thrift.Type.STRUCT, this.unnamed.length);
+      for (let iter79 in this.unnamed) {
+        if (this.unnamed.hasOwnProperty(iter79)) {
+          iter79 = this.unnamed[iter79];
+          iter79.write(output);
+        }
+      }
+      output.writeListEnd();
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -3195,13 +3373,13 @@ const ScanRequest = module.exports.ScanRequest = class {
         case 8:
         if (ftype == Thrift.Type.LIST) {
           this.needs = [];
-          const _rtmp361 = input.readListBegin();
-          const _size60 = _rtmp361.size || 0;
-          for (let _i62 = 0; _i62 < _size60; ++_i62) {
-            let elem63 = null;
-            elem63 = new ttypes.VectorEntry();
-            elem63.read(input);
-            this.needs.push(elem63);
+          const _rtmp381 = input.readListBegin();
+          const _size80 = _rtmp381.size || 0;
+          for (let _i82 = 0; _i82 < _size80; ++_i82) {
+            let elem83 = null;
+            elem83 = new ttypes.VectorEntry();
+            elem83.read(input);
+            this.needs.push(elem83);
           }
           input.readListEnd();
         } else {
@@ -3264,10 +3442,10 @@ const ScanRequest = module.exports.ScanRequest = class {
     if (this.needs !== null && this.needs !== undefined) {
       output.writeFieldBegin('needs', Thrift.Type.LIST, 8);
       output.writeListBegin(Thrift.Type.STRUCT, this.needs.length);
-      for (let iter64 in this.needs) {
-        if (this.needs.hasOwnProperty(iter64)) {
-          iter64 = this.needs[iter64];
-          iter64.write(output);
+      for (let iter84 in this.needs) {
+        if (this.needs.hasOwnProperty(iter84)) {
+          iter84 = this.needs[iter84];
+          iter84.write(output);
         }
       }
       output.writeListEnd();
@@ -3359,13 +3537,13 @@ const ScanEntry = module.exports.ScanEntry = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.basis = [];
-          const _rtmp366 = input.readListBegin();
-          const _size65 = _rtmp366.size || 0;
-          for (let _i67 = 0; _i67 < _size65; ++_i67) {
-            let elem68 = null;
-            elem68 = new ttypes.VectorEntry();
-            elem68.read(input);
-            this.basis.push(elem68);
+          const _rtmp386 = input.readListBegin();
+          const _size85 = _rtmp386.size || 0;
+          for (let _i87 = 0; _i87 < _size85; ++_i87) {
+            let elem88 = null;
+            elem88 = new ttypes.VectorEntry();
+            elem88.read(input);
+            this.basis.push(elem88);
           }
           input.readListEnd();
         } else {
@@ -3422,10 +3600,10 @@ const ScanEntry = module.exports.ScanEntry = class {
     if (this.basis !== null && this.basis !== undefined) {
       output.writeFieldBegin('basis', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.basis.length);
-      for (let iter69 in this.basis) {
-        if (this.basis.hasOwnProperty(iter69)) {
-          iter69 = this.basis[iter69];
-          iter69.write(output);
+      for (let iter89 in this.basis) {
+        if (this.basis.hasOwnProperty(iter89)) {
+          iter89 = this.basis[iter89];
+          iter89.write(output);
         }
       }
       output.writeListEnd();
@@ -3458,6 +3636,8 @@ const ScanPage = module.exports.ScanPage = class {
     this.upTo = null;
     this.snapshot = null;
     this.expired = null;
+    this.absent = null;
+    this.unnamed = null;
     if (args) {
       if (args.entries !== undefined && args.entries !== null) {
         this.entries = Thrift.copyList(args.entries, [ttypes.ScanEntry]);
@@ -3472,6 +3652,12 @@ const ScanPage = module.exports.ScanPage = class {
       }
       if (args.expired !== undefined && args.expired !== null) {
         this.expired = args.expired;
+      }
+      if (args.absent !== undefined && args.absent !== null) {
+        this.absent = Thrift.copyList(args.absent, [ttypes.AbsentKey]);
+      }
+      if (args.unnamed !== undefined && args.unnamed !== null) {
+        this.unnamed = Thrift.copyList(args.unnamed, [ttypes.VectorEntry]);
       }
     }
   }
@@ -3489,13 +3675,13 @@ const ScanPage = module.exports.ScanPage = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.entries = [];
-          const _rtmp371 = input.readListBegin();
-          const _size70 = _rtmp371.size || 0;
-          for (let _i72 = 0; _i72 < _size70; ++_i72) {
-            let elem73 = null;
-            elem73 = new ttypes.ScanEntry();
-            elem73.read(input);
-            this.entries.push(elem73);
+          const _rtmp391 = input.readListBegin();
+          const _size90 = _rtmp391.size || 0;
+          for (let _i92 = 0; _i92 < _size90; ++_i92) {
+            let elem93 = null;
+            elem93 = new ttypes.ScanEntry();
+            elem93.read(input);
+            this.entries.push(elem93);
           }
           input.readListEnd();
         } else {
@@ -3523,6 +3709,38 @@ const ScanPage = module.exports.ScanPage = class {
           input.skip(ftype);
         }
         break;
+        case 5:
+        if (ftype == Thrift.Type.LIST) {
+          this.absent = [];
+          const _rtmp395 = input.readListBegin();
+          const _size94 = _rtmp395.size || 0;
+          for (let _i96 = 0; _i96 < _size94; ++_i96) {
+            let elem97 = null;
+            elem97 = new ttypes.AbsentKey();
+            elem97.read(input);
+            this.absent.push(elem97);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 6:
+        if (ftype == Thrift.Type.LIST) {
+          this.unnamed = [];
+          const _rtmp399 = input.readListBegin();
+          const _size98 = _rtmp399.size || 0;
+          for (let _i100 = 0; _i100 < _size98; ++_i100) {
+            let elem101 = null;
+            elem101 = new ttypes.VectorEntry();
+            elem101.read(input);
+            this.unnamed.push(elem101);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -3537,10 +3755,10 @@ const ScanPage = module.exports.ScanPage = class {
     if (this.entries !== null && this.entries !== undefined) {
       output.writeFieldBegin('entries', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.entries.length);
-      for (let iter74 in this.entries) {
-        if (this.entries.hasOwnProperty(iter74)) {
-          iter74 = this.entries[iter74];
-          iter74.write(output);
+      for (let iter102 in this.entries) {
+        if (this.entries.hasOwnProperty(iter102)) {
+          iter102 = this.entries[iter102];
+          iter102.write(output);
         }
       }
       output.writeListEnd();
@@ -3559,6 +3777,30 @@ const ScanPage = module.exports.ScanPage = class {
     if (this.expired !== null && this.expired !== undefined) {
       output.writeFieldBegin('expired', Thrift.Type.I64, 4);
       output.writeI64(this.expired);
+      output.writeFieldEnd();
+    }
+    if (this.absent !== null && this.absent !== undefined) {
+      output.writeFieldBegin('absent', Thrift.Type.LIST, 5);
+      output.writeListBegin(Thrift.Type.STRUCT, this.absent.length);
+      for (let iter103 in this.absent) {
+        if (this.absent.hasOwnProperty(iter103)) {
+          iter103 = this.absent[iter103];
+          iter103.write(output);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    if (this.unnamed !== null && this.unnamed !== undefined) {
+      output.writeFieldBegin('unnamed', Thrift.Type.LIST, 6);
+      output.writeListBegin(Thrift.Type.STRUCT, this.unnamed.length);
+      for (let iter104 in this.unnamed) {
+        if (this.unnamed.hasOwnProperty(iter104)) {
+          iter104 = this.unnamed[iter104];
+          iter104.write(output);
+        }
+      }
+      output.writeListEnd();
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -3665,13 +3907,13 @@ const HoldsRequest = module.exports.HoldsRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.needs = [];
-          const _rtmp376 = input.readListBegin();
-          const _size75 = _rtmp376.size || 0;
-          for (let _i77 = 0; _i77 < _size75; ++_i77) {
-            let elem78 = null;
-            elem78 = new ttypes.VectorEntry();
-            elem78.read(input);
-            this.needs.push(elem78);
+          const _rtmp3106 = input.readListBegin();
+          const _size105 = _rtmp3106.size || 0;
+          for (let _i107 = 0; _i107 < _size105; ++_i107) {
+            let elem108 = null;
+            elem108 = new ttypes.VectorEntry();
+            elem108.read(input);
+            this.needs.push(elem108);
           }
           input.readListEnd();
         } else {
@@ -3699,10 +3941,10 @@ const HoldsRequest = module.exports.HoldsRequest = class {
     if (this.needs !== null && this.needs !== undefined) {
       output.writeFieldBegin('needs', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.needs.length);
-      for (let iter79 in this.needs) {
-        if (this.needs.hasOwnProperty(iter79)) {
-          iter79 = this.needs[iter79];
-          iter79.write(output);
+      for (let iter109 in this.needs) {
+        if (this.needs.hasOwnProperty(iter109)) {
+          iter109 = this.needs[iter109];
+          iter109.write(output);
         }
       }
       output.writeListEnd();
@@ -3746,13 +3988,13 @@ const HoldsReply = module.exports.HoldsReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.missing = [];
-          const _rtmp381 = input.readListBegin();
-          const _size80 = _rtmp381.size || 0;
-          for (let _i82 = 0; _i82 < _size80; ++_i82) {
-            let elem83 = null;
-            elem83 = new ttypes.VectorEntry();
-            elem83.read(input);
-            this.missing.push(elem83);
+          const _rtmp3111 = input.readListBegin();
+          const _size110 = _rtmp3111.size || 0;
+          for (let _i112 = 0; _i112 < _size110; ++_i112) {
+            let elem113 = null;
+            elem113 = new ttypes.VectorEntry();
+            elem113.read(input);
+            this.missing.push(elem113);
           }
           input.readListEnd();
         } else {
@@ -3780,10 +4022,10 @@ const HoldsReply = module.exports.HoldsReply = class {
     if (this.missing !== null && this.missing !== undefined) {
       output.writeFieldBegin('missing', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.missing.length);
-      for (let iter84 in this.missing) {
-        if (this.missing.hasOwnProperty(iter84)) {
-          iter84 = this.missing[iter84];
-          iter84.write(output);
+      for (let iter114 in this.missing) {
+        if (this.missing.hasOwnProperty(iter114)) {
+          iter114 = this.missing[iter114];
+          iter114.write(output);
         }
       }
       output.writeListEnd();
@@ -3943,13 +4185,13 @@ const WriteStateReply = module.exports.WriteStateReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.holders = [];
-          const _rtmp386 = input.readListBegin();
-          const _size85 = _rtmp386.size || 0;
-          for (let _i87 = 0; _i87 < _size85; ++_i87) {
-            let elem88 = null;
-            elem88 = new ttypes.Origin();
-            elem88.read(input);
-            this.holders.push(elem88);
+          const _rtmp3116 = input.readListBegin();
+          const _size115 = _rtmp3116.size || 0;
+          for (let _i117 = 0; _i117 < _size115; ++_i117) {
+            let elem118 = null;
+            elem118 = new ttypes.Origin();
+            elem118.read(input);
+            this.holders.push(elem118);
           }
           input.readListEnd();
         } else {
@@ -3959,13 +4201,13 @@ const WriteStateReply = module.exports.WriteStateReply = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.waitsFor = [];
-          const _rtmp390 = input.readListBegin();
-          const _size89 = _rtmp390.size || 0;
-          for (let _i91 = 0; _i91 < _size89; ++_i91) {
-            let elem92 = null;
-            elem92 = new ttypes.Origin();
-            elem92.read(input);
-            this.waitsFor.push(elem92);
+          const _rtmp3120 = input.readListBegin();
+          const _size119 = _rtmp3120.size || 0;
+          for (let _i121 = 0; _i121 < _size119; ++_i121) {
+            let elem122 = null;
+            elem122 = new ttypes.Origin();
+            elem122.read(input);
+            this.waitsFor.push(elem122);
           }
           input.readListEnd();
         } else {
@@ -3993,10 +4235,10 @@ const WriteStateReply = module.exports.WriteStateReply = class {
     if (this.holders !== null && this.holders !== undefined) {
       output.writeFieldBegin('holders', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.holders.length);
-      for (let iter93 in this.holders) {
-        if (this.holders.hasOwnProperty(iter93)) {
-          iter93 = this.holders[iter93];
-          iter93.write(output);
+      for (let iter123 in this.holders) {
+        if (this.holders.hasOwnProperty(iter123)) {
+          iter123 = this.holders[iter123];
+          iter123.write(output);
         }
       }
       output.writeListEnd();
@@ -4005,10 +4247,10 @@ const WriteStateReply = module.exports.WriteStateReply = class {
     if (this.waitsFor !== null && this.waitsFor !== undefined) {
       output.writeFieldBegin('waitsFor', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.waitsFor.length);
-      for (let iter94 in this.waitsFor) {
-        if (this.waitsFor.hasOwnProperty(iter94)) {
-          iter94 = this.waitsFor[iter94];
-          iter94.write(output);
+      for (let iter124 in this.waitsFor) {
+        if (this.waitsFor.hasOwnProperty(iter124)) {
+          iter124 = this.waitsFor[iter124];
+          iter124.write(output);
         }
       }
       output.writeListEnd();
@@ -4064,13 +4306,13 @@ const WatchCursor = module.exports.WatchCursor = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.told = [];
-          const _rtmp396 = input.readListBegin();
-          const _size95 = _rtmp396.size || 0;
-          for (let _i97 = 0; _i97 < _size95; ++_i97) {
-            let elem98 = null;
-            elem98 = new ttypes.VectorEntry();
-            elem98.read(input);
-            this.told.push(elem98);
+          const _rtmp3126 = input.readListBegin();
+          const _size125 = _rtmp3126.size || 0;
+          for (let _i127 = 0; _i127 < _size125; ++_i127) {
+            let elem128 = null;
+            elem128 = new ttypes.VectorEntry();
+            elem128.read(input);
+            this.told.push(elem128);
           }
           input.readListEnd();
         } else {
@@ -4080,13 +4322,13 @@ const WatchCursor = module.exports.WatchCursor = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.target = [];
-          const _rtmp3100 = input.readListBegin();
-          const _size99 = _rtmp3100.size || 0;
-          for (let _i101 = 0; _i101 < _size99; ++_i101) {
-            let elem102 = null;
-            elem102 = new ttypes.VectorEntry();
-            elem102.read(input);
-            this.target.push(elem102);
+          const _rtmp3130 = input.readListBegin();
+          const _size129 = _rtmp3130.size || 0;
+          for (let _i131 = 0; _i131 < _size129; ++_i131) {
+            let elem132 = null;
+            elem132 = new ttypes.VectorEntry();
+            elem132.read(input);
+            this.target.push(elem132);
           }
           input.readListEnd();
         } else {
@@ -4121,10 +4363,10 @@ const WatchCursor = module.exports.WatchCursor = class {
     if (this.told !== null && this.told !== undefined) {
       output.writeFieldBegin('told', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.told.length);
-      for (let iter103 in this.told) {
-        if (this.told.hasOwnProperty(iter103)) {
-          iter103 = this.told[iter103];
-          iter103.write(output);
+      for (let iter133 in this.told) {
+        if (this.told.hasOwnProperty(iter133)) {
+          iter133 = this.told[iter133];
+          iter133.write(output);
         }
       }
       output.writeListEnd();
@@ -4133,10 +4375,10 @@ const WatchCursor = module.exports.WatchCursor = class {
     if (this.target !== null && this.target !== undefined) {
       output.writeFieldBegin('target', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.target.length);
-      for (let iter104 in this.target) {
-        if (this.target.hasOwnProperty(iter104)) {
-          iter104 = this.target[iter104];
-          iter104.write(output);
+      for (let iter134 in this.target) {
+        if (this.target.hasOwnProperty(iter134)) {
+          iter134 = this.target[iter134];
+          iter134.write(output);
         }
       }
       output.writeListEnd();
@@ -4333,13 +4575,13 @@ const WatchRequest = module.exports.WatchRequest = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.needs = [];
-          const _rtmp3106 = input.readListBegin();
-          const _size105 = _rtmp3106.size || 0;
-          for (let _i107 = 0; _i107 < _size105; ++_i107) {
-            let elem108 = null;
-            elem108 = new ttypes.VectorEntry();
-            elem108.read(input);
-            this.needs.push(elem108);
+          const _rtmp3136 = input.readListBegin();
+          const _size135 = _rtmp3136.size || 0;
+          for (let _i137 = 0; _i137 < _size135; ++_i137) {
+            let elem138 = null;
+            elem138 = new ttypes.VectorEntry();
+            elem138.read(input);
+            this.needs.push(elem138);
           }
           input.readListEnd();
         } else {
@@ -4391,10 +4633,10 @@ const WatchRequest = module.exports.WatchRequest = class {
     if (this.needs !== null && this.needs !== undefined) {
       output.writeFieldBegin('needs', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.needs.length);
-      for (let iter109 in this.needs) {
-        if (this.needs.hasOwnProperty(iter109)) {
-          iter109 = this.needs[iter109];
-          iter109.write(output);
+      for (let iter139 in this.needs) {
+        if (this.needs.hasOwnProperty(iter139)) {
+          iter139 = this.needs[iter139];
+          iter139.write(output);
         }
       }
       output.writeListEnd();
@@ -4554,13 +4796,13 @@ const WatchChange = module.exports.WatchChange = class {
         case 9:
         if (ftype == Thrift.Type.LIST) {
           this.basis = [];
-          const _rtmp3111 = input.readListBegin();
-          const _size110 = _rtmp3111.size || 0;
-          for (let _i112 = 0; _i112 < _size110; ++_i112) {
-            let elem113 = null;
-            elem113 = new ttypes.VectorEntry();
-            elem113.read(input);
-            this.basis.push(elem113);
+          const _rtmp3141 = input.readListBegin();
+          const _size140 = _rtmp3141.size || 0;
+          for (let _i142 = 0; _i142 < _size140; ++_i142) {
+            let elem143 = null;
+            elem143 = new ttypes.VectorEntry();
+            elem143.read(input);
+            this.basis.push(elem143);
           }
           input.readListEnd();
         } else {
@@ -4635,10 +4877,10 @@ const WatchChange = module.exports.WatchChange = class {
     if (this.basis !== null && this.basis !== undefined) {
       output.writeFieldBegin('basis', Thrift.Type.LIST, 9);
       output.writeListBegin(Thrift.Type.STRUCT, this.basis.length);
-      for (let iter114 in this.basis) {
-        if (this.basis.hasOwnProperty(iter114)) {
-          iter114 = this.basis[iter114];
-          iter114.write(output);
+      for (let iter144 in this.basis) {
+        if (this.basis.hasOwnProperty(iter144)) {
+          iter144 = this.basis[iter144];
+          iter144.write(output);
         }
       }
       output.writeListEnd();
@@ -4665,6 +4907,8 @@ const WatchChanges = module.exports.WatchChanges = class {
     this.changes = null;
     this.cursor = null;
     this.more = null;
+    this.absent = null;
+    this.unnamed = null;
     if (args) {
       if (args.changes !== undefined && args.changes !== null) {
         this.changes = Thrift.copyList(args.changes, [ttypes.WatchChange]);
@@ -4680,6 +4924,12 @@ const WatchChanges = module.exports.WatchChanges = class {
         this.more = args.more;
       } else {
         throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field more is unset!');
+      }
+      if (args.absent !== undefined && args.absent !== null) {
+        this.absent = Thrift.copyList(args.absent, [ttypes.AbsentKey]);
+      }
+      if (args.unnamed !== undefined && args.unnamed !== null) {
+        this.unnamed = Thrift.copyList(args.unnamed, [ttypes.VectorEntry]);
       }
     }
   }
@@ -4697,13 +4947,13 @@ const WatchChanges = module.exports.WatchChanges = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.changes = [];
-          const _rtmp3116 = input.readListBegin();
-          const _size115 = _rtmp3116.size || 0;
-          for (let _i117 = 0; _i117 < _size115; ++_i117) {
-            let elem118 = null;
-            elem118 = new ttypes.WatchChange();
-            elem118.read(input);
-            this.changes.push(elem118);
+          const _rtmp3146 = input.readListBegin();
+          const _size145 = _rtmp3146.size || 0;
+          for (let _i147 = 0; _i147 < _size145; ++_i147) {
+            let elem148 = null;
+            elem148 = new ttypes.WatchChange();
+            elem148.read(input);
+            this.changes.push(elem148);
           }
           input.readListEnd();
         } else {
@@ -4725,6 +4975,38 @@ const WatchChanges = module.exports.WatchChanges = class {
           input.skip(ftype);
         }
         break;
+        case 4:
+        if (ftype == Thrift.Type.LIST) {
+          this.absent = [];
+          const _rtmp3150 = input.readListBegin();
+          const _size149 = _rtmp3150.size || 0;
+          for (let _i151 = 0; _i151 < _size149; ++_i151) {
+            let elem152 = null;
+            elem152 = new ttypes.AbsentKey();
+            elem152.read(input);
+            this.absent.push(elem152);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 5:
+        if (ftype == Thrift.Type.LIST) {
+          this.unnamed = [];
+          const _rtmp3154 = input.readListBegin();
+          const _size153 = _rtmp3154.size || 0;
+          for (let _i155 = 0; _i155 < _size153; ++_i155) {
+            let elem156 = null;
+            elem156 = new ttypes.VectorEntry();
+            elem156.read(input);
+            this.unnamed.push(elem156);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -4739,10 +5021,10 @@ const WatchChanges = module.exports.WatchChanges = class {
     if (this.changes !== null && this.changes !== undefined) {
       output.writeFieldBegin('changes', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.changes.length);
-      for (let iter119 in this.changes) {
-        if (this.changes.hasOwnProperty(iter119)) {
-          iter119 = this.changes[iter119];
-          iter119.write(output);
+      for (let iter157 in this.changes) {
+        if (this.changes.hasOwnProperty(iter157)) {
+          iter157 = this.changes[iter157];
+          iter157.write(output);
         }
       }
       output.writeListEnd();
@@ -4756,6 +5038,30 @@ const WatchChanges = module.exports.WatchChanges = class {
     if (this.more !== null && this.more !== undefined) {
       output.writeFieldBegin('more', Thrift.Type.BOOL, 3);
       output.writeBool(this.more);
+      output.writeFieldEnd();
+    }
+    if (this.absent !== null && this.absent !== undefined) {
+      output.writeFieldBegin('absent', Thrift.Type.LIST, 4);
+      output.writeListBegin(Thrift.Type.STRUCT, this.absent.length);
+      for (let iter158 in this.absent) {
+        if (this.absent.hasOwnProperty(iter158)) {
+          iter158 = this.absent[iter158];
+          iter158.write(output);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    if (this.unnamed !== null && this.unnamed !== undefined) {
+      output.writeFieldBegin('unnamed', Thrift.Type.LIST, 5);
+      output.writeListBegin(Thrift.Type.STRUCT, this.unnamed.length);
+      for (let iter159 in this.unnamed) {
+        if (this.unnamed.hasOwnProperty(iter159)) {
+          iter159 = this.unnamed[iter159];
+          iter159.write(output);
+        }
+      }
+      output.writeListEnd();
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -4904,13 +5210,13 @@ const HistoryRequest = module.exports.HistoryRequest = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.needs = [];
-          const _rtmp3121 = input.readListBegin();
-          const _size120 = _rtmp3121.size || 0;
-          for (let _i122 = 0; _i122 < _size120; ++_i122) {
-            let elem123 = null;
-            elem123 = new ttypes.VectorEntry();
-            elem123.read(input);
-            this.needs.push(elem123);
+          const _rtmp3161 = input.readListBegin();
+          const _size160 = _rtmp3161.size || 0;
+          for (let _i162 = 0; _i162 < _size160; ++_i162) {
+            let elem163 = null;
+            elem163 = new ttypes.VectorEntry();
+            elem163.read(input);
+            this.needs.push(elem163);
           }
           input.readListEnd();
         } else {
@@ -4951,10 +5257,10 @@ const HistoryRequest = module.exports.HistoryRequest = class {
     if (this.needs !== null && this.needs !== undefined) {
       output.writeFieldBegin('needs', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.needs.length);
-      for (let iter124 in this.needs) {
-        if (this.needs.hasOwnProperty(iter124)) {
-          iter124 = this.needs[iter124];
-          iter124.write(output);
+      for (let iter164 in this.needs) {
+        if (this.needs.hasOwnProperty(iter164)) {
+          iter164 = this.needs[iter164];
+          iter164.write(output);
         }
       }
       output.writeListEnd();
@@ -5720,6 +6026,7 @@ const HistoryPage = module.exports.HistoryPage = class {
     this.base = null;
     this.writes = null;
     this.more = null;
+    this.basis = null;
     if (args) {
       if (args.base !== undefined && args.base !== null) {
         this.base = new ttypes.PastBase(args.base);
@@ -5733,6 +6040,9 @@ const HistoryPage = module.exports.HistoryPage = class {
         this.more = args.more;
       } else {
         throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field more is unset!');
+      }
+      if (args.basis !== undefined && args.basis !== null) {
+        this.basis = Thrift.copyList(args.basis, [ttypes.VectorEntry]);
       }
     }
   }
@@ -5758,13 +6068,13 @@ const HistoryPage = module.exports.HistoryPage = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.writes = [];
-          const _rtmp3126 = input.readListBegin();
-          const _size125 = _rtmp3126.size || 0;
-          for (let _i127 = 0; _i127 < _size125; ++_i127) {
-            let elem128 = null;
-            elem128 = new ttypes.PastWrite();
-            elem128.read(input);
-            this.writes.push(elem128);
+          const _rtmp3166 = input.readListBegin();
+          const _size165 = _rtmp3166.size || 0;
+          for (let _i167 = 0; _i167 < _size165; ++_i167) {
+            let elem168 = null;
+            elem168 = new ttypes.PastWrite();
+            elem168.read(input);
+            this.writes.push(elem168);
           }
           input.readListEnd();
         } else {
@@ -5774,6 +6084,22 @@ const HistoryPage = module.exports.HistoryPage = class {
         case 3:
         if (ftype == Thrift.Type.BOOL) {
           this.more = input.readBool();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 4:
+        if (ftype == Thrift.Type.LIST) {
+          this.basis = [];
+          const _rtmp3170 = input.readListBegin();
+          const _size169 = _rtmp3170.size || 0;
+          for (let _i171 = 0; _i171 < _size169; ++_i171) {
+            let elem172 = null;
+            elem172 = new ttypes.VectorEntry();
+            elem172.read(input);
+            this.basis.push(elem172);
+          }
+          input.readListEnd();
         } else {
           input.skip(ftype);
         }
@@ -5797,10 +6123,10 @@ const HistoryPage = module.exports.HistoryPage = class {
     if (this.writes !== null && this.writes !== undefined) {
       output.writeFieldBegin('writes', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.writes.length);
-      for (let iter129 in this.writes) {
-        if (this.writes.hasOwnProperty(iter129)) {
-          iter129 = this.writes[iter129];
-          iter129.write(output);
+      for (let iter173 in this.writes) {
+        if (this.writes.hasOwnProperty(iter173)) {
+          iter173 = this.writes[iter173];
+          iter173.write(output);
         }
       }
       output.writeListEnd();
@@ -5809,6 +6135,18 @@ const HistoryPage = module.exports.HistoryPage = class {
     if (this.more !== null && this.more !== undefined) {
       output.writeFieldBegin('more', Thrift.Type.BOOL, 3);
       output.writeBool(this.more);
+      output.writeFieldEnd();
+    }
+    if (this.basis !== null && this.basis !== undefined) {
+      output.writeFieldBegin('basis', Thrift.Type.LIST, 4);
+      output.writeListBegin(Thrift.Type.STRUCT, this.basis.length);
+      for (let iter174 in this.basis) {
+        if (this.basis.hasOwnProperty(iter174)) {
+          iter174 = this.basis[iter174];
+          iter174.write(output);
+        }
+      }
+      output.writeListEnd();
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -5919,13 +6257,13 @@ const ConflictCursor = module.exports.ConflictCursor = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.told = [];
-          const _rtmp3131 = input.readListBegin();
-          const _size130 = _rtmp3131.size || 0;
-          for (let _i132 = 0; _i132 < _size130; ++_i132) {
-            let elem133 = null;
-            elem133 = new ttypes.VectorEntry();
-            elem133.read(input);
-            this.told.push(elem133);
+          const _rtmp3176 = input.readListBegin();
+          const _size175 = _rtmp3176.size || 0;
+          for (let _i177 = 0; _i177 < _size175; ++_i177) {
+            let elem178 = null;
+            elem178 = new ttypes.VectorEntry();
+            elem178.read(input);
+            this.told.push(elem178);
           }
           input.readListEnd();
         } else {
@@ -5935,13 +6273,13 @@ const ConflictCursor = module.exports.ConflictCursor = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.target = [];
-          const _rtmp3135 = input.readListBegin();
-          const _size134 = _rtmp3135.size || 0;
-          for (let _i136 = 0; _i136 < _size134; ++_i136) {
-            let elem137 = null;
-            elem137 = new ttypes.VectorEntry();
-            elem137.read(input);
-            this.target.push(elem137);
+          const _rtmp3180 = input.readListBegin();
+          const _size179 = _rtmp3180.size || 0;
+          for (let _i181 = 0; _i181 < _size179; ++_i181) {
+            let elem182 = null;
+            elem182 = new ttypes.VectorEntry();
+            elem182.read(input);
+            this.target.push(elem182);
           }
           input.readListEnd();
         } else {
@@ -5970,10 +6308,10 @@ const ConflictCursor = module.exports.ConflictCursor = class {
     if (this.told !== null && this.told !== undefined) {
       output.writeFieldBegin('told', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.told.length);
-      for (let iter138 in this.told) {
-        if (this.told.hasOwnProperty(iter138)) {
-          iter138 = this.told[iter138];
-          iter138.write(output);
+      for (let iter183 in this.told) {
+        if (this.told.hasOwnProperty(iter183)) {
+          iter183 = this.told[iter183];
+          iter183.write(output);
         }
       }
       output.writeListEnd();
@@ -5982,10 +6320,10 @@ const ConflictCursor = module.exports.ConflictCursor = class {
     if (this.target !== null && this.target !== undefined) {
       output.writeFieldBegin('target', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.target.length);
-      for (let iter139 in this.target) {
-        if (this.target.hasOwnProperty(iter139)) {
-          iter139 = this.target[iter139];
-          iter139.write(output);
+      for (let iter184 in this.target) {
+        if (this.target.hasOwnProperty(iter184)) {
+          iter184 = this.target[iter184];
+          iter184.write(output);
         }
       }
       output.writeListEnd();
@@ -6184,13 +6522,13 @@ const ConflictsRequest = module.exports.ConflictsRequest = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.needs = [];
-          const _rtmp3141 = input.readListBegin();
-          const _size140 = _rtmp3141.size || 0;
-          for (let _i142 = 0; _i142 < _size140; ++_i142) {
-            let elem143 = null;
-            elem143 = new ttypes.VectorEntry();
-            elem143.read(input);
-            this.needs.push(elem143);
+          const _rtmp3186 = input.readListBegin();
+          const _size185 = _rtmp3186.size || 0;
+          for (let _i187 = 0; _i187 < _size185; ++_i187) {
+            let elem188 = null;
+            elem188 = new ttypes.VectorEntry();
+            elem188.read(input);
+            this.needs.push(elem188);
           }
           input.readListEnd();
         } else {
@@ -6228,10 +6566,10 @@ const ConflictsRequest = module.exports.ConflictsRequest = class {
     if (this.needs !== null && this.needs !== undefined) {
       output.writeFieldBegin('needs', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.needs.length);
-      for (let iter144 in this.needs) {
-        if (this.needs.hasOwnProperty(iter144)) {
-          iter144 = this.needs[iter144];
-          iter144.write(output);
+      for (let iter189 in this.needs) {
+        if (this.needs.hasOwnProperty(iter189)) {
+          iter189 = this.needs[iter189];
+          iter189.write(output);
         }
       }
       output.writeListEnd();
@@ -6443,13 +6781,13 @@ const Conflicts = module.exports.Conflicts = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.conflicts = [];
-          const _rtmp3146 = input.readListBegin();
-          const _size145 = _rtmp3146.size || 0;
-          for (let _i147 = 0; _i147 < _size145; ++_i147) {
-            let elem148 = null;
-            elem148 = new ttypes.Conflict();
-            elem148.read(input);
-            this.conflicts.push(elem148);
+          const _rtmp3191 = input.readListBegin();
+          const _size190 = _rtmp3191.size || 0;
+          for (let _i192 = 0; _i192 < _size190; ++_i192) {
+            let elem193 = null;
+            elem193 = new ttypes.Conflict();
+            elem193.read(input);
+            this.conflicts.push(elem193);
           }
           input.readListEnd();
         } else {
@@ -6485,10 +6823,10 @@ const Conflicts = module.exports.Conflicts = class {
     if (this.conflicts !== null && this.conflicts !== undefined) {
       output.writeFieldBegin('conflicts', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.conflicts.length);
-      for (let iter149 in this.conflicts) {
-        if (this.conflicts.hasOwnProperty(iter149)) {
-          iter149 = this.conflicts[iter149];
-          iter149.write(output);
+      for (let iter194 in this.conflicts) {
+        if (this.conflicts.hasOwnProperty(iter194)) {
+          iter194 = this.conflicts[iter194];
+          iter194.write(output);
         }
       }
       output.writeListEnd();
@@ -7267,13 +7605,13 @@ const MissingAttachmentsReply = module.exports.MissingAttachmentsReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.missing = [];
-          const _rtmp3151 = input.readListBegin();
-          const _size150 = _rtmp3151.size || 0;
-          for (let _i152 = 0; _i152 < _size150; ++_i152) {
-            let elem153 = null;
-            elem153 = new ttypes.AttachmentName();
-            elem153.read(input);
-            this.missing.push(elem153);
+          const _rtmp3196 = input.readListBegin();
+          const _size195 = _rtmp3196.size || 0;
+          for (let _i197 = 0; _i197 < _size195; ++_i197) {
+            let elem198 = null;
+            elem198 = new ttypes.AttachmentName();
+            elem198.read(input);
+            this.missing.push(elem198);
           }
           input.readListEnd();
         } else {
@@ -7297,10 +7635,10 @@ const MissingAttachmentsReply = module.exports.MissingAttachmentsReply = class {
     if (this.missing !== null && this.missing !== undefined) {
       output.writeFieldBegin('missing', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.missing.length);
-      for (let iter154 in this.missing) {
-        if (this.missing.hasOwnProperty(iter154)) {
-          iter154 = this.missing[iter154];
-          iter154.write(output);
+      for (let iter199 in this.missing) {
+        if (this.missing.hasOwnProperty(iter199)) {
+          iter199 = this.missing[iter199];
+          iter199.write(output);
         }
       }
       output.writeListEnd();
@@ -7406,13 +7744,13 @@ const CheckAttachmentsReply = module.exports.CheckAttachmentsReply = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.missing = [];
-          const _rtmp3156 = input.readListBegin();
-          const _size155 = _rtmp3156.size || 0;
-          for (let _i157 = 0; _i157 < _size155; ++_i157) {
-            let elem158 = null;
-            elem158 = new ttypes.AttachmentName();
-            elem158.read(input);
-            this.missing.push(elem158);
+          const _rtmp3201 = input.readListBegin();
+          const _size200 = _rtmp3201.size || 0;
+          for (let _i202 = 0; _i202 < _size200; ++_i202) {
+            let elem203 = null;
+            elem203 = new ttypes.AttachmentName();
+            elem203.read(input);
+            this.missing.push(elem203);
           }
           input.readListEnd();
         } else {
@@ -7445,10 +7783,10 @@ const CheckAttachmentsReply = module.exports.CheckAttachmentsReply = class {
     if (this.missing !== null && this.missing !== undefined) {
       output.writeFieldBegin('missing', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.missing.length);
-      for (let iter159 in this.missing) {
-        if (this.missing.hasOwnProperty(iter159)) {
-          iter159 = this.missing[iter159];
-          iter159.write(output);
+      for (let iter204 in this.missing) {
+        if (this.missing.hasOwnProperty(iter204)) {
+          iter204 = this.missing[iter204];
+          iter204.write(output);
         }
       }
       output.writeListEnd();
@@ -7662,13 +8000,13 @@ const Resume = module.exports.Resume = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.received = [];
-          const _rtmp3161 = input.readListBegin();
-          const _size160 = _rtmp3161.size || 0;
-          for (let _i162 = 0; _i162 < _size160; ++_i162) {
-            let elem163 = null;
-            elem163 = new ttypes.VectorEntry();
-            elem163.read(input);
-            this.received.push(elem163);
+          const _rtmp3206 = input.readListBegin();
+          const _size205 = _rtmp3206.size || 0;
+          for (let _i207 = 0; _i207 < _size205; ++_i207) {
+            let elem208 = null;
+            elem208 = new ttypes.VectorEntry();
+            elem208.read(input);
+            this.received.push(elem208);
           }
           input.readListEnd();
         } else {
@@ -7678,13 +8016,13 @@ const Resume = module.exports.Resume = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.target = [];
-          const _rtmp3165 = input.readListBegin();
-          const _size164 = _rtmp3165.size || 0;
-          for (let _i166 = 0; _i166 < _size164; ++_i166) {
-            let elem167 = null;
-            elem167 = new ttypes.VectorEntry();
-            elem167.read(input);
-            this.target.push(elem167);
+          const _rtmp3210 = input.readListBegin();
+          const _size209 = _rtmp3210.size || 0;
+          for (let _i211 = 0; _i211 < _size209; ++_i211) {
+            let elem212 = null;
+            elem212 = new ttypes.VectorEntry();
+            elem212.read(input);
+            this.target.push(elem212);
           }
           input.readListEnd();
         } else {
@@ -7705,10 +8043,10 @@ const Resume = module.exports.Resume = class {
     if (this.received !== null && this.received !== undefined) {
       output.writeFieldBegin('received', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.received.length);
-      for (let iter168 in this.received) {
-        if (this.received.hasOwnProperty(iter168)) {
-          iter168 = this.received[iter168];
-          iter168.write(output);
+      for (let iter213 in this.received) {
+        if (this.received.hasOwnProperty(iter213)) {
+          iter213 = this.received[iter213];
+          iter213.write(output);
         }
       }
       output.writeListEnd();
@@ -7717,10 +8055,10 @@ const Resume = module.exports.Resume = class {
     if (this.target !== null && this.target !== undefined) {
       output.writeFieldBegin('target', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.target.length);
-      for (let iter169 in this.target) {
-        if (this.target.hasOwnProperty(iter169)) {
-          iter169 = this.target[iter169];
-          iter169.write(output);
+      for (let iter214 in this.target) {
+        if (this.target.hasOwnProperty(iter214)) {
+          iter214 = this.target[iter214];
+          iter214.write(output);
         }
       }
       output.writeListEnd();
@@ -8004,13 +8342,13 @@ const PullRequest = module.exports.PullRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3171 = input.readListBegin();
-          const _size170 = _rtmp3171.size || 0;
-          for (let _i172 = 0; _i172 < _size170; ++_i172) {
-            let elem173 = null;
-            elem173 = new ttypes.VectorEntry();
-            elem173.read(input);
-            this.seen.push(elem173);
+          const _rtmp3216 = input.readListBegin();
+          const _size215 = _rtmp3216.size || 0;
+          for (let _i217 = 0; _i217 < _size215; ++_i217) {
+            let elem218 = null;
+            elem218 = new ttypes.VectorEntry();
+            elem218.read(input);
+            this.seen.push(elem218);
           }
           input.readListEnd();
         } else {
@@ -8154,10 +8492,10 @@ const PullRequest = module.exports.PullRequest = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter174 in this.seen) {
-        if (this.seen.hasOwnProperty(iter174)) {
-          iter174 = this.seen[iter174];
-          iter174.write(output);
+      for (let iter219 in this.seen) {
+        if (this.seen.hasOwnProperty(iter219)) {
+          iter219 = this.seen[iter219];
+          iter219.write(output);
         }
       }
       output.writeListEnd();
@@ -8546,13 +8884,13 @@ const StorePage = module.exports.StorePage = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.vector = [];
-          const _rtmp3176 = input.readListBegin();
-          const _size175 = _rtmp3176.size || 0;
-          for (let _i177 = 0; _i177 < _size175; ++_i177) {
-            let elem178 = null;
-            elem178 = new ttypes.VectorEntry();
-            elem178.read(input);
-            this.vector.push(elem178);
+          const _rtmp3221 = input.readListBegin();
+          const _size220 = _rtmp3221.size || 0;
+          for (let _i222 = 0; _i222 < _size220; ++_i222) {
+            let elem223 = null;
+            elem223 = new ttypes.VectorEntry();
+            elem223.read(input);
+            this.vector.push(elem223);
           }
           input.readListEnd();
         } else {
@@ -8584,13 +8922,13 @@ const StorePage = module.exports.StorePage = class {
         case 6:
         if (ftype == Thrift.Type.LIST) {
           this.forgotten = [];
-          const _rtmp3180 = input.readListBegin();
-          const _size179 = _rtmp3180.size || 0;
-          for (let _i181 = 0; _i181 < _size179; ++_i181) {
-            let elem182 = null;
-            elem182 = new ttypes.VectorEntry();
-            elem182.read(input);
-            this.forgotten.push(elem182);
+          const _rtmp3225 = input.readListBegin();
+          const _size224 = _rtmp3225.size || 0;
+          for (let _i226 = 0; _i226 < _size224; ++_i226) {
+            let elem227 = null;
+            elem227 = new ttypes.VectorEntry();
+            elem227.read(input);
+            this.forgotten.push(elem227);
           }
           input.readListEnd();
         } else {
@@ -8600,13 +8938,13 @@ const StorePage = module.exports.StorePage = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.lost = [];
-          const _rtmp3184 = input.readListBegin();
-          const _size183 = _rtmp3184.size || 0;
-          for (let _i185 = 0; _i185 < _size183; ++_i185) {
-            let elem186 = null;
-            elem186 = new ttypes.Conflict();
-            elem186.read(input);
-            this.lost.push(elem186);
+          const _rtmp3229 = input.readListBegin();
+          const _size228 = _rtmp3229.size || 0;
+          for (let _i230 = 0; _i230 < _size228; ++_i230) {
+            let elem231 = null;
+            elem231 = new ttypes.Conflict();
+            elem231.read(input);
+            this.lost.push(elem231);
           }
           input.readListEnd();
         } else {
@@ -8616,13 +8954,13 @@ const StorePage = module.exports.StorePage = class {
         case 8:
         if (ftype == Thrift.Type.LIST) {
           this.merged = [];
-          const _rtmp3188 = input.readListBegin();
-          const _size187 = _rtmp3188.size || 0;
-          for (let _i189 = 0; _i189 < _size187; ++_i189) {
-            let elem190 = null;
-            elem190 = new ttypes.VectorEntry();
-            elem190.read(input);
-            this.merged.push(elem190);
+          const _rtmp3233 = input.readListBegin();
+          const _size232 = _rtmp3233.size || 0;
+          for (let _i234 = 0; _i234 < _size232; ++_i234) {
+            let elem235 = null;
+            elem235 = new ttypes.VectorEntry();
+            elem235.read(input);
+            this.merged.push(elem235);
           }
           input.readListEnd();
         } else {
@@ -8648,10 +8986,10 @@ const StorePage = module.exports.StorePage = class {
     if (this.vector !== null && this.vector !== undefined) {
       output.writeFieldBegin('vector', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.vector.length);
-      for (let iter191 in this.vector) {
-        if (this.vector.hasOwnProperty(iter191)) {
-          iter191 = this.vector[iter191];
-          iter191.write(output);
+      for (let iter236 in this.vector) {
+        if (this.vector.hasOwnProperty(iter236)) {
+          iter236 = this.vector[iter236];
+          iter236.write(output);
         }
       }
       output.writeListEnd();
@@ -8675,10 +9013,10 @@ const StorePage = module.exports.StorePage = class {
     if (this.forgotten !== null && this.forgotten !== undefined) {
       output.writeFieldBegin('forgotten', Thrift.Type.LIST, 6);
       output.writeListBegin(Thrift.Type.STRUCT, this.forgotten.length);
-      for (let iter192 in this.forgotten) {
-        if (this.forgotten.hasOwnProperty(iter192)) {
-          iter192 = this.forgotten[iter192];
-          iter192.write(output);
+      for (let iter237 in this.forgotten) {
+        if (this.forgotten.hasOwnProperty(iter237)) {
+          iter237 = this.forgotten[iter237];
+          iter237.write(output);
         }
       }
       output.writeListEnd();
@@ -8687,10 +9025,10 @@ const StorePage = module.exports.StorePage = class {
     if (this.lost !== null && this.lost !== undefined) {
       output.writeFieldBegin('lost', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.lost.length);
-      for (let iter193 in this.lost) {
-        if (this.lost.hasOwnProperty(iter193)) {
-          iter193 = this.lost[iter193];
-          iter193.write(output);
+      for (let iter238 in this.lost) {
+        if (this.lost.hasOwnProperty(iter238)) {
+          iter238 = this.lost[iter238];
+          iter238.write(output);
         }
       }
       output.writeListEnd();
@@ -8699,10 +9037,10 @@ const StorePage = module.exports.StorePage = class {
     if (this.merged !== null && this.merged !== undefined) {
       output.writeFieldBegin('merged', Thrift.Type.LIST, 8);
       output.writeListBegin(Thrift.Type.STRUCT, this.merged.length);
-      for (let iter194 in this.merged) {
-        if (this.merged.hasOwnProperty(iter194)) {
-          iter194 = this.merged[iter194];
-          iter194.write(output);
+      for (let iter239 in this.merged) {
+        if (this.merged.hasOwnProperty(iter239)) {
+          iter239 = this.merged[iter239];
+          iter239.write(output);
         }
       }
       output.writeListEnd();
@@ -9029,13 +9367,13 @@ const Restamping = module.exports.Restamping = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.runs = [];
-          const _rtmp3196 = input.readListBegin();
-          const _size195 = _rtmp3196.size || 0;
-          for (let _i197 = 0; _i197 < _size195; ++_i197) {
-            let elem198 = null;
-            elem198 = new ttypes.RestampedRun();
-            elem198.read(input);
-            this.runs.push(elem198);
+          const _rtmp3241 = input.readListBegin();
+          const _size240 = _rtmp3241.size || 0;
+          for (let _i242 = 0; _i242 < _size240; ++_i242) {
+            let elem243 = null;
+            elem243 = new ttypes.RestampedRun();
+            elem243.read(input);
+            this.runs.push(elem243);
           }
           input.readListEnd();
         } else {
@@ -9045,13 +9383,13 @@ const Restamping = module.exports.Restamping = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.shifts = [];
-          const _rtmp3200 = input.readListBegin();
-          const _size199 = _rtmp3200.size || 0;
-          for (let _i201 = 0; _i201 < _size199; ++_i201) {
-            let elem202 = null;
-            elem202 = new ttypes.RangeShift();
-            elem202.read(input);
-            this.shifts.push(elem202);
+          const _rtmp3245 = input.readListBegin();
+          const _size244 = _rtmp3245.size || 0;
+          for (let _i246 = 0; _i246 < _size244; ++_i246) {
+            let elem247 = null;
+            elem247 = new ttypes.RangeShift();
+            elem247.read(input);
+            this.shifts.push(elem247);
           }
           input.readListEnd();
         } else {
@@ -9082,10 +9420,10 @@ const Restamping = module.exports.Restamping = class {
     if (this.runs !== null && this.runs !== undefined) {
       output.writeFieldBegin('runs', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.runs.length);
-      for (let iter203 in this.runs) {
-        if (this.runs.hasOwnProperty(iter203)) {
-          iter203 = this.runs[iter203];
-          iter203.write(output);
+      for (let iter248 in this.runs) {
+        if (this.runs.hasOwnProperty(iter248)) {
+          iter248 = this.runs[iter248];
+          iter248.write(output);
         }
       }
       output.writeListEnd();
@@ -9094,10 +9432,10 @@ const Restamping = module.exports.Restamping = class {
     if (this.shifts !== null && this.shifts !== undefined) {
       output.writeFieldBegin('shifts', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.shifts.length);
-      for (let iter204 in this.shifts) {
-        if (this.shifts.hasOwnProperty(iter204)) {
-          iter204 = this.shifts[iter204];
-          iter204.write(output);
+      for (let iter249 in this.shifts) {
+        if (this.shifts.hasOwnProperty(iter249)) {
+          iter249 = this.shifts[iter249];
+          iter249.write(output);
         }
       }
       output.writeListEnd();
@@ -9593,13 +9931,13 @@ const Gap = module.exports.Gap = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.awaited = [];
-          const _rtmp3206 = input.readListBegin();
-          const _size205 = _rtmp3206.size || 0;
-          for (let _i207 = 0; _i207 < _size205; ++_i207) {
-            let elem208 = null;
-            elem208 = new ttypes.VectorEntry();
-            elem208.read(input);
-            this.awaited.push(elem208);
+          const _rtmp3251 = input.readListBegin();
+          const _size250 = _rtmp3251.size || 0;
+          for (let _i252 = 0; _i252 < _size250; ++_i252) {
+            let elem253 = null;
+            elem253 = new ttypes.VectorEntry();
+            elem253.read(input);
+            this.awaited.push(elem253);
           }
           input.readListEnd();
         } else {
@@ -9635,10 +9973,10 @@ const Gap = module.exports.Gap = class {
     if (this.awaited !== null && this.awaited !== undefined) {
       output.writeFieldBegin('awaited', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.awaited.length);
-      for (let iter209 in this.awaited) {
-        if (this.awaited.hasOwnProperty(iter209)) {
-          iter209 = this.awaited[iter209];
-          iter209.write(output);
+      for (let iter254 in this.awaited) {
+        if (this.awaited.hasOwnProperty(iter254)) {
+          iter254 = this.awaited[iter254];
+          iter254.write(output);
         }
       }
       output.writeListEnd();
@@ -10092,13 +10430,13 @@ const Report = module.exports.Report = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.attestations = [];
-          const _rtmp3211 = input.readListBegin();
-          const _size210 = _rtmp3211.size || 0;
-          for (let _i212 = 0; _i212 < _size210; ++_i212) {
-            let elem213 = null;
-            elem213 = new ttypes.Attestation();
-            elem213.read(input);
-            this.attestations.push(elem213);
+          const _rtmp3256 = input.readListBegin();
+          const _size255 = _rtmp3256.size || 0;
+          for (let _i257 = 0; _i257 < _size255; ++_i257) {
+            let elem258 = null;
+            elem258 = new ttypes.Attestation();
+            elem258.read(input);
+            this.attestations.push(elem258);
           }
           input.readListEnd();
         } else {
@@ -10108,13 +10446,13 @@ const Report = module.exports.Report = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.retired = [];
-          const _rtmp3215 = input.readListBegin();
-          const _size214 = _rtmp3215.size || 0;
-          for (let _i216 = 0; _i216 < _size214; ++_i216) {
-            let elem217 = null;
-            elem217 = new ttypes.Origin();
-            elem217.read(input);
-            this.retired.push(elem217);
+          const _rtmp3260 = input.readListBegin();
+          const _size259 = _rtmp3260.size || 0;
+          for (let _i261 = 0; _i261 < _size259; ++_i261) {
+            let elem262 = null;
+            elem262 = new ttypes.Origin();
+            elem262.read(input);
+            this.retired.push(elem262);
           }
           input.readListEnd();
         } else {
@@ -10135,10 +10473,10 @@ const Report = module.exports.Report = class {
     if (this.attestations !== null && this.attestations !== undefined) {
       output.writeFieldBegin('attestations', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.attestations.length);
-      for (let iter218 in this.attestations) {
-        if (this.attestations.hasOwnProperty(iter218)) {
-          iter218 = this.attestations[iter218];
-          iter218.write(output);
+      for (let iter263 in this.attestations) {
+        if (this.attestations.hasOwnProperty(iter263)) {
+          iter263 = this.attestations[iter263];
+          iter263.write(output);
         }
       }
       output.writeListEnd();
@@ -10147,10 +10485,10 @@ const Report = module.exports.Report = class {
     if (this.retired !== null && this.retired !== undefined) {
       output.writeFieldBegin('retired', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.retired.length);
-      for (let iter219 in this.retired) {
-        if (this.retired.hasOwnProperty(iter219)) {
-          iter219 = this.retired[iter219];
-          iter219.write(output);
+      for (let iter264 in this.retired) {
+        if (this.retired.hasOwnProperty(iter264)) {
+          iter264 = this.retired[iter264];
+          iter264.write(output);
         }
       }
       output.writeListEnd();
@@ -10316,13 +10654,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3221 = input.readListBegin();
-          const _size220 = _rtmp3221.size || 0;
-          for (let _i222 = 0; _i222 < _size220; ++_i222) {
-            let elem223 = null;
-            elem223 = new ttypes.VectorEntry();
-            elem223.read(input);
-            this.seen.push(elem223);
+          const _rtmp3266 = input.readListBegin();
+          const _size265 = _rtmp3266.size || 0;
+          for (let _i267 = 0; _i267 < _size265; ++_i267) {
+            let elem268 = null;
+            elem268 = new ttypes.VectorEntry();
+            elem268.read(input);
+            this.seen.push(elem268);
           }
           input.readListEnd();
         } else {
@@ -10370,13 +10708,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 10:
         if (ftype == Thrift.Type.LIST) {
           this.replaced = [];
-          const _rtmp3225 = input.readListBegin();
-          const _size224 = _rtmp3225.size || 0;
-          for (let _i226 = 0; _i226 < _size224; ++_i226) {
-            let elem227 = null;
-            elem227 = new ttypes.VectorEntry();
-            elem227.read(input);
-            this.replaced.push(elem227);
+          const _rtmp3270 = input.readListBegin();
+          const _size269 = _rtmp3270.size || 0;
+          for (let _i271 = 0; _i271 < _size269; ++_i271) {
+            let elem272 = null;
+            elem272 = new ttypes.VectorEntry();
+            elem272.read(input);
+            this.replaced.push(elem272);
           }
           input.readListEnd();
         } else {
@@ -10415,13 +10753,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 15:
         if (ftype == Thrift.Type.LIST) {
           this.corrections = [];
-          const _rtmp3229 = input.readListBegin();
-          const _size228 = _rtmp3229.size || 0;
-          for (let _i230 = 0; _i230 < _size228; ++_i230) {
-            let elem231 = null;
-            elem231 = new ttypes.Correction();
-            elem231.read(input);
-            this.corrections.push(elem231);
+          const _rtmp3274 = input.readListBegin();
+          const _size273 = _rtmp3274.size || 0;
+          for (let _i275 = 0; _i275 < _size273; ++_i275) {
+            let elem276 = null;
+            elem276 = new ttypes.Correction();
+            elem276.read(input);
+            this.corrections.push(elem276);
           }
           input.readListEnd();
         } else {
@@ -10439,13 +10777,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 18:
         if (ftype == Thrift.Type.LIST) {
           this.starts = [];
-          const _rtmp3233 = input.readListBegin();
-          const _size232 = _rtmp3233.size || 0;
-          for (let _i234 = 0; _i234 < _size232; ++_i234) {
-            let elem235 = null;
-            elem235 = new ttypes.OriginStarts();
-            elem235.read(input);
-            this.starts.push(elem235);
+          const _rtmp3278 = input.readListBegin();
+          const _size277 = _rtmp3278.size || 0;
+          for (let _i279 = 0; _i279 < _size277; ++_i279) {
+            let elem280 = null;
+            elem280 = new ttypes.OriginStarts();
+            elem280.read(input);
+            this.starts.push(elem280);
           }
           input.readListEnd();
         } else {
@@ -10455,13 +10793,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 19:
         if (ftype == Thrift.Type.LIST) {
           this.forks = [];
-          const _rtmp3237 = input.readListBegin();
-          const _size236 = _rtmp3237.size || 0;
-          for (let _i238 = 0; _i238 < _size236; ++_i238) {
-            let elem239 = null;
-            elem239 = new ttypes.Fork();
-            elem239.read(input);
-            this.forks.push(elem239);
+          const _rtmp3282 = input.readListBegin();
+          const _size281 = _rtmp3282.size || 0;
+          for (let _i283 = 0; _i283 < _size281; ++_i283) {
+            let elem284 = null;
+            elem284 = new ttypes.Fork();
+            elem284.read(input);
+            this.forks.push(elem284);
           }
           input.readListEnd();
         } else {
@@ -10471,13 +10809,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 20:
         if (ftype == Thrift.Type.LIST) {
           this.gaps = [];
-          const _rtmp3241 = input.readListBegin();
-          const _size240 = _rtmp3241.size || 0;
-          for (let _i242 = 0; _i242 < _size240; ++_i242) {
-            let elem243 = null;
-            elem243 = new ttypes.Gap();
-            elem243.read(input);
-            this.gaps.push(elem243);
+          const _rtmp3286 = input.readListBegin();
+          const _size285 = _rtmp3286.size || 0;
+          for (let _i287 = 0; _i287 < _size285; ++_i287) {
+            let elem288 = null;
+            elem288 = new ttypes.Gap();
+            elem288.read(input);
+            this.gaps.push(elem288);
           }
           input.readListEnd();
         } else {
@@ -10510,13 +10848,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 24:
         if (ftype == Thrift.Type.LIST) {
           this.recovered = [];
-          const _rtmp3245 = input.readListBegin();
-          const _size244 = _rtmp3245.size || 0;
-          for (let _i246 = 0; _i246 < _size244; ++_i246) {
-            let elem247 = null;
-            elem247 = new ttypes.RecoveredRuns();
-            elem247.read(input);
-            this.recovered.push(elem247);
+          const _rtmp3290 = input.readListBegin();
+          const _size289 = _rtmp3290.size || 0;
+          for (let _i291 = 0; _i291 < _size289; ++_i291) {
+            let elem292 = null;
+            elem292 = new ttypes.RecoveredRuns();
+            elem292.read(input);
+            this.recovered.push(elem292);
           }
           input.readListEnd();
         } else {
@@ -10567,10 +10905,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter248 in this.seen) {
-        if (this.seen.hasOwnProperty(iter248)) {
-          iter248 = this.seen[iter248];
-          iter248.write(output);
+      for (let iter293 in this.seen) {
+        if (this.seen.hasOwnProperty(iter293)) {
+          iter293 = this.seen[iter293];
+          iter293.write(output);
         }
       }
       output.writeListEnd();
@@ -10604,10 +10942,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.replaced !== null && this.replaced !== undefined) {
       output.writeFieldBegin('replaced', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRUCT, this.replaced.length);
-      for (let iter249 in this.replaced) {
-        if (this.replaced.hasOwnProperty(iter249)) {
-          iter249 = this.replaced[iter249];
-          iter249.write(output);
+      for (let iter294 in this.replaced) {
+        if (this.replaced.hasOwnProperty(iter294)) {
+          iter294 = this.replaced[iter294];
+          iter294.write(output);
         }
       }
       output.writeListEnd();
@@ -10636,10 +10974,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.corrections !== null && this.corrections !== undefined) {
       output.writeFieldBegin('corrections', Thrift.Type.LIST, 15);
       output.writeListBegin(Thrift.Type.STRUCT, this.corrections.length);
-      for (let iter250 in this.corrections) {
-        if (this.corrections.hasOwnProperty(iter250)) {
-          iter250 = this.corrections[iter250];
-          iter250.write(output);
+      for (let iter295 in this.corrections) {
+        if (this.corrections.hasOwnProperty(iter295)) {
+          iter295 = this.corrections[iter295];
+          iter295.write(output);
         }
       }
       output.writeListEnd();
@@ -10653,10 +10991,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.starts !== null && this.starts !== undefined) {
       output.writeFieldBegin('starts', Thrift.Type.LIST, 18);
       output.writeListBegin(Thrift.Type.STRUCT, this.starts.length);
-      for (let iter251 in this.starts) {
-        if (this.starts.hasOwnProperty(iter251)) {
-          iter251 = this.starts[iter251];
-          iter251.write(output);
+      for (let iter296 in this.starts) {
+        if (this.starts.hasOwnProperty(iter296)) {
+          iter296 = this.starts[iter296];
+          iter296.write(output);
         }
       }
       output.writeListEnd();
@@ -10665,10 +11003,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.forks !== null && this.forks !== undefined) {
       output.writeFieldBegin('forks', Thrift.Type.LIST, 19);
       output.writeListBegin(Thrift.Type.STRUCT, this.forks.length);
-      for (let iter252 in this.forks) {
-        if (this.forks.hasOwnProperty(iter252)) {
-          iter252 = this.forks[iter252];
-          iter252.write(output);
+      for (let iter297 in this.forks) {
+        if (this.forks.hasOwnProperty(iter297)) {
+          iter297 = this.forks[iter297];
+          iter297.write(output);
         }
       }
       output.writeListEnd();
@@ -10677,10 +11015,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.gaps !== null && this.gaps !== undefined) {
       output.writeFieldBegin('gaps', Thrift.Type.LIST, 20);
       output.writeListBegin(Thrift.Type.STRUCT, this.gaps.length);
-      for (let iter253 in this.gaps) {
-        if (this.gaps.hasOwnProperty(iter253)) {
-          iter253 = this.gaps[iter253];
-          iter253.write(output);
+      for (let iter298 in this.gaps) {
+        if (this.gaps.hasOwnProperty(iter298)) {
+          iter298 = this.gaps[iter298];
+          iter298.write(output);
         }
       }
       output.writeListEnd();
@@ -10704,10 +11042,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.recovered !== null && this.recovered !== undefined) {
       output.writeFieldBegin('recovered', Thrift.Type.LIST, 24);
       output.writeListBegin(Thrift.Type.STRUCT, this.recovered.length);
-      for (let iter254 in this.recovered) {
-        if (this.recovered.hasOwnProperty(iter254)) {
-          iter254 = this.recovered[iter254];
-          iter254.write(output);
+      for (let iter299 in this.recovered) {
+        if (this.recovered.hasOwnProperty(iter299)) {
+          iter299 = this.recovered[iter299];
+          iter299.write(output);
         }
       }
       output.writeListEnd();
@@ -10771,13 +11109,13 @@ const Survey = module.exports.Survey = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.writes = [];
-          const _rtmp3256 = input.readListBegin();
-          const _size255 = _rtmp3256.size || 0;
-          for (let _i257 = 0; _i257 < _size255; ++_i257) {
-            let elem258 = null;
-            elem258 = new ttypes.VectorEntry();
-            elem258.read(input);
-            this.writes.push(elem258);
+          const _rtmp3301 = input.readListBegin();
+          const _size300 = _rtmp3301.size || 0;
+          for (let _i302 = 0; _i302 < _size300; ++_i302) {
+            let elem303 = null;
+            elem303 = new ttypes.VectorEntry();
+            elem303.read(input);
+            this.writes.push(elem303);
           }
           input.readListEnd();
         } else {
@@ -10787,13 +11125,13 @@ const Survey = module.exports.Survey = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.whole = [];
-          const _rtmp3260 = input.readListBegin();
-          const _size259 = _rtmp3260.size || 0;
-          for (let _i261 = 0; _i261 < _size259; ++_i261) {
-            let elem262 = null;
-            elem262 = new ttypes.VectorEntry();
-            elem262.read(input);
-            this.whole.push(elem262);
+          const _rtmp3305 = input.readListBegin();
+          const _size304 = _rtmp3305.size || 0;
+          for (let _i306 = 0; _i306 < _size304; ++_i306) {
+            let elem307 = null;
+            elem307 = new ttypes.VectorEntry();
+            elem307.read(input);
+            this.whole.push(elem307);
           }
           input.readListEnd();
         } else {
@@ -10819,10 +11157,10 @@ const Survey = module.exports.Survey = class {
     if (this.writes !== null && this.writes !== undefined) {
       output.writeFieldBegin('writes', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.writes.length);
-      for (let iter263 in this.writes) {
-        if (this.writes.hasOwnProperty(iter263)) {
-          iter263 = this.writes[iter263];
-          iter263.write(output);
+      for (let iter308 in this.writes) {
+        if (this.writes.hasOwnProperty(iter308)) {
+          iter308 = this.writes[iter308];
+          iter308.write(output);
         }
       }
       output.writeListEnd();
@@ -10831,10 +11169,10 @@ const Survey = module.exports.Survey = class {
     if (this.whole !== null && this.whole !== undefined) {
       output.writeFieldBegin('whole', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.whole.length);
-      for (let iter264 in this.whole) {
-        if (this.whole.hasOwnProperty(iter264)) {
-          iter264 = this.whole[iter264];
-          iter264.write(output);
+      for (let iter309 in this.whole) {
+        if (this.whole.hasOwnProperty(iter309)) {
+          iter309 = this.whole[iter309];
+          iter309.write(output);
         }
       }
       output.writeListEnd();
@@ -10902,13 +11240,13 @@ const SurveyAnswer = module.exports.SurveyAnswer = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.holds = [];
-          const _rtmp3266 = input.readListBegin();
-          const _size265 = _rtmp3266.size || 0;
-          for (let _i267 = 0; _i267 < _size265; ++_i267) {
-            let elem268 = null;
-            elem268 = new ttypes.VectorEntry();
-            elem268.read(input);
-            this.holds.push(elem268);
+          const _rtmp3311 = input.readListBegin();
+          const _size310 = _rtmp3311.size || 0;
+          for (let _i312 = 0; _i312 < _size310; ++_i312) {
+            let elem313 = null;
+            elem313 = new ttypes.VectorEntry();
+            elem313.read(input);
+            this.holds.push(elem313);
           }
           input.readListEnd();
         } else {
@@ -10918,13 +11256,13 @@ const SurveyAnswer = module.exports.SurveyAnswer = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.beyond = [];
-          const _rtmp3270 = input.readListBegin();
-          const _size269 = _rtmp3270.size || 0;
-          for (let _i271 = 0; _i271 < _size269; ++_i271) {
-            let elem272 = null;
-            elem272 = new ttypes.VectorEntry();
-            elem272.read(input);
-            this.beyond.push(elem272);
+          const _rtmp3315 = input.readListBegin();
+          const _size314 = _rtmp3315.size || 0;
+          for (let _i316 = 0; _i316 < _size314; ++_i316) {
+            let elem317 = null;
+            elem317 = new ttypes.VectorEntry();
+            elem317.read(input);
+            this.beyond.push(elem317);
           }
           input.readListEnd();
         } else {
@@ -10955,10 +11293,10 @@ const SurveyAnswer = module.exports.SurveyAnswer = class {
     if (this.holds !== null && this.holds !== undefined) {
       output.writeFieldBegin('holds', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.holds.length);
-      for (let iter273 in this.holds) {
-        if (this.holds.hasOwnProperty(iter273)) {
-          iter273 = this.holds[iter273];
-          iter273.write(output);
+      for (let iter318 in this.holds) {
+        if (this.holds.hasOwnProperty(iter318)) {
+          iter318 = this.holds[iter318];
+          iter318.write(output);
         }
       }
       output.writeListEnd();
@@ -10967,10 +11305,10 @@ const SurveyAnswer = module.exports.SurveyAnswer = class {
     if (this.beyond !== null && this.beyond !== undefined) {
       output.writeFieldBegin('beyond', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.beyond.length);
-      for (let iter274 in this.beyond) {
-        if (this.beyond.hasOwnProperty(iter274)) {
-          iter274 = this.beyond[iter274];
-          iter274.write(output);
+      for (let iter319 in this.beyond) {
+        if (this.beyond.hasOwnProperty(iter319)) {
+          iter319 = this.beyond[iter319];
+          iter319.write(output);
         }
       }
       output.writeListEnd();
@@ -11064,13 +11402,13 @@ const NewsRequest = module.exports.NewsRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.fresh = [];
-          const _rtmp3276 = input.readListBegin();
-          const _size275 = _rtmp3276.size || 0;
-          for (let _i277 = 0; _i277 < _size275; ++_i277) {
-            let elem278 = null;
-            elem278 = new ttypes.VectorEntry();
-            elem278.read(input);
-            this.fresh.push(elem278);
+          const _rtmp3321 = input.readListBegin();
+          const _size320 = _rtmp3321.size || 0;
+          for (let _i322 = 0; _i322 < _size320; ++_i322) {
+            let elem323 = null;
+            elem323 = new ttypes.VectorEntry();
+            elem323.read(input);
+            this.fresh.push(elem323);
           }
           input.readListEnd();
         } else {
@@ -11080,12 +11418,12 @@ const NewsRequest = module.exports.NewsRequest = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.told = [];
-          const _rtmp3280 = input.readListBegin();
-          const _size279 = _rtmp3280.size || 0;
-          for (let _i281 = 0; _i281 < _size279; ++_i281) {
-            let elem282 = null;
-            elem282 = input.readString();
-            this.told.push(elem282);
+          const _rtmp3325 = input.readListBegin();
+          const _size324 = _rtmp3325.size || 0;
+          for (let _i326 = 0; _i326 < _size324; ++_i326) {
+            let elem327 = null;
+            elem327 = input.readString();
+            this.told.push(elem327);
           }
           input.readListEnd();
         } else {
@@ -11095,13 +11433,13 @@ const NewsRequest = module.exports.NewsRequest = class {
         case 6:
         if (ftype == Thrift.Type.LIST) {
           this.surveys = [];
-          const _rtmp3284 = input.readListBegin();
-          const _size283 = _rtmp3284.size || 0;
-          for (let _i285 = 0; _i285 < _size283; ++_i285) {
-            let elem286 = null;
-            elem286 = new ttypes.Survey();
-            elem286.read(input);
-            this.surveys.push(elem286);
+          const _rtmp3329 = input.readListBegin();
+          const _size328 = _rtmp3329.size || 0;
+          for (let _i330 = 0; _i330 < _size328; ++_i330) {
+            let elem331 = null;
+            elem331 = new ttypes.Survey();
+            elem331.read(input);
+            this.surveys.push(elem331);
           }
           input.readListEnd();
         } else {
@@ -11111,13 +11449,13 @@ const NewsRequest = module.exports.NewsRequest = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.surveyAnswers = [];
-          const _rtmp3288 = input.readListBegin();
-          const _size287 = _rtmp3288.size || 0;
-          for (let _i289 = 0; _i289 < _size287; ++_i289) {
-            let elem290 = null;
-            elem290 = new ttypes.SurveyAnswer();
-            elem290.read(input);
-            this.surveyAnswers.push(elem290);
+          const _rtmp3333 = input.readListBegin();
+          const _size332 = _rtmp3333.size || 0;
+          for (let _i334 = 0; _i334 < _size332; ++_i334) {
+            let elem335 = null;
+            elem335 = new ttypes.SurveyAnswer();
+            elem335.read(input);
+            this.surveyAnswers.push(elem335);
           }
           input.readListEnd();
         } else {
@@ -11160,10 +11498,10 @@ const NewsRequest = module.exports.NewsRequest = class {
     if (this.fresh !== null && this.fresh !== undefined) {
       output.writeFieldBegin('fresh', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.fresh.length);
-      for (let iter291 in this.fresh) {
-        if (this.fresh.hasOwnProperty(iter291)) {
-          iter291 = this.fresh[iter291];
-          iter291.write(output);
+      for (let iter336 in this.fresh) {
+        if (this.fresh.hasOwnProperty(iter336)) {
+          iter336 = this.fresh[iter336];
+          iter336.write(output);
         }
       }
       output.writeListEnd();
@@ -11172,10 +11510,10 @@ const NewsRequest = module.exports.NewsRequest = class {
     if (this.told !== null && this.told !== undefined) {
       output.writeFieldBegin('told', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRING, this.told.length);
-      for (let iter292 in this.told) {
-        if (this.told.hasOwnProperty(iter292)) {
-          iter292 = this.told[iter292];
-          output.writeString(iter292);
+      for (let iter337 in this.told) {
+        if (this.told.hasOwnProperty(iter337)) {
+          iter337 = this.told[iter337];
+          output.writeString(iter337);
         }
       }
       output.writeListEnd();
@@ -11184,10 +11522,10 @@ const NewsRequest = module.exports.NewsRequest = class {
     if (this.surveys !== null && this.surveys !== undefined) {
       output.writeFieldBegin('surveys', Thrift.Type.LIST, 6);
       output.writeListBegin(Thrift.Type.STRUCT, this.surveys.length);
-      for (let iter293 in this.surveys) {
-        if (this.surveys.hasOwnProperty(iter293)) {
-          iter293 = this.surveys[iter293];
-          iter293.write(output);
+      for (let iter338 in this.surveys) {
+        if (this.surveys.hasOwnProperty(iter338)) {
+          iter338 = this.surveys[iter338];
+          iter338.write(output);
         }
       }
       output.writeListEnd();
@@ -11196,10 +11534,10 @@ const NewsRequest = module.exports.NewsRequest = class {
     if (this.surveyAnswers !== null && this.surveyAnswers !== undefined) {
       output.writeFieldBegin('surveyAnswers', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.surveyAnswers.length);
-      for (let iter294 in this.surveyAnswers) {
-        if (this.surveyAnswers.hasOwnProperty(iter294)) {
-          iter294 = this.surveyAnswers[iter294];
-          iter294.write(output);
+      for (let iter339 in this.surveyAnswers) {
+        if (this.surveyAnswers.hasOwnProperty(iter339)) {
+          iter339 = this.surveyAnswers[iter339];
+          iter339.write(output);
         }
       }
       output.writeListEnd();
@@ -11866,12 +12204,12 @@ const Grants = module.exports.Grants = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.readKeys = [];
-          const _rtmp3296 = input.readListBegin();
-          const _size295 = _rtmp3296.size || 0;
-          for (let _i297 = 0; _i297 < _size295; ++_i297) {
-            let elem298 = null;
-            elem298 = input.readString();
-            this.readKeys.push(elem298);
+          const _rtmp3341 = input.readListBegin();
+          const _size340 = _rtmp3341.size || 0;
+          for (let _i342 = 0; _i342 < _size340; ++_i342) {
+            let elem343 = null;
+            elem343 = input.readString();
+            this.readKeys.push(elem343);
           }
           input.readListEnd();
         } else {
@@ -11881,12 +12219,12 @@ const Grants = module.exports.Grants = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.writeKeys = [];
-          const _rtmp3300 = input.readListBegin();
-          const _size299 = _rtmp3300.size || 0;
-          for (let _i301 = 0; _i301 < _size299; ++_i301) {
-            let elem302 = null;
-            elem302 = input.readString();
-            this.writeKeys.push(elem302);
+          const _rtmp3345 = input.readListBegin();
+          const _size344 = _rtmp3345.size || 0;
+          for (let _i346 = 0; _i346 < _size344; ++_i346) {
+            let elem347 = null;
+            elem347 = input.readString();
+            this.writeKeys.push(elem347);
           }
           input.readListEnd();
         } else {
@@ -11896,12 +12234,12 @@ const Grants = module.exports.Grants = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.replicate = [];
-          const _rtmp3304 = input.readListBegin();
-          const _size303 = _rtmp3304.size || 0;
-          for (let _i305 = 0; _i305 < _size303; ++_i305) {
-            let elem306 = null;
-            elem306 = input.readString();
-            this.replicate.push(elem306);
+          const _rtmp3349 = input.readListBegin();
+          const _size348 = _rtmp3349.size || 0;
+          for (let _i350 = 0; _i350 < _size348; ++_i350) {
+            let elem351 = null;
+            elem351 = input.readString();
+            this.replicate.push(elem351);
           }
           input.readListEnd();
         } else {
@@ -11911,12 +12249,12 @@ const Grants = module.exports.Grants = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.admin = [];
-          const _rtmp3308 = input.readListBegin();
-          const _size307 = _rtmp3308.size || 0;
-          for (let _i309 = 0; _i309 < _size307; ++_i309) {
-            let elem310 = null;
-            elem310 = input.readString();
-            this.admin.push(elem310);
+          const _rtmp3353 = input.readListBegin();
+          const _size352 = _rtmp3353.size || 0;
+          for (let _i354 = 0; _i354 < _size352; ++_i354) {
+            let elem355 = null;
+            elem355 = input.readString();
+            this.admin.push(elem355);
           }
           input.readListEnd();
         } else {
@@ -11926,12 +12264,12 @@ const Grants = module.exports.Grants = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.readDatabases = [];
-          const _rtmp3312 = input.readListBegin();
-          const _size311 = _rtmp3312.size || 0;
-          for (let _i313 = 0; _i313 < _size311; ++_i313) {
-            let elem314 = null;
-            elem314 = input.readString();
-            this.readDatabases.push(elem314);
+          const _rtmp3357 = input.readListBegin();
+          const _size356 = _rtmp3357.size || 0;
+          for (let _i358 = 0; _i358 < _size356; ++_i358) {
+            let elem359 = null;
+            elem359 = input.readString();
+            this.readDatabases.push(elem359);
           }
           input.readListEnd();
         } else {
@@ -11941,12 +12279,12 @@ const Grants = module.exports.Grants = class {
         case 6:
         if (ftype == Thrift.Type.LIST) {
           this.writeDatabases = [];
-          const _rtmp3316 = input.readListBegin();
-          const _size315 = _rtmp3316.size || 0;
-          for (let _i317 = 0; _i317 < _size315; ++_i317) {
-            let elem318 = null;
-            elem318 = input.readString();
-            this.writeDatabases.push(elem318);
+          const _rtmp3361 = input.readListBegin();
+          const _size360 = _rtmp3361.size || 0;
+          for (let _i362 = 0; _i362 < _size360; ++_i362) {
+            let elem363 = null;
+            elem363 = input.readString();
+            this.writeDatabases.push(elem363);
           }
           input.readListEnd();
         } else {
@@ -11956,12 +12294,12 @@ const Grants = module.exports.Grants = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.readSubtrees = [];
-          const _rtmp3320 = input.readListBegin();
-          const _size319 = _rtmp3320.size || 0;
-          for (let _i321 = 0; _i321 < _size319; ++_i321) {
-            let elem322 = null;
-            elem322 = input.readString();
-            this.readSubtrees.push(elem322);
+          const _rtmp3365 = input.readListBegin();
+          const _size364 = _rtmp3365.size || 0;
+          for (let _i366 = 0; _i366 < _size364; ++_i366) {
+            let elem367 = null;
+            elem367 = input.readString();
+            this.readSubtrees.push(elem367);
           }
           input.readListEnd();
         } else {
@@ -11971,12 +12309,12 @@ const Grants = module.exports.Grants = class {
         case 8:
         if (ftype == Thrift.Type.LIST) {
           this.writeSubtrees = [];
-          const _rtmp3324 = input.readListBegin();
-          const _size323 = _rtmp3324.size || 0;
-          for (let _i325 = 0; _i325 < _size323; ++_i325) {
-            let elem326 = null;
-            elem326 = input.readString();
-            this.writeSubtrees.push(elem326);
+          const _rtmp3369 = input.readListBegin();
+          const _size368 = _rtmp3369.size || 0;
+          for (let _i370 = 0; _i370 < _size368; ++_i370) {
+            let elem371 = null;
+            elem371 = input.readString();
+            this.writeSubtrees.push(elem371);
           }
           input.readListEnd();
         } else {
@@ -11997,10 +12335,10 @@ const Grants = module.exports.Grants = class {
     if (this.readKeys !== null && this.readKeys !== undefined) {
       output.writeFieldBegin('readKeys', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRING, this.readKeys.length);
-      for (let iter327 in this.readKeys) {
-        if (this.readKeys.hasOwnProperty(iter327)) {
-          iter327 = this.readKeys[iter327];
-          output.writeString(iter327);
+      for (let iter372 in this.readKeys) {
+        if (this.readKeys.hasOwnProperty(iter372)) {
+          iter372 = this.readKeys[iter372];
+          output.writeString(iter372);
         }
       }
       output.writeListEnd();
@@ -12009,10 +12347,10 @@ const Grants = module.exports.Grants = class {
     if (this.writeKeys !== null && this.writeKeys !== undefined) {
       output.writeFieldBegin('writeKeys', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRING, this.writeKeys.length);
-      for (let iter328 in this.writeKeys) {
-        if (this.writeKeys.hasOwnProperty(iter328)) {
-          iter328 = this.writeKeys[iter328];
-          output.writeString(iter328);
+      for (let iter373 in this.writeKeys) {
+        if (this.writeKeys.hasOwnProperty(iter373)) {
+          iter373 = this.writeKeys[iter373];
+          output.writeString(iter373);
         }
       }
       output.writeListEnd();
@@ -12021,10 +12359,10 @@ const Grants = module.exports.Grants = class {
     if (this.replicate !== null && this.replicate !== undefined) {
       output.writeFieldBegin('replicate', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRING, this.replicate.length);
-      for (let iter329 in this.replicate) {
-        if (this.replicate.hasOwnProperty(iter329)) {
-          iter329 = this.replicate[iter329];
-          output.writeString(iter329);
+      for (let iter374 in this.replicate) {
+        if (this.replicate.hasOwnProperty(iter374)) {
+          iter374 = this.replicate[iter374];
+          output.writeString(iter374);
         }
       }
       output.writeListEnd();
@@ -12033,10 +12371,10 @@ const Grants = module.exports.Grants = class {
     if (this.admin !== null && this.admin !== undefined) {
       output.writeFieldBegin('admin', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRING, this.admin.length);
-      for (let iter330 in this.admin) {
-        if (this.admin.hasOwnProperty(iter330)) {
-          iter330 = this.admin[iter330];
-          output.writeString(iter330);
+      for (let iter375 in this.admin) {
+        if (this.admin.hasOwnProperty(iter375)) {
+          iter375 = this.admin[iter375];
+          output.writeString(iter375);
         }
       }
       output.writeListEnd();
@@ -12045,10 +12383,10 @@ const Grants = module.exports.Grants = class {
     if (this.readDatabases !== null && this.readDatabases !== undefined) {
       output.writeFieldBegin('readDatabases', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRING, this.readDatabases.length);
-      for (let iter331 in this.readDatabases) {
-        if (this.readDatabases.hasOwnProperty(iter331)) {
-          iter331 = this.readDatabases[iter331];
-          output.writeString(iter331);
+      for (let iter376 in this.readDatabases) {
+        if (this.readDatabases.hasOwnProperty(iter376)) {
+          iter376 = this.readDatabases[iter376];
+          output.writeString(iter376);
         }
       }
       output.writeListEnd();
@@ -12057,10 +12395,10 @@ const Grants = module.exports.Grants = class {
     if (this.writeDatabases !== null && this.writeDatabases !== undefined) {
       output.writeFieldBegin('writeDatabases', Thrift.Type.LIST, 6);
       output.writeListBegin(Thrift.Type.STRING, this.writeDatabases.length);
-      for (let iter332 in this.writeDatabases) {
-        if (this.writeDatabases.hasOwnProperty(iter332)) {
-          iter332 = this.writeDatabases[iter332];
-          output.writeString(iter332);
+      for (let iter377 in this.writeDatabases) {
+        if (this.writeDatabases.hasOwnProperty(iter377)) {
+          iter377 = this.writeDatabases[iter377];
+          output.writeString(iter377);
         }
       }
       output.writeListEnd();
@@ -12069,10 +12407,10 @@ const Grants = module.exports.Grants = class {
     if (this.readSubtrees !== null && this.readSubtrees !== undefined) {
       output.writeFieldBegin('readSubtrees', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRING, this.readSubtrees.length);
-      for (let iter333 in this.readSubtrees) {
-        if (this.readSubtrees.hasOwnProperty(iter333)) {
-          iter333 = this.readSubtrees[iter333];
-          output.writeString(iter333);
+      for (let iter378 in this.readSubtrees) {
+        if (this.readSubtrees.hasOwnProperty(iter378)) {
+          iter378 = this.readSubtrees[iter378];
+          output.writeString(iter378);
         }
       }
       output.writeListEnd();
@@ -12081,10 +12419,10 @@ const Grants = module.exports.Grants = class {
     if (this.writeSubtrees !== null && this.writeSubtrees !== undefined) {
       output.writeFieldBegin('writeSubtrees', Thrift.Type.LIST, 8);
       output.writeListBegin(Thrift.Type.STRING, this.writeSubtrees.length);
-      for (let iter334 in this.writeSubtrees) {
-        if (this.writeSubtrees.hasOwnProperty(iter334)) {
-          iter334 = this.writeSubtrees[iter334];
-          output.writeString(iter334);
+      for (let iter379 in this.writeSubtrees) {
+        if (this.writeSubtrees.hasOwnProperty(iter379)) {
+          iter379 = this.writeSubtrees[iter379];
+          output.writeString(iter379);
         }
       }
       output.writeListEnd();
@@ -12210,13 +12548,13 @@ const Clocks = module.exports.Clocks = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.peers = [];
-          const _rtmp3336 = input.readListBegin();
-          const _size335 = _rtmp3336.size || 0;
-          for (let _i337 = 0; _i337 < _size335; ++_i337) {
-            let elem338 = null;
-            elem338 = new ttypes.PeerClock();
-            elem338.read(input);
-            this.peers.push(elem338);
+          const _rtmp3381 = input.readListBegin();
+          const _size380 = _rtmp3381.size || 0;
+          for (let _i382 = 0; _i382 < _size380; ++_i382) {
+            let elem383 = null;
+            elem383 = new ttypes.PeerClock();
+            elem383.read(input);
+            this.peers.push(elem383);
           }
           input.readListEnd();
         } else {
@@ -12247,10 +12585,10 @@ const Clocks = module.exports.Clocks = class {
     if (this.peers !== null && this.peers !== undefined) {
       output.writeFieldBegin('peers', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.peers.length);
-      for (let iter339 in this.peers) {
-        if (this.peers.hasOwnProperty(iter339)) {
-          iter339 = this.peers[iter339];
-          iter339.write(output);
+      for (let iter384 in this.peers) {
+        if (this.peers.hasOwnProperty(iter384)) {
+          iter384 = this.peers[iter384];
+          iter384.write(output);
         }
       }
       output.writeListEnd();
@@ -12403,13 +12741,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3341 = input.readListBegin();
-          const _size340 = _rtmp3341.size || 0;
-          for (let _i342 = 0; _i342 < _size340; ++_i342) {
-            let elem343 = null;
-            elem343 = new ttypes.VectorEntry();
-            elem343.read(input);
-            this.seen.push(elem343);
+          const _rtmp3386 = input.readListBegin();
+          const _size385 = _rtmp3386.size || 0;
+          for (let _i387 = 0; _i387 < _size385; ++_i387) {
+            let elem388 = null;
+            elem388 = new ttypes.VectorEntry();
+            elem388.read(input);
+            this.seen.push(elem388);
           }
           input.readListEnd();
         } else {
@@ -12440,13 +12778,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.waitsFor = [];
-          const _rtmp3345 = input.readListBegin();
-          const _size344 = _rtmp3345.size || 0;
-          for (let _i346 = 0; _i346 < _size344; ++_i346) {
-            let elem347 = null;
-            elem347 = new ttypes.Origin();
-            elem347.read(input);
-            this.waitsFor.push(elem347);
+          const _rtmp3390 = input.readListBegin();
+          const _size389 = _rtmp3390.size || 0;
+          for (let _i391 = 0; _i391 < _size389; ++_i391) {
+            let elem392 = null;
+            elem392 = new ttypes.Origin();
+            elem392.read(input);
+            this.waitsFor.push(elem392);
           }
           input.readListEnd();
         } else {
@@ -12456,13 +12794,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 8:
         if (ftype == Thrift.Type.LIST) {
           this.retired = [];
-          const _rtmp3349 = input.readListBegin();
-          const _size348 = _rtmp3349.size || 0;
-          for (let _i350 = 0; _i350 < _size348; ++_i350) {
-            let elem351 = null;
-            elem351 = new ttypes.Origin();
-            elem351.read(input);
-            this.retired.push(elem351);
+          const _rtmp3394 = input.readListBegin();
+          const _size393 = _rtmp3394.size || 0;
+          for (let _i395 = 0; _i395 < _size393; ++_i395) {
+            let elem396 = null;
+            elem396 = new ttypes.Origin();
+            elem396.read(input);
+            this.retired.push(elem396);
           }
           input.readListEnd();
         } else {
@@ -12472,13 +12810,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 9:
         if (ftype == Thrift.Type.LIST) {
           this.links = [];
-          const _rtmp3353 = input.readListBegin();
-          const _size352 = _rtmp3353.size || 0;
-          for (let _i354 = 0; _i354 < _size352; ++_i354) {
-            let elem355 = null;
-            elem355 = new ttypes.LinkStatus();
-            elem355.read(input);
-            this.links.push(elem355);
+          const _rtmp3398 = input.readListBegin();
+          const _size397 = _rtmp3398.size || 0;
+          for (let _i399 = 0; _i399 < _size397; ++_i399) {
+            let elem400 = null;
+            elem400 = new ttypes.LinkStatus();
+            elem400.read(input);
+            this.links.push(elem400);
           }
           input.readListEnd();
         } else {
@@ -12488,12 +12826,12 @@ const StatusReply = module.exports.StatusReply = class {
         case 10:
         if (ftype == Thrift.Type.LIST) {
           this.lacks = [];
-          const _rtmp3357 = input.readListBegin();
-          const _size356 = _rtmp3357.size || 0;
-          for (let _i358 = 0; _i358 < _size356; ++_i358) {
-            let elem359 = null;
-            elem359 = input.readString();
-            this.lacks.push(elem359);
+          const _rtmp3402 = input.readListBegin();
+          const _size401 = _rtmp3402.size || 0;
+          for (let _i403 = 0; _i403 < _size401; ++_i403) {
+            let elem404 = null;
+            elem404 = input.readString();
+            this.lacks.push(elem404);
           }
           input.readListEnd();
         } else {
@@ -12503,12 +12841,12 @@ const StatusReply = module.exports.StatusReply = class {
         case 11:
         if (ftype == Thrift.Type.LIST) {
           this.unmet = [];
-          const _rtmp3361 = input.readListBegin();
-          const _size360 = _rtmp3361.size || 0;
-          for (let _i362 = 0; _i362 < _size360; ++_i362) {
-            let elem363 = null;
-            elem363 = input.readString();
-            this.unmet.push(elem363);
+          const _rtmp3406 = input.readListBegin();
+          const _size405 = _rtmp3406.size || 0;
+          for (let _i407 = 0; _i407 < _size405; ++_i407) {
+            let elem408 = null;
+            elem408 = input.readString();
+            this.unmet.push(elem408);
           }
           input.readListEnd();
         } else {
@@ -12518,12 +12856,12 @@ const StatusReply = module.exports.StatusReply = class {
         case 12:
         if (ftype == Thrift.Type.LIST) {
           this.notices = [];
-          const _rtmp3365 = input.readListBegin();
-          const _size364 = _rtmp3365.size || 0;
-          for (let _i366 = 0; _i366 < _size364; ++_i366) {
-            let elem367 = null;
-            elem367 = input.readString();
-            this.notices.push(elem367);
+          const _rtmp3410 = input.readListBegin();
+          const _size409 = _rtmp3410.size || 0;
+          for (let _i411 = 0; _i411 < _size409; ++_i411) {
+            let elem412 = null;
+            elem412 = input.readString();
+            this.notices.push(elem412);
           }
           input.readListEnd();
         } else {
@@ -12599,13 +12937,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 22:
         if (ftype == Thrift.Type.LIST) {
           this.unclaimed = [];
-          const _rtmp3369 = input.readListBegin();
-          const _size368 = _rtmp3369.size || 0;
-          for (let _i370 = 0; _i370 < _size368; ++_i370) {
-            let elem371 = null;
-            elem371 = new ttypes.VectorEntry();
-            elem371.read(input);
-            this.unclaimed.push(elem371);
+          const _rtmp3414 = input.readListBegin();
+          const _size413 = _rtmp3414.size || 0;
+          for (let _i415 = 0; _i415 < _size413; ++_i415) {
+            let elem416 = null;
+            elem416 = new ttypes.VectorEntry();
+            elem416.read(input);
+            this.unclaimed.push(elem416);
           }
           input.readListEnd();
         } else {
@@ -12636,10 +12974,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter372 in this.seen) {
-        if (this.seen.hasOwnProperty(iter372)) {
-          iter372 = this.seen[iter372];
-          iter372.write(output);
+      for (let iter417 in this.seen) {
+        if (this.seen.hasOwnProperty(iter417)) {
+          iter417 = this.seen[iter417];
+          iter417.write(output);
         }
       }
       output.writeListEnd();
@@ -12663,10 +13001,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.waitsFor !== null && this.waitsFor !== undefined) {
       output.writeFieldBegin('waitsFor', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.waitsFor.length);
-      for (let iter373 in this.waitsFor) {
-        if (this.waitsFor.hasOwnProperty(iter373)) {
-          iter373 = this.waitsFor[iter373];
-          iter373.write(output);
+      for (let iter418 in this.waitsFor) {
+        if (this.waitsFor.hasOwnProperty(iter418)) {
+          iter418 = this.waitsFor[iter418];
+          iter418.write(output);
         }
       }
       output.writeListEnd();
@@ -12675,10 +13013,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.retired !== null && this.retired !== undefined) {
       output.writeFieldBegin('retired', Thrift.Type.LIST, 8);
       output.writeListBegin(Thrift.Type.STRUCT, this.retired.length);
-      for (let iter374 in this.retired) {
-        if (this.retired.hasOwnProperty(iter374)) {
-          iter374 = this.retired[iter374];
-          iter374.write(output);
+      for (let iter419 in this.retired) {
+        if (this.retired.hasOwnProperty(iter419)) {
+          iter419 = this.retired[iter419];
+          iter419.write(output);
         }
       }
       output.writeListEnd();
@@ -12687,10 +13025,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.links !== null && this.links !== undefined) {
       output.writeFieldBegin('links', Thrift.Type.LIST, 9);
       output.writeListBegin(Thrift.Type.STRUCT, this.links.length);
-      for (let iter375 in this.links) {
-        if (this.links.hasOwnProperty(iter375)) {
-          iter375 = this.links[iter375];
-          iter375.write(output);
+      for (let iter420 in this.links) {
+        if (this.links.hasOwnProperty(iter420)) {
+          iter420 = this.links[iter420];
+          iter420.write(output);
         }
       }
       output.writeListEnd();
@@ -12699,10 +13037,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.lacks !== null && this.lacks !== undefined) {
       output.writeFieldBegin('lacks', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRING, this.lacks.length);
-      for (let iter376 in this.lacks) {
-        if (this.lacks.hasOwnProperty(iter376)) {
-          iter376 = this.lacks[iter376];
-          output.writeString(iter376);
+      for (let iter421 in this.lacks) {
+        if (this.lacks.hasOwnProperty(iter421)) {
+          iter421 = this.lacks[iter421];
+          output.writeString(iter421);
         }
       }
       output.writeListEnd();
@@ -12711,10 +13049,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.unmet !== null && this.unmet !== undefined) {
       output.writeFieldBegin('unmet', Thrift.Type.LIST, 11);
       output.writeListBegin(Thrift.Type.STRING, this.unmet.length);
-      for (let iter377 in this.unmet) {
-        if (this.unmet.hasOwnProperty(iter377)) {
-          iter377 = this.unmet[iter377];
-          output.writeString(iter377);
+      for (let iter422 in this.unmet) {
+        if (this.unmet.hasOwnProperty(iter422)) {
+          iter422 = this.unmet[iter422];
+          output.writeString(iter422);
         }
       }
       output.writeListEnd();
@@ -12723,10 +13061,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.notices !== null && this.notices !== undefined) {
       output.writeFieldBegin('notices', Thrift.Type.LIST, 12);
       output.writeListBegin(Thrift.Type.STRING, this.notices.length);
-      for (let iter378 in this.notices) {
-        if (this.notices.hasOwnProperty(iter378)) {
-          iter378 = this.notices[iter378];
-          output.writeString(iter378);
+      for (let iter423 in this.notices) {
+        if (this.notices.hasOwnProperty(iter423)) {
+          iter423 = this.notices[iter423];
+          output.writeString(iter423);
         }
       }
       output.writeListEnd();
@@ -12780,10 +13118,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.unclaimed !== null && this.unclaimed !== undefined) {
       output.writeFieldBegin('unclaimed', Thrift.Type.LIST, 22);
       output.writeListBegin(Thrift.Type.STRUCT, this.unclaimed.length);
-      for (let iter379 in this.unclaimed) {
-        if (this.unclaimed.hasOwnProperty(iter379)) {
-          iter379 = this.unclaimed[iter379];
-          iter379.write(output);
+      for (let iter424 in this.unclaimed) {
+        if (this.unclaimed.hasOwnProperty(iter424)) {
+          iter424 = this.unclaimed[iter424];
+          iter424.write(output);
         }
       }
       output.writeListEnd();
@@ -12834,12 +13172,12 @@ const StabilizeRequest = module.exports.StabilizeRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.peers = [];
-          const _rtmp3381 = input.readListBegin();
-          const _size380 = _rtmp3381.size || 0;
-          for (let _i382 = 0; _i382 < _size380; ++_i382) {
-            let elem383 = null;
-            elem383 = input.readString();
-            this.peers.push(elem383);
+          const _rtmp3426 = input.readListBegin();
+          const _size425 = _rtmp3426.size || 0;
+          for (let _i427 = 0; _i427 < _size425; ++_i427) {
+            let elem428 = null;
+            elem428 = input.readString();
+            this.peers.push(elem428);
           }
           input.readListEnd();
         } else {
@@ -12881,10 +13219,10 @@ const StabilizeRequest = module.exports.StabilizeRequest = class {
     if (this.peers !== null && this.peers !== undefined) {
       output.writeFieldBegin('peers', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRING, this.peers.length);
-      for (let iter384 in this.peers) {
-        if (this.peers.hasOwnProperty(iter384)) {
-          iter384 = this.peers[iter384];
-          output.writeString(iter384);
+      for (let iter429 in this.peers) {
+        if (this.peers.hasOwnProperty(iter429)) {
+          iter429 = this.peers[iter429];
+          output.writeString(iter429);
         }
       }
       output.writeListEnd();
@@ -13043,13 +13381,13 @@ const StabilizeReply = module.exports.StabilizeReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.outcomes = [];
-          const _rtmp3386 = input.readListBegin();
-          const _size385 = _rtmp3386.size || 0;
-          for (let _i387 = 0; _i387 < _size385; ++_i387) {
-            let elem388 = null;
-            elem388 = new ttypes.PullOutcome();
-            elem388.read(input);
-            this.outcomes.push(elem388);
+          const _rtmp3431 = input.readListBegin();
+          const _size430 = _rtmp3431.size || 0;
+          for (let _i432 = 0; _i432 < _size430; ++_i432) {
+            let elem433 = null;
+            elem433 = new ttypes.PullOutcome();
+            elem433.read(input);
+            this.outcomes.push(elem433);
           }
           input.readListEnd();
         } else {
@@ -13059,13 +13397,13 @@ const StabilizeReply = module.exports.StabilizeReply = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3390 = input.readListBegin();
-          const _size389 = _rtmp3390.size || 0;
-          for (let _i391 = 0; _i391 < _size389; ++_i391) {
-            let elem392 = null;
-            elem392 = new ttypes.VectorEntry();
-            elem392.read(input);
-            this.seen.push(elem392);
+          const _rtmp3435 = input.readListBegin();
+          const _size434 = _rtmp3435.size || 0;
+          for (let _i436 = 0; _i436 < _size434; ++_i436) {
+            let elem437 = null;
+            elem437 = new ttypes.VectorEntry();
+            elem437.read(input);
+            this.seen.push(elem437);
           }
           input.readListEnd();
         } else {
@@ -13086,10 +13424,10 @@ const StabilizeReply = module.exports.StabilizeReply = class {
     if (this.outcomes !== null && this.outcomes !== undefined) {
       output.writeFieldBegin('outcomes', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.outcomes.length);
-      for (let iter393 in this.outcomes) {
-        if (this.outcomes.hasOwnProperty(iter393)) {
-          iter393 = this.outcomes[iter393];
-          iter393.write(output);
+      for (let iter438 in this.outcomes) {
+        if (this.outcomes.hasOwnProperty(iter438)) {
+          iter438 = this.outcomes[iter438];
+          iter438.write(output);
         }
       }
       output.writeListEnd();
@@ -13098,10 +13436,10 @@ const StabilizeReply = module.exports.StabilizeReply = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter394 in this.seen) {
-        if (this.seen.hasOwnProperty(iter394)) {
-          iter394 = this.seen[iter394];
-          iter394.write(output);
+      for (let iter439 in this.seen) {
+        if (this.seen.hasOwnProperty(iter439)) {
+          iter439 = this.seen[iter439];
+          iter439.write(output);
         }
       }
       output.writeListEnd();
@@ -13280,13 +13618,13 @@ const StoreReply = module.exports.StoreReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.entries = [];
-          const _rtmp3396 = input.readListBegin();
-          const _size395 = _rtmp3396.size || 0;
-          for (let _i397 = 0; _i397 < _size395; ++_i397) {
-            let elem398 = null;
-            elem398 = new ttypes.StoreEntry();
-            elem398.read(input);
-            this.entries.push(elem398);
+          const _rtmp3441 = input.readListBegin();
+          const _size440 = _rtmp3441.size || 0;
+          for (let _i442 = 0; _i442 < _size440; ++_i442) {
+            let elem443 = null;
+            elem443 = new ttypes.StoreEntry();
+            elem443.read(input);
+            this.entries.push(elem443);
           }
           input.readListEnd();
         } else {
@@ -13314,10 +13652,10 @@ const StoreReply = module.exports.StoreReply = class {
     if (this.entries !== null && this.entries !== undefined) {
       output.writeFieldBegin('entries', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.entries.length);
-      for (let iter399 in this.entries) {
-        if (this.entries.hasOwnProperty(iter399)) {
-          iter399 = this.entries[iter399];
-          iter399.write(output);
+      for (let iter444 in this.entries) {
+        if (this.entries.hasOwnProperty(iter444)) {
+          iter444 = this.entries[iter444];
+          iter444.write(output);
         }
       }
       output.writeListEnd();
@@ -13622,13 +13960,13 @@ const LogReply = module.exports.LogReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.entries = [];
-          const _rtmp3401 = input.readListBegin();
-          const _size400 = _rtmp3401.size || 0;
-          for (let _i402 = 0; _i402 < _size400; ++_i402) {
-            let elem403 = null;
-            elem403 = new ttypes.LogEntry();
-            elem403.read(input);
-            this.entries.push(elem403);
+          const _rtmp3446 = input.readListBegin();
+          const _size445 = _rtmp3446.size || 0;
+          for (let _i447 = 0; _i447 < _size445; ++_i447) {
+            let elem448 = null;
+            elem448 = new ttypes.LogEntry();
+            elem448.read(input);
+            this.entries.push(elem448);
           }
           input.readListEnd();
         } else {
@@ -13656,10 +13994,10 @@ const LogReply = module.exports.LogReply = class {
     if (this.entries !== null && this.entries !== undefined) {
       output.writeFieldBegin('entries', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.entries.length);
-      for (let iter404 in this.entries) {
-        if (this.entries.hasOwnProperty(iter404)) {
-          iter404 = this.entries[iter404];
-          iter404.write(output);
+      for (let iter449 in this.entries) {
+        if (this.entries.hasOwnProperty(iter449)) {
+          iter449 = this.entries[iter449];
+          iter449.write(output);
         }
       }
       output.writeListEnd();
@@ -13725,13 +14063,13 @@ const ExportRequest = module.exports.ExportRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.since = [];
-          const _rtmp3406 = input.readListBegin();
-          const _size405 = _rtmp3406.size || 0;
-          for (let _i407 = 0; _i407 < _size405; ++_i407) {
-            let elem408 = null;
-            elem408 = new ttypes.VectorEntry();
-            elem408.read(input);
-            this.since.push(elem408);
+          const _rtmp3451 = input.readListBegin();
+          const _size450 = _rtmp3451.size || 0;
+          for (let _i452 = 0; _i452 < _size450; ++_i452) {
+            let elem453 = null;
+            elem453 = new ttypes.VectorEntry();
+            elem453.read(input);
+            this.since.push(elem453);
           }
           input.readListEnd();
         } else {
@@ -13789,10 +14127,10 @@ const ExportRequest = module.exports.ExportRequest = class {
     if (this.since !== null && this.since !== undefined) {
       output.writeFieldBegin('since', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.since.length);
-      for (let iter409 in this.since) {
-        if (this.since.hasOwnProperty(iter409)) {
-          iter409 = this.since[iter409];
-          iter409.write(output);
+      for (let iter454 in this.since) {
+        if (this.since.hasOwnProperty(iter454)) {
+          iter454 = this.since[iter454];
+          iter454.write(output);
         }
       }
       output.writeListEnd();
@@ -13963,13 +14301,13 @@ const ImportRequest = module.exports.ImportRequest = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.since = [];
-          const _rtmp3411 = input.readListBegin();
-          const _size410 = _rtmp3411.size || 0;
-          for (let _i412 = 0; _i412 < _size410; ++_i412) {
-            let elem413 = null;
-            elem413 = new ttypes.VectorEntry();
-            elem413.read(input);
-            this.since.push(elem413);
+          const _rtmp3456 = input.readListBegin();
+          const _size455 = _rtmp3456.size || 0;
+          for (let _i457 = 0; _i457 < _size455; ++_i457) {
+            let elem458 = null;
+            elem458 = new ttypes.VectorEntry();
+            elem458.read(input);
+            this.since.push(elem458);
           }
           input.readListEnd();
         } else {
@@ -13979,13 +14317,13 @@ const ImportRequest = module.exports.ImportRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3415 = input.readListBegin();
-          const _size414 = _rtmp3415.size || 0;
-          for (let _i416 = 0; _i416 < _size414; ++_i416) {
-            let elem417 = null;
-            elem417 = new ttypes.VectorEntry();
-            elem417.read(input);
-            this.seen.push(elem417);
+          const _rtmp3460 = input.readListBegin();
+          const _size459 = _rtmp3460.size || 0;
+          for (let _i461 = 0; _i461 < _size459; ++_i461) {
+            let elem462 = null;
+            elem462 = new ttypes.VectorEntry();
+            elem462.read(input);
+            this.seen.push(elem462);
           }
           input.readListEnd();
         } else {
@@ -14023,10 +14361,10 @@ const ImportRequest = module.exports.ImportRequest = class {
     if (this.since !== null && this.since !== undefined) {
       output.writeFieldBegin('since', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.since.length);
-      for (let iter418 in this.since) {
-        if (this.since.hasOwnProperty(iter418)) {
-          iter418 = this.since[iter418];
-          iter418.write(output);
+      for (let iter463 in this.since) {
+        if (this.since.hasOwnProperty(iter463)) {
+          iter463 = this.since[iter463];
+          iter463.write(output);
         }
       }
       output.writeListEnd();
@@ -14035,10 +14373,10 @@ const ImportRequest = module.exports.ImportRequest = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter419 in this.seen) {
-        if (this.seen.hasOwnProperty(iter419)) {
-          iter419 = this.seen[iter419];
-          iter419.write(output);
+      for (let iter464 in this.seen) {
+        if (this.seen.hasOwnProperty(iter464)) {
+          iter464 = this.seen[iter464];
+          iter464.write(output);
         }
       }
       output.writeListEnd();
@@ -14269,13 +14607,13 @@ const BundleHead = module.exports.BundleHead = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.since = [];
-          const _rtmp3421 = input.readListBegin();
-          const _size420 = _rtmp3421.size || 0;
-          for (let _i422 = 0; _i422 < _size420; ++_i422) {
-            let elem423 = null;
-            elem423 = new ttypes.VectorEntry();
-            elem423.read(input);
-            this.since.push(elem423);
+          const _rtmp3466 = input.readListBegin();
+          const _size465 = _rtmp3466.size || 0;
+          for (let _i467 = 0; _i467 < _size465; ++_i467) {
+            let elem468 = null;
+            elem468 = new ttypes.VectorEntry();
+            elem468.read(input);
+            this.since.push(elem468);
           }
           input.readListEnd();
         } else {
@@ -14313,10 +14651,10 @@ const BundleHead = module.exports.BundleHead = class {
     if (this.since !== null && this.since !== undefined) {
       output.writeFieldBegin('since', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.since.length);
-      for (let iter424 in this.since) {
-        if (this.since.hasOwnProperty(iter424)) {
-          iter424 = this.since[iter424];
-          iter424.write(output);
+      for (let iter469 in this.since) {
+        if (this.since.hasOwnProperty(iter469)) {
+          iter469 = this.since[iter469];
+          iter469.write(output);
         }
       }
       output.writeListEnd();
@@ -14364,12 +14702,12 @@ const BundleSignature = module.exports.BundleSignature = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.certificates = [];
-          const _rtmp3426 = input.readListBegin();
-          const _size425 = _rtmp3426.size || 0;
-          for (let _i427 = 0; _i427 < _size425; ++_i427) {
-            let elem428 = null;
-            elem428 = input.readBinary();
-            this.certificates.push(elem428);
+          const _rtmp3471 = input.readListBegin();
+          const _size470 = _rtmp3471.size || 0;
+          for (let _i472 = 0; _i472 < _size470; ++_i472) {
+            let elem473 = null;
+            elem473 = input.readBinary();
+            this.certificates.push(elem473);
           }
           input.readListEnd();
         } else {
@@ -14397,10 +14735,10 @@ const BundleSignature = module.exports.BundleSignature = class {
     if (this.certificates !== null && this.certificates !== undefined) {
       output.writeFieldBegin('certificates', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRING, this.certificates.length);
-      for (let iter429 in this.certificates) {
-        if (this.certificates.hasOwnProperty(iter429)) {
-          iter429 = this.certificates[iter429];
-          output.writeBinary(iter429);
+      for (let iter474 in this.certificates) {
+        if (this.certificates.hasOwnProperty(iter474)) {
+          iter474 = this.certificates[iter474];
+          output.writeBinary(iter474);
         }
       }
       output.writeListEnd();
@@ -14704,13 +15042,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3431 = input.readListBegin();
-          const _size430 = _rtmp3431.size || 0;
-          for (let _i432 = 0; _i432 < _size430; ++_i432) {
-            let elem433 = null;
-            elem433 = new ttypes.VectorEntry();
-            elem433.read(input);
-            this.seen.push(elem433);
+          const _rtmp3476 = input.readListBegin();
+          const _size475 = _rtmp3476.size || 0;
+          for (let _i477 = 0; _i477 < _size475; ++_i477) {
+            let elem478 = null;
+            elem478 = new ttypes.VectorEntry();
+            elem478.read(input);
+            this.seen.push(elem478);
           }
           input.readListEnd();
         } else {
@@ -14743,13 +15081,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.replaced = [];
-          const _rtmp3435 = input.readListBegin();
-          const _size434 = _rtmp3435.size || 0;
-          for (let _i436 = 0; _i436 < _size434; ++_i436) {
-            let elem437 = null;
-            elem437 = new ttypes.VectorEntry();
-            elem437.read(input);
-            this.replaced.push(elem437);
+          const _rtmp3480 = input.readListBegin();
+          const _size479 = _rtmp3480.size || 0;
+          for (let _i481 = 0; _i481 < _size479; ++_i481) {
+            let elem482 = null;
+            elem482 = new ttypes.VectorEntry();
+            elem482.read(input);
+            this.replaced.push(elem482);
           }
           input.readListEnd();
         } else {
@@ -14774,13 +15112,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 8:
         if (ftype == Thrift.Type.LIST) {
           this.corrections = [];
-          const _rtmp3439 = input.readListBegin();
-          const _size438 = _rtmp3439.size || 0;
-          for (let _i440 = 0; _i440 < _size438; ++_i440) {
-            let elem441 = null;
-            elem441 = new ttypes.Correction();
-            elem441.read(input);
-            this.corrections.push(elem441);
+          const _rtmp3484 = input.readListBegin();
+          const _size483 = _rtmp3484.size || 0;
+          for (let _i485 = 0; _i485 < _size483; ++_i485) {
+            let elem486 = null;
+            elem486 = new ttypes.Correction();
+            elem486.read(input);
+            this.corrections.push(elem486);
           }
           input.readListEnd();
         } else {
@@ -14790,13 +15128,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 9:
         if (ftype == Thrift.Type.LIST) {
           this.starts = [];
-          const _rtmp3443 = input.readListBegin();
-          const _size442 = _rtmp3443.size || 0;
-          for (let _i444 = 0; _i444 < _size442; ++_i444) {
-            let elem445 = null;
-            elem445 = new ttypes.OriginStarts();
-            elem445.read(input);
-            this.starts.push(elem445);
+          const _rtmp3488 = input.readListBegin();
+          const _size487 = _rtmp3488.size || 0;
+          for (let _i489 = 0; _i489 < _size487; ++_i489) {
+            let elem490 = null;
+            elem490 = new ttypes.OriginStarts();
+            elem490.read(input);
+            this.starts.push(elem490);
           }
           input.readListEnd();
         } else {
@@ -14806,13 +15144,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 10:
         if (ftype == Thrift.Type.LIST) {
           this.forks = [];
-          const _rtmp3447 = input.readListBegin();
-          const _size446 = _rtmp3447.size || 0;
-          for (let _i448 = 0; _i448 < _size446; ++_i448) {
-            let elem449 = null;
-            elem449 = new ttypes.Fork();
-            elem449.read(input);
-            this.forks.push(elem449);
+          const _rtmp3492 = input.readListBegin();
+          const _size491 = _rtmp3492.size || 0;
+          for (let _i493 = 0; _i493 < _size491; ++_i493) {
+            let elem494 = null;
+            elem494 = new ttypes.Fork();
+            elem494.read(input);
+            this.forks.push(elem494);
           }
           input.readListEnd();
         } else {
@@ -14822,13 +15160,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 11:
         if (ftype == Thrift.Type.LIST) {
           this.gaps = [];
-          const _rtmp3451 = input.readListBegin();
-          const _size450 = _rtmp3451.size || 0;
-          for (let _i452 = 0; _i452 < _size450; ++_i452) {
-            let elem453 = null;
-            elem453 = new ttypes.Gap();
-            elem453.read(input);
-            this.gaps.push(elem453);
+          const _rtmp3496 = input.readListBegin();
+          const _size495 = _rtmp3496.size || 0;
+          for (let _i497 = 0; _i497 < _size495; ++_i497) {
+            let elem498 = null;
+            elem498 = new ttypes.Gap();
+            elem498.read(input);
+            this.gaps.push(elem498);
           }
           input.readListEnd();
         } else {
@@ -14865,10 +15203,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter454 in this.seen) {
-        if (this.seen.hasOwnProperty(iter454)) {
-          iter454 = this.seen[iter454];
-          iter454.write(output);
+      for (let iter499 in this.seen) {
+        if (this.seen.hasOwnProperty(iter499)) {
+          iter499 = this.seen[iter499];
+          iter499.write(output);
         }
       }
       output.writeListEnd();
@@ -14892,10 +15230,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.replaced !== null && this.replaced !== undefined) {
       output.writeFieldBegin('replaced', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.replaced.length);
-      for (let iter455 in this.replaced) {
-        if (this.replaced.hasOwnProperty(iter455)) {
-          iter455 = this.replaced[iter455];
-          iter455.write(output);
+      for (let iter500 in this.replaced) {
+        if (this.replaced.hasOwnProperty(iter500)) {
+          iter500 = this.replaced[iter500];
+          iter500.write(output);
         }
       }
       output.writeListEnd();
@@ -14914,10 +15252,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.corrections !== null && this.corrections !== undefined) {
       output.writeFieldBegin('corrections', Thrift.Type.LIST, 8);
       output.writeListBegin(Thrift.Type.STRUCT, this.corrections.length);
-      for (let iter456 in this.corrections) {
-        if (this.corrections.hasOwnProperty(iter456)) {
-          iter456 = this.corrections[iter456];
-          iter456.write(output);
+      for (let iter501 in this.corrections) {
+        if (this.corrections.hasOwnProperty(iter501)) {
+          iter501 = this.corrections[iter501];
+          iter501.write(output);
         }
       }
       output.writeListEnd();
@@ -14926,10 +15264,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.starts !== null && this.starts !== undefined) {
       output.writeFieldBegin('starts', Thrift.Type.LIST, 9);
       output.writeListBegin(Thrift.Type.STRUCT, this.starts.length);
-      for (let iter457 in this.starts) {
-        if (this.starts.hasOwnProperty(iter457)) {
-          iter457 = this.starts[iter457];
-          iter457.write(output);
+      for (let iter502 in this.starts) {
+        if (this.starts.hasOwnProperty(iter502)) {
+          iter502 = this.starts[iter502];
+          iter502.write(output);
         }
       }
       output.writeListEnd();
@@ -14938,10 +15276,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.forks !== null && this.forks !== undefined) {
       output.writeFieldBegin('forks', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRUCT, this.forks.length);
-      for (let iter458 in this.forks) {
-        if (this.forks.hasOwnProperty(iter458)) {
-          iter458 = this.forks[iter458];
-          iter458.write(output);
+      for (let iter503 in this.forks) {
+        if (this.forks.hasOwnProperty(iter503)) {
+          iter503 = this.forks[iter503];
+          iter503.write(output);
         }
       }
       output.writeListEnd();
@@ -14950,10 +15288,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.gaps !== null && this.gaps !== undefined) {
       output.writeFieldBegin('gaps', Thrift.Type.LIST, 11);
       output.writeListBegin(Thrift.Type.STRUCT, this.gaps.length);
-      for (let iter459 in this.gaps) {
-        if (this.gaps.hasOwnProperty(iter459)) {
-          iter459 = this.gaps[iter459];
-          iter459.write(output);
+      for (let iter504 in this.gaps) {
+        if (this.gaps.hasOwnProperty(iter504)) {
+          iter504 = this.gaps[iter504];
+          iter504.write(output);
         }
       }
       output.writeListEnd();
@@ -15038,12 +15376,12 @@ const DigestRequest = module.exports.DigestRequest = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.ends = [];
-          const _rtmp3461 = input.readListBegin();
-          const _size460 = _rtmp3461.size || 0;
-          for (let _i462 = 0; _i462 < _size460; ++_i462) {
-            let elem463 = null;
-            elem463 = input.readString();
-            this.ends.push(elem463);
+          const _rtmp3506 = input.readListBegin();
+          const _size505 = _rtmp3506.size || 0;
+          for (let _i507 = 0; _i507 < _size505; ++_i507) {
+            let elem508 = null;
+            elem508 = input.readString();
+            this.ends.push(elem508);
           }
           input.readListEnd();
         } else {
@@ -15095,10 +15433,10 @@ const DigestRequest = module.exports.DigestRequest = class {
     if (this.ends !== null && this.ends !== undefined) {
       output.writeFieldBegin('ends', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRING, this.ends.length);
-      for (let iter464 in this.ends) {
-        if (this.ends.hasOwnProperty(iter464)) {
-          iter464 = this.ends[iter464];
-          output.writeString(iter464);
+      for (let iter509 in this.ends) {
+        if (this.ends.hasOwnProperty(iter509)) {
+          iter509 = this.ends[iter509];
+          output.writeString(iter509);
         }
       }
       output.writeListEnd();
@@ -15162,13 +15500,13 @@ const StoredKey = module.exports.StoredKey = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.writes = [];
-          const _rtmp3466 = input.readListBegin();
-          const _size465 = _rtmp3466.size || 0;
-          for (let _i467 = 0; _i467 < _size465; ++_i467) {
-            let elem468 = null;
-            elem468 = new ttypes.VectorEntry();
-            elem468.read(input);
-            this.writes.push(elem468);
+          const _rtmp3511 = input.readListBegin();
+          const _size510 = _rtmp3511.size || 0;
+          for (let _i512 = 0; _i512 < _size510; ++_i512) {
+            let elem513 = null;
+            elem513 = new ttypes.VectorEntry();
+            elem513.read(input);
+            this.writes.push(elem513);
           }
           input.readListEnd();
         } else {
@@ -15194,10 +15532,10 @@ const StoredKey = module.exports.StoredKey = class {
     if (this.writes !== null && this.writes !== undefined) {
       output.writeFieldBegin('writes', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.writes.length);
-      for (let iter469 in this.writes) {
-        if (this.writes.hasOwnProperty(iter469)) {
-          iter469 = this.writes[iter469];
-          iter469.write(output);
+      for (let iter514 in this.writes) {
+        if (this.writes.hasOwnProperty(iter514)) {
+          iter514 = this.writes[iter514];
+          iter514.write(output);
         }
       }
       output.writeListEnd();
@@ -15348,13 +15686,13 @@ const DigestReply = module.exports.DigestReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.ranges = [];
-          const _rtmp3471 = input.readListBegin();
-          const _size470 = _rtmp3471.size || 0;
-          for (let _i472 = 0; _i472 < _size470; ++_i472) {
-            let elem473 = null;
-            elem473 = new ttypes.RangeDigest();
-            elem473.read(input);
-            this.ranges.push(elem473);
+          const _rtmp3516 = input.readListBegin();
+          const _size515 = _rtmp3516.size || 0;
+          for (let _i517 = 0; _i517 < _size515; ++_i517) {
+            let elem518 = null;
+            elem518 = new ttypes.RangeDigest();
+            elem518.read(input);
+            this.ranges.push(elem518);
           }
           input.readListEnd();
         } else {
@@ -15364,13 +15702,13 @@ const DigestReply = module.exports.DigestReply = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3475 = input.readListBegin();
-          const _size474 = _rtmp3475.size || 0;
-          for (let _i476 = 0; _i476 < _size474; ++_i476) {
-            let elem477 = null;
-            elem477 = new ttypes.VectorEntry();
-            elem477.read(input);
-            this.seen.push(elem477);
+          const _rtmp3520 = input.readListBegin();
+          const _size519 = _rtmp3520.size || 0;
+          for (let _i521 = 0; _i521 < _size519; ++_i521) {
+            let elem522 = null;
+            elem522 = new ttypes.VectorEntry();
+            elem522.read(input);
+            this.seen.push(elem522);
           }
           input.readListEnd();
         } else {
@@ -15398,10 +15736,10 @@ const DigestReply = module.exports.DigestReply = class {
     if (this.ranges !== null && this.ranges !== undefined) {
       output.writeFieldBegin('ranges', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.ranges.length);
-      for (let iter478 in this.ranges) {
-        if (this.ranges.hasOwnProperty(iter478)) {
-          iter478 = this.ranges[iter478];
-          iter478.write(output);
+      for (let iter523 in this.ranges) {
+        if (this.ranges.hasOwnProperty(iter523)) {
+          iter523 = this.ranges[iter523];
+          iter523.write(output);
         }
       }
       output.writeListEnd();
@@ -15410,10 +15748,10 @@ const DigestReply = module.exports.DigestReply = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter479 in this.seen) {
-        if (this.seen.hasOwnProperty(iter479)) {
-          iter479 = this.seen[iter479];
-          iter479.write(output);
+      for (let iter524 in this.seen) {
+        if (this.seen.hasOwnProperty(iter524)) {
+          iter524 = this.seen[iter524];
+          iter524.write(output);
         }
       }
       output.writeListEnd();
@@ -16142,13 +16480,13 @@ const ChangeRequest = module.exports.ChangeRequest = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.changes = [];
-          const _rtmp3481 = input.readListBegin();
-          const _size480 = _rtmp3481.size || 0;
-          for (let _i482 = 0; _i482 < _size480; ++_i482) {
-            let elem483 = null;
-            elem483 = new ttypes.NodeChange();
-            elem483.read(input);
-            this.changes.push(elem483);
+          const _rtmp3526 = input.readListBegin();
+          const _size525 = _rtmp3526.size || 0;
+          for (let _i527 = 0; _i527 < _size525; ++_i527) {
+            let elem528 = null;
+            elem528 = new ttypes.NodeChange();
+            elem528.read(input);
+            this.changes.push(elem528);
           }
           input.readListEnd();
         } else {
@@ -16196,10 +16534,10 @@ const ChangeRequest = module.exports.ChangeRequest = class {
     if (this.changes !== null && this.changes !== undefined) {
       output.writeFieldBegin('changes', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.changes.length);
-      for (let iter484 in this.changes) {
-        if (this.changes.hasOwnProperty(iter484)) {
-          iter484 = this.changes[iter484];
-          iter484.write(output);
+      for (let iter529 in this.changes) {
+        if (this.changes.hasOwnProperty(iter529)) {
+          iter529 = this.changes[iter529];
+          iter529.write(output);
         }
       }
       output.writeListEnd();
@@ -16414,13 +16752,13 @@ const ChangeReply = module.exports.ChangeReply = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.nodes = [];
-          const _rtmp3486 = input.readListBegin();
-          const _size485 = _rtmp3486.size || 0;
-          for (let _i487 = 0; _i487 < _size485; ++_i487) {
-            let elem488 = null;
-            elem488 = new ttypes.ChangedNode();
-            elem488.read(input);
-            this.nodes.push(elem488);
+          const _rtmp3531 = input.readListBegin();
+          const _size530 = _rtmp3531.size || 0;
+          for (let _i532 = 0; _i532 < _size530; ++_i532) {
+            let elem533 = null;
+            elem533 = new ttypes.ChangedNode();
+            elem533.read(input);
+            this.nodes.push(elem533);
           }
           input.readListEnd();
         } else {
@@ -16454,10 +16792,10 @@ const ChangeReply = module.exports.ChangeReply = class {
     if (this.nodes !== null && this.nodes !== undefined) {
       output.writeFieldBegin('nodes', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.nodes.length);
-      for (let iter489 in this.nodes) {
-        if (this.nodes.hasOwnProperty(iter489)) {
-          iter489 = this.nodes[iter489];
-          iter489.write(output);
+      for (let iter534 in this.nodes) {
+        if (this.nodes.hasOwnProperty(iter534)) {
+          iter534 = this.nodes[iter534];
+          iter534.write(output);
         }
       }
       output.writeListEnd();
@@ -16505,13 +16843,13 @@ const ChangeManyRequest = module.exports.ChangeManyRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.requests = [];
-          const _rtmp3491 = input.readListBegin();
-          const _size490 = _rtmp3491.size || 0;
-          for (let _i492 = 0; _i492 < _size490; ++_i492) {
-            let elem493 = null;
-            elem493 = new ttypes.ChangeRequest();
-            elem493.read(input);
-            this.requests.push(elem493);
+          const _rtmp3536 = input.readListBegin();
+          const _size535 = _rtmp3536.size || 0;
+          for (let _i537 = 0; _i537 < _size535; ++_i537) {
+            let elem538 = null;
+            elem538 = new ttypes.ChangeRequest();
+            elem538.read(input);
+            this.requests.push(elem538);
           }
           input.readListEnd();
         } else {
@@ -16539,10 +16877,10 @@ const ChangeManyRequest = module.exports.ChangeManyRequest = class {
     if (this.requests !== null && this.requests !== undefined) {
       output.writeFieldBegin('requests', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.requests.length);
-      for (let iter494 in this.requests) {
-        if (this.requests.hasOwnProperty(iter494)) {
-          iter494 = this.requests[iter494];
-          iter494.write(output);
+      for (let iter539 in this.requests) {
+        if (this.requests.hasOwnProperty(iter539)) {
+          iter539 = this.requests[iter539];
+          iter539.write(output);
         }
       }
       output.writeListEnd();
@@ -16584,13 +16922,13 @@ const ChangeManyReply = module.exports.ChangeManyReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.replies = [];
-          const _rtmp3496 = input.readListBegin();
-          const _size495 = _rtmp3496.size || 0;
-          for (let _i497 = 0; _i497 < _size495; ++_i497) {
-            let elem498 = null;
-            elem498 = new ttypes.ChangeReply();
-            elem498.read(input);
-            this.replies.push(elem498);
+          const _rtmp3541 = input.readListBegin();
+          const _size540 = _rtmp3541.size || 0;
+          for (let _i542 = 0; _i542 < _size540; ++_i542) {
+            let elem543 = null;
+            elem543 = new ttypes.ChangeReply();
+            elem543.read(input);
+            this.replies.push(elem543);
           }
           input.readListEnd();
         } else {
@@ -16614,10 +16952,10 @@ const ChangeManyReply = module.exports.ChangeManyReply = class {
     if (this.replies !== null && this.replies !== undefined) {
       output.writeFieldBegin('replies', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.replies.length);
-      for (let iter499 in this.replies) {
-        if (this.replies.hasOwnProperty(iter499)) {
-          iter499 = this.replies[iter499];
-          iter499.write(output);
+      for (let iter544 in this.replies) {
+        if (this.replies.hasOwnProperty(iter544)) {
+          iter544 = this.replies[iter544];
+          iter544.write(output);
         }
       }
       output.writeListEnd();
@@ -17238,12 +17576,12 @@ const NodeReply = module.exports.NodeReply = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.children = [];
-          const _rtmp3501 = input.readListBegin();
-          const _size500 = _rtmp3501.size || 0;
-          for (let _i502 = 0; _i502 < _size500; ++_i502) {
-            let elem503 = null;
-            elem503 = input.readString();
-            this.children.push(elem503);
+          const _rtmp3546 = input.readListBegin();
+          const _size545 = _rtmp3546.size || 0;
+          for (let _i547 = 0; _i547 < _size545; ++_i547) {
+            let elem548 = null;
+            elem548 = input.readString();
+            this.children.push(elem548);
           }
           input.readListEnd();
         } else {
@@ -17267,13 +17605,13 @@ const NodeReply = module.exports.NodeReply = class {
         case 10:
         if (ftype == Thrift.Type.LIST) {
           this.nodes = [];
-          const _rtmp3505 = input.readListBegin();
-          const _size504 = _rtmp3505.size || 0;
-          for (let _i506 = 0; _i506 < _size504; ++_i506) {
-            let elem507 = null;
-            elem507 = new ttypes.ListedNode();
-            elem507.read(input);
-            this.nodes.push(elem507);
+          const _rtmp3550 = input.readListBegin();
+          const _size549 = _rtmp3550.size || 0;
+          for (let _i551 = 0; _i551 < _size549; ++_i551) {
+            let elem552 = null;
+            elem552 = new ttypes.ListedNode();
+            elem552.read(input);
+            this.nodes.push(elem552);
           }
           input.readListEnd();
         } else {
@@ -17324,10 +17662,10 @@ const NodeReply = module.exports.NodeReply = class {
     if (this.children !== null && this.children !== undefined) {
       output.writeFieldBegin('children', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRING, this.children.length);
-      for (let iter508 in this.children) {
-        if (this.children.hasOwnProperty(iter508)) {
-          iter508 = this.children[iter508];
-          output.writeString(iter508);
+      for (let iter553 in this.children) {
+        if (this.children.hasOwnProperty(iter553)) {
+          iter553 = this.children[iter553];
+          output.writeString(iter553);
         }
       }
       output.writeListEnd();
@@ -17346,10 +17684,10 @@ const NodeReply = module.exports.NodeReply = class {
     if (this.nodes !== null && this.nodes !== undefined) {
       output.writeFieldBegin('nodes', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRUCT, this.nodes.length);
-      for (let iter509 in this.nodes) {
-        if (this.nodes.hasOwnProperty(iter509)) {
-          iter509 = this.nodes[iter509];
-          iter509.write(output);
+      for (let iter554 in this.nodes) {
+        if (this.nodes.hasOwnProperty(iter554)) {
+          iter554 = this.nodes[iter554];
+          iter554.write(output);
         }
       }
       output.writeListEnd();
@@ -17644,13 +17982,13 @@ const WatchNodesReply = module.exports.WatchNodesReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.events = [];
-          const _rtmp3511 = input.readListBegin();
-          const _size510 = _rtmp3511.size || 0;
-          for (let _i512 = 0; _i512 < _size510; ++_i512) {
-            let elem513 = null;
-            elem513 = new ttypes.NodeEvent();
-            elem513.read(input);
-            this.events.push(elem513);
+          const _rtmp3556 = input.readListBegin();
+          const _size555 = _rtmp3556.size || 0;
+          for (let _i557 = 0; _i557 < _size555; ++_i557) {
+            let elem558 = null;
+            elem558 = new ttypes.NodeEvent();
+            elem558.read(input);
+            this.events.push(elem558);
           }
           input.readListEnd();
         } else {
@@ -17692,10 +18030,10 @@ const WatchNodesReply = module.exports.WatchNodesReply = class {
     if (this.events !== null && this.events !== undefined) {
       output.writeFieldBegin('events', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.events.length);
-      for (let iter514 in this.events) {
-        if (this.events.hasOwnProperty(iter514)) {
-          iter514 = this.events[iter514];
-          iter514.write(output);
+      for (let iter559 in this.events) {
+        if (this.events.hasOwnProperty(iter559)) {
+          iter559 = this.events[iter559];
+          iter559.write(output);
         }
       }
       output.writeListEnd();
@@ -18165,12 +18503,12 @@ const PostgresState = module.exports.PostgresState = class {
         case 13:
         if (ftype == Thrift.Type.LIST) {
           this.pendingRestart = [];
-          const _rtmp3516 = input.readListBegin();
-          const _size515 = _rtmp3516.size || 0;
-          for (let _i517 = 0; _i517 < _size515; ++_i517) {
-            let elem518 = null;
-            elem518 = input.readString();
-            this.pendingRestart.push(elem518);
+          const _rtmp3561 = input.readListBegin();
+          const _size560 = _rtmp3561.size || 0;
+          for (let _i562 = 0; _i562 < _size560; ++_i562) {
+            let elem563 = null;
+            elem563 = input.readString();
+            this.pendingRestart.push(elem563);
           }
           input.readListEnd();
         } else {
@@ -18187,12 +18525,12 @@ const PostgresState = module.exports.PostgresState = class {
         case 15:
         if (ftype == Thrift.Type.LIST) {
           this.voters = [];
-          const _rtmp3520 = input.readListBegin();
-          const _size519 = _rtmp3520.size || 0;
-          for (let _i521 = 0; _i521 < _size519; ++_i521) {
-            let elem522 = null;
-            elem522 = input.readI64();
-            this.voters.push(elem522);
+          const _rtmp3565 = input.readListBegin();
+          const _size564 = _rtmp3565.size || 0;
+          for (let _i566 = 0; _i566 < _size564; ++_i566) {
+            let elem567 = null;
+            elem567 = input.readI64();
+            this.voters.push(elem567);
           }
           input.readListEnd();
         } else {
@@ -18217,12 +18555,12 @@ const PostgresState = module.exports.PostgresState = class {
         case 18:
         if (ftype == Thrift.Type.LIST) {
           this.setAside = [];
-          const _rtmp3524 = input.readListBegin();
-          const _size523 = _rtmp3524.size || 0;
-          for (let _i525 = 0; _i525 < _size523; ++_i525) {
-            let elem526 = null;
-            elem526 = input.readString();
-            this.setAside.push(elem526);
+          const _rtmp3569 = input.readListBegin();
+          const _size568 = _rtmp3569.size || 0;
+          for (let _i570 = 0; _i570 < _size568; ++_i570) {
+            let elem571 = null;
+            elem571 = input.readString();
+            this.setAside.push(elem571);
           }
           input.readListEnd();
         } else {
@@ -18303,10 +18641,10 @@ const PostgresState = module.exports.PostgresState = class {
     if (this.pendingRestart !== null && this.pendingRestart !== undefined) {
       output.writeFieldBegin('pendingRestart', Thrift.Type.LIST, 13);
       output.writeListBegin(Thrift.Type.STRING, this.pendingRestart.length);
-      for (let iter527 in this.pendingRestart) {
-        if (this.pendingRestart.hasOwnProperty(iter527)) {
-          iter527 = this.pendingRestart[iter527];
-          output.writeString(iter527);
+      for (let iter572 in this.pendingRestart) {
+        if (this.pendingRestart.hasOwnProperty(iter572)) {
+          iter572 = this.pendingRestart[iter572];
+          output.writeString(iter572);
         }
       }
       output.writeListEnd();
@@ -18320,10 +18658,10 @@ const PostgresState = module.exports.PostgresState = class {
     if (this.voters !== null && this.voters !== undefined) {
       output.writeFieldBegin('voters', Thrift.Type.LIST, 15);
       output.writeListBegin(Thrift.Type.I64, this.voters.length);
-      for (let iter528 in this.voters) {
-        if (this.voters.hasOwnProperty(iter528)) {
-          iter528 = this.voters[iter528];
-          output.writeI64(iter528);
+      for (let iter573 in this.voters) {
+        if (this.voters.hasOwnProperty(iter573)) {
+          iter573 = this.voters[iter573];
+          output.writeI64(iter573);
         }
       }
       output.writeListEnd();
@@ -18342,10 +18680,10 @@ const PostgresState = module.exports.PostgresState = class {
     if (this.setAside !== null && this.setAside !== undefined) {
       output.writeFieldBegin('setAside', Thrift.Type.LIST, 18);
       output.writeListBegin(Thrift.Type.STRING, this.setAside.length);
-      for (let iter529 in this.setAside) {
-        if (this.setAside.hasOwnProperty(iter529)) {
-          iter529 = this.setAside[iter529];
-          output.writeString(iter529);
+      for (let iter574 in this.setAside) {
+        if (this.setAside.hasOwnProperty(iter574)) {
+          iter574 = this.setAside[iter574];
+          output.writeString(iter574);
         }
       }
       output.writeListEnd();
@@ -18506,13 +18844,13 @@ const DormantState = module.exports.DormantState = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3531 = input.readListBegin();
-          const _size530 = _rtmp3531.size || 0;
-          for (let _i532 = 0; _i532 < _size530; ++_i532) {
-            let elem533 = null;
-            elem533 = new ttypes.GroupMember();
-            elem533.read(input);
-            this.members.push(elem533);
+          const _rtmp3576 = input.readListBegin();
+          const _size575 = _rtmp3576.size || 0;
+          for (let _i577 = 0; _i577 < _size575; ++_i577) {
+            let elem578 = null;
+            elem578 = new ttypes.GroupMember();
+            elem578.read(input);
+            this.members.push(elem578);
           }
           input.readListEnd();
         } else {
@@ -18569,10 +18907,10 @@ const DormantState = module.exports.DormantState = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter534 in this.members) {
-        if (this.members.hasOwnProperty(iter534)) {
-          iter534 = this.members[iter534];
-          iter534.write(output);
+      for (let iter579 in this.members) {
+        if (this.members.hasOwnProperty(iter579)) {
+          iter579 = this.members[iter579];
+          iter579.write(output);
         }
       }
       output.writeListEnd();
@@ -18735,12 +19073,12 @@ const GroupLineage = module.exports.GroupLineage = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.ancestors = [];
-          const _rtmp3536 = input.readListBegin();
-          const _size535 = _rtmp3536.size || 0;
-          for (let _i537 = 0; _i537 < _size535; ++_i537) {
-            let elem538 = null;
-            elem538 = input.readString();
-            this.ancestors.push(elem538);
+          const _rtmp3581 = input.readListBegin();
+          const _size580 = _rtmp3581.size || 0;
+          for (let _i582 = 0; _i582 < _size580; ++_i582) {
+            let elem583 = null;
+            elem583 = input.readString();
+            this.ancestors.push(elem583);
           }
           input.readListEnd();
         } else {
@@ -18771,10 +19109,10 @@ const GroupLineage = module.exports.GroupLineage = class {
     if (this.ancestors !== null && this.ancestors !== undefined) {
       output.writeFieldBegin('ancestors', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRING, this.ancestors.length);
-      for (let iter539 in this.ancestors) {
-        if (this.ancestors.hasOwnProperty(iter539)) {
-          iter539 = this.ancestors[iter539];
-          output.writeString(iter539);
+      for (let iter584 in this.ancestors) {
+        if (this.ancestors.hasOwnProperty(iter584)) {
+          iter584 = this.ancestors[iter584];
+          output.writeString(iter584);
         }
       }
       output.writeListEnd();
@@ -18929,13 +19267,13 @@ const GroupState = module.exports.GroupState = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3541 = input.readListBegin();
-          const _size540 = _rtmp3541.size || 0;
-          for (let _i542 = 0; _i542 < _size540; ++_i542) {
-            let elem543 = null;
-            elem543 = new ttypes.GroupMember();
-            elem543.read(input);
-            this.members.push(elem543);
+          const _rtmp3586 = input.readListBegin();
+          const _size585 = _rtmp3586.size || 0;
+          for (let _i587 = 0; _i587 < _size585; ++_i587) {
+            let elem588 = null;
+            elem588 = new ttypes.GroupMember();
+            elem588.read(input);
+            this.members.push(elem588);
           }
           input.readListEnd();
         } else {
@@ -18952,13 +19290,13 @@ const GroupState = module.exports.GroupState = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.progress = [];
-          const _rtmp3545 = input.readListBegin();
-          const _size544 = _rtmp3545.size || 0;
-          for (let _i546 = 0; _i546 < _size544; ++_i546) {
-            let elem547 = null;
-            elem547 = new ttypes.MemberProgress();
-            elem547.read(input);
-            this.progress.push(elem547);
+          const _rtmp3590 = input.readListBegin();
+          const _size589 = _rtmp3590.size || 0;
+          for (let _i591 = 0; _i591 < _size589; ++_i591) {
+            let elem592 = null;
+            elem592 = new ttypes.MemberProgress();
+            elem592.read(input);
+            this.progress.push(elem592);
           }
           input.readListEnd();
         } else {
@@ -19004,12 +19342,12 @@ const GroupState = module.exports.GroupState = class {
         case 13:
         if (ftype == Thrift.Type.LIST) {
           this.copying = [];
-          const _rtmp3549 = input.readListBegin();
-          const _size548 = _rtmp3549.size || 0;
-          for (let _i550 = 0; _i550 < _size548; ++_i550) {
-            let elem551 = null;
-            elem551 = input.readString();
-            this.copying.push(elem551);
+          const _rtmp3594 = input.readListBegin();
+          const _size593 = _rtmp3594.size || 0;
+          for (let _i595 = 0; _i595 < _size593; ++_i595) {
+            let elem596 = null;
+            elem596 = input.readString();
+            this.copying.push(elem596);
           }
           input.readListEnd();
         } else {
@@ -19078,12 +19416,12 @@ const GroupState = module.exports.GroupState = class {
         case 22:
         if (ftype == Thrift.Type.LIST) {
           this.revoked = [];
-          const _rtmp3553 = input.readListBegin();
-          const _size552 = _rtmp3553.size || 0;
-          for (let _i554 = 0; _i554 < _size552; ++_i554) {
-            let elem555 = null;
-            elem555 = input.readI64();
-            this.revoked.push(elem555);
+          const _rtmp3598 = input.readListBegin();
+          const _size597 = _rtmp3598.size || 0;
+          for (let _i599 = 0; _i599 < _size597; ++_i599) {
+            let elem600 = null;
+            elem600 = input.readI64();
+            this.revoked.push(elem600);
           }
           input.readListEnd();
         } else {
@@ -19124,10 +19462,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter556 in this.members) {
-        if (this.members.hasOwnProperty(iter556)) {
-          iter556 = this.members[iter556];
-          iter556.write(output);
+      for (let iter601 in this.members) {
+        if (this.members.hasOwnProperty(iter601)) {
+          iter601 = this.members[iter601];
+          iter601.write(output);
         }
       }
       output.writeListEnd();
@@ -19141,10 +19479,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.progress !== null && this.progress !== undefined) {
       output.writeFieldBegin('progress', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.progress.length);
-      for (let iter557 in this.progress) {
-        if (this.progress.hasOwnProperty(iter557)) {
-          iter557 = this.progress[iter557];
-          iter557.write(output);
+      for (let iter602 in this.progress) {
+        if (this.progress.hasOwnProperty(iter602)) {
+          iter602 = this.progress[iter602];
+          iter602.write(output);
         }
       }
       output.writeListEnd();
@@ -19178,10 +19516,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.copying !== null && this.copying !== undefined) {
       output.writeFieldBegin('copying', Thrift.Type.LIST, 13);
       output.writeListBegin(Thrift.Type.STRING, this.copying.length);
-      for (let iter558 in this.copying) {
-        if (this.copying.hasOwnProperty(iter558)) {
-          iter558 = this.copying[iter558];
-          output.writeString(iter558);
+      for (let iter603 in this.copying) {
+        if (this.copying.hasOwnProperty(iter603)) {
+          iter603 = this.copying[iter603];
+          output.writeString(iter603);
         }
       }
       output.writeListEnd();
@@ -19230,10 +19568,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.revoked !== null && this.revoked !== undefined) {
       output.writeFieldBegin('revoked', Thrift.Type.LIST, 22);
       output.writeListBegin(Thrift.Type.I64, this.revoked.length);
-      for (let iter559 in this.revoked) {
-        if (this.revoked.hasOwnProperty(iter559)) {
-          iter559 = this.revoked[iter559];
-          output.writeI64(iter559);
+      for (let iter604 in this.revoked) {
+        if (this.revoked.hasOwnProperty(iter604)) {
+          iter604 = this.revoked[iter604];
+          output.writeI64(iter604);
         }
       }
       output.writeListEnd();
@@ -19313,13 +19651,13 @@ const FoundRequest = module.exports.FoundRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3561 = input.readListBegin();
-          const _size560 = _rtmp3561.size || 0;
-          for (let _i562 = 0; _i562 < _size560; ++_i562) {
-            let elem563 = null;
-            elem563 = new ttypes.GroupMember();
-            elem563.read(input);
-            this.members.push(elem563);
+          const _rtmp3606 = input.readListBegin();
+          const _size605 = _rtmp3606.size || 0;
+          for (let _i607 = 0; _i607 < _size605; ++_i607) {
+            let elem608 = null;
+            elem608 = new ttypes.GroupMember();
+            elem608.read(input);
+            this.members.push(elem608);
           }
           input.readListEnd();
         } else {
@@ -19362,10 +19700,10 @@ const FoundRequest = module.exports.FoundRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter564 in this.members) {
-        if (this.members.hasOwnProperty(iter564)) {
-          iter564 = this.members[iter564];
-          iter564.write(output);
+      for (let iter609 in this.members) {
+        if (this.members.hasOwnProperty(iter609)) {
+          iter609 = this.members[iter609];
+          iter609.write(output);
         }
       }
       output.writeListEnd();
@@ -19407,13 +19745,13 @@ const MembersRequest = module.exports.MembersRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3566 = input.readListBegin();
-          const _size565 = _rtmp3566.size || 0;
-          for (let _i567 = 0; _i567 < _size565; ++_i567) {
-            let elem568 = null;
-            elem568 = new ttypes.GroupMember();
-            elem568.read(input);
-            this.members.push(elem568);
+          const _rtmp3611 = input.readListBegin();
+          const _size610 = _rtmp3611.size || 0;
+          for (let _i612 = 0; _i612 < _size610; ++_i612) {
+            let elem613 = null;
+            elem613 = new ttypes.GroupMember();
+            elem613.read(input);
+            this.members.push(elem613);
           }
           input.readListEnd();
         } else {
@@ -19437,10 +19775,10 @@ const MembersRequest = module.exports.MembersRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter569 in this.members) {
-        if (this.members.hasOwnProperty(iter569)) {
-          iter569 = this.members[iter569];
-          iter569.write(output);
+      for (let iter614 in this.members) {
+        if (this.members.hasOwnProperty(iter614)) {
+          iter614 = this.members[iter614];
+          iter614.write(output);
         }
       }
       output.writeListEnd();
@@ -19844,13 +20182,13 @@ const MemberProbe = module.exports.MemberProbe = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.addresses = [];
-          const _rtmp3571 = input.readListBegin();
-          const _size570 = _rtmp3571.size || 0;
-          for (let _i572 = 0; _i572 < _size570; ++_i572) {
-            let elem573 = null;
-            elem573 = new ttypes.MemberAddress();
-            elem573.read(input);
-            this.addresses.push(elem573);
+          const _rtmp3616 = input.readListBegin();
+          const _size615 = _rtmp3616.size || 0;
+          for (let _i617 = 0; _i617 < _size615; ++_i617) {
+            let elem618 = null;
+            elem618 = new ttypes.MemberAddress();
+            elem618.read(input);
+            this.addresses.push(elem618);
           }
           input.readListEnd();
         } else {
@@ -19860,12 +20198,12 @@ const MemberProbe = module.exports.MemberProbe = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.unreachable = [];
-          const _rtmp3575 = input.readListBegin();
-          const _size574 = _rtmp3575.size || 0;
-          for (let _i576 = 0; _i576 < _size574; ++_i576) {
-            let elem577 = null;
-            elem577 = input.readI64();
-            this.unreachable.push(elem577);
+          const _rtmp3620 = input.readListBegin();
+          const _size619 = _rtmp3620.size || 0;
+          for (let _i621 = 0; _i621 < _size619; ++_i621) {
+            let elem622 = null;
+            elem622 = input.readI64();
+            this.unreachable.push(elem622);
           }
           input.readListEnd();
         } else {
@@ -19912,10 +20250,10 @@ const MemberProbe = module.exports.MemberProbe = class {
     if (this.addresses !== null && this.addresses !== undefined) {
       output.writeFieldBegin('addresses', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.addresses.length);
-      for (let iter578 in this.addresses) {
-        if (this.addresses.hasOwnProperty(iter578)) {
-          iter578 = this.addresses[iter578];
-          iter578.write(output);
+      for (let iter623 in this.addresses) {
+        if (this.addresses.hasOwnProperty(iter623)) {
+          iter623 = this.addresses[iter623];
+          iter623.write(output);
         }
       }
       output.writeListEnd();
@@ -19924,10 +20262,10 @@ const MemberProbe = module.exports.MemberProbe = class {
     if (this.unreachable !== null && this.unreachable !== undefined) {
       output.writeFieldBegin('unreachable', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.I64, this.unreachable.length);
-      for (let iter579 in this.unreachable) {
-        if (this.unreachable.hasOwnProperty(iter579)) {
-          iter579 = this.unreachable[iter579];
-          output.writeI64(iter579);
+      for (let iter624 in this.unreachable) {
+        if (this.unreachable.hasOwnProperty(iter624)) {
+          iter624 = this.unreachable[iter624];
+          output.writeI64(iter624);
         }
       }
       output.writeListEnd();
@@ -20052,12 +20390,12 @@ const TellRequest = module.exports.TellRequest = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.ancestors = [];
-          const _rtmp3581 = input.readListBegin();
-          const _size580 = _rtmp3581.size || 0;
-          for (let _i582 = 0; _i582 < _size580; ++_i582) {
-            let elem583 = null;
-            elem583 = input.readString();
-            this.ancestors.push(elem583);
+          const _rtmp3626 = input.readListBegin();
+          const _size625 = _rtmp3626.size || 0;
+          for (let _i627 = 0; _i627 < _size625; ++_i627) {
+            let elem628 = null;
+            elem628 = input.readString();
+            this.ancestors.push(elem628);
           }
           input.readListEnd();
         } else {
@@ -20108,10 +20446,10 @@ const TellRequest = module.exports.TellRequest = class {
     if (this.ancestors !== null && this.ancestors !== undefined) {
       output.writeFieldBegin('ancestors', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRING, this.ancestors.length);
-      for (let iter584 in this.ancestors) {
-        if (this.ancestors.hasOwnProperty(iter584)) {
-          iter584 = this.ancestors[iter584];
-          output.writeString(iter584);
+      for (let iter629 in this.ancestors) {
+        if (this.ancestors.hasOwnProperty(iter629)) {
+          iter629 = this.ancestors[iter629];
+          output.writeString(iter629);
         }
       }
       output.writeListEnd();
@@ -20276,13 +20614,13 @@ const ResumeRequest = module.exports.ResumeRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3586 = input.readListBegin();
-          const _size585 = _rtmp3586.size || 0;
-          for (let _i587 = 0; _i587 < _size585; ++_i587) {
-            let elem588 = null;
-            elem588 = new ttypes.GroupMember();
-            elem588.read(input);
-            this.members.push(elem588);
+          const _rtmp3631 = input.readListBegin();
+          const _size630 = _rtmp3631.size || 0;
+          for (let _i632 = 0; _i632 < _size630; ++_i632) {
+            let elem633 = null;
+            elem633 = new ttypes.GroupMember();
+            elem633.read(input);
+            this.members.push(elem633);
           }
           input.readListEnd();
         } else {
@@ -20325,10 +20663,10 @@ const ResumeRequest = module.exports.ResumeRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter589 in this.members) {
-        if (this.members.hasOwnProperty(iter589)) {
-          iter589 = this.members[iter589];
-          iter589.write(output);
+      for (let iter634 in this.members) {
+        if (this.members.hasOwnProperty(iter634)) {
+          iter634 = this.members[iter634];
+          iter634.write(output);
         }
       }
       output.writeListEnd();
@@ -21175,13 +21513,13 @@ const SqlAnswer = module.exports.SqlAnswer = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.columns = [];
-          const _rtmp3591 = input.readListBegin();
-          const _size590 = _rtmp3591.size || 0;
-          for (let _i592 = 0; _i592 < _size590; ++_i592) {
-            let elem593 = null;
-            elem593 = new ttypes.SqlColumn();
-            elem593.read(input);
-            this.columns.push(elem593);
+          const _rtmp3636 = input.readListBegin();
+          const _size635 = _rtmp3636.size || 0;
+          for (let _i637 = 0; _i637 < _size635; ++_i637) {
+            let elem638 = null;
+            elem638 = new ttypes.SqlColumn();
+            elem638.read(input);
+            this.columns.push(elem638);
           }
           input.readListEnd();
         } else {
@@ -21191,21 +21529,21 @@ const SqlAnswer = module.exports.SqlAnswer = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.rows = [];
-          const _rtmp3595 = input.readListBegin();
-          const _size594 = _rtmp3595.size || 0;
-          for (let _i596 = 0; _i596 < _size594; ++_i596) {
-            let elem597 = null;
-            elem597 = [];
-            const _rtmp3599 = input.readListBegin();
-            const _size598 = _rtmp3599.size || 0;
-            for (let _i600 = 0; _i600 < _size598; ++_i600) {
-              let elem601 = null;
-              elem601 = new ttypes.SqlValue();
-              elem601.read(input);
-              elem597.push(elem601);
+          const _rtmp3640 = input.readListBegin();
+          const _size639 = _rtmp3640.size || 0;
+          for (let _i641 = 0; _i641 < _size639; ++_i641) {
+            let elem642 = null;
+            elem642 = [];
+            const _rtmp3644 = input.readListBegin();
+            const _size643 = _rtmp3644.size || 0;
+            for (let _i645 = 0; _i645 < _size643; ++_i645) {
+              let elem646 = null;
+              elem646 = new ttypes.SqlValue();
+              elem646.read(input);
+              elem642.push(elem646);
             }
             input.readListEnd();
-            this.rows.push(elem597);
+            this.rows.push(elem642);
           }
           input.readListEnd();
         } else {
@@ -21256,10 +21594,10 @@ const SqlAnswer = module.exports.SqlAnswer = class {
     if (this.columns !== null && this.columns !== undefined) {
       output.writeFieldBegin('columns', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.columns.length);
-      for (let iter602 in this.columns) {
-        if (this.columns.hasOwnProperty(iter602)) {
-          iter602 = this.columns[iter602];
-          iter602.write(output);
+      for (let iter647 in this.columns) {
+        if (this.columns.hasOwnProperty(iter647)) {
+          iter647 = this.columns[iter647];
+          iter647.write(output);
         }
       }
       output.writeListEnd();
@@ -21268,14 +21606,14 @@ const SqlAnswer = module.exports.SqlAnswer = class {
     if (this.rows !== null && this.rows !== undefined) {
       output.writeFieldBegin('rows', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.LIST, this.rows.length);
-      for (let iter603 in this.rows) {
-        if (this.rows.hasOwnProperty(iter603)) {
-          iter603 = this.rows[iter603];
-          output.writeListBegin(Thrift.Type.STRUCT, iter603.length);
-          for (let iter604 in iter603) {
-            if (iter603.hasOwnProperty(iter604)) {
-              iter604 = iter603[iter604];
-              iter604.write(output);
+      for (let iter648 in this.rows) {
+        if (this.rows.hasOwnProperty(iter648)) {
+          iter648 = this.rows[iter648];
+          output.writeListBegin(Thrift.Type.STRUCT, iter648.length);
+          for (let iter649 in iter648) {
+            if (iter648.hasOwnProperty(iter649)) {
+              iter649 = iter648[iter649];
+              iter649.write(output);
             }
           }
           output.writeListEnd();
@@ -21430,13 +21768,13 @@ const SqlRequest = module.exports.SqlRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.parameters = [];
-          const _rtmp3606 = input.readListBegin();
-          const _size605 = _rtmp3606.size || 0;
-          for (let _i607 = 0; _i607 < _size605; ++_i607) {
-            let elem608 = null;
-            elem608 = new ttypes.SqlParameter();
-            elem608.read(input);
-            this.parameters.push(elem608);
+          const _rtmp3651 = input.readListBegin();
+          const _size650 = _rtmp3651.size || 0;
+          for (let _i652 = 0; _i652 < _size650; ++_i652) {
+            let elem653 = null;
+            elem653 = new ttypes.SqlParameter();
+            elem653.read(input);
+            this.parameters.push(elem653);
           }
           input.readListEnd();
         } else {
@@ -21557,10 +21895,10 @@ const SqlRequest = module.exports.SqlRequest = class {
     if (this.parameters !== null && this.parameters !== undefined) {
       output.writeFieldBegin('parameters', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.parameters.length);
-      for (let iter609 in this.parameters) {
-        if (this.parameters.hasOwnProperty(iter609)) {
-          iter609 = this.parameters[iter609];
-          iter609.write(output);
+      for (let iter654 in this.parameters) {
+        if (this.parameters.hasOwnProperty(iter654)) {
+          iter654 = this.parameters[iter654];
+          iter654.write(output);
         }
       }
       output.writeListEnd();
@@ -22089,13 +22427,13 @@ const SqlDatabases = module.exports.SqlDatabases = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.databases = [];
-          const _rtmp3611 = input.readListBegin();
-          const _size610 = _rtmp3611.size || 0;
-          for (let _i612 = 0; _i612 < _size610; ++_i612) {
-            let elem613 = null;
-            elem613 = new ttypes.SqlDatabaseState();
-            elem613.read(input);
-            this.databases.push(elem613);
+          const _rtmp3656 = input.readListBegin();
+          const _size655 = _rtmp3656.size || 0;
+          for (let _i657 = 0; _i657 < _size655; ++_i657) {
+            let elem658 = null;
+            elem658 = new ttypes.SqlDatabaseState();
+            elem658.read(input);
+            this.databases.push(elem658);
           }
           input.readListEnd();
         } else {
@@ -22119,10 +22457,10 @@ const SqlDatabases = module.exports.SqlDatabases = class {
     if (this.databases !== null && this.databases !== undefined) {
       output.writeFieldBegin('databases', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.databases.length);
-      for (let iter614 in this.databases) {
-        if (this.databases.hasOwnProperty(iter614)) {
-          iter614 = this.databases[iter614];
-          iter614.write(output);
+      for (let iter659 in this.databases) {
+        if (this.databases.hasOwnProperty(iter659)) {
+          iter659 = this.databases[iter659];
+          iter659.write(output);
         }
       }
       output.writeListEnd();

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { type Edit, parseEdits } from './edit.js';
 
 /** The random searches, by what they play. Each goes from seed to seed, and is run by `search.ts`. */
-export const SEARCHES = ['simulator', 'schedules', 'membership', 'batches', 'lives', 'databases'] as const;
+export const SEARCHES = ['simulator', 'schedules', 'sessions', 'membership', 'batches', 'lives', 'databases'] as const;
 
 export type SearchName = (typeof SEARCHES)[number];
 

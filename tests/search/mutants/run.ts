@@ -22,13 +22,22 @@ const LANES = 2;
 const BUDGETS: Readonly<Record<string, Budget>> = {
   // Far enough for each bug that is there, and not as far as `npm run test:long`.
   short: {
-    seedsMax: { simulator: 20, schedules: 2_000, membership: 800, batches: 800, lives: 500, databases: 20 },
+    seedsMax: {
+      simulator: 20,
+      schedules: 2_000,
+      sessions: 2_000,
+      membership: 800,
+      batches: 800,
+      lives: 500,
+      databases: 20,
+    },
     secondsMax: 120,
   },
   long: {
     seedsMax: {
       simulator: 10_000,
       schedules: 2_000_000,
+      sessions: 200_000,
       membership: 50_000,
       batches: 50_000,
       lives: 100_000,

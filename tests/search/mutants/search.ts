@@ -6,6 +6,7 @@ import { checkPlan } from '../../../src/lab/sim/verdict.js';
 import { runLives } from '../property/durable-life.js';
 import { runMembership } from '../property/membership.js';
 import { runSchedule } from '../property/schedule.js';
+import { runSessions } from '../property/sessions.js';
 import type { SearchName } from './mutant.js';
 
 /*
@@ -24,6 +25,7 @@ export interface Found {
 const SEARCHES: Readonly<Record<SearchName, (seed: number) => string | null>> = {
   simulator: simulate,
   schedules: (seed) => runSchedule(seed, 'logical') ?? runSchedule(seed, 'hybrid'),
+  sessions: runSessions,
   membership: (seed) => runMembership(seed, 'logical') ?? runMembership(seed, 'hybrid'),
   batches: (seed) => batches(seed, 'logical') ?? batches(seed, 'hybrid'),
   lives: runLives,

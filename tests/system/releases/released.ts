@@ -34,3 +34,8 @@ export function releaseWithSkips(): string {
 export function releasedDeviceLibrary(platform: 'node' | 'browser', commit = '63b92299'): string {
   return unpacked(commit, 'device-library', `${platform}.mjs`);
 }
+
+/** `connect` of `barista/client` in release 0.3.0, bundled by esbuild. */
+export function releasedClientLibrary(): string {
+  return unpacked('77bfd423', 'client-library', 'client.mjs');
+}

@@ -110,8 +110,17 @@ export class Gaps {
   basisOf(stamp: AcceptStamp, basis: VersionVector | null): VersionVector | null {
     const all = basis ?? new VersionVector([[stamp.origin, stamp.acceptTime]]);
     if (this.within(all) === null && !this.has(stamp)) return basis;
+    return this.#renamed([...all.entries(), [stamp.origin, stamp.acceptTime]]);
+  }
+
+  /** Returns the vector with its writes in gaps under their salvaged names. */
+  salvaged(vector: VersionVector): VersionVector {
+    return this.isEmpty ? vector : this.#renamed(vector.entries());
+  }
+
+  #renamed(entries: Iterable<readonly [Origin, number]>): VersionVector {
     const renamed = new VersionVector();
-    for (const [origin, acceptTime] of [...all.entries(), [stamp.origin, stamp.acceptTime] as const]) {
+    for (const [origin, acceptTime] of entries) {
       renamed.raise(this.has({ origin, acceptTime }) ? salvagedOf(origin) : origin, acceptTime);
     }
     return renamed;

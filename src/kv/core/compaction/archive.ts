@@ -7,6 +7,7 @@ import type { AcceptStamp, Write } from '../write.js';
 import { NO_WRITES, stampsOf } from './summary.js';
 
 const TOMBSTONES = `${ARCHIVE_KEYS}t`;
+const TOMBSTONES_END = `${ARCHIVE_KEYS}u`;
 const CONFLICTS = `${ARCHIVE_KEYS}c`;
 const HELD_TRAILS = `${ARCHIVE_KEYS}r`;
 const ARCHIVE_END = `${ARCHIVE_KEYS}z`;
@@ -69,6 +70,17 @@ export class Archive<Op> {
   /** The deleted keys after `after`, ascending. */
   deleted(after: string | null): Generator<string, undefined> {
     return this.#under(TOMBSTONES, after);
+  }
+
+  /** Visits the tombstones beyond `after` in either order, until `visit` returns false. */
+  walkDeleted(after: string | null, reverse: boolean, visit: (key: string, tombstone: Write<Op>) => boolean): void {
+    if (this.tombstones === 0) return;
+    const from = after === null && reverse ? TOMBSTONES_END : TOMBSTONES + (after ?? '');
+    this.#storage.walk(
+      from,
+      reverse,
+      (key, { base }) => key.startsWith(TOMBSTONES) && visit(key.slice(TOMBSTONES.length), base as Write<Op>),
+    );
   }
 
   isOverfull(max: number): boolean {

@@ -2,8 +2,8 @@ import type { Origin } from '../../../base/ids.js';
 import { countBefore } from '../../../base/maps.js';
 import { CORE_LIMITS } from '../limits.js';
 import type { ReplicaStorage } from '../ports.js';
-import { VersionVector } from '../version-vector.js';
 import { type AcceptStamp, dateOf, nameWrite, type StampOrder, type Write } from '../write.js';
+import { basisOfAbsence, vectorOf } from './absence.js';
 import { foldHistory, isExpired, positionOf, readingsOf, type ValueUnder } from './key-history.js';
 import type { KeyReading, KeyRules } from './key-rules.js';
 import type { LongHistories } from './long-histories.js';
@@ -371,9 +371,12 @@ class Readings<Op, Value> {
       const { before } = source;
       const folded = before === undefined ? foldHistory(source.base(key), history, this.rules, end) : before(key, end);
       if (folded?.kind === 'unknown') return { value: undefined, lacks: folded.lacks, basis: null };
-      if (folded === null || isExpired(folded, dateOf(write))) return ABSENT;
-      const { value, last, basis } = folded;
-      return { value, lacks: null, basis: basis ?? new VersionVector([[last.origin, last.acceptTime]]) };
+      if (folded === null) {
+        const basis = basisOfAbsence({ base: source.base(key), history }, this.rules, end);
+        return { value: undefined, lacks: null, basis };
+      }
+      const value = isExpired(folded, dateOf(write)) ? undefined : folded.value;
+      return { value, lacks: null, basis: folded.basis ?? vectorOf([folded.last]) };
     });
   }
 
@@ -390,5 +393,3 @@ class Readings<Op, Value> {
     return readings.reduce((sum, { value }) => sum + READING_BYTES + (value === undefined ? 0 : sizeOfValue(value)), 0);
   }
 }
-
-const ABSENT = { value: undefined, lacks: null, basis: null } as const;

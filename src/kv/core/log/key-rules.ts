@@ -27,7 +27,7 @@ export interface KeyRules<Op, Value> {
 
 /** The value that an operation reads under another key, and the writes that it depends on. */
 export interface KeyReading<Value> extends Reading<Value> {
-  /** For each origin, the last write that the value depends on; null if the key is absent. */
+  /** For each origin, the last write that the value or its absence depends on; null if there is none. */
   readonly basis: VersionVector | null;
 }
 

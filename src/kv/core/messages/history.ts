@@ -51,6 +51,8 @@ export type HistoryReply<Op> =
       readonly writes: readonly PastWrite<Op>[];
       /** True if writes are left after these. */
       readonly more: boolean;
+      /** As in `AbsentKey`, if the key is absent. No page shows a compacted delete. */
+      readonly basis?: VersionVector;
     }
   | MissingReply;
 

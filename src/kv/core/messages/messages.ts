@@ -88,8 +88,8 @@ export interface ReadRequest {
 
 export type ReadReply<Value> =
   | ({ readonly kind: 'found' } & FoundValue<Value>)
-  /** ERR_KEY. `expired` is the expiry of the value, if that is why the key is absent. */
-  | { readonly kind: 'absent'; readonly expired?: number }
+  /** ERR_KEY. `expired` is the expiry of the value, if that is why the key is absent. `basis` is as in `AbsentKey`. */
+  | { readonly kind: 'absent'; readonly expired?: number; readonly basis?: VersionVector }
   /** ERR_DEP, which is tested before ERR_KEY. */
   | MissingReply;
 

@@ -30,9 +30,27 @@ export interface FoundValue<Value> {
   readonly basis?: VersionVector;
 }
 
+/** A key that a read found absent, although it was written. */
+export interface AbsentKey {
+  readonly key: string;
+  /** For each origin, the last write that the absence depends on. Usually that is one delete. */
+  readonly basis: VersionVector;
+}
+
+/** The writes because of which a reply omits keys. The session depends on them. */
+export interface Omissions {
+  readonly absent?: readonly AbsentKey[];
+  /** The basis of further absent keys, which may be any that the request covers. */
+  readonly unnamed?: VersionVector;
+}
+
 export type ReadManyReply<Value> =
   /** The values in request order, null for absent keys. `expired` is the latest expiry among those. */
-  | { readonly kind: 'values'; readonly values: readonly (FoundValue<Value> | null)[]; readonly expired?: number }
+  | ({
+      readonly kind: 'values';
+      readonly values: readonly (FoundValue<Value> | null)[];
+      readonly expired?: number;
+    } & Omissions)
   | MissingReply;
 
 /** A range of keys by code point, from `from` on and before `before`; null where there is no such bound. */
@@ -64,7 +82,7 @@ export interface ScanEntry<Value> extends FoundValue<Value> {
 }
 
 export type ScanReply<Value> =
-  | {
+  | ({
       readonly kind: 'page';
       /** In the requested order, from one consistent state. May be empty even though keys remain. */
       readonly entries: readonly ScanEntry<Value>[];
@@ -74,7 +92,7 @@ export type ScanReply<Value> =
       readonly snapshot: number | null;
       /** The latest expiry of a value that the page leaves out. */
       readonly expired?: number;
-    }
+    } & Omissions)
   | MissingReply;
 
 /** Waits until the replica holds some writes. */

@@ -4,6 +4,7 @@ import { type AcceptStamp, hasSameStamp } from '../write.js';
 import type { WriteName } from './history.js';
 import type { SnapshotCursor } from './messages.js';
 import type { MissingReply } from './missing.js';
+import type { Omissions } from './read.js';
 
 /** The position of a watch. It is self-contained, so the client can resume after any failure, at any replica. */
 export interface WatchCursor {
@@ -66,7 +67,8 @@ export interface Change<Value> extends WriteName {
 }
 
 export type WatchReply<Value> =
-  | {
+  /** A watch from `START` receives no change for a key whose delete is compacted. Such keys are its omissions. */
+  | ({
       readonly kind: 'changes';
       /**
        * In stamp order, or key order within the snapshot. A redelivered change precedes the write that it reads. May be
@@ -77,7 +79,7 @@ export type WatchReply<Value> =
       readonly cursor: WatchCursor;
       /** True if more may be left. */
       readonly more: boolean;
-    }
+    } & Omissions)
   | MissingReply;
 
 /**

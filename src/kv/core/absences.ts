@@ -4,6 +4,7 @@ import { basisOfAbsence, vectorOf } from './log/absence.js';
 import type { Folded } from './log/key-history.js';
 import type { WriteLog } from './log/write-log.js';
 import type { AbsentKey, FoundValue, Omissions } from './messages/read.js';
+import type { KeyEntry } from './ports.js';
 import { VersionVector } from './version-vector.js';
 import type { Write } from './write.js';
 
@@ -50,15 +51,21 @@ export class Absences<Op, Value> {
 
   /**
    * The basis of a key that the read finds absent; null if it was never written. `expired` is its value if it has one,
-   * and `isShown` selects the writes that the read includes.
+   * and `isShown` selects the writes that the read includes. A caller that has the key's `entry` saves a lookup.
    */
-  of(key: string, expired: Folded<Op, Value> | null, isShown?: (write: Write<Op>) => boolean): VersionVector | null {
+  of(
+    key: string,
+    expired: Folded<Op, Value> | null,
+    isShown?: (write: Write<Op>) => boolean,
+    entry?: KeyEntry<Op>,
+  ): VersionVector | null {
     const { log, gaps } = this.#parts;
     // An expired value has overwritten the earlier ones, like a delete.
     if (expired !== null) return gaps.salvaged(this.ofValue(key, expired) ?? vectorOf([expired.last]));
-    const history = isShown === undefined ? log.storage.history(key) : log.storage.history(key).filter(isShown);
+    const stored = entry ?? { base: log.storage.base(key), history: log.storage.history(key) };
+    const history = isShown === undefined ? stored.history : stored.history.filter(isShown);
     const rules = isShown !== undefined && log.readsOthers(key) ? log.rulesUnder(isShown) : log.rules;
-    const base = log.storage.base(key) ?? log.archive.tombstone(key);
+    const base = stored.base ?? log.archive.tombstone(key);
     const basis = basisOfAbsence({ base, history }, rules);
     // A dropped tombstone may have been of this key, unless the key's last write is a later delete.
     const { forgotten } = log.archive;

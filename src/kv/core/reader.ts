@@ -72,7 +72,7 @@ export class Reader<Op, Value> {
       readEntry: (key, entry, seen, asOf) =>
         this.#isTorn(entry.base, seen)
           ? this.#behind()
-          : this.#lookupOf(key, parts.log.readEntry(key, entry, seen), asOf, seen),
+          : this.#lookupOf(key, parts.log.readEntry(key, entry, seen), asOf, seen, entry),
       walk: (after, reverse, visit) => parts.log.archive.walk(after, reverse, visit),
       absences,
       seen: () => parts.log.seen,
@@ -408,11 +408,17 @@ export class Reader<Op, Value> {
   }
 
   /** Like `#foundOf`, with the basis of an absence. With `seen`, the read omits the batches that it does not cover. */
-  #lookupOf(key: string, folded: ValueUnder<Op, Value>, asOf: number, seen?: VersionVector): Lookup<Value> | Refused {
+  #lookupOf(
+    key: string,
+    folded: ValueUnder<Op, Value>,
+    asOf: number,
+    seen?: VersionVector,
+    entry?: KeyEntry<Op>,
+  ): Lookup<Value> | Refused {
     const found = this.#foundOf(key, folded, asOf);
     if (found !== null) return found;
     const isShown = seen && ((write: Write<Op>): boolean => write.part !== true || seen.includes(write));
-    return { absence: this.#absences.of(key, folded?.kind === 'value' ? folded : null, isShown) };
+    return { absence: this.#absences.of(key, folded?.kind === 'value' ? folded : null, isShown, entry) };
   }
 
   /** The value under the key at the time of day `asOf`. */

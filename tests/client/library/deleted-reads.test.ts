@@ -1,6 +1,6 @@
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/library.js';
-import { EmbeddedWorld } from './world.js';
+import { EmbeddedWorld, eventually } from './world.js';
 
 const REPORT = { onMissing: 'report' } as const;
 
@@ -52,4 +52,37 @@ describe('a session that has found a key deleted is not served by a replica that
       { value: '7' },
     ]);
   });
+});
+
+test('a delete that is compacted on disk reaches the session through every reply', async () => {
+  const world = new EmbeddedWorld();
+  onTestFinished(() => world.close());
+  const start = (id: string) => world.start(id, { retryWindowMs: 0 });
+  const [office, depot, empty] = [await start('office'), await start('depot'), await start('empty')];
+  await world.link(office, depot);
+  await depot.sessions.session().put('order/2', 'tea');
+  const { stamp } = await office.sessions.session().delete('order/1');
+  await eventually('the delete is compacted', async () => {
+    await world.sync(office, depot, true);
+    await world.sync(depot, office, true);
+    return (await office.sessions.session().history('order/1')).writes.length === 0;
+  });
+  await using client = await connect({ endpoints: [`${office.address.host}:${office.address.port}`] });
+  const reads = [
+    (session) => session.get('order/1'),
+    (session) => session.getMany(['order/1', 'order/3']),
+    (session) => session.collection('order/').scan().toArray(),
+    (session) => session.collection('').scan({ reverse: true }).toArray(),
+    (session) => session.history('order/1'),
+    async (session) => {
+      for await (const { key } of session.watch('order/', { from: 'start' })) if (key === 'order/2') break;
+    },
+  ];
+  for (const read of reads) {
+    const session = client.session();
+    await read(session);
+    const moved = empty.sessions.session({ token: session.token(), ...REPORT });
+    const results = [await moved.get('order/1'), await moved.get('order/3')];
+    expect(results, `${read}`).toMatchObject([{ missing: [stamp] }, { kind: 'absent' }]);
+  }
 });

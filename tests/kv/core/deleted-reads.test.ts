@@ -169,6 +169,19 @@ test('a delete of an unfinished transfer counts for the reads that show it', () 
   expect(get(single, a)).toBe('absent');
 });
 
+test('a replica that has lost a received delete in a crash does not show the value to a session that read it', () => {
+  const { a, b } = shop();
+  const durable = b.snapshot();
+  a.write('k', DELETE);
+  b.pull(a);
+  const session = sessionOf();
+  expect(get(session, b)).toBe('absent');
+  b.revert(durable);
+  expect([b.get('k'), get(session, b)]).toEqual(['7', 'missing']);
+  b.pull(a);
+  expect(get(session, b)).toBe('absent');
+});
+
 test('a delete that a restricted replica accepted is awaited from that replica', () => {
   const sites = new Sites();
   sites.restricted.add('till');

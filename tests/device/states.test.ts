@@ -370,6 +370,49 @@ describe('the storage', () => {
     expect([a.get('n/sold'), device.problems]).toEqual(['1', []]);
   });
 
+  test('when it is copied between an erasure and its new ID, the copy does not send the write again', async () => {
+    const world = new World();
+    const [a] = await world.cluster('a');
+    const storage = memoryStorage();
+    const { commit } = storage;
+    const device = await world.device([a], { storage });
+    await device.sync();
+    await storage.destroy();
+    let backup = null;
+    storage.commit = (change) => {
+      backup ??= structuredClone(storage.data);
+      return commit(change);
+    };
+    await device.counters('n/').increment('sold');
+    await device.sync();
+    await device.close();
+    expect([backup.outbox.size, backup.journal.size]).toEqual([1, 0]);
+    const restored = await world.device([a], { storage: memoryStorage(backup) });
+    await restored.counters('n/').increment('sold', 10);
+    await restored.sync();
+    expect(a.get('n/sold')).toBe('11');
+    expect(restored.problems).toMatchObject([{ kind: 'unsure', writes: [{ by: 1 }] }]);
+  });
+
+  test('when it is erased before a burst of writes whose numbers continue the old ones, each counts once', async () => {
+    const world = new World();
+    const [a] = await world.cluster('a');
+    const storage = memoryStorage();
+    const { load } = storage;
+    const device = await world.device([a], { storage });
+    const add = (by) => device.counters('n/').increment('sold', by);
+    for (const by of [1_000, 1_000]) await add(by);
+    await device.sync();
+    await storage.destroy();
+    storage.load = (...range) => new Promise((resolve) => setTimeout(resolve, 200)).then(() => load(...range));
+    const burst = Promise.all([1, 1, 10, 100].map(add));
+    await world.pass(5_000);
+    await burst;
+    storage.load = load;
+    await device.sync();
+    expect([a.get('n/sold'), device.problems]).toEqual(['2112', []]);
+  });
+
   test('when it is erased just before a commit, later writes are still sent', async () => {
     const world = new World();
     const [a] = await world.cluster('a');

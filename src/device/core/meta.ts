@@ -57,9 +57,9 @@ export function randomHex(random: Random, digits: number): string {
   return Array.from({ length: digits / 4 }, () => (0x1_0000 + random.below(0x1_0000)).toString(16).slice(1)).join('');
 }
 
-export function newMeta(random: Random): Meta {
+export function newMeta(random: Random, first = 1): Meta {
   const id = randomHex(random, 24);
-  const identity = { store: id, id, writers: [[id.slice(DEVICE_DIGITS), 1] as const], first: 1, renewals: 0 };
+  const identity = { store: id, id, writers: [[id.slice(DEVICE_DIGITS), first] as const], first, renewals: 0 };
   const state = { follow: [], called: [], denied: [], loaded: [], cursor: null, version: '', partial: [] };
   const writes = { mark: 0, tag: 0, confirmed: 0, stable: [], refusals: [], trimmed: 0 };
   return { format: FORMAT, ...identity, ...state, ...writes, cluster: null, offset: 0, contact: 0, ahead: 0 };

@@ -77,7 +77,7 @@ export class Store {
       const all = yield* this.#load(0, 0);
       if (all === null || store !== this.meta.store || sequence !== this.#sequence) continue;
       if (this.#take(all, 'whole')) return;
-      yield* this.#initialize((all.journal.at(-1)?.[0] ?? 0) + 1);
+      yield* this.#initialize((all.journal.at(-1)?.[0] ?? 0) + 1, writesOf(all.outbox));
     }
     throw busy();
   }
@@ -165,7 +165,9 @@ export class Store {
     const number = yield* until<number>((done) => this.#storage.append(text, done));
     // An erased storage numbers its writes from 1 again, so that number never proves that the storage is the same.
     if (number === 1 && before > 0) this.#erased = meta.store;
-    if (number > 1 && number === this.outbox.highest + 1 && outbox === this.outbox) {
+    // Its later numbers may continue the old outbox by chance, and the write would be sent under both IDs.
+    const isInDoubt = this.#awaiting !== null || this.#erased === meta.store;
+    if (!isInDoubt && number > 1 && number === this.outbox.highest + 1 && outbox === this.outbox) {
       const changed = new Set<string>();
       outbox.add({ ...record, number, length: text.length }, changed);
       this.#events.changed(changed);
@@ -198,11 +200,20 @@ export class Store {
     });
   }
 
-  /** Commits the first checkpoint. If the storage was erased, it keeps what this tab still has in memory. */
-  *#initialize(sequence: number): Task<void> {
+  /**
+   * Commits the first checkpoint. If the storage was erased, it keeps what this tab still has in memory.
+   *
+   * `stored` has the writes that were appended since the erasure. No ID is stored with them, so a copy of the storage
+   * would send them under another ID than its original. Only the tab that is still appending a write knows that nobody
+   * has sent it. The others become problems, with all writes before them.
+   */
+  *#initialize(sequence: number, stored: readonly QueuedWrite[]): Task<void> {
     const { follow, called, offset, contact, ahead } = this.meta;
-    const meta = { ...newMeta(this.#random), follow, called, offset, contact, ahead };
-    const problems = [...this.problems.all(), ...this.outbox.after(settledOf(this.meta))].map(erased);
+    const unsure = stored.slice(0, stored.findLastIndex(({ tag }) => this.outbox.unstored(tag) === undefined) + 1);
+    const first = (unsure.at(-1)?.number ?? 0) + 1;
+    const meta = { ...newMeta(this.#random, first), follow, called, offset, contact, ahead };
+    const all = [...this.problems.all(), ...this.outbox.after(settledOf(this.meta)), ...unsure].map(erased);
+    const problems = [...new Map(all.map((problem) => [problem.id, problem])).values()];
     const empty = { meta, pages: new Pages(), problems: new ProblemList() };
     const newId = (): string => randomHex(this.#random, 16);
     const { entry, texts } = plan(empty, { meta: {}, pages: 'clear', problems }, { text: '', age: 0 }, newId);
@@ -247,7 +258,7 @@ export class Store {
       const advice = 'Load the current version of the application.';
       throw new BaristaError('ERR_VERSION_MISMATCH', 'a later version of Barista has written the storage', { advice });
     }
-    const writes = outbox.map(([number, text]) => ({ ...parsed<OutboxRecord>(text), number, length: text.length }));
+    const writes = writesOf(outbox);
     if (from === 'whole') this.outbox = new Outbox(this.outbox);
     if (from !== 'continued') this.problems.replace(problems);
     const changed = new Set<string>();
@@ -317,6 +328,10 @@ function parsed<T>(text: string): T {
 function damaged(cause: unknown): BaristaError {
   const advice = "Copy the device's storage for inspection, and then delete it. Pending writes are lost with it.";
   return new BaristaError('ERR_CORRUPT', "a record in the device's storage is damaged", { cause, advice });
+}
+
+function writesOf(outbox: Records): readonly QueuedWrite[] {
+  return outbox.map(([number, text]) => ({ ...parsed<OutboxRecord>(text), number, length: text.length }));
 }
 
 function busy(): BaristaError {

@@ -1918,6 +1918,12 @@ struct ChangeRequest {
   5: required list<NodeChange> changes
   /** The timeout in milliseconds. */
   6: required i32 budgetMs
+  /**
+   * The log index of an earlier reply, or 0. A retry has the same value. If the group may have evicted a result from
+   * after that index, it replies FORGOTTEN instead of executing the request. Absent: a retry is executed again once the
+   * group has evicted its client.
+   */
+  7: optional i64 since
 }
 
 struct ChangedNode {
@@ -1937,7 +1943,7 @@ enum NodeFault {
   NO_SESSION = 7
   /** The group has reached its size limit. */
   FULL = 8
-  /** The group no longer knows the outcome of this request: the client has made 1,024 requests since. */
+  /** The group no longer knows the outcome of this request. An earlier attempt may have been applied. */
   FORGOTTEN = 9
 }
 
@@ -1957,6 +1963,11 @@ struct ChangeReply {
   2: required list<ChangedNode> nodes
   /** Set if nothing was changed. */
   3: optional FaultyChange fault
+  /**
+   * True if `since` was refused, and this attempt was not executed. Unless another attempt may have been, resend the
+   * request with `index` as its `since`.
+   */
+  4: optional bool stale
 }
 
 /** Independent requests in one message. Each gets its own log entry and index. */
@@ -1979,6 +1990,8 @@ struct SessionRequest {
   3: required i64 answered
   4: required i32 timeoutMs
   5: required i32 budgetMs
+  /** As in ChangeRequest. */
+  6: optional i64 since
 }
 
 /** Identifies the client of a session. */
@@ -2570,6 +2583,11 @@ struct SqlRequest {
   15: optional i64 piece
   /** For RUN, SCRIPT and BEGINNING. Absent: the call executes on a connection that keeps nothing. */
   16: optional SqlSessionCall session
+  /**
+   * As in ChangeRequest, for BEGINNING and the requests that can commit a change. A forgotten request gets `stale`, or
+   * ERR_OUTCOME with the reason "forgotten". Absent: `after` takes its place if `again` is true.
+   */
+  17: optional i64 since
 }
 
 struct SqlReply {
@@ -2580,6 +2598,8 @@ struct SqlReply {
   3: optional bool isPart
   /** The ID of the leader, which serves the next write faster; absent if this replica is the leader. */
   4: optional string leader
+  /** As in ChangeReply. The answer is then empty. */
+  5: optional bool stale
 }
 
 /** Asks a member for a chunk of a copy of a database. */

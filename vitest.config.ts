@@ -113,6 +113,7 @@ const HEAVY = [
   'tests/group/postgres/environment.test.ts',
   'tests/group/postgres/revoked.test.ts',
   'tests/group/sqlite/absent-databases.test.ts',
+  'tests/group/sqlite/forgotten-clients.test.ts',
   'tests/group/sqlite/group.test.ts',
   'tests/group/sqlite/large-results.test.ts',
   'tests/group/sqlite/open-transactions.test.ts',

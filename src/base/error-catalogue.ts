@@ -355,6 +355,8 @@ export const REASONS = {
   'not-bootstrapped': '`ERR_GROUP`: the replica is configured for a group that has not been initialized yet.',
   'still-executing': '`ERR_SQL_BUSY`: the query was still executing when its time limit expired.',
   'result-lost': '`ERR_OUTCOME`: the write was applied once, but its result was not kept for a retry.',
+  forgotten:
+    '`ERR_OUTCOME`: a group no longer remembers whether it has executed the write. It does not execute a retry, so read the data.',
   'limit-reached':
     '`ERR_OVERLOADED`: the limit on databases or links is reached. Retrying does not help until one is removed.',
   locked: '`ERR_SQL_BUSY`: a transaction of another process holds the write lock.',

@@ -1,4 +1,4 @@
-import { BaristaError, type ErrorCode, isUnsent } from '../errors.js';
+import { BaristaError, type ErrorCode, type ErrorReason, isUnsent } from '../errors.js';
 import { type Outcome, succeed } from '../outcome.js';
 import type { CallTime } from './failover.js';
 import { isFromNonMember, mayStillCommit } from './failures.js';
@@ -25,6 +25,9 @@ const NO_MEMBER_MS = 500;
 const LEADER_REFUSALS: readonly ErrorCode[] = ['ERR_SQL_BUSY', 'ERR_OUTCOME'];
 /** Refusals that concern the group. The replica that returns one is healthy, and gets no backoff. */
 const GROUP_REFUSALS: readonly ErrorCode[] = ['ERR_NO_MAJORITY', 'ERR_GROUP', 'ERR_OVERLOADED', ...LEADER_REFUSALS];
+
+/** The reasons of refusals that no retry changes. */
+const FINAL_REASONS: readonly (ErrorReason | undefined)[] = ['result-lost', 'forgotten', 'limit-reached'];
 
 export type MemberResponse<Reply> = { readonly reply: Reply } | { readonly refusal: BaristaError };
 
@@ -62,6 +65,8 @@ export class GroupRetry<Request extends object, Reply> {
   #attempts = 0;
   /** The attempts that are in flight, or failed in a way that lets them commit later. */
   #unresolved = 0;
+  /** The attempts that certainly were not executed. Another refusal may follow a member's own, unanswered attempt. */
+  #unexecuted = 0;
   /** True if a member may have queued the request. A replica outside the group never does. */
   #mayBeQueued = false;
   /** The most informative response of this round, and the refusal of the previous round. */
@@ -110,11 +115,12 @@ export class GroupRetry<Request extends object, Reply> {
     const { error } = outcome;
     const neverArrived = error.code === 'ERR_CONN' && isUnsent(error);
     if (neverArrived || !mayStillCommit(error.code)) this.#unresolved -= 1;
+    if (neverArrived || error.code === 'ERR_SQL_BUSY') this.#unexecuted += 1;
     if (!neverArrived && error.code !== 'ERR_GROUP') this.#mayBeQueued = true;
     if (!GROUP_REFUSALS.includes(error.code)) return outcome;
     // A member's refusal is more informative than that of a replica outside the group, and a final one is the most.
     const isBetter = ({ refusal }: { readonly refusal: BaristaError }): boolean =>
-      isFromNonMember(refusal) || error.reason === 'limit-reached';
+      isFromNonMember(refusal) || error.reason === 'limit-reached' || error.reason === 'forgotten';
     if (this.#best === null || ('refusal' in this.#best && isBetter(this.#best))) this.#best = { refusal: error };
     return succeed(this.#best);
   }
@@ -138,6 +144,11 @@ export class GroupRetry<Request extends object, Reply> {
     return { kind: 'fail', error: outcome.error, afterMs: 0 };
   }
 
+  /** After a reply: true if another attempt may have been executed. */
+  get mayHaveRun(): boolean {
+    return this.#attempts - this.#unexecuted > 1;
+  }
+
   /** True if the request, which has failed with `error`, may have taken effect or may yet. */
   isOutcomeUnknown({ code }: BaristaError): boolean {
     // The leader's verdict on a transaction covers every earlier attempt.
@@ -148,7 +159,7 @@ export class GroupRetry<Request extends object, Reply> {
 
   #refused(refusal: BaristaError, { leftMs, elapsedMs }: CallTime): GroupStep<Reply> {
     const { pin, what } = this.#rules;
-    const isFinal = refusal.reason === 'result-lost' || refusal.reason === 'limit-reached';
+    const isFinal = FINAL_REASONS.includes(refusal.reason);
     this.#previous = refusal;
     if (pin !== undefined && this.#wasUnpinned) {
       // A refusal does not pin the member. But another member would have to restart a long query.

@@ -7,7 +7,9 @@ import type { Deadline } from '../session/arguments.js';
 import { CALLS_MAX } from '../session/limits.js';
 import type { Route } from '../session/route.js';
 import { tooManyCalls } from '../session/too-many-calls.js';
+import { askOnce } from './ask-once.js';
 import { askMembers } from './group-caller.js';
+import type { LogPosition } from './log-position.js';
 
 /** While fewer commands are in flight, each is sent at once, in a message of its own. */
 const SEPARATE_MAX = 8;
@@ -30,6 +32,7 @@ interface Pending {
  */
 export class ChangeSender {
   readonly #route: Route;
+  readonly #position: LogPosition;
   #queued: Pending[] = [];
   /** The numbers of unanswered commands, and of shared messages. */
   #commands = 0;
@@ -37,8 +40,9 @@ export class ChangeSender {
   /** False once the members turned out to lack `changeMany`. */
   #isSupported = true;
 
-  constructor(route: Route) {
+  constructor(route: Route, position: LogPosition) {
     this.#route = route;
+    this.#position = position;
   }
 
   send(what: string, command: ChangeCommand, deadline: Deadline): Promise<Answer> {
@@ -72,17 +76,21 @@ export class ChangeSender {
     return this.#messages > 0 || (this.#isSupported && this.#commands > SEPARATE_MAX);
   }
 
-  #sendSeparately({ what, command, deadline, resolve }: Pending): void {
-    resolve(askMembers(this.#route, 'agree', command, { what, deadline }).finally(() => (this.#commands -= 1)));
+  #sendSeparately({ what, command, deadline, resolve }: Pending, mayHaveRun = false): void {
+    const trace = { since: command.since ?? 0, mayHaveRun, isUnknown: false };
+    const commandAt = (since: number): ChangeCommand => (since === command.since ? command : { ...command, since });
+    const answer = askOnce(this.#route, this.#position, 'agree', commandAt, { what, deadline, trace });
+    resolve(answer.finally(() => (this.#commands -= 1)));
   }
 
   async #sendShared(queued: readonly Pending[], { what, deadline }: Pending): Promise<void> {
     const request = { commands: queued.map(({ command }) => command), budgetMs: 0 };
     let answers: readonly Answer[] = [];
     let failure: BaristaError | null = null;
+    const trace = { mayHaveRun: false, isUnknown: false };
     this.#messages += 1;
     try {
-      answers = await askMembers(this.#route, 'changeMany', request, { what, deadline });
+      answers = await askMembers(this.#route, 'changeMany', request, { what, deadline, trace });
     } catch (thrown) {
       const error = toBaristaError(thrown);
       if (error.code === 'ERR_UNKNOWN_METHOD') this.#isSupported = false;
@@ -90,11 +98,12 @@ export class ChangeSender {
     }
     this.#messages -= 1;
     for (const [i, pending] of queued.entries()) {
-      const answer = failure === null ? answers[i] : Promise.reject(failure);
-      if (answer === undefined) this.#sendSeparately(pending);
+      const answer = answers[i];
+      if (failure === null && answer === undefined) this.#sendSeparately(pending, true);
+      else if (answer?.isStale === true) this.#sendSeparately(pending, trace.mayHaveRun);
       else {
         this.#commands -= 1;
-        pending.resolve(answer);
+        pending.resolve(answer ?? Promise.reject(failure));
       }
     }
   }
@@ -111,7 +120,7 @@ function mayShare({ command, deadline }: Pending): boolean {
 }
 
 /** Copies the values, because a program's codec may reuse its buffer before a queued command is sent. */
-function withOwnValues(command: ChangeCommand): ChangeCommand {
+export function withOwnValues(command: ChangeCommand): ChangeCommand {
   const { action } = command;
   const changes = action.changes.map((it) => ('value' in it ? { ...it, value: slab.copyOf(it.value) } : it));
   return { ...command, action: { ...action, changes } };

@@ -7,12 +7,19 @@ import type { Ask, Route } from '../session/route.js';
 
 type BudgetedName = 'agree' | 'changeMany' | 'readNode' | 'watchNodes' | 'keepSession' | 'sql' | 'sqlDatabases';
 
+/** What became of the attempts of a request. */
+export interface Trace {
+  /** After a failure: true if the request may have taken effect, or still may. */
+  isUnknown: boolean;
+  /** True once an attempt without a reply may have been executed. */
+  mayHaveRun: boolean;
+}
+
 export interface GroupAskOptions<Reply> extends GroupRules<Reply> {
   readonly deadline: Deadline;
   /** The id of the replica to try first. Default: the nearest one. */
   readonly first?: string | null;
-  /** If the call fails, records whether the request may have taken effect or still may. */
-  readonly trace?: { isUnknown: boolean };
+  readonly trace?: Trace;
 }
 
 /** Sends a request to the members until one replies, as `GroupRetry` directs. The group applies it at most once. */
@@ -47,6 +54,7 @@ export async function askMembers<Name extends BudgetedName>(
         outcome = fail(toBaristaError(thrown));
       }
       const step = retry.afterRound(outcome, { leftMs: deadline.leftMs, elapsedMs: performance.now() - startedAt });
+      if (trace !== undefined) trace.mayHaveRun ||= retry.mayHaveRun;
       if (step.kind === 'reply') return step.reply;
       if (step.kind === 'wait') await pause(what, deadline, step.ms);
       else {
@@ -55,7 +63,10 @@ export async function askMembers<Name extends BudgetedName>(
       }
     }
   } catch (thrown) {
-    if (trace !== undefined) trace.isUnknown = retry.isOutcomeUnknown(toBaristaError(thrown));
+    if (trace !== undefined) {
+      trace.isUnknown = retry.isOutcomeUnknown(toBaristaError(thrown));
+      trace.mayHaveRun = true;
+    }
     throw thrown;
   }
 }

@@ -3,6 +3,7 @@ import { checkValue } from '../../base/checks.js';
 import { BaristaError } from '../../base/errors.js';
 import {
   type ChangeCommand,
+  forgottenError,
   NAMES_MAX,
   type NodeReply,
   type NodeRequest,
@@ -27,8 +28,9 @@ import {
 import { TIMEOUT_MS } from '../session/limits.js';
 import type { Route } from '../session/route.js';
 import type { ValueCodec } from '../session/value-codec.js';
+import { askOnce } from './ask-once.js';
 import type { GroupCallOptions } from './call-options.js';
-import { ChangeSender } from './change-sender.js';
+import { ChangeSender, withOwnValues } from './change-sender.js';
 import { checkConsistency } from './check-consistency.js';
 import { ClientTimes } from './client-times.js';
 import type {
@@ -50,6 +52,7 @@ import type {
 import { askMembers } from './group-caller.js';
 import { openGroupWatch } from './group-watch.js';
 import { listNames, pageOf } from './list-pages.js';
+import { LogPosition } from './log-position.js';
 import { NodeError } from './node-error.js';
 
 /** The maximum number of changes in a batch. */
@@ -82,16 +85,23 @@ const PART: OptionNames<Record<string, unknown>> = {
 export class GroupClient {
   #id: string;
   readonly route: Route;
+  readonly position: LogPosition;
   /** Throws if the client's session has expired or was closed. */
   readonly check: () => void;
   readonly hasSession: boolean;
   #times = new ClientTimes();
   readonly changes: ChangeSender;
 
-  constructor(id: string, route: Route, session: { readonly check: () => void } | null = null) {
+  constructor(
+    id: string,
+    route: Route,
+    position = new LogPosition(),
+    session: { readonly check: () => void } | null = null,
+  ) {
     this.#id = id;
     this.route = route;
-    this.changes = new ChangeSender(route);
+    this.changes = new ChangeSender(route, position);
+    this.position = position;
     this.hasSession = session !== null;
     this.check = session?.check ?? (() => undefined);
   }
@@ -108,12 +118,27 @@ export class GroupClient {
     const clientTime = times.begin();
     try {
       // Each attempt sets the budget in a copy, which is much faster if the field exists.
-      const command = { client: this.#id, clientTime, answered: times.answered, action, budgetMs: 0 };
-      if (action.kind === 'change') return await this.changes.send(what, command as ChangeCommand, deadline);
-      return await askMembers(this.route, 'agree', command, { what, deadline });
+      let command = { client: this.#id, clientTime, answered: times.answered, action, since: 0, budgetMs: 0 };
+      // A client is not evicted while its session is open.
+      const refreshed = this.hasSession && action.kind === 'change' ? null : this.position.refresh(what, deadline);
+      if (refreshed !== null) {
+        if (action.kind === 'change') command = { ...withOwnValues(command as ChangeCommand), since: 0 };
+        await refreshed;
+      }
+      command.since = this.position.index;
+      const answer = await this.#send(what, command, deadline);
+      if (answer.result.kind === 'fault' && answer.result.fault === 'forgotten') throw forgottenError();
+      this.position.observe(answer.index);
+      return answer;
     } finally {
       times.end(clientTime);
     }
+  }
+
+  #send(what: string, command: ProposeRequest, deadline: Deadline): Promise<Answer> {
+    if (command.action.kind === 'change') return this.changes.send(what, command as ChangeCommand, deadline);
+    const trace = { since: this.position.index, mayHaveRun: false, isUnknown: false };
+    return askOnce(this.route, this.position, 'agree', (since) => ({ ...command, since }), { what, deadline, trace });
   }
 }
 
@@ -137,7 +162,8 @@ class GroupSpace<V> {
   async get(path: string, options: GroupReadOptions = {}): Promise<GroupNode<V> | undefined> {
     checkOptions(options, READ, 'get');
     this.#checkPath(path, 'read');
-    const { node } = await this.#reader('get', options)(path, { isAlone: true });
+    const { node, index } = await this.#reader('get', options)(path, { isAlone: true });
+    this.client.position.observe(index);
     return node === null ? undefined : this.#nodeOf(path, node);
   }
 

@@ -10,6 +10,7 @@ import type { GroupCallOptions } from './call-options.js';
 import type { Group, GroupSession, GroupSessionOptions, Keys, Tree } from './group.js';
 import { askMembers } from './group-caller.js';
 import { GroupClient, spacesFor } from './group-client.js';
+import { LogPosition } from './log-position.js';
 
 /** The default and minimum session TTL, in milliseconds. */
 const TTL_MS = 10_000;
@@ -31,10 +32,11 @@ const OPTIONS: OptionNames<GroupSessionOptions> = {
 export function openGroup(route: Route): Group {
   // Share one client per database, so that a program reads its own writes wherever it calls `sql(name)`.
   const databases = new Map<string, SqlDatabase>();
+  const position = new LogPosition(route);
   return {
-    ...spacesFor(new GroupClient(randomUUID(), route)),
+    ...spacesFor(new GroupClient(randomUUID(), route, position)),
     sql: (name) => {
-      const database = databases.get(name) ?? new SqlClient(route, name);
+      const database = databases.get(name) ?? new SqlClient(route, name, position);
       databases.set(name, database);
       return database;
     },
@@ -43,7 +45,7 @@ export function openGroup(route: Route): Group {
       const deadline = new Deadline(options.timeoutMs ?? TIMEOUT_MS, options.signal);
       return askMembers(route, 'sqlDatabases', { prefix: '' }, { what: 'databases', deadline });
     },
-    session: (options) => LiveSession.open(route, options),
+    session: (options) => LiveSession.open(route, position, options),
   };
 }
 
@@ -60,14 +62,14 @@ class LiveSession implements GroupSession {
   #timer: NodeJS.Timeout | null = null;
   #closed: Promise<void> | null = null;
 
-  static async open(route: Route, options: GroupSessionOptions = {}): Promise<GroupSession> {
+  static async open(route: Route, position: LogPosition, options: GroupSessionOptions = {}): Promise<GroupSession> {
     checkOptions(options, OPTIONS, 'session');
     const { silenceMs = TTL_MS, ttlMs = silenceMs, timeoutMs = TIMEOUT_MS, signal } = options;
     if (!Number.isInteger(ttlMs) || ttlMs < TTL_MS_MIN || ttlMs > TIMEOUT_MS_MAX) {
       const allowed = `an integer from ${TTL_MS_MIN} to ${TIMEOUT_MS_MAX} milliseconds`;
       throw new BaristaError('ERR_OPTION', `ttlMs must be ${allowed}, not ${ttlMs}`);
     }
-    const session = new LiveSession(route, ttlMs);
+    const session = new LiveSession(route, position, ttlMs);
     const action = { kind: 'open', timeoutMs: ttlMs } as const;
     const deadline = new Deadline(timeoutMs, signal);
     const { result } = await session.#client.propose('session', action, deadline);
@@ -84,9 +86,9 @@ class LiveSession implements GroupSession {
     return session;
   }
 
-  private constructor(route: Route, silenceMs: number) {
+  private constructor(route: Route, position: LogPosition, silenceMs: number) {
     this.#ttlMs = silenceMs;
-    this.#client = new GroupClient(this.id, route, { check: () => this.#check() });
+    this.#client = new GroupClient(this.id, route, position, { check: () => this.#check() });
     ({ tree: this.tree, keys: this.keys } = spacesFor(this.#client));
   }
 

@@ -155,7 +155,8 @@ export interface GroupWatch<V> extends AsyncIterable<GroupEvent<V>>, AsyncDispos
 
 /**
  * A group's strongly consistent tree of nodes, with paths like `/locks/printer`. A change is committed once a quorum of
- * members has it on disk. A change whose precondition fails rejects with a NodeError.
+ * members has it on disk. A change whose precondition fails rejects with a NodeError. One whose reply was lost rejects
+ * with ERR_OUTCOME if the group has forgotten its client since.
  */
 export interface Tree<V = string> {
   /** Resolves to the node, or to `undefined` if it does not exist. */

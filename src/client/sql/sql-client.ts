@@ -14,10 +14,12 @@ import {
   type SqlValue,
   UNENDED,
 } from '../../group/machine/sql-values.js';
+import { askOnce } from '../group/ask-once.js';
 import type { GroupCallOptions } from '../group/call-options.js';
 import { checkConsistency } from '../group/check-consistency.js';
 import { ClientTimes } from '../group/client-times.js';
 import { askMembers } from '../group/group-caller.js';
+import { LogPosition } from '../group/log-position.js';
 import { Semaphore } from '../group/semaphore.js';
 import { checkOptions, Deadline, kindName, type OptionNames } from '../session/arguments.js';
 import { TIMEOUT_MS } from '../session/limits.js';
@@ -52,6 +54,9 @@ const FILE_MS = 3_600_000;
 export const READ_ONLY = 8;
 /** The first words of statements that usually only read. One that turns out to write is resent to the leader. */
 const READING = ['SELECT', 'VALUES', 'EXPLAIN', 'WITH', 'PRAGMA'];
+
+/** The requests that commit a change outside a transaction. */
+const COMMITTING: readonly SqlRequest['kind'][] = ['run', 'script', 'drop'];
 
 /** A `with` statement that contains none of these words only reads. */
 const CHANGING = /\b(?:insert|update|delete|replace)\b/i;
@@ -233,13 +238,14 @@ export class SqlClient extends SqlCaller<SqlReadOptions> implements SqlDatabase 
   readonly name: string;
   protected readonly slots = new Semaphore(CALLS);
   readonly #route: Route;
+  readonly #position: LogPosition;
   #caller = newCaller();
   /** The index of the last change that this client has made or seen. */
   #seen = 0;
   /** The leader's replica id, as last reported by a member; null if unknown. */
   #leader: string | null = null;
 
-  constructor(route: Route, name: string) {
+  constructor(route: Route, name: string, position = new LogPosition()) {
     super();
     if (typeof name !== 'string' || name === '') {
       const given = name === '' ? 'an empty string' : kindName(name);
@@ -248,6 +254,7 @@ export class SqlClient extends SqlCaller<SqlReadOptions> implements SqlDatabase 
     const wrong = databaseNameError(name);
     if (wrong !== null) throw wrong;
     this.#route = route;
+    this.#position = position;
     this.name = name;
   }
 
@@ -295,7 +302,8 @@ export class SqlClient extends SqlCaller<SqlReadOptions> implements SqlDatabase 
         await transaction.commit();
         return result;
       } catch (thrown) {
-        if (left === 0 || !transaction.isLost) throw thrown;
+        // A heartbeat also finds the transaction gone if it was committed.
+        if (left === 0 || !transaction.isLost || transaction.isInDoubt) throw thrown;
       } finally {
         await transaction.rollback();
       }
@@ -447,6 +455,7 @@ export class SqlClient extends SqlCaller<SqlReadOptions> implements SqlDatabase 
       foreignKeys: options.foreignKeys ?? true,
       looseQuotes: options.looseQuotes ?? false,
       isAgain: false,
+      since: undefined,
       // Each attempt sets its own budget. Adding the field later would cost more than everything else here.
       budgetMs: 0,
     };
@@ -455,6 +464,7 @@ export class SqlClient extends SqlCaller<SqlReadOptions> implements SqlDatabase 
 
   #read({ index, answer: bytes, leader }: SqlReply, { call, options, isSliced }: SqlCall): SqlAnswer {
     this.#seen = Math.max(this.#seen, index);
+    this.#position.observe(index);
     this.#leader = leader ?? this.#leader;
     // `run` discards the rows, so their integers need no range check.
     const answer = decodeAnswer(bytes, options.bigints === true || call === 'run' ? BigInt : numberOf, isSliced);
@@ -469,11 +479,21 @@ export class SqlClient extends SqlCaller<SqlReadOptions> implements SqlDatabase 
     const { timeoutMs = TIMEOUT_MS, signal } = options;
     const request = this.#requestFor(caller, transaction, asked);
     const { clientTime } = request;
-    const trace = { isUnknown: false };
-    const ask = (sent: typeof request, deadline: Deadline): Promise<SqlReply> =>
-      askMembers(this.#route, 'sql', sent, { what: call, deadline, first: this.#leader, trace });
+    const trace = { since: 0, mayHaveRun: false, isUnknown: false };
+    const mayCommit = transaction === 0 ? COMMITTING.includes(kind) : kind === 'commit';
+    const ask = (sent: typeof request, deadline: Deadline): Promise<SqlReply> => {
+      const how = { what: call, deadline, first: this.#leader, trace, isRepeatable: !mayCommit };
+      // A late duplicate of `begin` would reopen a transaction that was committed.
+      if (!mayCommit && kind !== 'begin') return askMembers(this.#route, 'sql', sent, how);
+      // A member of release 0.3.0 forwards only `after`.
+      return askOnce(this.#route, this.#position, 'sql', (since) => ({ ...sent, since, after: since }), how);
+    };
     try {
-      const answer = this.#read(await ask(request, new Deadline(timeoutMs, signal)), asked);
+      const deadline = new Deadline(timeoutMs, signal);
+      const refreshed = mayCommit ? this.#position.refresh(call, deadline) : null;
+      if (refreshed !== null) await refreshed;
+      trace.since = this.#position.index;
+      const answer = this.#read(await ask(request, deadline), asked);
       caller.times.end(clientTime);
       return answer;
     } catch (thrown) {
@@ -509,6 +529,8 @@ class OpenTransaction extends SqlCaller<SqlOptions> implements SqlTransaction {
   #isOver = false;
   /** True once the group has reported the transaction as lost, so that none of it takes effect. */
   isLost = false;
+  /** The error of a commit whose outcome is unknown; null if there is none. */
+  #unknown: SqlOutcomeError | null = null;
 
   constructor(database: SqlClient, caller: Caller, options: SqlOptions) {
     super();
@@ -523,6 +545,10 @@ class OpenTransaction extends SqlCaller<SqlOptions> implements SqlTransaction {
     this.#heartbeat.unref();
   }
 
+  get isInDoubt(): boolean {
+    return this.#unknown !== null;
+  }
+
   /** Sends the next chunk of the file that replaces the database. */
   async replace(piece: Uint8Array): Promise<void> {
     await this.ask({ call: 'restore', kind: 'replace', params: [piece], options: {} });
@@ -530,8 +556,21 @@ class OpenTransaction extends SqlCaller<SqlOptions> implements SqlTransaction {
 
   async commit(options: GroupCallOptions = {}): Promise<void> {
     checkOptions(options, CALL, 'commit');
-    await this.withSlot('commit', options, (left) => this.ask({ call: 'commit', kind: 'commit', options: left }));
+    // A second commit would find the transaction gone, and report that it was rolled back.
+    if (this.#unknown !== null) await this.#retryCommit(this.#unknown, options);
+    else await this.withSlot('commit', options, (left) => this.ask({ call: 'commit', kind: 'commit', options: left }));
     this.#end();
+  }
+
+  async #retryCommit({ retry }: SqlOutcomeError, options: GroupCallOptions): Promise<void> {
+    try {
+      await retry(options);
+    } catch (thrown) {
+      const error = toBaristaError(thrown);
+      if (error.code !== 'ERR_SQL' && error.code !== 'ERR_TRANSACTION') throw new SqlOutcomeError(error, retry);
+      this.#unknown = null;
+      throw thrown;
+    }
   }
 
   async rollback(): Promise<void> {
@@ -576,6 +615,7 @@ class OpenTransaction extends SqlCaller<SqlOptions> implements SqlTransaction {
 
   #note(thrown: unknown): void {
     this.isLost ||= toBaristaError(thrown).code === 'ERR_TRANSACTION';
+    if (thrown instanceof SqlOutcomeError) this.#unknown = thrown;
   }
 
   #checkOpen(call: string): void {

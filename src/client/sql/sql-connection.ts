@@ -4,7 +4,7 @@ import { logicError, type SqlValue } from '../../group/machine/sql-values.js';
 import { anySignal } from '../any-signal.js';
 import { TIMEOUT_MS, TIMEOUT_MS_MAX } from '../session/limits.js';
 import type { SqlDatabase, SqlOptions, SqlResult, SqlTransaction } from './sql.js';
-import { isResultLost, SqlError, SqlOutcomeError } from './sql-error.js';
+import { isRetryFutile, SqlError, SqlOutcomeError } from './sql-error.js';
 import { SESSION, type SessionOptions, SqlSession } from './sql-session.js';
 
 /** The statements that a connection may have to handle itself. */
@@ -194,7 +194,7 @@ export class SqlConnection {
         return await unknown.retry({ timeoutMs: this.#timeoutMs, signal });
       } catch (thrown) {
         if (thrown instanceof SqlError) throw thrown;
-        if (isResultLost(thrown)) throw new SqlOutcomeError(thrown, unknown.retry);
+        if (isRetryFutile(thrown)) throw new SqlOutcomeError(thrown, unknown.retry);
         cause = thrown;
       }
     }
@@ -348,5 +348,5 @@ function codeOf(thrown: unknown): string {
 
 /** True if a retry of the write may yet return its result. */
 function isUndecided(thrown: unknown): boolean {
-  return codeOf(thrown) === 'ERR_OUTCOME' && !isResultLost(thrown);
+  return codeOf(thrown) === 'ERR_OUTCOME' && !isRetryFutile(thrown);
 }

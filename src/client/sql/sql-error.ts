@@ -29,12 +29,13 @@ export class SqlOutcomeError extends BaristaError {
   constructor(cause: BaristaError, retry: (options?: GroupCallOptions) => Promise<SqlResult>) {
     const isLost = cause.reason === 'result-lost';
     const message = isLost ? cause.message : `the outcome is unknown: ${cause.message}`;
-    super('ERR_OUTCOME', message, isLost ? { cause, reason: 'result-lost', advice: LOST_ADVICE } : { cause });
+    const reason = isRetryFutile(cause) ? cause.reason : undefined;
+    super('ERR_OUTCOME', message, isLost ? { cause, reason, advice: LOST_ADVICE } : { cause, reason });
     this.retry = retry;
   }
 }
 
-/** True if a write was applied, and no retry can return its result. */
-export function isResultLost(thrown: unknown): thrown is BaristaError {
-  return thrown instanceof BaristaError && thrown.reason === 'result-lost';
+/** True if no retry can return the result of a write, which was applied or may have been. */
+export function isRetryFutile(thrown: unknown): thrown is BaristaError {
+  return thrown instanceof BaristaError && (thrown.reason === 'result-lost' || thrown.reason === 'forgotten');
 }

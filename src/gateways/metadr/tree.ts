@@ -23,6 +23,8 @@ const FAULTS: Readonly<Partial<Record<NodeFault, ErrorName>>> = {
   // An ephemeral node cannot have children. metaDR has no error for that.
   'parent is ephemeral': 'KEY_HAS_NO_PARENT',
   'has children': 'KEY_HAS_CHILDREN',
+  // As after a timeout, the change may have been applied.
+  forgotten: 'QUORUM_NOT_REACHED',
 };
 
 /** Thrown when the tree has reached its size limit. */
@@ -60,14 +62,14 @@ export class TreeClient {
       return { kind: 'names', names: children.map((name) => Buffer.from(name)).sort(Buffer.compare) };
     }
     // Confirm the quorum first: a change appended without one could commit later, which metaDR rules out.
-    await promised<number>((done) => this.#tree.confirm(undefined, done));
-    return this.#change(changeOf(call, path));
+    const since = await promised<number>((done) => this.#tree.confirm(undefined, done));
+    return this.#change(changeOf(call, path), since);
   }
 
-  async #change(change: NodeChange): Promise<Result> {
+  async #change(change: NodeChange, since: number): Promise<Result> {
     const clientTime = ++this.#clientTime;
     const action = { kind: 'change', space: 'tree', changes: [change] } as const;
-    const command = { client: this.#client, clientTime, answered: clientTime, action, budgetMs: QUORUM_MS };
+    const command = { client: this.#client, clientTime, answered: clientTime, action, since, budgetMs: QUORUM_MS };
     const { result } = await promised((done: Done<Answer>) => this.#tree.agree(command, done));
     if (result.kind === 'changed') return errorOf('NONE');
     const error = FAULTS[result.fault];

@@ -5,7 +5,7 @@ import type { Principal } from '../../base/principal.js';
 import type { ClientAction, Space } from '../machine/group-codec.js';
 import type { Answer } from '../machine/group-state.js';
 import type { Node } from '../machine/nodes.js';
-import type { SqlSessionCall } from '../machine/sql-values.js';
+import { NO_ANSWER, type SqlSessionCall } from '../machine/sql-values.js';
 import type { MemberState } from '../postgres/failover/ports.js';
 import type { OrderName } from '../raft/election-policy.js';
 import type { MemberNumber, MemberRole } from '../raft/entry.js';
@@ -19,7 +19,18 @@ export interface ProposeRequest {
   readonly clientTime: number;
   readonly answered: number;
   readonly action: ClientAction;
+  /**
+   * A log index that was committed before the first attempt, and is the same in all. Absent: the client is of release
+   * 0.3.0 or earlier, and the group takes it for a new one once it has evicted it.
+   */
+  readonly since?: number | undefined;
   readonly budgetMs: number;
+}
+
+/** The error of a write that may have been executed, and whose result may have been evicted. */
+export function forgottenError(): BaristaError {
+  const message = 'the group no longer remembers whether it has executed the write';
+  return new BaristaError('ERR_OUTCOME', message, { reason: 'forgotten' });
 }
 
 /** A request with this kind of action. */
@@ -301,6 +312,8 @@ export interface SqlRequest {
   readonly looseQuotes: boolean;
   /** True for a retry. An earlier, unanswered attempt may still arrive. */
   readonly isAgain: boolean;
+  /** As in `ProposeRequest`. Only `begin`, and the requests that can commit a change, have it. */
+  readonly since?: number | undefined;
   /** The chunk of a large result to return, from 0; absent: a result that exceeds one reply is an error. */
   readonly piece?: number;
   /** Absent: the call executes on a connection that keeps nothing for the next one. */
@@ -317,6 +330,12 @@ export interface SqlReply {
   readonly isPart?: boolean;
   /** The replica id of the leader, if it is known and is another member. */
   readonly leader?: string;
+  /** As in `Answer`. The answer is then empty. */
+  readonly isStale?: true;
+}
+
+export function staleSqlReply(index: number): SqlReply {
+  return { index, answer: NO_ANSWER, isStale: true };
 }
 
 /** Requests a chunk of a database copy from a member. */

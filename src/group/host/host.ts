@@ -6,7 +6,7 @@ import { isLeaderUnavailable, mayStillCommit } from '../../base/retry/failures.j
 import { RingMap } from '../../base/ring-map.js';
 import type { Cancel, Clock, Timers } from '../../base/time.js';
 import { GROUP_VERSION, type Space, versionOfCommand } from '../machine/group-codec.js';
-import { type Answer, GroupState, type IndexedEvent } from '../machine/group-state.js';
+import { type Answer, FORGOTTEN, GroupState, type IndexedEvent, type StateLimits } from '../machine/group-state.js';
 import type { ReadableNodes } from '../machine/nodes.js';
 import { decodeSqlCommit, encodeSqlCommit, isSqlCommit, type SqlCommit } from '../machine/sql-commit.js';
 import type { SqlState } from '../machine/sql-state.js';
@@ -14,7 +14,15 @@ import { type ElectionPolicy, RAFT } from '../raft/election-policy.js';
 import type { Entry, MemberEntry, MemberNumber, Members, Position, SnapshotHead } from '../raft/entry.js';
 import { type GroupRecords, MEMBER_LIMITS, Member, type MemberLimits } from '../raft/member.js';
 import type { Message, SnapshotChunk } from '../raft/message.js';
-import type { NodeReply, NodeRequest, SqlReply, SqlRequest } from './calls.js';
+import {
+  forgottenError,
+  type NodeReply,
+  type NodeRequest,
+  type ProposeRequest,
+  type SqlReply,
+  type SqlRequest,
+  staleSqlReply,
+} from './calls.js';
 import type { Events, WatchedNodes } from './events.js';
 import { KeyExpiry } from './key-expiry.js';
 import { readNodes } from './node-reads.js';
@@ -35,6 +43,8 @@ export interface GroupLimits extends MemberLimits {
   readonly waitingMax: number;
   /** The liveness timeout for a member that is preparing a database copy, in milliseconds. */
   readonly silenceMs: number;
+  /** Replaces limits of the state machine, at all members alike. */
+  readonly state?: Partial<StateLimits>;
 }
 
 export const GROUP_LIMITS: GroupLimits = {
@@ -93,6 +103,9 @@ export interface GroupHostParts {
 /** Why a group is not quiet: an open session, an expiring key, a member that does not agree or keep up, or recent activity. */
 type AwakeReason = 'session' | 'ttl' | 'member' | 'activity';
 
+/** Identifies a client's command across its attempts. */
+type CommandName = Pick<ProposeRequest, 'client' | 'clientTime' | 'since'>;
+
 interface Encoding {
   readonly index: number;
   readonly epoch: number;
@@ -110,9 +123,9 @@ export class GroupHost {
   readonly #parts: Omit<GroupHostParts, 'found'>;
   readonly #limits: GroupLimits;
   readonly #member: Member;
-  readonly #state: GroupState = new GroupState((client) => this.#sessions.update(client, this.#parts.clock.now()));
+  readonly #state: GroupState;
   readonly #sessions = new SessionTimers(() => this.#state.sessions());
-  readonly #expiry = new KeyExpiry(this.#state);
+  readonly #expiry: KeyExpiry;
   readonly #watches: WatchRegistry;
   readonly #stall: StallTimer;
   /** The highest version of the commands that this member's log has held. */
@@ -159,6 +172,8 @@ export class GroupHost {
     const clock = new RunningClock(parts.clock, limits.electionMs / 4);
     this.#parts = { ...parts, clock };
     this.#limits = limits;
+    this.#state = new GroupState((client) => this.#sessions.update(client, clock.now()), limits.state);
+    this.#expiry = new KeyExpiry(this.#state);
     this.#snapshot = { snapshot: found.snapshot, data: found.data };
     this.#initialMembers = found.snapshot.members;
     this.#applied = found.snapshot.index;
@@ -247,7 +262,7 @@ export class GroupHost {
   }
 
   /** The SQL part of the local state machine. */
-  get sql(): Pick<SqlState, 'answerTo' | 'databases'> {
+  get sql(): Pick<SqlState, 'answerTo' | 'mayHaveForgotten' | 'databases'> {
     return this.#state.sql;
   }
 
@@ -313,19 +328,64 @@ export class GroupHost {
 
   /**
    * Proposes a command, and completes once this member has applied it. After a timeout the command may still commit; a
-   * retry with the same client time is applied once.
+   * retry with the same client time is applied once. If `name` has a `since`, that also holds after the client is evicted.
    */
-  propose(command: Uint8Array, timeoutMs: number, done: Done<Answer>): void {
-    this.#retry(timeoutMs, done, (leftMs, answered) => {
-      if (this.#member.isLeader) return this.#proposeAsLeader(command, answered);
+  propose(command: Uint8Array, timeoutMs: number, done: Done<Answer>, name?: CommandName): void {
+    let mayHaveRun = false;
+    const receive: Done<Answer> = (outcome) => {
+      // The client must not send the command with another `since`.
+      const isUnknown = mayHaveRun && outcome.ok && outcome.value.isStale === true;
+      done(isUnknown ? succeed({ index: outcome.value.index, result: FORGOTTEN }) : outcome);
+    };
+    this.#retry(timeoutMs, receive, (leftMs, answered) => {
+      const attempted: Done<Answer> = (outcome) => {
+        mayHaveRun ||= !outcome.ok;
+        answered(outcome);
+      };
+      if (this.#member.isLeader) {
+        if (name === undefined || !this.#answersWithoutEntry(name, leftMs, answered))
+          this.#proposeAsLeader(command, attempted);
+        return;
+      }
       this.#atLeader(answered, (leader) => {
-        this.#forwarded += 1;
-        this.#parts.peers.propose(leader, command, Math.min(leftMs, LEADER_MS), (outcome) => {
+        const forwarded: Done<Answer> = (outcome) => {
           this.#forwarded -= 1;
-          if (!outcome.ok) return answered(outcome);
-          this.waitForApplied(outcome.value.index, (applied) => answered(applied.ok ? outcome : applied), leftMs);
-        });
+          if (!outcome.ok || outcome.value.isStale === true) return attempted(outcome);
+          this.waitForApplied(outcome.value.index, (applied) => attempted(applied.ok ? outcome : applied), leftMs);
+        };
+        this.#forwarded += 1;
+        this.#parts.peers.propose(leader, command, Math.min(leftMs, LEADER_MS), forwarded, name?.since);
       });
+    });
+  }
+
+  /**
+   * Keeps a command out of the log if `apply` might execute it a second time, because its client is evicted by then.
+   * Returns false if the command may be proposed.
+   */
+  #answersWithoutEntry({ client, clientTime, since }: CommandName, timeoutMs: number, done: Done<Answer>): boolean {
+    if (since === undefined) return false;
+    const [state, waiting] = [this.#state, this.#proposed.size];
+    const cached = state.answerTo(client, clientTime, this.#applied);
+    if (cached !== null) done(succeed(cached));
+    // An earlier attempt may be among the entries of earlier leaders.
+    else if (this.#leaderEpoch !== this.#member.epoch) done(fail(NO_LEADER));
+    else if (since > this.#applied) this.#refuseIfAhead(since, timeoutMs, staleAnswer, done);
+    else if (state.mayHaveForgotten(client, since)) done(succeed(staleAnswer(this.#applied)));
+    // It may also be among this leader's entries, which must be too few to evict its result.
+    else if (waiting > 0 && waiting >= state.clientRoom) done(fail(overloaded(waiting)));
+    else return false;
+    return true;
+  }
+
+  /**
+   * Handles a `since` beyond the applied index. Either this leader was deposed, and the request is retried, or the index
+   * is from before a rescue. An entry below it would then execute the request, and its eviction would go unnoticed.
+   */
+  #refuseIfAhead<T>(since: number, timeoutMs: number, stale: (index: number) => T, done: Done<T>): void {
+    this.confirm(timeoutMs, (confirmed) => {
+      if (!confirmed.ok) done(confirmed);
+      else done(since > this.#applied ? succeed(stale(this.#applied)) : fail(NO_LEADER));
     });
   }
 
@@ -386,9 +446,14 @@ export class GroupHost {
 
   /** Runs an SQL request at the leader: through `here` if that is this member, and otherwise by forwarding it. */
   atLeader(request: SqlRequest, here: SqlHandler, done: Done<SqlReply>): void {
-    let { isAgain } = request;
+    const { since = 0 } = request;
+    let attempts = 0;
     let mayStillExecute = false;
+    const nextAttempt = (): SqlRequest => (attempts++ === 0 ? request : { ...request, isAgain: true });
     const receive: Done<SqlReply> = (outcome) => {
+      // The client must not send the request with another `since`. A `begin` changes nothing.
+      if (outcome.ok && outcome.value.isStale === true && attempts > 1 && request.kind !== 'begin')
+        return done(fail(forgottenError()));
       if (outcome.ok || outcome.error.code !== 'ERR_SQL_BUSY' || !mayStillExecute) return done(outcome);
       // This attempt has not started, but an earlier, unanswered one may still execute.
       done(
@@ -403,13 +468,13 @@ export class GroupHost {
     this.#retry(request.budgetMs, receive, (budgetMs, answered) => {
       // With a stalled disk the databases learn late that leadership is lost, and would execute changes in vain.
       const leads = this.#leaderEpoch !== null && this.#member.acceptsProposals;
-      if (leads) return here(isAgain === request.isAgain ? request : { ...request, isAgain }, answered);
+      if (leads && since > this.#applied) return this.#refuseIfAhead(since, budgetMs, staleSqlReply, answered);
+      if (leads) return here(nextAttempt(), answered);
       this.#atLeader(answered, (leader) => {
-        this.#parts.peers.sql(leader, { ...request, isAgain, budgetMs }, (outcome) => {
+        this.#parts.peers.sql(leader, { ...nextAttempt(), budgetMs }, (outcome) => {
           mayStillExecute ||= !outcome.ok && mayStillCommit(outcome.error.code);
           answered(outcome);
         });
-        isAgain = true;
       });
     });
   }
@@ -424,9 +489,7 @@ export class GroupHost {
   }
 
   #proposeAsLeader(command: Uint8Array, done: Done<Answer>): void {
-    if (this.#proposed.size >= this.#limits.waitingMax) {
-      return done(fail(new BaristaError('ERR_OVERLOADED', `${this.#proposed.size} commands are waiting to commit`)));
-    }
+    if (this.#proposed.size >= this.#limits.waitingMax) return done(fail(overloaded(this.#proposed.size)));
     if (versionOfCommand(command) === 1) return this.#append(command, done);
     // The group clock is known only after all entries of earlier leaders are applied.
     if (this.#leaderEpoch !== this.#member.epoch) return done(fail(NO_LEADER));
@@ -688,7 +751,7 @@ export class GroupHost {
 
   #restore({ index }: SnapshotHead, data: Uint8Array): void {
     this.#lacksData = index > 0 && data.length === 0;
-    if (data.length > 0) this.#state.restore(data);
+    if (data.length > 0) this.#state.restore(data, index);
     const now = this.#parts.clock.now();
     this.#sessions.restart(now);
     this.#expiry.synchronize(now);
@@ -776,6 +839,14 @@ function isVisible({ space, path }: IndexedEvent): boolean {
 
 function noLeader(cause?: BaristaError): BaristaError {
   return new BaristaError('ERR_NO_MAJORITY', 'the group has no reachable leader', { cause });
+}
+
+function overloaded(waiting: number): BaristaError {
+  return new BaristaError('ERR_OVERLOADED', `${waiting} commands are waiting to commit`);
+}
+
+function staleAnswer(index: number): Answer {
+  return { index, result: FORGOTTEN, isStale: true };
 }
 
 function notUpgraded(): BaristaError {

@@ -109,8 +109,8 @@ export class MemberNetwork implements GroupPeers {
     this.#outbox.send(to, isPolling ? null : member, messages, this.#header(version));
   }
 
-  propose(leader: MemberEntry, command: Uint8Array, budgetMs: number, done: Done<Answer>): void {
-    this.call('agree', leader, { ...decodeCommand(command), budgetMs } as ProposeRequest, budgetMs, done);
+  propose(leader: MemberEntry, command: Uint8Array, budgetMs: number, done: Done<Answer>, since?: number): void {
+    this.call('agree', leader, { ...decodeCommand(command), since, budgetMs } as ProposeRequest, budgetMs, done);
   }
 
   confirm(leader: MemberEntry, budgetMs: number, done: Done<number>): void {

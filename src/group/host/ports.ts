@@ -116,7 +116,7 @@ export interface DatabaseHost {
   /** The read barrier: completes once this member has applied every write that was acknowledged before the call. */
   confirm(timeoutMs: number, done: Done<number>): void;
   /** The SQL part of the state machine. */
-  readonly sql: Pick<SqlState, 'answerTo' | 'databases'>;
+  readonly sql: Pick<SqlState, 'answerTo' | 'mayHaveForgotten' | 'databases'>;
   readonly applied: number;
   /** Completes once `index` is applied locally. On a removed or partitioned member that may never happen. */
   waitForApplied(index: number, done: Done<void>, timeoutMs: number): void;
@@ -166,7 +166,7 @@ export interface GroupPeers {
   /** True if every member has agreed that the group may go quiet. Absent: it never does. */
   readonly mayQuiesce?: boolean;
   /** Forwards a command to the leader. */
-  propose(leader: MemberEntry, command: Uint8Array, timeoutMs: number, done: Done<Answer>): void;
+  propose(leader: MemberEntry, command: Uint8Array, timeoutMs: number, done: Done<Answer>, since?: number): void;
   /** Asks the leader for the read index: the index that a linearizable read must wait for. */
   confirm(leader: MemberEntry, timeoutMs: number, done: Done<number>): void;
   sql(leader: MemberEntry, request: SqlRequest, done: Done<SqlReply>): void;

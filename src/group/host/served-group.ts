@@ -593,7 +593,7 @@ export class ServedGroup implements GroupService {
     if (!admitted.ok) return done(admitted);
     this.#withHost(done, (host) => {
       const error = reservedError(command, principal, () => host.nodes('keys').get(RECORD_KEY)?.value);
-      if (error === null) host.propose(admitted.value, command.budgetMs, done);
+      if (error === null) host.propose(admitted.value, command.budgetMs, done, command);
       else done(fail(error));
     });
   }

@@ -1,4 +1,5 @@
 import { ByteReader, ByteWriter } from '../../base/byte-codec.js';
+import { type CachedClient, Evictions } from './evictions.js';
 import {
   type ClientCommand,
   decodeCommand,
@@ -12,24 +13,31 @@ import {
 } from './group-codec.js';
 import { type Changed, type Node, type NodeEvent, Nodes, type ReadableNodes } from './nodes.js';
 import { ResultCache } from './result-cache.js';
-import { SqlState } from './sql-state.js';
-
-/** The most clients with cached results. The least recently active one is evicted first. */
-const CLIENTS_MAX = 100_000;
+import { CACHED_BYTES_MAX, SqlState } from './sql-state.js';
 
 /** The most cached results per client, which is also the most commands that a client has in flight. */
 const ANSWERS_MAX = 1_024;
 
-/** The limits that apply from version 2 on. They are part of the state machine, so all members must have the same. */
+/** The limits are part of the state machine, so all members must have the same. */
 export interface StateLimits {
-  /** The most nodes of the tree, and the most keys. */
+  /** The most clients with cached results. The least recently active one is evicted first. */
+  readonly clientsMax: number;
+  /** The most bytes of cached SQL results. */
+  readonly sqlBytesMax: number;
+  /** The most nodes of the tree, and the most keys. This limit and the following ones apply from version 2 on. */
   readonly nodesMax: number;
   readonly sessionsMax: number;
   /** The most bytes of cached results. Beyond it those of the least recently active clients are evicted. */
   readonly answerBytesMax: number;
 }
 
-const STATE_LIMITS: StateLimits = { nodesMax: 2_000_000, sessionsMax: 65_536, answerBytesMax: 64 * 1024 * 1024 };
+const STATE_LIMITS: StateLimits = {
+  clientsMax: 100_000,
+  sqlBytesMax: CACHED_BYTES_MAX,
+  nodesMax: 2_000_000,
+  sessionsMax: 65_536,
+  answerBytesMax: 64 * 1024 * 1024,
+};
 
 /** The estimated memory of a result, and of each path in it, without the text. */
 const ANSWER_BYTES = 64;
@@ -44,6 +52,11 @@ const SNAPSHOT_MARK = new Uint8Array(8).fill(0xff);
 export interface Answer {
   readonly index: number;
   readonly result: Changed;
+  /**
+   * True if the leader has refused the command's `since`, and the member that replies has made no other attempt. The
+   * result is then `forgotten`, and `index` is the leader's.
+   */
+  readonly isStale?: true;
 }
 
 /** A node that changed, and the log entry that changed it. */
@@ -52,7 +65,7 @@ export interface IndexedEvent extends NodeEvent {
   readonly index: number;
 }
 
-interface Client {
+interface Client extends CachedClient {
   /** Results that the client may not have received yet. */
   readonly answers: ResultCache<Answer>;
   /** The results up to this client time have been evicted. */
@@ -69,7 +82,7 @@ export interface OpenSession {
 const NODES_PER_STEP = 2_000;
 
 const DONE: Changed = { kind: 'changed', nodes: [] };
-const FORGOTTEN: Changed = { kind: 'fault', fault: 'forgotten', at: 0, version: 0 };
+export const FORGOTTEN: Changed = { kind: 'fault', fault: 'forgotten', at: 0, version: 0 };
 const FULL: Changed = { kind: 'fault', fault: 'full', at: 0, version: 0 };
 
 /**
@@ -85,7 +98,8 @@ export class GroupState {
   /** The open sessions, by client. */
   #sessions = new Map<string, OpenSession>();
   /** Change it only by `apply`. */
-  readonly sql = new SqlState();
+  readonly sql: SqlState;
+  readonly #evictions = new Evictions();
   readonly #limits: StateLimits;
   readonly #onSession: (client: string) => void;
   #version = 1;
@@ -93,9 +107,10 @@ export class GroupState {
   #answerBytes = 0;
 
   /** `onSession` is called after an entry has opened or closed the session of a client. */
-  constructor(onSession: (client: string) => void = () => undefined, limits = STATE_LIMITS) {
+  constructor(onSession: (client: string) => void = () => undefined, limits: Partial<StateLimits> = {}) {
     this.#onSession = onSession;
-    this.#limits = limits;
+    this.#limits = { ...STATE_LIMITS, ...limits };
+    this.sql = new SqlState(this.#limits.sqlBytesMax);
   }
 
   /** The version of the rules and of the snapshot format. The first command of version 2 raises it for good. */
@@ -135,6 +150,23 @@ export class GroupState {
     return this.#sessions;
   }
 
+  /** The number of clients without a session that the cache holds before it evicts one. */
+  get clientRoom(): number {
+    return this.#limits.clientsMax - this.#sessions.size;
+  }
+
+  /** The result that `apply` would return for a duplicate of a command; null if it would execute the command. */
+  answerTo(client: string, clientTime: number, index: number): Answer | null {
+    const known = this.#clients.get(client);
+    if (known === undefined) return null;
+    return known.answers.get(clientTime) ?? (clientTime <= known.answered ? { index, result: FORGOTTEN } : null);
+  }
+
+  /** True if a command without an answer may have been executed after the entry `since`. */
+  mayHaveForgotten(client: string, since: number): boolean {
+    return this.#evictions.mayHaveForgotten(this.#clients.get(client), since);
+  }
+
   /** Executes a command. A duplicate is not executed, and gets the original result. Never throws. */
   apply(index: number, bytes: Uint8Array): Answer & { readonly events: readonly IndexedEvent[] } {
     const command = tryDecode(bytes);
@@ -158,6 +190,7 @@ export class GroupState {
     if (before !== undefined) return { ...before, events: [] };
     if (clientTime <= known.answered) return { index, result: FORGOTTEN, events: [] };
     const { result, events } = this.#execute(command, index);
+    known.executed = index;
     known.answers.add(clientTime, { index, result });
     this.#answerBytes += bytesOf(result);
     if (known.answers.size > ANSWERS_MAX) this.#forgetFirst(known);
@@ -180,6 +213,8 @@ export class GroupState {
     const clients = new ByteWriter();
     this.#writeClients(clients);
     this.sql.write(clients);
+    this.#evictions.write(clients, this.#clients.values());
+    this.sql.writeEvictions(clients);
     return encodeAll(spaces, clients.take(), this.#version, this.#clock);
   }
 
@@ -200,7 +235,8 @@ export class GroupState {
     }
   }
 
-  restore(bytes: Uint8Array): void {
+  /** `index` is that of the snapshot's last entry. Only a snapshot of release 0.3.0 or earlier needs it. */
+  restore(bytes: Uint8Array, index = 0): void {
     const isMarked = SNAPSHOT_MARK.every((byte, at) => bytes[at] === byte);
     const reader = new ByteReader(bytes.subarray(isMarked ? SNAPSHOT_MARK.length : 0));
     const version = isMarked ? reader.number() : 1;
@@ -228,10 +264,12 @@ export class GroupState {
           answers.add(clientTime, { index, result });
           this.#answerBytes += bytesOf(result);
         }
-        return [name, { answered, answers }] as const;
+        return [name, { answered, answers, executed: 0, forgotten: 0 }] as const;
       }),
     );
     this.sql.restore(reader);
+    this.#evictions.restore(reader, this.#clients.values(), index, this.#clients.size >= this.#limits.clientsMax);
+    this.sql.restoreEvictions(reader, index);
   }
 
   #execute(
@@ -294,13 +332,14 @@ export class GroupState {
     const known = this.#clients.get(name);
     if (known !== undefined && name === this.#lastClient) return known;
     this.#lastClient = name;
-    const client = known ?? { answers: new ResultCache<Answer>(), answered: 0 };
+    const client = known ?? { answers: new ResultCache<Answer>(), answered: 0, ...this.#evictions.admit() };
     this.#clients.delete(name);
     this.#clients.set(name, client);
-    if (this.#clients.size <= CLIENTS_MAX) return client;
-    for (const [other, { answers }] of this.#clients) {
-      if (this.#sessions.has(other)) continue;
-      for (const [, answer] of answers.entries()) this.#release(answer);
+    if (this.#clients.size <= this.#limits.clientsMax) return client;
+    for (const [other, evicted] of this.#clients) {
+      if (this.#sessions.has(other) || other === name) continue;
+      for (const [, answer] of evicted.answers.entries()) this.#release(answer);
+      this.#evictions.evict(evicted);
       this.#clients.delete(other);
       break;
     }

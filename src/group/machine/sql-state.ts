@@ -1,10 +1,11 @@
 import type { ByteReader, ByteWriter } from '../../base/byte-codec.js';
+import { type CachedClient, Evictions } from './evictions.js';
 import { readList } from './group-codec.js';
 import { ResultCache } from './result-cache.js';
 import type { SqlCommit, SqlOutcome } from './sql-commit.js';
 
 /** The most bytes of cached results. The least recently active client is evicted first. */
-const CACHED_BYTES_MAX = 32 * 1024 * 1024;
+export const CACHED_BYTES_MAX = 32 * 1024 * 1024;
 /** The approximate memory overhead of a result, and of a client. */
 const ENTRY_BYTES = 200;
 
@@ -15,7 +16,7 @@ export interface CachedSqlResult {
   readonly answer: Uint8Array | null;
 }
 
-interface Client {
+interface Client extends CachedClient {
   /** Results that the client may not have received yet. */
   readonly answers: ResultCache<CachedSqlResult>;
   /** The results below this client time have been evicted. */
@@ -34,16 +35,27 @@ export class SqlState {
   /** The most recently active client. */
   #lastClient = '';
   #bytes = 0;
+  readonly #bytesMax: number;
+  readonly #evictions = new Evictions();
+
+  constructor(bytesMax = CACHED_BYTES_MAX) {
+    this.#bytesMax = bytesMax;
+  }
 
   databases(): ReadonlyMap<string, number> {
     return this.#databases;
   }
 
-  /** The cached result of a request; undefined if it was not executed, `forgotten` if that is no longer known. */
+  /** The cached result of a request; undefined if there is none, `forgotten` if its client has acknowledged it. */
   answerTo(client: string, clientTime: number): CachedSqlResult | 'forgotten' | undefined {
     const known = this.#clients.get(client);
     const remembered = known?.answers.get(clientTime);
     return remembered ?? (known !== undefined && clientTime < known.answered ? 'forgotten' : undefined);
+  }
+
+  /** True if a request without a cached result may have been executed after the entry `since`. */
+  mayHaveForgotten(client: string, since: number): boolean {
+    return this.#evictions.mayHaveForgotten(this.#clients.get(client), since);
   }
 
   apply(index: number, { database, isLast, outcomes, changes, isDrop }: SqlCommit): void {
@@ -72,6 +84,16 @@ export class SqlState {
     }
   }
 
+  writeEvictions(writer: ByteWriter): void {
+    this.#evictions.write(writer, this.#clients.values());
+  }
+
+  /** Call it after `restore`. */
+  restoreEvictions(reader: ByteReader, index: number): void {
+    // Acknowledged results leave the cache, so its size does not show whether it has ever been full.
+    this.#evictions.restore(reader, this.#clients.values(), index, this.#clients.size > 0);
+  }
+
   restore(reader: ByteReader): void {
     this.#databases = new Map(readList(reader, () => [reader.uncachedText(), reader.number()] as const));
     this.#bytes = 0;
@@ -87,7 +109,7 @@ export class SqlState {
           answers.add(clientTime, remembered);
           this.#bytes += bytesOf(remembered);
         }
-        return [name, { answered, answers }] as const;
+        return [name, { answered, answers, executed: 0, forgotten: 0 }] as const;
       }),
     );
   }
@@ -100,26 +122,28 @@ export class SqlState {
     client.answered = Math.max(client.answered, answered);
     if (client.answers.get(clientTime) !== undefined) return;
     const remembered = { index, answer };
+    client.executed = index;
     client.answers.add(clientTime, remembered);
     this.#bytes += bytesOf(remembered);
-    while (this.#bytes > CACHED_BYTES_MAX && this.#clients.size > 1) this.#forgetOldest();
+    while (this.#bytes > this.#bytesMax && this.#clients.size > 1) this.#forgetOldest();
   }
 
   #touchClient(name: string): Client {
     const known = this.#clients.get(name);
     if (known !== undefined && name === this.#lastClient) return known;
     this.#lastClient = name;
-    const client = known ?? { answers: new ResultCache<CachedSqlResult>(), answered: 0 };
+    const client = known ?? { answers: new ResultCache<CachedSqlResult>(), answered: 0, ...this.#evictions.admit() };
     if (!this.#clients.delete(name)) this.#bytes += ENTRY_BYTES;
     this.#clients.set(name, client);
     return client;
   }
 
   #forgetOldest(): void {
-    for (const [name, { answers }] of this.#clients) {
+    for (const [name, client] of this.#clients) {
       this.#clients.delete(name);
+      this.#evictions.evict(client);
       this.#bytes -= ENTRY_BYTES;
-      for (const [, remembered] of answers.entries()) this.#bytes -= bytesOf(remembered);
+      for (const [, remembered] of client.answers.entries()) this.#bytes -= bytesOf(remembered);
       return;
     }
   }

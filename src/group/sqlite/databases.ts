@@ -19,6 +19,7 @@ import type { SqlCommit } from '../machine/sql-commit.js';
 import { NO_ANSWER } from '../machine/sql-values.js';
 import { AbsentDatabases } from './absent-databases.js';
 import { DatabaseFolders } from './database-folders.js';
+import { refusalIfForgotten } from './forgotten-requests.js';
 import { MemberDatabase } from './member-database.js';
 import { type DatabaseSystem, REAL_SYSTEM } from './system.js';
 
@@ -163,6 +164,8 @@ export class MemberDatabases implements GroupDatabases {
     const { database: name, kind, client, clientTime, budgetMs } = request;
     if (!this.#databases.has(name) && !this.#exists(name, host)) {
       const isNew = host.sql.answerTo(client, clientTime) === undefined;
+      const refusal = isNew ? refusalIfForgotten(request, host) : null;
+      if (refusal !== null) return done(refusal);
       if (isNew && (kind === 'drop' || kind === 'check')) {
         return host.confirm(budgetMs, (index) =>
           done(index.ok ? succeed({ index: index.value, answer: NO_ANSWER }) : index),

@@ -22,6 +22,7 @@ import { DatabaseCopier } from './database-copier.js';
 import { DatabaseReaders } from './database-readers.js';
 import { answerChunk, diskFails, startRead, statementOf, tooLong } from './database-reads.js';
 import { DatabaseWriter, type NewCommand } from './database-writer.js';
+import { refusalIfForgotten } from './forgotten-requests.js';
 import { JoinedCalls, type Work } from './joined-calls.js';
 import { LargeResults } from './large-results.js';
 import { DISK_FAILS, isDiskCode } from './process/disk-fault.js';
@@ -44,6 +45,8 @@ const CHECK_MS = 3_600_000;
 const CHECKED_BYTES_MAX = 256 * 1024 * 1024;
 /** The size limit of a result that is cached for retries. */
 const CACHED_BYTES_MAX = 16 * 1024;
+/** The most requests of which a leader remembers that they timed out in its queue. */
+const UNSTARTED_MAX = 1_000;
 
 /** The result of a drop that deleted a database. Dropping an absent one reports no change. */
 const DROPPED = encodeAnswer([], [], () => ({ changes: 1, lastInsertRowid: 0 }), 1024) as Uint8Array;
@@ -95,6 +98,11 @@ export class MemberDatabase {
   #transaction: Transaction | null = null;
   /** Requests that wait for a transaction to end, or for a checkpoint. */
   #queue: (() => void)[] = [];
+  /**
+   * The applied index at which each of the latest requests left the queue without having started. A client of release
+   * 0.3.0 that waits for a lock retries with an old `after`, and would be taken for an evicted one.
+   */
+  readonly #unstarted = new Map<string, number>();
   readonly #copies: ServedCopies;
   readonly #answers: LargeResults;
   /** Copies, checks and drops that wait until the database has no uncommitted changes. */
@@ -292,6 +300,8 @@ export class MemberDatabase {
     const remembered = this.#remembered(request);
     if (remembered !== null) return done(remembered);
     if (this.answerChunk(request, done)) return;
+    const refusal = this.#isOpen(request) || this.#calls.has(request) ? null : this.#refusalIfForgotten(request);
+    if (refusal !== null) return done(refusal);
     // A commit stays in flight for a while after its transaction has ended locally.
     const isKnown = transaction === 0 || this.#isOpen(request) || this.#calls.has(request) || isRetriedCommit(request);
     if (!isKnown) return done(fail(noTransaction()));
@@ -312,10 +322,25 @@ export class MemberDatabase {
     if (remembered === undefined) return null;
     if (remembered === 'forgotten') return fail(resultLost());
     const { index, answer } = remembered;
-    if (answer !== null) return Buffer.compare(answer, OVER) === 0 ? fail(noTransaction()) : succeed({ index, answer });
+    // The commit may have been executed, and its result evicted, while the entry with `OVER` was in flight.
+    if (answer !== null && Buffer.compare(answer, OVER) === 0)
+      return this.#refusalIfForgotten(request) ?? fail(noTransaction());
+    if (answer !== null) return succeed({ index, answer });
     // The result is too large for the log. It is still here if the write committed between two attempts of its client.
     const kept = this.#calls.keptFor(request);
     return kept?.ok === true && kept.value.index >= index ? kept : fail(resultLost());
+  }
+
+  #refusalIfForgotten(request: SqlRequest): Outcome<SqlReply> | null {
+    const unexecutedAt = request.isAgain ? this.#unstarted.get(nameOf(request)) : 0;
+    return refusalIfForgotten(request, this.#parts.host, unexecutedAt);
+  }
+
+  #noteUnstarted(request: SqlRequest): void {
+    const unstarted = this.#unstarted;
+    unstarted.delete(nameOf(request));
+    unstarted.set(nameOf(request), this.#parts.host.applied);
+    if (unstarted.size > UNSTARTED_MAX) unstarted.delete(unstarted.keys().next().value as string);
   }
 
   #isOpen({ client, transaction }: SqlRequest): boolean {
@@ -338,6 +363,7 @@ export class MemberDatabase {
     start();
     const end = (): void => {
       isEnded = true;
+      if (!hasBegun) this.#noteUnstarted(request);
       // Only killing its process interrupts a statement.
       if (this.#running.entries().some(([, running]) => running === request)) this.#writer.restart();
     };
@@ -428,9 +454,12 @@ export class MemberDatabase {
    * execute it; the first outcome in the log wins.
    */
   #settle(request: SqlRequest, done: Done<SqlReply>): void {
-    this.#remember(request, OVER, (committed) =>
-      done(committed.ok ? (this.#remembered(request) ?? fail(restartedError())) : committed),
-    );
+    this.#remember(request, OVER, (committed) => {
+      if (!committed.ok) return done(committed);
+      const outcome = this.#remembered(request);
+      // A reply is kept for retries, and a refusal of `since` must not be.
+      done(outcome === null || (outcome.ok && outcome.value.isStale === true) ? fail(restartedError()) : outcome);
+    });
   }
 
   /** Proposes dropping the database, once all its changes are committed. */
@@ -564,6 +593,10 @@ export class MemberDatabase {
 /** True for a retried commit, whose earlier attempt may be in flight at another member. */
 function isRetriedCommit({ kind, isAgain }: SqlRequest): boolean {
   return kind === 'commit' && isAgain;
+}
+
+function nameOf({ client, clientTime }: SqlRequest): string {
+  return `${clientTime} ${client}`;
 }
 
 function outcomeOf({ client, clientTime, answered }: SqlRequest, answer: Uint8Array): SqlOutcome {

@@ -153,11 +153,13 @@ export const changeRequest: Codec<ProposalOf<'change'>> = structOf<ProposalOf<'c
   .required(4, 'space', space, (request) => request.action.space)
   .required(5, 'changes', list(nodeChange), (request) => request.action.changes)
   .required(6, 'budgetMs', milliseconds, (request) => request.budgetMs)
-  .build((client, clientTime, answered, space, changes, budgetMs) => {
+  .optional(7, 'since', time, (request) => request.since ?? null)
+  .build((client, clientTime, answered, space, changes, budgetMs, since) => {
     if (changes.length < 1 || changes.length > CHANGES_MAX) {
       throw malformed(`invalid number of changes: ${changes.length} (allowed: 1 to ${CHANGES_MAX})`);
     }
-    return { client, clientTime, answered, action: { kind: 'change', space, changes }, budgetMs };
+    const action = { kind: 'change', space, changes } as const;
+    return { client, clientTime, answered, action, since: since ?? undefined, budgetMs };
   });
 
 export const sessionRequest: Codec<ProposalOf<'open'>> = structOf<ProposalOf<'open'>>('SessionRequest')
@@ -166,11 +168,13 @@ export const sessionRequest: Codec<ProposalOf<'open'>> = structOf<ProposalOf<'op
   .required(3, 'answered', time)
   .required(4, 'timeoutMs', milliseconds, (request) => request.action.timeoutMs)
   .required(5, 'budgetMs', milliseconds)
-  .build((client, clientTime, answered, timeoutMs, budgetMs) => ({
+  .optional(6, 'since', time, (request) => request.since ?? null)
+  .build((client, clientTime, answered, timeoutMs, budgetMs, since) => ({
     client,
     clientTime,
     answered,
     action: { kind: 'open', timeoutMs },
+    since: since ?? undefined,
     budgetMs,
   }));
 
@@ -215,7 +219,11 @@ export const changeReply: Codec<Answer> = structOf<Answer>('ChangeReply')
   .required(1, 'index', time, (answer) => answer.index)
   .required(2, 'nodes', list(changedNode), ({ result }) => (result.kind === 'changed' ? result.nodes : []))
   .optional(3, 'fault', faultyChange, ({ result }) => (result.kind === 'fault' ? result : null))
-  .build((index, nodes, fault) => ({ index, result: fault ?? { kind: 'changed', nodes } }));
+  .optional(4, 'stale', bool, (answer) => answer.isStale ?? null)
+  .build((index, nodes, fault, isStale) => {
+    const result: Changed = fault ?? { kind: 'changed', nodes };
+    return isStale === true ? { index, result, isStale } : { index, result };
+  });
 
 export const changeManyRequest: Codec<ChangeManyRequest> = structOf<ChangeManyRequest>('ChangeManyRequest')
   .required(1, 'requests', list(changeRequest, MESSAGE_COMMANDS_MAX), (request) => request.commands)

@@ -164,8 +164,9 @@ export const sqlRequest: Codec<SqlRequest> = structOf<SqlRequest>('SqlRequest')
   .optional(14, 'again', bool, (request) => (request.isAgain ? true : null))
   .optional(15, 'piece', time, (request) => request.piece ?? null)
   .optional(16, 'session', sqlSessionCall, ({ session, text }) => (session === undefined ? null : { session, text }))
+  .optional(17, 'since', time, (request) => request.since ?? null)
   .build((database, kind, text, parameters, client, clientTime, answered, ...rest) => {
-    const [transaction, budgetMs, at, after, foreignKeys, looseQuotes, again, piece, call] = rest;
+    const [transaction, budgetMs, at, after, foreignKeys, looseQuotes, again, piece, call, since] = rest;
     return {
       database,
       kind,
@@ -181,6 +182,7 @@ export const sqlRequest: Codec<SqlRequest> = structOf<SqlRequest>('SqlRequest')
       foreignKeys: foreignKeys ?? true,
       looseQuotes: looseQuotes ?? false,
       isAgain: again ?? false,
+      since: since ?? undefined,
       ...(piece === null ? {} : { piece }),
       ...(call === null ? {} : { session: call.session }),
     };
@@ -191,8 +193,10 @@ export const sqlReply: Codec<SqlReply> = structOf<SqlReply>('SqlReply')
   .required(2, 'answer', asBytes(sqlAnswer), (reply) => reply.answer)
   .optional(3, 'isPart', bool, (reply) => (reply.isPart === true ? true : null))
   .optional(4, 'leader', replicaId as Codec<string>, ({ leader }) => leader ?? null)
-  .build((index, answer, isPart, leader) => {
-    const reply = isPart === true ? { index, answer, isPart } : { index, answer };
+  .optional(5, 'stale', bool, (reply) => reply.isStale ?? null)
+  .build((index, answer, isPart, leader, isStale) => {
+    const whole = isStale === true ? { index, answer, isStale } : { index, answer };
+    const reply = isPart === true ? { index, answer, isPart } : whole;
     return leader === null ? reply : { leader, ...reply };
   });
 

@@ -183,7 +183,7 @@ export class ReplicaSource implements BundleSource {
       [index, isConfirmed] = [chunk.index, chunk.isConfirmed === true];
     }
     const received = Buffer.concat(chunks.splice(0));
-    return { state: decodeState(received), received, index, isConfirmed };
+    return { state: decodeState(received, index), received, index, isConfirmed };
   }
 
   /** Yields the chunks of a section. If they stop early, an empty section withdraws those that were written. */

@@ -84,7 +84,7 @@ export async function readGroup(bundle: Bundle): Promise<BackedUpGroup | null> {
     if (section.length > 0) databases.set(database, section);
   }
   const manifest = await decode(bundle, MANIFEST_SECTION, MANIFEST_BYTES_MAX, parseManifest);
-  const state = await decode(bundle, STATE_SECTION, SNAPSHOT_BYTES_MAX, decodeState);
+  const state = await decode(bundle, STATE_SECTION, SNAPSHOT_BYTES_MAX, (bytes) => decodeState(bytes, manifest.index));
   // Backups of earlier versions have the primary record, and none of PostgreSQL's data.
   const postgres = manifest.postgres ?? (hasPrimaryRecord(state) ? 'omitted' : undefined);
   const baseBackup = postgres === undefined || postgres === 'omitted' ? null : await readBaseBackup(bundle);
@@ -101,9 +101,9 @@ async function readBaseBackup(bundle: Bundle): Promise<BackedUpGroup['baseBackup
   }
 }
 
-export function decodeState(bytes: Uint8Array): GroupState {
+export function decodeState(bytes: Uint8Array, index: number): GroupState {
   const state = new GroupState();
-  state.restore(bytes);
+  state.restore(bytes, index);
   return state;
 }
 

@@ -1884,8 +1884,9 @@ declare class ChangeRequest {
     public space: Space;
     public changes: NodeChange[];
     public budgetMs: number;
+    public since?: Int64;
 
-      constructor(args?: { client: string; clientTime: Int64; answered: Int64; space: Space; changes: NodeChange[]; budgetMs: number; });
+      constructor(args?: { client: string; clientTime: Int64; answered: Int64; space: Space; changes: NodeChange[]; budgetMs: number; since?: Int64; });
   }
 
 declare class ChangedNode {
@@ -1910,8 +1911,9 @@ declare class ChangeReply {
     public index: Int64;
     public nodes: ChangedNode[];
     public fault?: FaultyChange;
+    public stale?: boolean;
 
-      constructor(args?: { index: Int64; nodes: ChangedNode[]; fault?: FaultyChange; });
+      constructor(args?: { index: Int64; nodes: ChangedNode[]; fault?: FaultyChange; stale?: boolean; });
   }
 
 /**
@@ -1939,8 +1941,9 @@ declare class SessionRequest {
     public answered: Int64;
     public timeoutMs: number;
     public budgetMs: number;
+    public since?: Int64;
 
-      constructor(args?: { client: string; clientTime: Int64; answered: Int64; timeoutMs: number; budgetMs: number; });
+      constructor(args?: { client: string; clientTime: Int64; answered: Int64; timeoutMs: number; budgetMs: number; since?: Int64; });
   }
 
 /**
@@ -2372,8 +2375,9 @@ declare class SqlRequest {
     public again?: boolean;
     public piece?: Int64;
     public session?: SqlSessionCall;
+    public since?: Int64;
 
-      constructor(args?: { database: string; kind: SqlKind; text: string; parameters: SqlParameter[]; client: string; clientTime: Int64; answered: Int64; transaction?: Int64; budgetMs: number; at?: SqlReadAt; after?: Int64; foreignKeys?: boolean; looseQuotes?: boolean; again?: boolean; piece?: Int64; session?: SqlSessionCall; });
+      constructor(args?: { database: string; kind: SqlKind; text: string; parameters: SqlParameter[]; client: string; clientTime: Int64; answered: Int64; transaction?: Int64; budgetMs: number; at?: SqlReadAt; after?: Int64; foreignKeys?: boolean; looseQuotes?: boolean; again?: boolean; piece?: Int64; session?: SqlSessionCall; since?: Int64; });
   }
 
 declare class SqlReply {
@@ -2381,8 +2385,9 @@ declare class SqlReply {
     public answer: SqlAnswer;
     public isPart?: boolean;
     public leader?: string;
+    public stale?: boolean;
 
-      constructor(args?: { index: Int64; answer: SqlAnswer; isPart?: boolean; leader?: string; });
+      constructor(args?: { index: Int64; answer: SqlAnswer; isPart?: boolean; leader?: string; stale?: boolean; });
   }
 
 /**

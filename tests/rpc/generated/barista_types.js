@@ -16405,6 +16405,7 @@ const ChangeRequest = module.exports.ChangeRequest = class {
     this.space = null;
     this.changes = null;
     this.budgetMs = null;
+    this.since = null;
     if (args) {
       if (args.client !== undefined && args.client !== null) {
         this.client = args.client;
@@ -16435,6 +16436,9 @@ const ChangeRequest = module.exports.ChangeRequest = class {
         this.budgetMs = args.budgetMs;
       } else {
         throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field budgetMs is unset!');
+      }
+      if (args.since !== undefined && args.since !== null) {
+        this.since = args.since;
       }
     }
   }
@@ -16500,6 +16504,13 @@ const ChangeRequest = module.exports.ChangeRequest = class {
           input.skip(ftype);
         }
         break;
+        case 7:
+        if (ftype == Thrift.Type.I64) {
+          this.since = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -16546,6 +16557,11 @@ const ChangeRequest = module.exports.ChangeRequest = class {
     if (this.budgetMs !== null && this.budgetMs !== undefined) {
       output.writeFieldBegin('budgetMs', Thrift.Type.I32, 6);
       output.writeI32(this.budgetMs);
+      output.writeFieldEnd();
+    }
+    if (this.since !== null && this.since !== undefined) {
+      output.writeFieldBegin('since', Thrift.Type.I64, 7);
+      output.writeI64(this.since);
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -16715,6 +16731,7 @@ const ChangeReply = module.exports.ChangeReply = class {
     this.index = null;
     this.nodes = null;
     this.fault = null;
+    this.stale = null;
     if (args) {
       if (args.index !== undefined && args.index !== null) {
         this.index = args.index;
@@ -16728,6 +16745,9 @@ const ChangeReply = module.exports.ChangeReply = class {
       }
       if (args.fault !== undefined && args.fault !== null) {
         this.fault = new ttypes.FaultyChange(args.fault);
+      }
+      if (args.stale !== undefined && args.stale !== null) {
+        this.stale = args.stale;
       }
     }
   }
@@ -16773,6 +16793,13 @@ const ChangeReply = module.exports.ChangeReply = class {
           input.skip(ftype);
         }
         break;
+        case 4:
+        if (ftype == Thrift.Type.BOOL) {
+          this.stale = input.readBool();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -16804,6 +16831,11 @@ const ChangeReply = module.exports.ChangeReply = class {
     if (this.fault !== null && this.fault !== undefined) {
       output.writeFieldBegin('fault', Thrift.Type.STRUCT, 3);
       this.fault.write(output);
+      output.writeFieldEnd();
+    }
+    if (this.stale !== null && this.stale !== undefined) {
+      output.writeFieldBegin('stale', Thrift.Type.BOOL, 4);
+      output.writeBool(this.stale);
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -16974,6 +17006,7 @@ const SessionRequest = module.exports.SessionRequest = class {
     this.answered = null;
     this.timeoutMs = null;
     this.budgetMs = null;
+    this.since = null;
     if (args) {
       if (args.client !== undefined && args.client !== null) {
         this.client = args.client;
@@ -16999,6 +17032,9 @@ const SessionRequest = module.exports.SessionRequest = class {
         this.budgetMs = args.budgetMs;
       } else {
         throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field budgetMs is unset!');
+      }
+      if (args.since !== undefined && args.since !== null) {
+        this.since = args.since;
       }
     }
   }
@@ -17048,6 +17084,13 @@ const SessionRequest = module.exports.SessionRequest = class {
           input.skip(ftype);
         }
         break;
+        case 6:
+        if (ftype == Thrift.Type.I64) {
+          this.since = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -17082,6 +17125,11 @@ const SessionRequest = module.exports.SessionRequest = class {
     if (this.budgetMs !== null && this.budgetMs !== undefined) {
       output.writeFieldBegin('budgetMs', Thrift.Type.I32, 5);
       output.writeI32(this.budgetMs);
+      output.writeFieldEnd();
+    }
+    if (this.since !== null && this.since !== undefined) {
+      output.writeFieldBegin('since', Thrift.Type.I64, 6);
+      output.writeI64(this.since);
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -21666,6 +21714,7 @@ const SqlRequest = module.exports.SqlRequest = class {
     this.again = null;
     this.piece = null;
     this.session = null;
+    this.since = null;
     if (args) {
       if (args.database !== undefined && args.database !== null) {
         this.database = args.database;
@@ -21730,6 +21779,9 @@ const SqlRequest = module.exports.SqlRequest = class {
       }
       if (args.session !== undefined && args.session !== null) {
         this.session = new ttypes.SqlSessionCall(args.session);
+      }
+      if (args.since !== undefined && args.since !== null) {
+        this.since = args.since;
       }
     }
   }
@@ -21866,6 +21918,13 @@ const SqlRequest = module.exports.SqlRequest = class {
           input.skip(ftype);
         }
         break;
+        case 17:
+        if (ftype == Thrift.Type.I64) {
+          this.since = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -21964,6 +22023,11 @@ const SqlRequest = module.exports.SqlRequest = class {
       this.session.write(output);
       output.writeFieldEnd();
     }
+    if (this.since !== null && this.since !== undefined) {
+      output.writeFieldBegin('since', Thrift.Type.I64, 17);
+      output.writeI64(this.since);
+      output.writeFieldEnd();
+    }
     output.writeFieldStop();
     output.writeStructEnd();
     return;
@@ -21976,6 +22040,7 @@ const SqlReply = module.exports.SqlReply = class {
     this.answer = null;
     this.isPart = null;
     this.leader = null;
+    this.stale = null;
     if (args) {
       if (args.index !== undefined && args.index !== null) {
         this.index = args.index;
@@ -21992,6 +22057,9 @@ const SqlReply = module.exports.SqlReply = class {
       }
       if (args.leader !== undefined && args.leader !== null) {
         this.leader = args.leader;
+      }
+      if (args.stale !== undefined && args.stale !== null) {
+        this.stale = args.stale;
       }
     }
   }
@@ -22035,6 +22103,13 @@ const SqlReply = module.exports.SqlReply = class {
           input.skip(ftype);
         }
         break;
+        case 5:
+        if (ftype == Thrift.Type.BOOL) {
+          this.stale = input.readBool();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -22064,6 +22139,11 @@ const SqlReply = module.exports.SqlReply = class {
     if (this.leader !== null && this.leader !== undefined) {
       output.writeFieldBegin('leader', Thrift.Type.STRING, 4);
       output.writeString(this.leader);
+      output.writeFieldEnd();
+    }
+    if (this.stale !== null && this.stale !== undefined) {
+      output.writeFieldBegin('stale', Thrift.Type.BOOL, 5);
+      output.writeBool(this.stale);
       output.writeFieldEnd();
     }
     output.writeFieldStop();

@@ -7,7 +7,8 @@ const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 
 /**
  * Unpacks the command line of a release where it finds its dependencies. Returns its path.
- * The archive has that release's `main.cjs` and `main-code.cjs` of `dist/src/bin`, and for c795b88 `sql-process.js`.
+ * The archive has that release's `main.cjs` and `main-code.cjs` of `dist/src/bin`, and for c795b88 and 77bfd423
+ * `sql-process.js`.
  */
 function unpacked(commit: string, archive = 'barista', file = 'dist/src/bin/main.cjs'): string {
   const folder = folderInPackage(commit);

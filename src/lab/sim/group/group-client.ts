@@ -41,6 +41,8 @@ export class GroupClient {
   /** The client id in the group. After its session has closed, the client continues under a new id. */
   #id: string;
   #sessions = 0;
+  /** The log index of the last answer. */
+  #seen = 0;
   #session: { timeoutMs: number; keptAt: number } | null = null;
 
   constructor(parts: GroupClientParts) {
@@ -94,7 +96,7 @@ export class GroupClient {
     });
   }
 
-  /** Proposes a command. Unless it is abandoned, it is retried until it succeeds, which checks liveness. */
+  /** Proposes a command. Unless it is abandoned, it is retried until it is answered, which checks liveness. */
   #propose(parts: readonly GroupPart[], action: ProposeRequest['action']): void {
     const { host, calls, observer, random } = this.#parts;
     this.#clientTime += 1;
@@ -102,7 +104,9 @@ export class GroupClient {
     const begin = observer.now;
     const space = action.kind === 'change' ? action.space : 'tree';
     const givesUp = random.below(GIVEN_UP_ONE_OF) === 0;
-    const request = { client: this.#id, clientTime, answered: clientTime, action };
+    let request = { client: this.#id, clientTime, answered: clientTime, action, since: this.#seen };
+    const { duplicates } = observer;
+    let mayHaveRun = false;
     const options = { timeoutMs: givesUp ? SHORT_TIMEOUT_MS : TIMEOUT_MS, onFailure: this.#onFailure };
     const record = (answer: Partial<GroupChangeEvent>): void => {
       const event = { type: 'groupChange', client: request.client, space, begin, end: null, parts, outcome: 'unknown' };
@@ -110,8 +114,18 @@ export class GroupClient {
       this.#end();
     };
     const attempt = (): void =>
-      calls.ask('agree', request, options, (outcome) => {
+      calls.ask('agree', request, options, (outcome, isUnknown) => {
+        // A duplicate stands for a retry over another connection, of which a real caller knows.
+        mayHaveRun ||= !outcome.ok || isUnknown || observer.duplicates > duplicates;
         if (outcome.ok) {
+          const { index, result, isStale = false } = outcome.value;
+          this.#seen = index;
+          if (isStale) observer.stale();
+          if (isStale && !mayHaveRun) {
+            request = { ...request, since: index };
+            return attempt();
+          }
+          if (result.kind === 'fault' && result.fault === 'forgotten') return record({});
           if (action.kind === 'open' && request.client === this.#id) this.#begin(action.timeoutMs, begin);
           record({ end: observer.now, ...answerOf(outcome.value) });
           if (action.kind === 'end') this.#becomeAnother();

@@ -47,7 +47,10 @@ export class MemberCalls {
     this.#random = random;
   }
 
-  /** Calls the group. After a failure, `isUnknown` is true if the request may have taken effect, or may still. */
+  /**
+   * Calls the group. After a failure, `isUnknown` is true if the request may have taken effect, or may still. After a
+   * reply, it is true if another attempt may have been executed.
+   */
   ask<Name extends GroupCallName>(
     name: Name,
     request: Omit<GroupCalls[Name][0], 'budgetMs'>,
@@ -102,7 +105,7 @@ export class MemberCalls {
     };
     const afterRound = (outcome: Outcome<Response>): void => {
       const step = retry.afterRound(outcome, time());
-      if (step.kind === 'reply') done(succeed(step.reply), false);
+      if (step.kind === 'reply') done(succeed(step.reply), retry.mayHaveRun);
       else if (step.kind === 'wait') process.after(step.ms, round);
       else process.after(step.afterMs, () => done(fail(step.error), retry.isOutcomeUnknown(step.error)));
     };

@@ -36,6 +36,16 @@ export class GroupObserver {
     return this.#last;
   }
 
+  /** The number of requests that the network has duplicated. */
+  get duplicates(): number {
+    return this.#recorder.faults.get('duplication') ?? 0;
+  }
+
+  /** Records that the leader has refused the `since` of a write. */
+  stale(): void {
+    this.#recorder.fault('client-forgotten');
+  }
+
   change(event: GroupChangeEvent): void {
     const { outcome } = event;
     this.#watches.changed(event);

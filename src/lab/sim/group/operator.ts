@@ -1,6 +1,7 @@
 import { pickOf, type Random } from '../../../base/random.js';
 import type { GroupMember, GroupStatus } from '../../../group/host/calls.js';
 import { GROUP_LIMITS, type GroupLimits } from '../../../group/host/host.js';
+import { CACHED_BYTES_MAX } from '../../../group/machine/sql-state.js';
 import type { MemberNumber, MemberRole } from '../../../group/raft/entry.js';
 import type { Recorder } from '../recorder.js';
 import type { Scheduler } from '../scheduler.js';
@@ -23,6 +24,8 @@ export function drawLimits(random: Random): GroupLimits {
     messagesMax: pick([1, 4, 32]),
     entriesKept: pick([10, 100, 10_000]),
     chunkBytes: pick([100, 2_000, 1024 * 1024]),
+    // Most runs evict a client after a few others.
+    state: { clientsMax: pick([1, 3, 100_000]), sqlBytesMax: pick([0, 2_000, CACHED_BYTES_MAX]) },
   };
 }
 

@@ -1,7 +1,7 @@
 import type { BaristaError } from '../../../base/errors.js';
-import { type Outcome, succeed } from '../../../base/outcome.js';
+import { fail, type Outcome, succeed } from '../../../base/outcome.js';
 import type { Random } from '../../../base/random.js';
-import type { SqlReply, SqlRequest } from '../../../group/host/calls.js';
+import { forgottenError, type SqlReply, type SqlRequest } from '../../../group/host/calls.js';
 import { decodeAnswer, encodeParameters, type SqlAnswer, type SqlValue } from '../../../group/machine/sql-values.js';
 import type { Append, ListRead, TransactionEvent } from '../../check/transactions/events.js';
 import type { SqlAction } from '../actions.js';
@@ -257,15 +257,22 @@ export class SqlClient {
       onFailure: (error: BaristaError) => observer.failed(host.name, error),
       ...(kind === 'read' ? { pin: { to: null } } : { first: this.#leader }),
     };
-    calls.ask('sql', request, options, (outcome, isUnknown) => {
-      if (!outcome.ok) {
-        if (isUnknown && caller === undefined) this.#caller = this.#newCaller();
-        return done(outcome, isUnknown);
-      }
-      const { index, answer, leader = this.#leader } = outcome.value;
-      this.#seen = Math.max(this.#seen, index);
-      this.#leader = leader;
-      done(succeed({ index, answer: decodeAnswer(answer, Number) }), false);
-    });
+    const failed = (error: BaristaError, isUnknown: boolean): void => {
+      if (isUnknown && caller === undefined) this.#caller = this.#newCaller();
+      done(fail(error), isUnknown);
+    };
+    const send = (since: number | undefined): void =>
+      calls.ask('sql', { ...request, since }, options, (outcome, isUnknown) => {
+        if (!outcome.ok) return failed(outcome.error, isUnknown);
+        const { index, answer, leader = this.#leader, isStale = false } = outcome.value;
+        this.#seen = Math.max(this.#seen, index);
+        this.#leader = leader;
+        if (!isStale) return done(succeed({ index, answer: decodeAnswer(answer, Number) }), false);
+        observer.stale();
+        if (isUnknown && kind !== 'begin') failed(forgottenError(), true);
+        else send(index);
+      });
+    const hasSince = begun === 0 ? kind === 'run' || kind === 'begin' : kind === 'commit';
+    send(hasSince ? this.#seen : undefined);
   }
 }

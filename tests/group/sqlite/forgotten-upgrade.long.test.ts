@@ -94,7 +94,7 @@ test('a forgotten statement is executed again by 0.3.0, and not after an upgrade
   expect(await orders()).toBe(after);
 
   const file = join(servers.folder, 'all.backup');
-  await must('backup', file, '--at', servers.at);
+  await must('backup', file, '--at', servers.at.split(',')[0]);
   const restored = new Servers('restored', ['a'], ['--sql']);
   onTestFinished(() => restored.end());
   await must('restore', file, '--data-dir', join(restored.folder, 'a'), '--id', 'a');

@@ -702,6 +702,8 @@ struct ConflictCursor {
    * before this write.
    */
   3: optional AcceptStamp after
+  /** Set if the parts of the batch `after` were delivered only up to this key. Editions before 5 skip the others. */
+  4: optional string afterKey
 }
 
 /** Starts with all conflicts that are in the log. */
@@ -761,6 +763,8 @@ struct Conflict {
   6: required Concurrent concurrent
   /** Set if the write arrived after later ones were compacted, and was applied after them. `rule` is then INAPPLICABLE. */
   7: optional bool late
+  /** Only in a StorePage: for some origins, the last earlier write without which the write might not have lost. */
+  8: optional list<AcceptStamp> causes
 }
 
 struct Conflicts {
@@ -770,6 +774,11 @@ struct Conflicts {
   2: required ConflictCursor cursor
   /** True if more may remain: send the next request immediately. */
   3: required bool more
+  /**
+   * The number of conflicts on this page and the following ones. Absent before edition 5, without a
+   * cursor, and while the replica is still searching its log.
+   */
+  4: optional i32 total
 }
 
 /** Exactly one field is set. */
@@ -1107,6 +1116,11 @@ struct PackedWrites {
    * writes skipped since the last, and the date, in the unit of accept times.
    */
   6: optional binary dates
+  /**
+   * For the puts and deletes that do not replace all earlier writes of their client, from edition 5 on. For each: the
+   * number of writes skipped since the last, and its accept time minus the one up to which it spares them.
+   */
+  7: optional binary spared
 }
 
 /** Decides which of two replicas that do not know each other joins the other. */

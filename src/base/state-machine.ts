@@ -47,8 +47,13 @@ export interface StateMachine<Op, Value> {
   union(a: Value | undefined, b: Value | undefined): Value | undefined;
   /** True if the operation changes some fields of a document, and leaves the others. */
   isPatch(operation: Op): boolean;
-  /** True if two patches set one field to different values. */
-  collide(a: Op, b: Op): boolean;
+  /**
+   * True if a patch sets a field that none of the `later` patches sets. If there is a `rival` patch, only the fields count that
+   * the rival sets to another value.
+   */
+  hasFieldLeft(patch: Op, later: Iterable<Op>, rival: Op | null): boolean;
+  /** Converts a total that expires to a put with the time to live that `ttlMsOf` its expiry gives. Returns any other as it is. */
+  restorable(operation: Op, ttlMsOf: (expires: number) => number): Op;
   /** The stamp of the write whose conflict the operation dismisses; null if it is not a dismissal. */
   dismissed(operation: Op): string | null;
   /** A hash of the value, from 0 to 2^53 - 1, that is the same on every replica. */

@@ -171,6 +171,7 @@ export class Download {
       changes: this.#changes,
       pages: this.#isErasing ? 'rewrite' : undefined,
       problems,
+      dismissed: (end.retracted ?? []).filter((id) => store.problems.has(id)),
     };
   }
 

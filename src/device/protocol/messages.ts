@@ -190,6 +190,8 @@ export interface StatePage {
 }
 
 export interface StateEnd extends MarkReport {
+  /** The problems, as `stamp key`, that are no conflicts any more: the device had replaced these writes before it saw the winner. */
+  readonly retracted?: readonly string[];
   readonly cursor: Cursor;
   /** Entries that expired by this time may be dropped. Later ones reappear if `time` was wrong. Absent: `time`. */
   readonly droppable?: number;

@@ -190,7 +190,7 @@ export class DeviceConnection<G extends Grant> {
     const wrote = (sync?.wrote ?? []).filter((key) => !isUnder(kept, key));
     const suspects = new Suspects(prefixes, wrote);
     const writers = new Writers(hello);
-    const uploads = new Uploads(context, writers, grant, (key) => suspects.add(key));
+    const uploads = new Uploads(context, writers, grant, suspects);
     this.#admitted = { writers, grant, uploads, requests: new Requests(context, grant) };
     const cursor = vectorOf(sync?.cursor ?? null);
     for (let isFirst = true; !this.#isClosed; isFirst = false) {

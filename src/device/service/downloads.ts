@@ -5,7 +5,7 @@ import { isReservedKey } from '../../base/reserved-keys.js';
 import type { Cancel } from '../../base/time.js';
 import type { Conflict } from '../../kv/core/messages/conflict.js';
 import { VersionVector } from '../../kv/core/version-vector.js';
-import type { AcceptStamp } from '../../kv/core/write.js';
+import { type AcceptStamp, nameWrite } from '../../kv/core/write.js';
 import type { Feed, FeedPage, FoundValue } from '../../kv/feed/feed.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import { nextPageBytes, PAGE_BYTES_MAX, PAGE_BYTES_MIN } from '../protocol/limits.js';
@@ -151,9 +151,14 @@ export class Downloads {
     };
     if (cursor === null) return changes.length > 0 || differing || unchanged !== undefined ? [page] : [];
     const isNew = (stamp: AcceptStamp | undefined): boolean => stamp !== undefined && !this.#seen.includes(stamp);
-    const lost = state
-      .lostBy(this.#device, this.#peer.suspects.take())
-      .filter((conflict) => isNew(conflict.lost.stamp) || isNew(conflict.winner?.stamp));
+    const { keys, before } = this.#peer.suspects.take();
+    const open = state.lostBy(this.#device, keys);
+    const lost = open.filter(({ lost, winner, causes = [] }) => [lost.stamp, winner?.stamp, ...causes].some(isNew));
+    const ids = new Set(before.size === 0 ? [] : open.map(({ key, lost }) => nameWrite({ key, ...lost.stamp })));
+    // A key with a long history is not searched, so its conflicts only seem to be gone.
+    const retracted = [...before]
+      .flatMap(([key, had]) => (state.isSearched(key) ? had : []))
+      .filter((id) => !ids.has(id));
     this.#seen = cursor.seen;
     this.#counting = null;
     counts.states += 1;
@@ -163,6 +168,7 @@ export class Downloads {
       cursor: { seen: [...cursor.seen.entries()], recent: cursor.recent },
       mark,
       lastWriter: writers.last,
+      ...(retracted.length > 0 && { retracted }),
       refused,
       ...timesOf(state, now),
       droppable: state.droppable(now),
@@ -170,7 +176,7 @@ export class Downloads {
     // The device may write keys that it may not read, and must not learn who else writes them.
     const { prefixes } = this.#feed.request;
     const conflicts = lost.map((it) => ({
-      ...toWireConflict(isUnder(prefixes, it.key) ? it : { ...it, winner: null }),
+      ...toWireConflict(isUnder(prefixes, it.key) ? it : { ...it, winner: null }, host.feeds.core.reader),
       writers: this.#writersOf(it),
     }));
     return [...lostPages(conflicts), { ...page, end }];

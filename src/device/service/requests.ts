@@ -5,6 +5,7 @@ import { isReservedKey } from '../../base/reserved-keys.js';
 import { type Task, until } from '../../base/task.js';
 import type { Conflict, ConflictsFrom, ConflictsReply } from '../../kv/core/messages/conflict.js';
 import type { WriteState } from '../../kv/core/messages/read.js';
+import type { Reader } from '../../kv/core/reader.js';
 import { type AcceptStamp, nameStamp } from '../../kv/core/write.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import { PROGRESS_WAIT_MS } from '../protocol/limits.js';
@@ -63,7 +64,8 @@ export class Requests {
       const request = { prefix, from, needs: null, conflictsMax: CONFLICTS_MAX };
       const reply: ConflictsReply<KvOperation> = yield* until((done) => host.conflicts(request, done));
       if (reply.kind === 'missing') throw new BaristaError('ERR_CONN', 'the replica reopened its data');
-      for (const conflict of reply.conflicts.filter(({ key }) => !isReservedKey(key)).map(toWireConflict)) {
+      for (const listed of reply.conflicts.filter(({ key }) => !isReservedKey(key))) {
+        const conflict = toWireConflict(listed, host.feeds.core.reader);
         if (room <= 0 || conflicts.length >= CONFLICTS_MAX) return { conflicts, more: true };
         conflicts.push(conflict);
         room -= bytesOfConflict(conflict);
@@ -75,9 +77,19 @@ export class Requests {
   }
 }
 
-export function toWireConflict({ key, lost, operation, rule, winner }: Conflict<KvOperation>): WireConflict {
+export function toWireConflict(
+  { key, lost, operation, rule, winner }: Conflict<KvOperation>,
+  reader: Pick<Reader<KvOperation, Uint8Array>, 'restorable'>,
+): WireConflict {
   const [lostBy, wonBy] = [userOfDevice(lost.client), userOfDevice(winner?.client ?? '')];
-  return { key, stamp: nameStamp(lost.stamp), operation: toWire(operation), rule, lostBy, wonBy };
+  return {
+    key,
+    stamp: nameStamp(lost.stamp),
+    operation: toWire(reader.restorable(operation, lost)),
+    rule,
+    lostBy,
+    wonBy,
+  };
 }
 
 export function bytesOfConflict({ key, operation }: WireConflict): number {

@@ -14,10 +14,18 @@ export class Suspects {
   /** The latest keys that the device has written, and does not follow. They are always suspects. */
   readonly #unfollowed: Set<string>;
 
+  /** By key, the device's conflicts from before its first write since the last state. Its writes may retract them. */
+  readonly #before = new Map<string, readonly string[]>();
+
   /** `wrote` has the keys that the device wrote before this connection and lacks in its state, the latest first. */
   constructor(followed: readonly string[], wrote: readonly string[]) {
     this.#followed = followed;
     this.#unfollowed = new Set(wrote.toReversed());
+  }
+
+  /** Notes a key that the device is about to write. `lost` returns the IDs of its conflicts there. */
+  writing(key: string, lost: () => readonly string[]): void {
+    if (!this.#before.has(key) && this.#before.size < SUSPECTS_MAX) this.#before.set(key, lost());
   }
 
   /** Notes a key that the device has written. It need not follow it. */
@@ -29,10 +37,15 @@ export class Suspects {
     if (unfollowed.add(key).size > WROTE_MAX) unfollowed.delete(unfollowed.values().next().value as string);
   }
 
-  /** Returns the keys to search for the next state, and begins to collect those for the one after it. */
-  take(): ReadonlySet<string> {
-    const keys = new Set([...this.#keys, ...this.#unfollowed]);
+  /**
+   * Returns the keys to search for the next state, and the IDs of the conflicts that the device had there before it wrote them.
+   * It begins to collect those for the state after it.
+   */
+  take(): { readonly keys: ReadonlySet<string>; readonly before: ReadonlyMap<string, readonly string[]> } {
+    const keys = new Set([...this.#keys, ...this.#unfollowed, ...this.#before.keys()]);
+    const before = new Map([...this.#before].filter(([, lost]) => lost.length > 0));
     this.#keys.clear();
-    return keys;
+    this.#before.clear();
+    return { keys, before };
   }
 }

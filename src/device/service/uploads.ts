@@ -1,5 +1,5 @@
 import { checkKey } from '../../base/checks.js';
-import { TAGS } from '../../base/device-id.js';
+import { deviceOfClient, TAGS } from '../../base/device-id.js';
 import { BaristaError, type ErrorCode, toBaristaError } from '../../base/errors.js';
 import type { Origin } from '../../base/ids.js';
 import { isRefused } from '../../base/outcome.js';
@@ -8,6 +8,7 @@ import { type Task, until } from '../../base/task.js';
 import { MADE_MIN } from '../../kv/core/log/overruling.js';
 import type { BatchPart, BatchRequest } from '../../kv/core/messages/messages.js';
 import { VersionVector } from '../../kv/core/version-vector.js';
+import { nameWrite } from '../../kv/core/write.js';
 import { checkOperation, type KvOperation, kvMachine } from '../../kv/machine/kv.js';
 import { checkParts } from '../../kv/machine/kv-batch.js';
 import { SEEN_MAX } from '../protocol/limits.js';
@@ -22,6 +23,7 @@ import {
 import { fromWire, isUnder } from '../protocol/values.js';
 import { markPart, type StoredMark } from './marks.js';
 import type { Grant, ServiceContext } from './ports.js';
+import type { Suspects } from './suspects.js';
 import type { Writers } from './writers.js';
 
 /** The most refusals in a mark. Further writes wait until the device has heard of these. */
@@ -44,15 +46,15 @@ export class Uploads<G extends Grant> {
   readonly #context: ServiceContext<G>;
   readonly #writers: Writers;
   readonly #grant: G;
-  readonly #onAccepted: (key: string) => void;
+  readonly #suspects: Suspects;
   /** The refusal that waits while the device asks for a new token. The hook judges each write once for a connection. */
   #delayed: readonly [number: number, tag: number, refusal: BaristaError] | null = null;
 
-  constructor(context: ServiceContext<G>, writers: Writers, grant: G, onAccepted: (key: string) => void) {
+  constructor(context: ServiceContext<G>, writers: Writers, grant: G, suspects: Suspects) {
     this.#context = context;
     this.#writers = writers;
     this.#grant = grant;
-    this.#onAccepted = onAccepted;
+    this.#suspects = suspects;
   }
 
   get mark(): StoredMark {
@@ -98,7 +100,7 @@ export class Uploads<G extends Grant> {
       }
       if (refusal === null) {
         counts.accepted += 1;
-        for (const { key } of parts) this.#onAccepted(key);
+        for (const { key } of parts) this.#suspects.add(key);
       } else {
         // The device ignores a refusal of a write that its state includes. Either the write arrives from a peer, or the
         // device first stores a state without it.
@@ -204,6 +206,9 @@ export class Uploads<G extends Grant> {
         isEarlier: (other) => writers.isEarlier(other, number),
       },
     };
+    const lostOn = (key: string): readonly string[] =>
+      claimed.lostOn(deviceOfClient(client), key).map(({ lost }) => nameWrite({ key, ...lost.stamp }));
+    for (const { key } of parts) this.#suspects.writing(key, () => lostOn(key));
     return host.accept(request);
   }
 

@@ -1,17 +1,18 @@
-import { deviceOfClient } from '../../base/device-id.js';
+import { deviceOfClient, isDeviceClient } from '../../base/device-id.js';
 import { isSameReplica, type Origin } from '../../base/ids.js';
 import { isRefused, type Refused, refused } from '../../base/outcome.js';
 import type { Integration } from './anti-entropy/integration.js';
 import { acceptTimeSpan } from './clock.js';
 import { stampsOf } from './compaction/summary.js';
-import { conflictOf, losersOf } from './conflicts/losers.js';
+import { unfold } from './compaction/trail.js';
+import type { Listed } from './conflicts/conflict-index.js';
 import { foldHistory, isExpired, missingProcedureMessage } from './log/key-history.js';
 import { placedByDate } from './log/overruling.js';
 import type { Conflict } from './messages/conflict.js';
 import type { CoreParts } from './parts.js';
 import type { KeyEntry } from './ports.js';
-import { VersionVector } from './version-vector.js';
-import { type AcceptStamp, stampOf } from './write.js';
+import type { VersionVector } from './version-vector.js';
+import { type AcceptStamp, stampOf, type Write } from './write.js';
 
 /** The writes of a replica that no member knows count as lost once they have been awaited for this long. */
 const UNKNOWN_ORIGIN_MS = 86_400_000;
@@ -222,26 +223,38 @@ export class ClaimedState<Op, Value> {
     }
   }
 
-  /** True if the log has a write of the device on the key, and `lostBy` would search it. */
-  hasWriteOf(device: string, key: string): boolean {
-    const history = this.#parts.log.storage.history(key);
-    return history.length <= SEARCHED_WRITES_MAX && history.some(({ client }) => deviceOfClient(client) === device);
+  /** The open conflicts that a device has lost on a key. None if `lostBy` would not search the key. */
+  lostOn(device: string, key: string): readonly Listed[] {
+    const { ledger } = this.#parts.log;
+    const mayHaveLost =
+      this.hasWriteOf(device, key) || ledger.on(key).some(({ lost }) => deviceOfClient(lost.client) === device);
+    if (!mayHaveLost) return [];
+    const isLost = ({ lost, rule }: Listed): boolean => rule !== 'late' && deviceOfClient(lost.client) === device;
+    return this.#parts.log.conflicts.on(key).filter(isLost);
   }
 
-  /** The conflicts that a device has lost: those in the log on these keys, and all that are compacted. */
+  /** True if the key's history is short enough to be searched for a device's conflicts at each of its states. */
+  isSearched(key: string): boolean {
+    return this.#parts.log.storage.history(key).length <= SEARCHED_WRITES_MAX;
+  }
+
+  /** True if the key is searched, and has a write of the device that may yet lose. */
+  hasWriteOf(device: string, key: string): boolean {
+    const { storage, rules } = this.#parts.log;
+    const history = storage.history(key);
+    const isOfDevice = ({ client }: Write<Op>): boolean => deviceOfClient(client) === device;
+    if (history.length === 0 || !this.isSearched(key)) return false;
+    if (history.some(isOfDevice)) return true;
+    // A patch of another device may overwrite one that is compacted.
+    const mayBeLate = ({ client, operation }: Write<Op>): boolean =>
+      isDeviceClient(client) && rules.machine.isPatch(operation);
+    return history.some(mayBeLate) && unfold(storage.base(key), rules).writes.some(isOfDevice);
+  }
+
+  /** The conflicts that a device has lost: those on these keys, and all that are compacted. */
   lostBy(device: string, keys: Iterable<string>): readonly Conflict<Op>[] {
-    const { log } = this.#parts;
-    const { order, replaced, ledger } = log;
-    const isClaimed = (write: AcceptStamp): boolean => log.seen.includes(write);
-    const conflicts = [...ledger.lostBy(device)];
-    for (const key of keys) {
-      if (!this.hasWriteOf(device, key)) continue;
-      const [base, history] = [log.storage.base(key), log.storage.history(key).filter(isClaimed)];
-      for (const loser of losersOf(base, history, log.rulesUnder(isClaimed), false)) {
-        if (deviceOfClient(loser.write.client) !== device || ledger.find(key, loser.write) !== undefined) continue;
-        conflicts.push(conflictOf(loser, base, history, { order, replaced, told: new VersionVector() }));
-      }
-    }
-    return conflicts.filter((conflict) => conflict.rule !== 'late' && !ledger.isDismissed(conflict));
+    const { ledger, conflicts } = this.#parts.log;
+    const searched = new Set([...keys, ...ledger.lostBy(device).map(({ key }) => key)]);
+    return [...searched].flatMap((key) => this.lostOn(device, key)).map((listed) => conflicts.withOperation(listed));
   }
 }

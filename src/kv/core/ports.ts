@@ -133,6 +133,8 @@ export interface CompactionState extends Partial<ArchiveCounts> {
   };
   /** Absent before edition 5. */
   readonly clocks?: ClocksState;
+  /** See `ConflictIndex`. Absent before edition 5. */
+  readonly judged?: VersionVector;
   /** True if a member may run edition 1 or 2. */
   readonly isMixed: boolean;
 }

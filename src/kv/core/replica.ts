@@ -173,6 +173,7 @@ export class Replica<Op, Value> {
       isWhole: terms.history === 'whole',
       uptime,
       areMembersCurrent: () => this.membership.areCurrent,
+      namesOverwritten: (of) => this.membership.isCurrent(of),
       prunes: () => !trust?.own(),
       mayBeOmitted: (of) => trust?.isRestricted(replicaIdOf(of)) === true,
       beforeChange: (key, write) => {
@@ -547,9 +548,9 @@ export class Replica<Op, Value> {
     const { tombstones } = log.archive;
     const isSweeping = log.archive.sweep(log.limits.tombstonesMax, log.limits.compactionWrites, log.baseTime);
     if (tombstones !== log.archive.tombstones) this.#saveState();
-    if (!this.hasToCompact(now)) return isSweeping;
     const holds = { undeliverable: () => this.#undeliverable.first, expiredUpTo: droppable, keepsExpired };
-    return compactDue(this.#parts, this.#integration, holds, now) || isSweeping;
+    if (this.hasToCompact(now) && compactDue(this.#parts, this.#integration, holds, now)) return true;
+    return isSweeping || log.conflicts.step(this.#parts.save);
   }
 
   /** How much uptime may pass before the state is stored, even if nothing else has changed. */
@@ -648,6 +649,11 @@ export class Replica<Op, Value> {
   /** Yields the log after `after` in stamp order, including the writes of unfinished transfers. */
   log(after: AcceptStamp | null): Generator<Write<Op>> {
     return this.#log.entries(after);
+  }
+
+  /** True if a write of the log is kept only to judge conflicts: its client has overwritten it. */
+  isEvidence(write: Write<Op>): boolean {
+    return this.#log.isEvidence(write);
   }
 
   /** True if there are writes to compact, or expired values to drop, once they are stable. */

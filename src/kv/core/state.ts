@@ -35,6 +35,7 @@ export function stateOf<Op, Value>(parts: CoreParts<Op, Value>, integration: Int
       wall: { skip: skips.last },
       clocks: { ...day.state, accept: clock.state, spentUpTo: drift.spentUpTo, undated: members.undatedOrigins },
       isMixed: members.isMixed,
+      judged: log.conflicts.judged,
     },
   };
 }

@@ -33,12 +33,14 @@ export interface Write<Op> extends AcceptStamp {
    */
   readonly after?: number;
   /**
-   * For a blind write or patch: the last claimed blind write that it overwrote, if any. If that was by the same client,
-   * that write's `over` is inherited instead.
+   * For a blind write or patch: the last blind write that it overwrote, if any. If it replaces that write, it inherits that
+   * write's `over` instead (causality.ts).
    */
   readonly over?: AcceptStamp;
-  /** Also overwritten: each origin's last change after `over`, and what the client's pruned writes overwrote. */
+  /** Also overwritten: each origin's last change after `over`, and what the writes that it replaces overwrote. */
   readonly overToo?: readonly AcceptStamp[];
+  /** For a blind write: it does not replace its client's writes up to this accept time. Absent: 0. */
+  readonly spares?: number;
   /** Set once the write was knowingly overwritten and its value dropped. Only its name remains, for retries. */
   readonly replaced?: true;
   /** Set in a base that summarizes more than one put or delete. */
@@ -71,7 +73,7 @@ export function marked<Op>(write: Write<Op>, resubmitted: boolean, part: boolean
 }
 
 /** The causal metadata of a write. */
-export type Causality = Pick<Write<never>, 'after' | 'over' | 'overToo' | 'replaced' | 'summary'>;
+export type Causality = Pick<Write<never>, 'after' | 'over' | 'overToo' | 'spares' | 'replaced' | 'summary'>;
 
 /** True if any of these fields is set. */
 export function hasMetadata({ after, over, overToo, replaced }: Causality): boolean {
@@ -80,7 +82,7 @@ export function hasMetadata({ after, over, overToo, replaced }: Causality): bool
 
 /** Returns the write with these fields. */
 export function withCausality<Op>(write: Write<Op>, known: Causality): Write<Op> {
-  return hasMetadata(known) || known.summary !== undefined ? copyOf(write, known) : write;
+  return hasMetadata(known) || known.spares !== undefined || known.summary !== undefined ? copyOf(write, known) : write;
 }
 
 /** Returns the write with another operation. */
@@ -97,7 +99,8 @@ function copyOf<Op>(write: Write<Op>, known: Causality): Draft<Op> {
   if (over !== undefined) draft.over = over;
   if (overToo !== undefined) draft.overToo = overToo;
   if (replaced !== undefined) draft.replaced = replaced;
-  const { summary = write.summary } = known;
+  const { spares = write.spares, summary = write.summary } = known;
+  if (spares !== undefined) draft.spares = spares;
   if (summary !== undefined) draft.summary = summary;
   return draft;
 }

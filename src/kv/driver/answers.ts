@@ -5,7 +5,7 @@ import type { Answering } from '../core/calls.js';
 import { PAGE_BYTES_MAX, type StoreReply } from '../core/messages/admin.js';
 import type { FoundValue, HoldsReply } from '../core/messages/read.js';
 import type { Heard } from '../core/reader.js';
-import { hasSameStamp, type Write, withDate } from '../core/write.js';
+import { type AcceptStamp, hasSameStamp, type Write, withDate } from '../core/write.js';
 import { Feeds } from '../feed/feeds.js';
 import { type KvOperation, kvMachine } from '../machine/kv.js';
 import type { ReadContext } from './context.js';
@@ -203,7 +203,7 @@ export class Answers {
     const replica = this.#core;
     const bytesOfWrite = (write: Write<KvOperation>): number => replica.bytesOf(write);
     // Writes with the same stamp stay on one page, because the next page begins after a stamp.
-    const page = takePage(replica.log(request.after), request.writesMax, bytesOfWrite, hasSameStamp);
+    const page = takePage(listed(replica, request.after), request.writesMax, bytesOfWrite, hasSameStamp);
     const entries = page.items.map((write) => {
       const date = replica.reader.dateOf(write);
       if (date === write.date) return write;
@@ -256,4 +256,10 @@ function takePage<T>(
     bytes += bytesOf(item);
   }
   return { items: page, more: false, bytes };
+}
+
+/** Yields the log after `after`, without the writes that their own client has overwritten. */
+function* listed(replica: Core, after: AcceptStamp | null): Generator<Write<KvOperation>, undefined> {
+  for (const write of replica.log(after)) if (!replica.isEvidence(write)) yield write;
+  return undefined;
 }

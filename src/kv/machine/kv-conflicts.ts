@@ -12,9 +12,28 @@ export function isPatch(operation: KvOperation): boolean {
   return operation.kind === 'merge' && PATCH_PROCEDURES.has(operation.procedure);
 }
 
-/** True if two patches set one field to different values. */
-export function collide(a: KvOperation, b: KvOperation): boolean {
-  return differ(patchOf(a), patchOf(b), 0);
+/** See `StateMachine.hasFieldLeft`. */
+export function hasFieldLeft(patch: KvOperation, later: Iterable<KvOperation>, rival: KvOperation | null): boolean {
+  const counts = (fields: unknown): boolean =>
+    fields !== undefined && (rival === null || differ(fields, patchOf(rival), 0));
+  let left = patchOf(patch);
+  if (!counts(left)) return false;
+  for (const other of later) {
+    left = without(left, patchOf(other), 0);
+    if (!counts(left)) return false;
+  }
+  return true;
+}
+
+/** The part of a patch that a later one does not set again; undefined if there is none. */
+function without(patch: unknown, later: unknown, depth: number): unknown {
+  if (!isObject(patch) || !isObject(later)) return undefined;
+  if (depth > DEPTH_MAX) return patch;
+  const fields = Object.entries(patch).flatMap(([name, part]) => {
+    const left = Object.hasOwn(later, name) ? without(part, later[name], depth + 1) : part;
+    return left === undefined ? [] : [[name, left] as const];
+  });
+  return fields.length === 0 ? undefined : Object.fromEntries(fields);
 }
 
 const PATCHES = new WeakMap<KvOperation, unknown>();

@@ -7,7 +7,7 @@ import type { StateMachine } from '../../base/state-machine.js';
 import { INEXACT_PROCEDURES } from './built-in-procedures.js';
 import { EXACT_PROCEDURES } from './exact-procedures.js';
 import { bodyOf, kindOf, kvOperationCodec } from './kv-codec.js';
-import { collide, dismissed, isPatch } from './kv-conflicts.js';
+import { dismissed, hasFieldLeft, isPatch } from './kv-conflicts.js';
 import { KvFolding, membersOf, type ProcedureFinder } from './kv-folding.js';
 import type { KvOperation, Lasting } from './kv-operation.js';
 import { slotsOf } from './kv-slots.js';
@@ -75,7 +75,12 @@ export function kvMachineWith(procedures: Procedures): StateMachine<KvOperation,
       return folding.value();
     },
     isPatch,
-    collide,
+    hasFieldLeft,
+    restorable: (operation, ttlMsOf) => {
+      if (operation.kind !== 'total' || operation.expires === undefined) return operation;
+      const { value, expires } = operation;
+      return { kind: 'put', value, ttlMs: Math.min(Math.max(Math.ceil(ttlMsOf(expires)), 1), TTL_MS_MAX), expires };
+    },
     dismissed,
     digest: (value) => {
       const digest = new Digest();

@@ -77,6 +77,7 @@ const HAS_OVER_TOO = 8;
 const HAS_SUMMARY = 16;
 const HAS_EXTENSION = 32;
 const HAS_DATE = 64;
+const HAS_SPARES = 128;
 
 /** The entry of the key within the change that `encodeFirst` made. */
 export function entryOfFirst({ bytes, start, end }: BytesPart): BytesPart {
@@ -302,11 +303,11 @@ export class RecordFormat<Op> {
     writer.time(write.acceptTime);
     writer.text(write.client);
     writer.time(write.clientTime);
-    const { after, over, overToo, replaced, summary, date } = write;
+    const { after, over, overToo, spares, replaced, summary, date } = write;
     const hasOver = (over === undefined ? 0 : HAS_OVER) + (overToo === undefined ? 0 : HAS_OVER_TOO);
     const summarized = summary === undefined ? 0 : HAS_SUMMARY + (hasExtension(summary) ? HAS_EXTENSION : 0);
     const times = (after === undefined ? 0 : HAS_AFTER) + (date === undefined ? 0 : HAS_DATE);
-    const knows = times + hasOver + (replaced ? REPLACED : 0) + summarized;
+    const knows = times + hasOver + (spares === undefined ? 0 : HAS_SPARES) + (replaced ? REPLACED : 0) + summarized;
     const marks = (write.resubmitted === true ? RESUBMITTED : 0) + (write.part === true ? PART : 0);
     writer.number(2 * this.#codec.kindOf(write.operation) + marks + (knows === 0 ? 0 : KNOWS));
     writer.bytes(this.#codec.bodyOf(write.operation));
@@ -317,6 +318,7 @@ export class RecordFormat<Op> {
     if (over !== undefined) this.#writeOver(writer, write.acceptTime, over);
     if (overToo !== undefined) writer.number(overToo.length);
     for (const stamp of overToo ?? []) this.#writeOver(writer, write.acceptTime, stamp);
+    if (spares !== undefined) writer.number(write.acceptTime - spares);
     if (summary === undefined) return;
     writeSummary(writer, summary, (origin) => writer.number(this.#dictionary.ordinalOf(origin)));
     if ((knows & HAS_EXTENSION) !== 0) writeExtension(writer, summary);
@@ -334,6 +336,7 @@ export class RecordFormat<Op> {
     if ((knows & HAS_AFTER) !== 0) write.after = acceptTime - reader.number();
     if ((knows & HAS_OVER) !== 0) write.over = this.#readOver(reader, acceptTime);
     if ((knows & HAS_OVER_TOO) !== 0) write.overToo = this.#readOverToo(reader, acceptTime);
+    if ((knows & HAS_SPARES) !== 0) write.spares = acceptTime - reader.number();
     if ((knows & REPLACED) !== 0) write.replaced = true;
     if ((knows & HAS_SUMMARY) !== 0) write.summary = this.#readSummary(reader, (knows & HAS_EXTENSION) !== 0);
   }

@@ -15,12 +15,13 @@ import {
   list,
   mapped,
   nullable,
+  optional,
   recordOf,
   required,
   structOf,
   unionOf,
 } from '../codec.js';
-import { acceptStamp, elementsMax, key, type Missing, missingReply, versionVector } from '../schema.js';
+import { acceptStamp, count, elementsMax, key, type Missing, missingReply, versionVector } from '../schema.js';
 import { writeName } from './history-codec.js';
 import { operation } from './operation-codec.js';
 import { fromNow, fromStamp } from './watch-codec.js';
@@ -31,6 +32,7 @@ const conflictCursor: Codec<ConflictCursor> = recordOf<ConflictCursor>('Conflict
   told: required(1, versionVector),
   target: required(2, versionVector),
   after: nullable(3, acceptStamp),
+  afterKey: optional(4, key),
 });
 
 type From<Kind extends ConflictsFrom['kind']> = Extract<ConflictsFrom, { kind: Kind }>;
@@ -76,7 +78,7 @@ export const conflict: Codec<Conflict<KvOperation>> = structOf<Conflict<KvOperat
   .optional(5, 'winner', writeName)
   .required(6, 'concurrent', concurrent)
   .optional(7, 'late', bool, ({ rule }) => rule === 'late' || null)
-  .build((key, lost, operation, rule, winner, concurrent, late) => {
+  .buildWith({ causes: optional(8, list(acceptStamp)) }, (key, lost, operation, rule, winner, concurrent, late) => {
     return { key, lost, operation, rule: late === true ? 'late' : rule, winner, concurrent };
   });
 
@@ -87,6 +89,7 @@ const conflicts: Codec<ConflictsPage> = structOf<ConflictsPage>('Conflicts').bui
     conflicts: required(1, list(conflict)),
     cursor: required(2, conflictCursor),
     more: required(3, bool),
+    total: optional(4, count),
   },
   () => ({ kind: 'conflicts' }),
 );

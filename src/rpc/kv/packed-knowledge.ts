@@ -56,17 +56,7 @@ export function packKnowledge(writes: readonly Write<unknown>[]): Uint8Array | n
 
 /** Packs the dates of the writes; null if none has one. They are a separate field, so that earlier editions skip them. */
 export function packDates(writes: readonly Write<unknown>[]): Uint8Array | null {
-  let bytes: ByteWriter | null = null;
-  let next = 0;
-  for (let index = 0; index < writes.length; index++) {
-    const { date } = writes[index] as Write<unknown>;
-    if (date === undefined) continue;
-    bytes ??= new ByteWriter();
-    bytes.number(index - next);
-    bytes.number(date);
-    next = index + 1;
-  }
-  return bytes?.take() ?? null;
+  return packNumbers(writes, ({ date }) => date);
 }
 
 /** Adds the dates in `bytes` to the writes. */
@@ -74,16 +64,61 @@ export function withPackedDates(
   writes: readonly Write<KvOperation>[],
   bytes: Uint8Array,
 ): readonly Write<KvOperation>[] {
-  const dated = [...writes];
+  return withPackedNumbers(writes, bytes, 'date', (write, date) => {
+    if (date < 1) throw malformed('invalid date 0');
+    return withDate(write, date);
+  });
+}
+
+/** Like `packDates`, for the accept times up to which the writes spare earlier ones. */
+export function packSpared(writes: readonly Write<unknown>[]): Uint8Array | null {
+  return packNumbers(writes, ({ acceptTime, spares }) => (spares === undefined ? undefined : acceptTime - spares));
+}
+
+/** Adds to the writes the accept times in `bytes`, up to which they spare earlier ones. */
+export function withPackedSpared(
+  writes: readonly Write<KvOperation>[],
+  bytes: Uint8Array,
+): readonly Write<KvOperation>[] {
+  return withPackedNumbers(writes, bytes, 'spared time', (write, distance) => {
+    const spares = write.acceptTime - distance;
+    if (spares < 1) throw malformed(`a write at ${write.acceptTime} refers to the invalid time ${spares}`);
+    return withCausality(write, { spares });
+  });
+}
+
+function packNumbers(
+  writes: readonly Write<unknown>[],
+  numberOf: (write: Write<unknown>) => number | undefined,
+): Uint8Array | null {
+  let bytes: ByteWriter | null = null;
+  let next = 0;
+  for (let index = 0; index < writes.length; index++) {
+    const number = numberOf(writes[index] as Write<unknown>);
+    if (number === undefined) continue;
+    bytes ??= new ByteWriter();
+    bytes.number(index - next);
+    bytes.number(number);
+    next = index + 1;
+  }
+  return bytes?.take() ?? null;
+}
+
+function withPackedNumbers(
+  writes: readonly Write<KvOperation>[],
+  bytes: Uint8Array,
+  what: string,
+  withNumber: (write: Write<KvOperation>, number: number) => Write<KvOperation>,
+): readonly Write<KvOperation>[] {
+  const result = [...writes];
   const reader = new Reader(bytes);
   for (let index = 0; reader.bytes.remaining > 0; index++) {
     index += reader.number();
-    const [write, date] = [dated[index], reader.number()];
-    if (write === undefined) throw malformed(`date for write ${index}, but there are only ${dated.length} writes`);
-    if (date < 1) throw malformed('invalid date 0');
-    dated[index] = withDate(write, date);
+    const [write, number] = [result[index], reader.number()];
+    if (write === undefined) throw malformed(`${what} for write ${index}, but there are only ${result.length} writes`);
+    result[index] = withNumber(write, number);
   }
-  return dated;
+  return result;
 }
 
 /**

@@ -8,10 +8,12 @@ import {
   packDates,
   packExtensions,
   packKnowledge,
+  packSpared,
   packSummaries,
   withPackedDates,
   withPackedExtensions,
   withPackedKnowledge,
+  withPackedSpared,
   withPackedSummaries,
 } from './packed-knowledge.js';
 import { readPackedWrites } from './packed-reader.js';
@@ -41,6 +43,7 @@ interface Packed {
   readonly summaries: Uint8Array | null;
   readonly trails: Uint8Array | null;
   readonly dates: Uint8Array | null;
+  readonly spared: Uint8Array | null;
 }
 
 const packed: Codec<Packed> = structOf<Packed>('PackedWrites')
@@ -50,22 +53,25 @@ const packed: Codec<Packed> = structOf<Packed>('PackedWrites')
   .optional(4, 'summaries', knowledgeInPlace, (packed) => packed.summaries)
   .optional(5, 'trails', knowledgeInPlace, (packed) => packed.trails)
   .optional(6, 'dates', knowledgeInPlace, (packed) => packed.dates)
-  .build((compression, bytes, known, summaries, trails, dates) => ({
+  .optional(7, 'spared', knowledgeInPlace, (packed) => packed.spared)
+  .build((compression, bytes, known, summaries, trails, dates, spared) => ({
     compression,
     bytes,
     known,
     summaries,
     trails,
     dates,
+    spared,
   }));
 
 export const packedWrites: Codec<readonly Write<KvOperation>[]> = {
   shape: packed.shape,
   wireType: packed.wireType,
   read: (reader) => {
-    const { compression, bytes, known, summaries, trails, dates } = packed.read(reader);
+    const { compression, bytes, known, summaries, trails, dates, spared } = packed.read(reader);
     const plain = readPackedWrites(compression === 'deflate' ? inflated(bytes) : bytes);
-    const writes = dates === null ? plain : withPackedDates(plain, dates);
+    const dated = dates === null ? plain : withPackedDates(plain, dates);
+    const writes = spared === null ? dated : withPackedSpared(dated, spared);
     const knowing = known === null ? writes : withPackedKnowledge(writes, known);
     const bases = summaries === null ? knowing : withPackedSummaries(knowing, summaries);
     return trails === null ? bases : withPackedExtensions(bases, trails);
@@ -78,6 +84,13 @@ export const packedWrites: Codec<readonly Write<KvOperation>[]> = {
       fewer === null ? ({ compression: 'none', bytes } as const) : ({ compression: 'deflate', bytes: fewer } as const);
     const summaries = packSummaries(writes);
     const trails = summaries && packExtensions(writes);
-    packed.write(writer, { ...packing, known, summaries, trails, dates: packDates(writes) });
+    packed.write(writer, {
+      ...packing,
+      known,
+      summaries,
+      trails,
+      dates: packDates(writes),
+      spared: packSpared(writes),
+    });
   },
 };

@@ -852,8 +852,9 @@ declare class ConflictCursor {
     public told: VectorEntry[];
     public target: VectorEntry[];
     public after?: AcceptStamp;
+    public afterKey?: string;
 
-      constructor(args?: { told: VectorEntry[]; target: VectorEntry[]; after?: AcceptStamp; });
+      constructor(args?: { told: VectorEntry[]; target: VectorEntry[]; after?: AcceptStamp; afterKey?: string; });
   }
 
 /**
@@ -897,16 +898,18 @@ declare class Conflict {
     public winner?: WriteName;
     public concurrent: Concurrent;
     public late?: boolean;
+    public causes?: AcceptStamp[];
 
-      constructor(args?: { key: string; lost: WriteName; operation: Operation; rule: LossRule; winner?: WriteName; concurrent: Concurrent; late?: boolean; });
+      constructor(args?: { key: string; lost: WriteName; operation: Operation; rule: LossRule; winner?: WriteName; concurrent: Concurrent; late?: boolean; causes?: AcceptStamp[]; });
   }
 
 declare class Conflicts {
     public conflicts: Conflict[];
     public cursor: ConflictCursor;
     public more: boolean;
+    public total?: number;
 
-      constructor(args?: { conflicts: Conflict[]; cursor: ConflictCursor; more: boolean; });
+      constructor(args?: { conflicts: Conflict[]; cursor: ConflictCursor; more: boolean; total?: number; });
   }
 
 /**
@@ -1143,8 +1146,9 @@ declare class PackedWrites {
     public summaries?: Buffer;
     public trails?: Buffer;
     public dates?: Buffer;
+    public spared?: Buffer;
 
-      constructor(args?: { compression: Compression; bytes: Buffer; known?: Buffer; summaries?: Buffer; trails?: Buffer; dates?: Buffer; });
+      constructor(args?: { compression: Compression; bytes: Buffer; known?: Buffer; summaries?: Buffer; trails?: Buffer; dates?: Buffer; spared?: Buffer; });
   }
 
 /**

@@ -6227,6 +6227,7 @@ const ConflictCursor = module.exports.ConflictCursor = class {
     this.told = null;
     this.target = null;
     this.after = null;
+    this.afterKey = null;
     if (args) {
       if (args.told !== undefined && args.told !== null) {
         this.told = Thrift.copyList(args.told, [ttypes.VectorEntry]);
@@ -6240,6 +6241,9 @@ const ConflictCursor = module.exports.ConflictCursor = class {
       }
       if (args.after !== undefined && args.after !== null) {
         this.after = new ttypes.AcceptStamp(args.after);
+      }
+      if (args.afterKey !== undefined && args.afterKey !== null) {
+        this.afterKey = args.afterKey;
       }
     }
   }
@@ -6294,6 +6298,13 @@ const ConflictCursor = module.exports.ConflictCursor = class {
           input.skip(ftype);
         }
         break;
+        case 4:
+        if (ftype == Thrift.Type.STRING) {
+          this.afterKey = input.readString();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -6332,6 +6343,11 @@ const ConflictCursor = module.exports.ConflictCursor = class {
     if (this.after !== null && this.after !== undefined) {
       output.writeFieldBegin('after', Thrift.Type.STRUCT, 3);
       this.after.write(output);
+      output.writeFieldEnd();
+    }
+    if (this.afterKey !== null && this.afterKey !== undefined) {
+      output.writeFieldBegin('afterKey', Thrift.Type.STRING, 4);
+      output.writeString(this.afterKey);
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -6595,6 +6611,7 @@ const Conflict = module.exports.Conflict = class {
     this.winner = null;
     this.concurrent = null;
     this.late = null;
+    this.causes = null;
     if (args) {
       if (args.key !== undefined && args.key !== null) {
         this.key = args.key;
@@ -6626,6 +6643,9 @@ const Conflict = module.exports.Conflict = class {
       }
       if (args.late !== undefined && args.late !== null) {
         this.late = args.late;
+      }
+      if (args.causes !== undefined && args.causes !== null) {
+        this.causes = Thrift.copyList(args.causes, [ttypes.AcceptStamp]);
       }
     }
   }
@@ -6692,6 +6712,22 @@ const Conflict = module.exports.Conflict = class {
           input.skip(ftype);
         }
         break;
+        case 8:
+        if (ftype == Thrift.Type.LIST) {
+          this.causes = [];
+          const _rtmp3191 = input.readListBegin();
+          const _size190 = _rtmp3191.size || 0;
+          for (let _i192 = 0; _i192 < _size190; ++_i192) {
+            let elem193 = null;
+            elem193 = new ttypes.AcceptStamp();
+            elem193.read(input);
+            this.causes.push(elem193);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -6738,6 +6774,18 @@ const Conflict = module.exports.Conflict = class {
       output.writeBool(this.late);
       output.writeFieldEnd();
     }
+    if (this.causes !== null && this.causes !== undefined) {
+      output.writeFieldBegin('causes', Thrift.Type.LIST, 8);
+      output.writeListBegin(Thrift.Type.STRUCT, this.causes.length);
+      for (let iter194 in this.causes) {
+        if (this.causes.hasOwnProperty(iter194)) {
+          iter194 = this.causes[iter194];
+          iter194.write(output);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
     output.writeFieldStop();
     output.writeStructEnd();
     return;
@@ -6749,6 +6797,7 @@ const Conflicts = module.exports.Conflicts = class {
     this.conflicts = null;
     this.cursor = null;
     this.more = null;
+    this.total = null;
     if (args) {
       if (args.conflicts !== undefined && args.conflicts !== null) {
         this.conflicts = Thrift.copyList(args.conflicts, [ttypes.Conflict]);
@@ -6764,6 +6813,9 @@ const Conflicts = module.exports.Conflicts = class {
         this.more = args.more;
       } else {
         throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field more is unset!');
+      }
+      if (args.total !== undefined && args.total !== null) {
+        this.total = args.total;
       }
     }
   }
@@ -6781,13 +6833,13 @@ const Conflicts = module.exports.Conflicts = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.conflicts = [];
-          const _rtmp3191 = input.readListBegin();
-          const _size190 = _rtmp3191.size || 0;
-          for (let _i192 = 0; _i192 < _size190; ++_i192) {
-            let elem193 = null;
-            elem193 = new ttypes.Conflict();
-            elem193.read(input);
-            this.conflicts.push(elem193);
+          const _rtmp3196 = input.readListBegin();
+          const _size195 = _rtmp3196.size || 0;
+          for (let _i197 = 0; _i197 < _size195; ++_i197) {
+            let elem198 = null;
+            elem198 = new ttypes.Conflict();
+            elem198.read(input);
+            this.conflicts.push(elem198);
           }
           input.readListEnd();
         } else {
@@ -6809,6 +6861,13 @@ const Conflicts = module.exports.Conflicts = class {
           input.skip(ftype);
         }
         break;
+        case 4:
+        if (ftype == Thrift.Type.I32) {
+          this.total = input.readI32();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -6823,10 +6882,10 @@ const Conflicts = module.exports.Conflicts = class {
     if (this.conflicts !== null && this.conflicts !== undefined) {
       output.writeFieldBegin('conflicts', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.conflicts.length);
-      for (let iter194 in this.conflicts) {
-        if (this.conflicts.hasOwnProperty(iter194)) {
-          iter194 = this.conflicts[iter194];
-          iter194.write(output);
+      for (let iter199 in this.conflicts) {
+        if (this.conflicts.hasOwnProperty(iter199)) {
+          iter199 = this.conflicts[iter199];
+          iter199.write(output);
         }
       }
       output.writeListEnd();
@@ -6840,6 +6899,11 @@ const Conflicts = module.exports.Conflicts = class {
     if (this.more !== null && this.more !== undefined) {
       output.writeFieldBegin('more', Thrift.Type.BOOL, 3);
       output.writeBool(this.more);
+      output.writeFieldEnd();
+    }
+    if (this.total !== null && this.total !== undefined) {
+      output.writeFieldBegin('total', Thrift.Type.I32, 4);
+      output.writeI32(this.total);
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -7605,13 +7669,13 @@ const MissingAttachmentsReply = module.exports.MissingAttachmentsReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.missing = [];
-          const _rtmp3196 = input.readListBegin();
-          const _size195 = _rtmp3196.size || 0;
-          for (let _i197 = 0; _i197 < _size195; ++_i197) {
-            let elem198 = null;
-            elem198 = new ttypes.AttachmentName();
-            elem198.read(input);
-            this.missing.push(elem198);
+          const _rtmp3201 = input.readListBegin();
+          const _size200 = _rtmp3201.size || 0;
+          for (let _i202 = 0; _i202 < _size200; ++_i202) {
+            let elem203 = null;
+            elem203 = new ttypes.AttachmentName();
+            elem203.read(input);
+            this.missing.push(elem203);
           }
           input.readListEnd();
         } else {
@@ -7635,10 +7699,10 @@ const MissingAttachmentsReply = module.exports.MissingAttachmentsReply = class {
     if (this.missing !== null && this.missing !== undefined) {
       output.writeFieldBegin('missing', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.missing.length);
-      for (let iter199 in this.missing) {
-        if (this.missing.hasOwnProperty(iter199)) {
-          iter199 = this.missing[iter199];
-          iter199.write(output);
+      for (let iter204 in this.missing) {
+        if (this.missing.hasOwnProperty(iter204)) {
+          iter204 = this.missing[iter204];
+          iter204.write(output);
         }
       }
       output.writeListEnd();
@@ -7744,13 +7808,13 @@ const CheckAttachmentsReply = module.exports.CheckAttachmentsReply = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.missing = [];
-          const _rtmp3201 = input.readListBegin();
-          const _size200 = _rtmp3201.size || 0;
-          for (let _i202 = 0; _i202 < _size200; ++_i202) {
-            let elem203 = null;
-            elem203 = new ttypes.AttachmentName();
-            elem203.read(input);
-            this.missing.push(elem203);
+          const _rtmp3206 = input.readListBegin();
+          const _size205 = _rtmp3206.size || 0;
+          for (let _i207 = 0; _i207 < _size205; ++_i207) {
+            let elem208 = null;
+            elem208 = new ttypes.AttachmentName();
+            elem208.read(input);
+            this.missing.push(elem208);
           }
           input.readListEnd();
         } else {
@@ -7783,10 +7847,10 @@ const CheckAttachmentsReply = module.exports.CheckAttachmentsReply = class {
     if (this.missing !== null && this.missing !== undefined) {
       output.writeFieldBegin('missing', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.missing.length);
-      for (let iter204 in this.missing) {
-        if (this.missing.hasOwnProperty(iter204)) {
-          iter204 = this.missing[iter204];
-          iter204.write(output);
+      for (let iter209 in this.missing) {
+        if (this.missing.hasOwnProperty(iter209)) {
+          iter209 = this.missing[iter209];
+          iter209.write(output);
         }
       }
       output.writeListEnd();
@@ -8000,13 +8064,13 @@ const Resume = module.exports.Resume = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.received = [];
-          const _rtmp3206 = input.readListBegin();
-          const _size205 = _rtmp3206.size || 0;
-          for (let _i207 = 0; _i207 < _size205; ++_i207) {
-            let elem208 = null;
-            elem208 = new ttypes.VectorEntry();
-            elem208.read(input);
-            this.received.push(elem208);
+          const _rtmp3211 = input.readListBegin();
+          const _size210 = _rtmp3211.size || 0;
+          for (let _i212 = 0; _i212 < _size210; ++_i212) {
+            let elem213 = null;
+            elem213 = new ttypes.VectorEntry();
+            elem213.read(input);
+            this.received.push(elem213);
           }
           input.readListEnd();
         } else {
@@ -8016,13 +8080,13 @@ const Resume = module.exports.Resume = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.target = [];
-          const _rtmp3210 = input.readListBegin();
-          const _size209 = _rtmp3210.size || 0;
-          for (let _i211 = 0; _i211 < _size209; ++_i211) {
-            let elem212 = null;
-            elem212 = new ttypes.VectorEntry();
-            elem212.read(input);
-            this.target.push(elem212);
+          const _rtmp3215 = input.readListBegin();
+          const _size214 = _rtmp3215.size || 0;
+          for (let _i216 = 0; _i216 < _size214; ++_i216) {
+            let elem217 = null;
+            elem217 = new ttypes.VectorEntry();
+            elem217.read(input);
+            this.target.push(elem217);
           }
           input.readListEnd();
         } else {
@@ -8043,10 +8107,10 @@ const Resume = module.exports.Resume = class {
     if (this.received !== null && this.received !== undefined) {
       output.writeFieldBegin('received', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.received.length);
-      for (let iter213 in this.received) {
-        if (this.received.hasOwnProperty(iter213)) {
-          iter213 = this.received[iter213];
-          iter213.write(output);
+      for (let iter218 in this.received) {
+        if (this.received.hasOwnProperty(iter218)) {
+          iter218 = this.received[iter218];
+          iter218.write(output);
         }
       }
       output.writeListEnd();
@@ -8055,10 +8119,10 @@ const Resume = module.exports.Resume = class {
     if (this.target !== null && this.target !== undefined) {
       output.writeFieldBegin('target', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.target.length);
-      for (let iter214 in this.target) {
-        if (this.target.hasOwnProperty(iter214)) {
-          iter214 = this.target[iter214];
-          iter214.write(output);
+      for (let iter219 in this.target) {
+        if (this.target.hasOwnProperty(iter219)) {
+          iter219 = this.target[iter219];
+          iter219.write(output);
         }
       }
       output.writeListEnd();
@@ -8342,13 +8406,13 @@ const PullRequest = module.exports.PullRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3216 = input.readListBegin();
-          const _size215 = _rtmp3216.size || 0;
-          for (let _i217 = 0; _i217 < _size215; ++_i217) {
-            let elem218 = null;
-            elem218 = new ttypes.VectorEntry();
-            elem218.read(input);
-            this.seen.push(elem218);
+          const _rtmp3221 = input.readListBegin();
+          const _size220 = _rtmp3221.size || 0;
+          for (let _i222 = 0; _i222 < _size220; ++_i222) {
+            let elem223 = null;
+            elem223 = new ttypes.VectorEntry();
+            elem223.read(input);
+            this.seen.push(elem223);
           }
           input.readListEnd();
         } else {
@@ -8492,10 +8556,10 @@ const PullRequest = module.exports.PullRequest = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter219 in this.seen) {
-        if (this.seen.hasOwnProperty(iter219)) {
-          iter219 = this.seen[iter219];
-          iter219.write(output);
+      for (let iter224 in this.seen) {
+        if (this.seen.hasOwnProperty(iter224)) {
+          iter224 = this.seen[iter224];
+          iter224.write(output);
         }
       }
       output.writeListEnd();
@@ -8590,6 +8654,7 @@ const PackedWrites = module.exports.PackedWrites = class {
     this.summaries = null;
     this.trails = null;
     this.dates = null;
+    this.spared = null;
     if (args) {
       if (args.compression !== undefined && args.compression !== null) {
         this.compression = args.compression;
@@ -8612,6 +8677,9 @@ const PackedWrites = module.exports.PackedWrites = class {
       }
       if (args.dates !== undefined && args.dates !== null) {
         this.dates = args.dates;
+      }
+      if (args.spared !== undefined && args.spared !== null) {
+        this.spared = args.spared;
       }
     }
   }
@@ -8668,6 +8736,13 @@ const PackedWrites = module.exports.PackedWrites = class {
           input.skip(ftype);
         }
         break;
+        case 7:
+        if (ftype == Thrift.Type.STRING) {
+          this.spared = input.readBinary();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -8707,6 +8782,11 @@ const PackedWrites = module.exports.PackedWrites = class {
     if (this.dates !== null && this.dates !== undefined) {
       output.writeFieldBegin('dates', Thrift.Type.STRING, 6);
       output.writeBinary(this.dates);
+      output.writeFieldEnd();
+    }
+    if (this.spared !== null && this.spared !== undefined) {
+      output.writeFieldBegin('spared', Thrift.Type.STRING, 7);
+      output.writeBinary(this.spared);
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -8884,13 +8964,13 @@ const StorePage = module.exports.StorePage = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.vector = [];
-          const _rtmp3221 = input.readListBegin();
-          const _size220 = _rtmp3221.size || 0;
-          for (let _i222 = 0; _i222 < _size220; ++_i222) {
-            let elem223 = null;
-            elem223 = new ttypes.VectorEntry();
-            elem223.read(input);
-            this.vector.push(elem223);
+          const _rtmp3226 = input.readListBegin();
+          const _size225 = _rtmp3226.size || 0;
+          for (let _i227 = 0; _i227 < _size225; ++_i227) {
+            let elem228 = null;
+            elem228 = new ttypes.VectorEntry();
+            elem228.read(input);
+            this.vector.push(elem228);
           }
           input.readListEnd();
         } else {
@@ -8922,13 +9002,13 @@ const StorePage = module.exports.StorePage = class {
         case 6:
         if (ftype == Thrift.Type.LIST) {
           this.forgotten = [];
-          const _rtmp3225 = input.readListBegin();
-          const _size224 = _rtmp3225.size || 0;
-          for (let _i226 = 0; _i226 < _size224; ++_i226) {
-            let elem227 = null;
-            elem227 = new ttypes.VectorEntry();
-            elem227.read(input);
-            this.forgotten.push(elem227);
+          const _rtmp3230 = input.readListBegin();
+          const _size229 = _rtmp3230.size || 0;
+          for (let _i231 = 0; _i231 < _size229; ++_i231) {
+            let elem232 = null;
+            elem232 = new ttypes.VectorEntry();
+            elem232.read(input);
+            this.forgotten.push(elem232);
           }
           input.readListEnd();
         } else {
@@ -8938,13 +9018,13 @@ const StorePage = module.exports.StorePage = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.lost = [];
-          const _rtmp3229 = input.readListBegin();
-          const _size228 = _rtmp3229.size || 0;
-          for (let _i230 = 0; _i230 < _size228; ++_i230) {
-            let elem231 = null;
-            elem231 = new ttypes.Conflict();
-            elem231.read(input);
-            this.lost.push(elem231);
+          const _rtmp3234 = input.readListBegin();
+          const _size233 = _rtmp3234.size || 0;
+          for (let _i235 = 0; _i235 < _size233; ++_i235) {
+            let elem236 = null;
+            elem236 = new ttypes.Conflict();
+            elem236.read(input);
+            this.lost.push(elem236);
           }
           input.readListEnd();
         } else {
@@ -8954,13 +9034,13 @@ const StorePage = module.exports.StorePage = class {
         case 8:
         if (ftype == Thrift.Type.LIST) {
           this.merged = [];
-          const _rtmp3233 = input.readListBegin();
-          const _size232 = _rtmp3233.size || 0;
-          for (let _i234 = 0; _i234 < _size232; ++_i234) {
-            let elem235 = null;
-            elem235 = new ttypes.VectorEntry();
-            elem235.read(input);
-            this.merged.push(elem235);
+          const _rtmp3238 = input.readListBegin();
+          const _size237 = _rtmp3238.size || 0;
+          for (let _i239 = 0; _i239 < _size237; ++_i239) {
+            let elem240 = null;
+            elem240 = new ttypes.VectorEntry();
+            elem240.read(input);
+            this.merged.push(elem240);
           }
           input.readListEnd();
         } else {
@@ -8986,10 +9066,10 @@ const StorePage = module.exports.StorePage = class {
     if (this.vector !== null && this.vector !== undefined) {
       output.writeFieldBegin('vector', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.vector.length);
-      for (let iter236 in this.vector) {
-        if (this.vector.hasOwnProperty(iter236)) {
-          iter236 = this.vector[iter236];
-          iter236.write(output);
+      for (let iter241 in this.vector) {
+        if (this.vector.hasOwnProperty(iter241)) {
+          iter241 = this.vector[iter241];
+          iter241.write(output);
         }
       }
       output.writeListEnd();
@@ -9013,10 +9093,10 @@ const StorePage = module.exports.StorePage = class {
     if (this.forgotten !== null && this.forgotten !== undefined) {
       output.writeFieldBegin('forgotten', Thrift.Type.LIST, 6);
       output.writeListBegin(Thrift.Type.STRUCT, this.forgotten.length);
-      for (let iter237 in this.forgotten) {
-        if (this.forgotten.hasOwnProperty(iter237)) {
-          iter237 = this.forgotten[iter237];
-          iter237.write(output);
+      for (let iter242 in this.forgotten) {
+        if (this.forgotten.hasOwnProperty(iter242)) {
+          iter242 = this.forgotten[iter242];
+          iter242.write(output);
         }
       }
       output.writeListEnd();
@@ -9025,10 +9105,10 @@ const StorePage = module.exports.StorePage = class {
     if (this.lost !== null && this.lost !== undefined) {
       output.writeFieldBegin('lost', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.lost.length);
-      for (let iter238 in this.lost) {
-        if (this.lost.hasOwnProperty(iter238)) {
-          iter238 = this.lost[iter238];
-          iter238.write(output);
+      for (let iter243 in this.lost) {
+        if (this.lost.hasOwnProperty(iter243)) {
+          iter243 = this.lost[iter243];
+          iter243.write(output);
         }
       }
       output.writeListEnd();
@@ -9037,10 +9117,10 @@ const StorePage = module.exports.StorePage = class {
     if (this.merged !== null && this.merged !== undefined) {
       output.writeFieldBegin('merged', Thrift.Type.LIST, 8);
       output.writeListBegin(Thrift.Type.STRUCT, this.merged.length);
-      for (let iter239 in this.merged) {
-        if (this.merged.hasOwnProperty(iter239)) {
-          iter239 = this.merged[iter239];
-          iter239.write(output);
+      for (let iter244 in this.merged) {
+        if (this.merged.hasOwnProperty(iter244)) {
+          iter244 = this.merged[iter244];
+          iter244.write(output);
         }
       }
       output.writeListEnd();
@@ -9367,13 +9447,13 @@ const Restamping = module.exports.Restamping = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.runs = [];
-          const _rtmp3241 = input.readListBegin();
-          const _size240 = _rtmp3241.size || 0;
-          for (let _i242 = 0; _i242 < _size240; ++_i242) {
-            let elem243 = null;
-            elem243 = new ttypes.RestampedRun();
-            elem243.read(input);
-            this.runs.push(elem243);
+          const _rtmp3246 = input.readListBegin();
+          const _size245 = _rtmp3246.size || 0;
+          for (let _i247 = 0; _i247 < _size245; ++_i247) {
+            let elem248 = null;
+            elem248 = new ttypes.RestampedRun();
+            elem248.read(input);
+            this.runs.push(elem248);
           }
           input.readListEnd();
         } else {
@@ -9383,13 +9463,13 @@ const Restamping = module.exports.Restamping = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.shifts = [];
-          const _rtmp3245 = input.readListBegin();
-          const _size244 = _rtmp3245.size || 0;
-          for (let _i246 = 0; _i246 < _size244; ++_i246) {
-            let elem247 = null;
-            elem247 = new ttypes.RangeShift();
-            elem247.read(input);
-            this.shifts.push(elem247);
+          const _rtmp3250 = input.readListBegin();
+          const _size249 = _rtmp3250.size || 0;
+          for (let _i251 = 0; _i251 < _size249; ++_i251) {
+            let elem252 = null;
+            elem252 = new ttypes.RangeShift();
+            elem252.read(input);
+            this.shifts.push(elem252);
           }
           input.readListEnd();
         } else {
@@ -9420,10 +9500,10 @@ const Restamping = module.exports.Restamping = class {
     if (this.runs !== null && this.runs !== undefined) {
       output.writeFieldBegin('runs', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.runs.length);
-      for (let iter248 in this.runs) {
-        if (this.runs.hasOwnProperty(iter248)) {
-          iter248 = this.runs[iter248];
-          iter248.write(output);
+      for (let iter253 in this.runs) {
+        if (this.runs.hasOwnProperty(iter253)) {
+          iter253 = this.runs[iter253];
+          iter253.write(output);
         }
       }
       output.writeListEnd();
@@ -9432,10 +9512,10 @@ const Restamping = module.exports.Restamping = class {
     if (this.shifts !== null && this.shifts !== undefined) {
       output.writeFieldBegin('shifts', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.shifts.length);
-      for (let iter249 in this.shifts) {
-        if (this.shifts.hasOwnProperty(iter249)) {
-          iter249 = this.shifts[iter249];
-          iter249.write(output);
+      for (let iter254 in this.shifts) {
+        if (this.shifts.hasOwnProperty(iter254)) {
+          iter254 = this.shifts[iter254];
+          iter254.write(output);
         }
       }
       output.writeListEnd();
@@ -9931,13 +10011,13 @@ const Gap = module.exports.Gap = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.awaited = [];
-          const _rtmp3251 = input.readListBegin();
-          const _size250 = _rtmp3251.size || 0;
-          for (let _i252 = 0; _i252 < _size250; ++_i252) {
-            let elem253 = null;
-            elem253 = new ttypes.VectorEntry();
-            elem253.read(input);
-            this.awaited.push(elem253);
+          const _rtmp3256 = input.readListBegin();
+          const _size255 = _rtmp3256.size || 0;
+          for (let _i257 = 0; _i257 < _size255; ++_i257) {
+            let elem258 = null;
+            elem258 = new ttypes.VectorEntry();
+            elem258.read(input);
+            this.awaited.push(elem258);
           }
           input.readListEnd();
         } else {
@@ -9973,10 +10053,10 @@ const Gap = module.exports.Gap = class {
     if (this.awaited !== null && this.awaited !== undefined) {
       output.writeFieldBegin('awaited', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.awaited.length);
-      for (let iter254 in this.awaited) {
-        if (this.awaited.hasOwnProperty(iter254)) {
-          iter254 = this.awaited[iter254];
-          iter254.write(output);
+      for (let iter259 in this.awaited) {
+        if (this.awaited.hasOwnProperty(iter259)) {
+          iter259 = this.awaited[iter259];
+          iter259.write(output);
         }
       }
       output.writeListEnd();
@@ -10430,13 +10510,13 @@ const Report = module.exports.Report = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.attestations = [];
-          const _rtmp3256 = input.readListBegin();
-          const _size255 = _rtmp3256.size || 0;
-          for (let _i257 = 0; _i257 < _size255; ++_i257) {
-            let elem258 = null;
-            elem258 = new ttypes.Attestation();
-            elem258.read(input);
-            this.attestations.push(elem258);
+          const _rtmp3261 = input.readListBegin();
+          const _size260 = _rtmp3261.size || 0;
+          for (let _i262 = 0; _i262 < _size260; ++_i262) {
+            let elem263 = null;
+            elem263 = new ttypes.Attestation();
+            elem263.read(input);
+            this.attestations.push(elem263);
           }
           input.readListEnd();
         } else {
@@ -10446,13 +10526,13 @@ const Report = module.exports.Report = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.retired = [];
-          const _rtmp3260 = input.readListBegin();
-          const _size259 = _rtmp3260.size || 0;
-          for (let _i261 = 0; _i261 < _size259; ++_i261) {
-            let elem262 = null;
-            elem262 = new ttypes.Origin();
-            elem262.read(input);
-            this.retired.push(elem262);
+          const _rtmp3265 = input.readListBegin();
+          const _size264 = _rtmp3265.size || 0;
+          for (let _i266 = 0; _i266 < _size264; ++_i266) {
+            let elem267 = null;
+            elem267 = new ttypes.Origin();
+            elem267.read(input);
+            this.retired.push(elem267);
           }
           input.readListEnd();
         } else {
@@ -10473,10 +10553,10 @@ const Report = module.exports.Report = class {
     if (this.attestations !== null && this.attestations !== undefined) {
       output.writeFieldBegin('attestations', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.attestations.length);
-      for (let iter263 in this.attestations) {
-        if (this.attestations.hasOwnProperty(iter263)) {
-          iter263 = this.attestations[iter263];
-          iter263.write(output);
+      for (let iter268 in this.attestations) {
+        if (this.attestations.hasOwnProperty(iter268)) {
+          iter268 = this.attestations[iter268];
+          iter268.write(output);
         }
       }
       output.writeListEnd();
@@ -10485,10 +10565,10 @@ const Report = module.exports.Report = class {
     if (this.retired !== null && this.retired !== undefined) {
       output.writeFieldBegin('retired', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.retired.length);
-      for (let iter264 in this.retired) {
-        if (this.retired.hasOwnProperty(iter264)) {
-          iter264 = this.retired[iter264];
-          iter264.write(output);
+      for (let iter269 in this.retired) {
+        if (this.retired.hasOwnProperty(iter269)) {
+          iter269 = this.retired[iter269];
+          iter269.write(output);
         }
       }
       output.writeListEnd();
@@ -10654,13 +10734,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3266 = input.readListBegin();
-          const _size265 = _rtmp3266.size || 0;
-          for (let _i267 = 0; _i267 < _size265; ++_i267) {
-            let elem268 = null;
-            elem268 = new ttypes.VectorEntry();
-            elem268.read(input);
-            this.seen.push(elem268);
+          const _rtmp3271 = input.readListBegin();
+          const _size270 = _rtmp3271.size || 0;
+          for (let _i272 = 0; _i272 < _size270; ++_i272) {
+            let elem273 = null;
+            elem273 = new ttypes.VectorEntry();
+            elem273.read(input);
+            this.seen.push(elem273);
           }
           input.readListEnd();
         } else {
@@ -10708,13 +10788,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 10:
         if (ftype == Thrift.Type.LIST) {
           this.replaced = [];
-          const _rtmp3270 = input.readListBegin();
-          const _size269 = _rtmp3270.size || 0;
-          for (let _i271 = 0; _i271 < _size269; ++_i271) {
-            let elem272 = null;
-            elem272 = new ttypes.VectorEntry();
-            elem272.read(input);
-            this.replaced.push(elem272);
+          const _rtmp3275 = input.readListBegin();
+          const _size274 = _rtmp3275.size || 0;
+          for (let _i276 = 0; _i276 < _size274; ++_i276) {
+            let elem277 = null;
+            elem277 = new ttypes.VectorEntry();
+            elem277.read(input);
+            this.replaced.push(elem277);
           }
           input.readListEnd();
         } else {
@@ -10753,13 +10833,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 15:
         if (ftype == Thrift.Type.LIST) {
           this.corrections = [];
-          const _rtmp3274 = input.readListBegin();
-          const _size273 = _rtmp3274.size || 0;
-          for (let _i275 = 0; _i275 < _size273; ++_i275) {
-            let elem276 = null;
-            elem276 = new ttypes.Correction();
-            elem276.read(input);
-            this.corrections.push(elem276);
+          const _rtmp3279 = input.readListBegin();
+          const _size278 = _rtmp3279.size || 0;
+          for (let _i280 = 0; _i280 < _size278; ++_i280) {
+            let elem281 = null;
+            elem281 = new ttypes.Correction();
+            elem281.read(input);
+            this.corrections.push(elem281);
           }
           input.readListEnd();
         } else {
@@ -10777,13 +10857,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 18:
         if (ftype == Thrift.Type.LIST) {
           this.starts = [];
-          const _rtmp3278 = input.readListBegin();
-          const _size277 = _rtmp3278.size || 0;
-          for (let _i279 = 0; _i279 < _size277; ++_i279) {
-            let elem280 = null;
-            elem280 = new ttypes.OriginStarts();
-            elem280.read(input);
-            this.starts.push(elem280);
+          const _rtmp3283 = input.readListBegin();
+          const _size282 = _rtmp3283.size || 0;
+          for (let _i284 = 0; _i284 < _size282; ++_i284) {
+            let elem285 = null;
+            elem285 = new ttypes.OriginStarts();
+            elem285.read(input);
+            this.starts.push(elem285);
           }
           input.readListEnd();
         } else {
@@ -10793,13 +10873,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 19:
         if (ftype == Thrift.Type.LIST) {
           this.forks = [];
-          const _rtmp3282 = input.readListBegin();
-          const _size281 = _rtmp3282.size || 0;
-          for (let _i283 = 0; _i283 < _size281; ++_i283) {
-            let elem284 = null;
-            elem284 = new ttypes.Fork();
-            elem284.read(input);
-            this.forks.push(elem284);
+          const _rtmp3287 = input.readListBegin();
+          const _size286 = _rtmp3287.size || 0;
+          for (let _i288 = 0; _i288 < _size286; ++_i288) {
+            let elem289 = null;
+            elem289 = new ttypes.Fork();
+            elem289.read(input);
+            this.forks.push(elem289);
           }
           input.readListEnd();
         } else {
@@ -10809,13 +10889,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 20:
         if (ftype == Thrift.Type.LIST) {
           this.gaps = [];
-          const _rtmp3286 = input.readListBegin();
-          const _size285 = _rtmp3286.size || 0;
-          for (let _i287 = 0; _i287 < _size285; ++_i287) {
-            let elem288 = null;
-            elem288 = new ttypes.Gap();
-            elem288.read(input);
-            this.gaps.push(elem288);
+          const _rtmp3291 = input.readListBegin();
+          const _size290 = _rtmp3291.size || 0;
+          for (let _i292 = 0; _i292 < _size290; ++_i292) {
+            let elem293 = null;
+            elem293 = new ttypes.Gap();
+            elem293.read(input);
+            this.gaps.push(elem293);
           }
           input.readListEnd();
         } else {
@@ -10848,13 +10928,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 24:
         if (ftype == Thrift.Type.LIST) {
           this.recovered = [];
-          const _rtmp3290 = input.readListBegin();
-          const _size289 = _rtmp3290.size || 0;
-          for (let _i291 = 0; _i291 < _size289; ++_i291) {
-            let elem292 = null;
-            elem292 = new ttypes.RecoveredRuns();
-            elem292.read(input);
-            this.recovered.push(elem292);
+          const _rtmp3295 = input.readListBegin();
+          const _size294 = _rtmp3295.size || 0;
+          for (let _i296 = 0; _i296 < _size294; ++_i296) {
+            let elem297 = null;
+            elem297 = new ttypes.RecoveredRuns();
+            elem297.read(input);
+            this.recovered.push(elem297);
           }
           input.readListEnd();
         } else {
@@ -10905,10 +10985,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter293 in this.seen) {
-        if (this.seen.hasOwnProperty(iter293)) {
-          iter293 = this.seen[iter293];
-          iter293.write(output);
+      for (let iter298 in this.seen) {
+        if (this.seen.hasOwnProperty(iter298)) {
+          iter298 = this.seen[iter298];
+          iter298.write(output);
         }
       }
       output.writeListEnd();
@@ -10942,10 +11022,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.replaced !== null && this.replaced !== undefined) {
       output.writeFieldBegin('replaced', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRUCT, this.replaced.length);
-      for (let iter294 in this.replaced) {
-        if (this.replaced.hasOwnProperty(iter294)) {
-          iter294 = this.replaced[iter294];
-          iter294.write(output);
+      for (let iter299 in this.replaced) {
+        if (this.replaced.hasOwnProperty(iter299)) {
+          iter299 = this.replaced[iter299];
+          iter299.write(output);
         }
       }
       output.writeListEnd();
@@ -10974,10 +11054,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.corrections !== null && this.corrections !== undefined) {
       output.writeFieldBegin('corrections', Thrift.Type.LIST, 15);
       output.writeListBegin(Thrift.Type.STRUCT, this.corrections.length);
-      for (let iter295 in this.corrections) {
-        if (this.corrections.hasOwnProperty(iter295)) {
-          iter295 = this.corrections[iter295];
-          iter295.write(output);
+      for (let iter300 in this.corrections) {
+        if (this.corrections.hasOwnProperty(iter300)) {
+          iter300 = this.corrections[iter300];
+          iter300.write(output);
         }
       }
       output.writeListEnd();
@@ -10991,10 +11071,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.starts !== null && this.starts !== undefined) {
       output.writeFieldBegin('starts', Thrift.Type.LIST, 18);
       output.writeListBegin(Thrift.Type.STRUCT, this.starts.length);
-      for (let iter296 in this.starts) {
-        if (this.starts.hasOwnProperty(iter296)) {
-          iter296 = this.starts[iter296];
-          iter296.write(output);
+      for (let iter301 in this.starts) {
+        if (this.starts.hasOwnProperty(iter301)) {
+          iter301 = this.starts[iter301];
+          iter301.write(output);
         }
       }
       output.writeListEnd();
@@ -11003,10 +11083,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.forks !== null && this.forks !== undefined) {
       output.writeFieldBegin('forks', Thrift.Type.LIST, 19);
       output.writeListBegin(Thrift.Type.STRUCT, this.forks.length);
-      for (let iter297 in this.forks) {
-        if (this.forks.hasOwnProperty(iter297)) {
-          iter297 = this.forks[iter297];
-          iter297.write(output);
+      for (let iter302 in this.forks) {
+        if (this.forks.hasOwnProperty(iter302)) {
+          iter302 = this.forks[iter302];
+          iter302.write(output);
         }
       }
       output.writeListEnd();
@@ -11015,10 +11095,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.gaps !== null && this.gaps !== undefined) {
       output.writeFieldBegin('gaps', Thrift.Type.LIST, 20);
       output.writeListBegin(Thrift.Type.STRUCT, this.gaps.length);
-      for (let iter298 in this.gaps) {
-        if (this.gaps.hasOwnProperty(iter298)) {
-          iter298 = this.gaps[iter298];
-          iter298.write(output);
+      for (let iter303 in this.gaps) {
+        if (this.gaps.hasOwnProperty(iter303)) {
+          iter303 = this.gaps[iter303];
+          iter303.write(output);
         }
       }
       output.writeListEnd();
@@ -11042,10 +11122,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.recovered !== null && this.recovered !== undefined) {
       output.writeFieldBegin('recovered', Thrift.Type.LIST, 24);
       output.writeListBegin(Thrift.Type.STRUCT, this.recovered.length);
-      for (let iter299 in this.recovered) {
-        if (this.recovered.hasOwnProperty(iter299)) {
-          iter299 = this.recovered[iter299];
-          iter299.write(output);
+      for (let iter304 in this.recovered) {
+        if (this.recovered.hasOwnProperty(iter304)) {
+          iter304 = this.recovered[iter304];
+          iter304.write(output);
         }
       }
       output.writeListEnd();
@@ -11109,13 +11189,13 @@ const Survey = module.exports.Survey = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.writes = [];
-          const _rtmp3301 = input.readListBegin();
-          const _size300 = _rtmp3301.size || 0;
-          for (let _i302 = 0; _i302 < _size300; ++_i302) {
-            let elem303 = null;
-            elem303 = new ttypes.VectorEntry();
-            elem303.read(input);
-            this.writes.push(elem303);
+          const _rtmp3306 = input.readListBegin();
+          const _size305 = _rtmp3306.size || 0;
+          for (let _i307 = 0; _i307 < _size305; ++_i307) {
+            let elem308 = null;
+            elem308 = new ttypes.VectorEntry();
+            elem308.read(input);
+            this.writes.push(elem308);
           }
           input.readListEnd();
         } else {
@@ -11125,13 +11205,13 @@ const Survey = module.exports.Survey = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.whole = [];
-          const _rtmp3305 = input.readListBegin();
-          const _size304 = _rtmp3305.size || 0;
-          for (let _i306 = 0; _i306 < _size304; ++_i306) {
-            let elem307 = null;
-            elem307 = new ttypes.VectorEntry();
-            elem307.read(input);
-            this.whole.push(elem307);
+          const _rtmp3310 = input.readListBegin();
+          const _size309 = _rtmp3310.size || 0;
+          for (let _i311 = 0; _i311 < _size309; ++_i311) {
+            let elem312 = null;
+            elem312 = new ttypes.VectorEntry();
+            elem312.read(input);
+            this.whole.push(elem312);
           }
           input.readListEnd();
         } else {
@@ -11157,10 +11237,10 @@ const Survey = module.exports.Survey = class {
     if (this.writes !== null && this.writes !== undefined) {
       output.writeFieldBegin('writes', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.writes.length);
-      for (let iter308 in this.writes) {
-        if (this.writes.hasOwnProperty(iter308)) {
-          iter308 = this.writes[iter308];
-          iter308.write(output);
+      for (let iter313 in this.writes) {
+        if (this.writes.hasOwnProperty(iter313)) {
+          iter313 = this.writes[iter313];
+          iter313.write(output);
         }
       }
       output.writeListEnd();
@@ -11169,10 +11249,10 @@ const Survey = module.exports.Survey = class {
     if (this.whole !== null && this.whole !== undefined) {
       output.writeFieldBegin('whole', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.whole.length);
-      for (let iter309 in this.whole) {
-        if (this.whole.hasOwnProperty(iter309)) {
-          iter309 = this.whole[iter309];
-          iter309.write(output);
+      for (let iter314 in this.whole) {
+        if (this.whole.hasOwnProperty(iter314)) {
+          iter314 = this.whole[iter314];
+          iter314.write(output);
         }
       }
       output.writeListEnd();
@@ -11240,13 +11320,13 @@ const SurveyAnswer = module.exports.SurveyAnswer = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.holds = [];
-          const _rtmp3311 = input.readListBegin();
-          const _size310 = _rtmp3311.size || 0;
-          for (let _i312 = 0; _i312 < _size310; ++_i312) {
-            let elem313 = null;
-            elem313 = new ttypes.VectorEntry();
-            elem313.read(input);
-            this.holds.push(elem313);
+          const _rtmp3316 = input.readListBegin();
+          const _size315 = _rtmp3316.size || 0;
+          for (let _i317 = 0; _i317 < _size315; ++_i317) {
+            let elem318 = null;
+            elem318 = new ttypes.VectorEntry();
+            elem318.read(input);
+            this.holds.push(elem318);
           }
           input.readListEnd();
         } else {
@@ -11256,13 +11336,13 @@ const SurveyAnswer = module.exports.SurveyAnswer = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.beyond = [];
-          const _rtmp3315 = input.readListBegin();
-          const _size314 = _rtmp3315.size || 0;
-          for (let _i316 = 0; _i316 < _size314; ++_i316) {
-            let elem317 = null;
-            elem317 = new ttypes.VectorEntry();
-            elem317.read(input);
-            this.beyond.push(elem317);
+          const _rtmp3320 = input.readListBegin();
+          const _size319 = _rtmp3320.size || 0;
+          for (let _i321 = 0; _i321 < _size319; ++_i321) {
+            let elem322 = null;
+            elem322 = new ttypes.VectorEntry();
+            elem322.read(input);
+            this.beyond.push(elem322);
           }
           input.readListEnd();
         } else {
@@ -11293,10 +11373,10 @@ const SurveyAnswer = module.exports.SurveyAnswer = class {
     if (this.holds !== null && this.holds !== undefined) {
       output.writeFieldBegin('holds', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.holds.length);
-      for (let iter318 in this.holds) {
-        if (this.holds.hasOwnProperty(iter318)) {
-          iter318 = this.holds[iter318];
-          iter318.write(output);
+      for (let iter323 in this.holds) {
+        if (this.holds.hasOwnProperty(iter323)) {
+          iter323 = this.holds[iter323];
+          iter323.write(output);
         }
       }
       output.writeListEnd();
@@ -11305,10 +11385,10 @@ const SurveyAnswer = module.exports.SurveyAnswer = class {
     if (this.beyond !== null && this.beyond !== undefined) {
       output.writeFieldBegin('beyond', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.beyond.length);
-      for (let iter319 in this.beyond) {
-        if (this.beyond.hasOwnProperty(iter319)) {
-          iter319 = this.beyond[iter319];
-          iter319.write(output);
+      for (let iter324 in this.beyond) {
+        if (this.beyond.hasOwnProperty(iter324)) {
+          iter324 = this.beyond[iter324];
+          iter324.write(output);
         }
       }
       output.writeListEnd();
@@ -11402,13 +11482,13 @@ const NewsRequest = module.exports.NewsRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.fresh = [];
-          const _rtmp3321 = input.readListBegin();
-          const _size320 = _rtmp3321.size || 0;
-          for (let _i322 = 0; _i322 < _size320; ++_i322) {
-            let elem323 = null;
-            elem323 = new ttypes.VectorEntry();
-            elem323.read(input);
-            this.fresh.push(elem323);
+          const _rtmp3326 = input.readListBegin();
+          const _size325 = _rtmp3326.size || 0;
+          for (let _i327 = 0; _i327 < _size325; ++_i327) {
+            let elem328 = null;
+            elem328 = new ttypes.VectorEntry();
+            elem328.read(input);
+            this.fresh.push(elem328);
           }
           input.readListEnd();
         } else {
@@ -11418,12 +11498,12 @@ const NewsRequest = module.exports.NewsRequest = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.told = [];
-          const _rtmp3325 = input.readListBegin();
-          const _size324 = _rtmp3325.size || 0;
-          for (let _i326 = 0; _i326 < _size324; ++_i326) {
-            let elem327 = null;
-            elem327 = input.readString();
-            this.told.push(elem327);
+          const _rtmp3330 = input.readListBegin();
+          const _size329 = _rtmp3330.size || 0;
+          for (let _i331 = 0; _i331 < _size329; ++_i331) {
+            let elem332 = null;
+            elem332 = input.readString();
+            this.told.push(elem332);
           }
           input.readListEnd();
         } else {
@@ -11433,13 +11513,13 @@ const NewsRequest = module.exports.NewsRequest = class {
         case 6:
         if (ftype == Thrift.Type.LIST) {
           this.surveys = [];
-          const _rtmp3329 = input.readListBegin();
-          const _size328 = _rtmp3329.size || 0;
-          for (let _i330 = 0; _i330 < _size328; ++_i330) {
-            let elem331 = null;
-            elem331 = new ttypes.Survey();
-            elem331.read(input);
-            this.surveys.push(elem331);
+          const _rtmp3334 = input.readListBegin();
+          const _size333 = _rtmp3334.size || 0;
+          for (let _i335 = 0; _i335 < _size333; ++_i335) {
+            let elem336 = null;
+            elem336 = new ttypes.Survey();
+            elem336.read(input);
+            this.surveys.push(elem336);
           }
           input.readListEnd();
         } else {
@@ -11449,13 +11529,13 @@ const NewsRequest = module.exports.NewsRequest = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.surveyAnswers = [];
-          const _rtmp3333 = input.readListBegin();
-          const _size332 = _rtmp3333.size || 0;
-          for (let _i334 = 0; _i334 < _size332; ++_i334) {
-            let elem335 = null;
-            elem335 = new ttypes.SurveyAnswer();
-            elem335.read(input);
-            this.surveyAnswers.push(elem335);
+          const _rtmp3338 = input.readListBegin();
+          const _size337 = _rtmp3338.size || 0;
+          for (let _i339 = 0; _i339 < _size337; ++_i339) {
+            let elem340 = null;
+            elem340 = new ttypes.SurveyAnswer();
+            elem340.read(input);
+            this.surveyAnswers.push(elem340);
           }
           input.readListEnd();
         } else {
@@ -11498,10 +11578,10 @@ const NewsRequest = module.exports.NewsRequest = class {
     if (this.fresh !== null && this.fresh !== undefined) {
       output.writeFieldBegin('fresh', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.fresh.length);
-      for (let iter336 in this.fresh) {
-        if (this.fresh.hasOwnProperty(iter336)) {
-          iter336 = this.fresh[iter336];
-          iter336.write(output);
+      for (let iter341 in this.fresh) {
+        if (this.fresh.hasOwnProperty(iter341)) {
+          iter341 = this.fresh[iter341];
+          iter341.write(output);
         }
       }
       output.writeListEnd();
@@ -11510,10 +11590,10 @@ const NewsRequest = module.exports.NewsRequest = class {
     if (this.told !== null && this.told !== undefined) {
       output.writeFieldBegin('told', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRING, this.told.length);
-      for (let iter337 in this.told) {
-        if (this.told.hasOwnProperty(iter337)) {
-          iter337 = this.told[iter337];
-          output.writeString(iter337);
+      for (let iter342 in this.told) {
+        if (this.told.hasOwnProperty(iter342)) {
+          iter342 = this.told[iter342];
+          output.writeString(iter342);
         }
       }
       output.writeListEnd();
@@ -11522,10 +11602,10 @@ const NewsRequest = module.exports.NewsRequest = class {
     if (this.surveys !== null && this.surveys !== undefined) {
       output.writeFieldBegin('surveys', Thrift.Type.LIST, 6);
       output.writeListBegin(Thrift.Type.STRUCT, this.surveys.length);
-      for (let iter338 in this.surveys) {
-        if (this.surveys.hasOwnProperty(iter338)) {
-          iter338 = this.surveys[iter338];
-          iter338.write(output);
+      for (let iter343 in this.surveys) {
+        if (this.surveys.hasOwnProperty(iter343)) {
+          iter343 = this.surveys[iter343];
+          iter343.write(output);
         }
       }
       output.writeListEnd();
@@ -11534,10 +11614,10 @@ const NewsRequest = module.exports.NewsRequest = class {
     if (this.surveyAnswers !== null && this.surveyAnswers !== undefined) {
       output.writeFieldBegin('surveyAnswers', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.surveyAnswers.length);
-      for (let iter339 in this.surveyAnswers) {
-        if (this.surveyAnswers.hasOwnProperty(iter339)) {
-          iter339 = this.surveyAnswers[iter339];
-          iter339.write(output);
+      for (let iter344 in this.surveyAnswers) {
+        if (this.surveyAnswers.hasOwnProperty(iter344)) {
+          iter344 = this.surveyAnswers[iter344];
+          iter344.write(output);
         }
       }
       output.writeListEnd();
@@ -12204,12 +12284,12 @@ const Grants = module.exports.Grants = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.readKeys = [];
-          const _rtmp3341 = input.readListBegin();
-          const _size340 = _rtmp3341.size || 0;
-          for (let _i342 = 0; _i342 < _size340; ++_i342) {
-            let elem343 = null;
-            elem343 = input.readString();
-            this.readKeys.push(elem343);
+          const _rtmp3346 = input.readListBegin();
+          const _size345 = _rtmp3346.size || 0;
+          for (let _i347 = 0; _i347 < _size345; ++_i347) {
+            let elem348 = null;
+            elem348 = input.readString();
+            this.readKeys.push(elem348);
           }
           input.readListEnd();
         } else {
@@ -12219,12 +12299,12 @@ const Grants = module.exports.Grants = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.writeKeys = [];
-          const _rtmp3345 = input.readListBegin();
-          const _size344 = _rtmp3345.size || 0;
-          for (let _i346 = 0; _i346 < _size344; ++_i346) {
-            let elem347 = null;
-            elem347 = input.readString();
-            this.writeKeys.push(elem347);
+          const _rtmp3350 = input.readListBegin();
+          const _size349 = _rtmp3350.size || 0;
+          for (let _i351 = 0; _i351 < _size349; ++_i351) {
+            let elem352 = null;
+            elem352 = input.readString();
+            this.writeKeys.push(elem352);
           }
           input.readListEnd();
         } else {
@@ -12234,12 +12314,12 @@ const Grants = module.exports.Grants = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.replicate = [];
-          const _rtmp3349 = input.readListBegin();
-          const _size348 = _rtmp3349.size || 0;
-          for (let _i350 = 0; _i350 < _size348; ++_i350) {
-            let elem351 = null;
-            elem351 = input.readString();
-            this.replicate.push(elem351);
+          const _rtmp3354 = input.readListBegin();
+          const _size353 = _rtmp3354.size || 0;
+          for (let _i355 = 0; _i355 < _size353; ++_i355) {
+            let elem356 = null;
+            elem356 = input.readString();
+            this.replicate.push(elem356);
           }
           input.readListEnd();
         } else {
@@ -12249,12 +12329,12 @@ const Grants = module.exports.Grants = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.admin = [];
-          const _rtmp3353 = input.readListBegin();
-          const _size352 = _rtmp3353.size || 0;
-          for (let _i354 = 0; _i354 < _size352; ++_i354) {
-            let elem355 = null;
-            elem355 = input.readString();
-            this.admin.push(elem355);
+          const _rtmp3358 = input.readListBegin();
+          const _size357 = _rtmp3358.size || 0;
+          for (let _i359 = 0; _i359 < _size357; ++_i359) {
+            let elem360 = null;
+            elem360 = input.readString();
+            this.admin.push(elem360);
           }
           input.readListEnd();
         } else {
@@ -12264,12 +12344,12 @@ const Grants = module.exports.Grants = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.readDatabases = [];
-          const _rtmp3357 = input.readListBegin();
-          const _size356 = _rtmp3357.size || 0;
-          for (let _i358 = 0; _i358 < _size356; ++_i358) {
-            let elem359 = null;
-            elem359 = input.readString();
-            this.readDatabases.push(elem359);
+          const _rtmp3362 = input.readListBegin();
+          const _size361 = _rtmp3362.size || 0;
+          for (let _i363 = 0; _i363 < _size361; ++_i363) {
+            let elem364 = null;
+            elem364 = input.readString();
+            this.readDatabases.push(elem364);
           }
           input.readListEnd();
         } else {
@@ -12279,12 +12359,12 @@ const Grants = module.exports.Grants = class {
         case 6:
         if (ftype == Thrift.Type.LIST) {
           this.writeDatabases = [];
-          const _rtmp3361 = input.readListBegin();
-          const _size360 = _rtmp3361.size || 0;
-          for (let _i362 = 0; _i362 < _size360; ++_i362) {
-            let elem363 = null;
-            elem363 = input.readString();
-            this.writeDatabases.push(elem363);
+          const _rtmp3366 = input.readListBegin();
+          const _size365 = _rtmp3366.size || 0;
+          for (let _i367 = 0; _i367 < _size365; ++_i367) {
+            let elem368 = null;
+            elem368 = input.readString();
+            this.writeDatabases.push(elem368);
           }
           input.readListEnd();
         } else {
@@ -12294,12 +12374,12 @@ const Grants = module.exports.Grants = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.readSubtrees = [];
-          const _rtmp3365 = input.readListBegin();
-          const _size364 = _rtmp3365.size || 0;
-          for (let _i366 = 0; _i366 < _size364; ++_i366) {
-            let elem367 = null;
-            elem367 = input.readString();
-            this.readSubtrees.push(elem367);
+          const _rtmp3370 = input.readListBegin();
+          const _size369 = _rtmp3370.size || 0;
+          for (let _i371 = 0; _i371 < _size369; ++_i371) {
+            let elem372 = null;
+            elem372 = input.readString();
+            this.readSubtrees.push(elem372);
           }
           input.readListEnd();
         } else {
@@ -12309,12 +12389,12 @@ const Grants = module.exports.Grants = class {
         case 8:
         if (ftype == Thrift.Type.LIST) {
           this.writeSubtrees = [];
-          const _rtmp3369 = input.readListBegin();
-          const _size368 = _rtmp3369.size || 0;
-          for (let _i370 = 0; _i370 < _size368; ++_i370) {
-            let elem371 = null;
-            elem371 = input.readString();
-            this.writeSubtrees.push(elem371);
+          const _rtmp3374 = input.readListBegin();
+          const _size373 = _rtmp3374.size || 0;
+          for (let _i375 = 0; _i375 < _size373; ++_i375) {
+            let elem376 = null;
+            elem376 = input.readString();
+            this.writeSubtrees.push(elem376);
           }
           input.readListEnd();
         } else {
@@ -12335,10 +12415,10 @@ const Grants = module.exports.Grants = class {
     if (this.readKeys !== null && this.readKeys !== undefined) {
       output.writeFieldBegin('readKeys', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRING, this.readKeys.length);
-      for (let iter372 in this.readKeys) {
-        if (this.readKeys.hasOwnProperty(iter372)) {
-          iter372 = this.readKeys[iter372];
-          output.writeString(iter372);
+      for (let iter377 in this.readKeys) {
+        if (this.readKeys.hasOwnProperty(iter377)) {
+          iter377 = this.readKeys[iter377];
+          output.writeString(iter377);
         }
       }
       output.writeListEnd();
@@ -12347,10 +12427,10 @@ const Grants = module.exports.Grants = class {
     if (this.writeKeys !== null && this.writeKeys !== undefined) {
       output.writeFieldBegin('writeKeys', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRING, this.writeKeys.length);
-      for (let iter373 in this.writeKeys) {
-        if (this.writeKeys.hasOwnProperty(iter373)) {
-          iter373 = this.writeKeys[iter373];
-          output.writeString(iter373);
+      for (let iter378 in this.writeKeys) {
+        if (this.writeKeys.hasOwnProperty(iter378)) {
+          iter378 = this.writeKeys[iter378];
+          output.writeString(iter378);
         }
       }
       output.writeListEnd();
@@ -12359,10 +12439,10 @@ const Grants = module.exports.Grants = class {
     if (this.replicate !== null && this.replicate !== undefined) {
       output.writeFieldBegin('replicate', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRING, this.replicate.length);
-      for (let iter374 in this.replicate) {
-        if (this.replicate.hasOwnProperty(iter374)) {
-          iter374 = this.replicate[iter374];
-          output.writeString(iter374);
+      for (let iter379 in this.replicate) {
+        if (this.replicate.hasOwnProperty(iter379)) {
+          iter379 = this.replicate[iter379];
+          output.writeString(iter379);
         }
       }
       output.writeListEnd();
@@ -12371,10 +12451,10 @@ const Grants = module.exports.Grants = class {
     if (this.admin !== null && this.admin !== undefined) {
       output.writeFieldBegin('admin', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRING, this.admin.length);
-      for (let iter375 in this.admin) {
-        if (this.admin.hasOwnProperty(iter375)) {
-          iter375 = this.admin[iter375];
-          output.writeString(iter375);
+      for (let iter380 in this.admin) {
+        if (this.admin.hasOwnProperty(iter380)) {
+          iter380 = this.admin[iter380];
+          output.writeString(iter380);
         }
       }
       output.writeListEnd();
@@ -12383,10 +12463,10 @@ const Grants = module.exports.Grants = class {
     if (this.readDatabases !== null && this.readDatabases !== undefined) {
       output.writeFieldBegin('readDatabases', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRING, this.readDatabases.length);
-      for (let iter376 in this.readDatabases) {
-        if (this.readDatabases.hasOwnProperty(iter376)) {
-          iter376 = this.readDatabases[iter376];
-          output.writeString(iter376);
+      for (let iter381 in this.readDatabases) {
+        if (this.readDatabases.hasOwnProperty(iter381)) {
+          iter381 = this.readDatabases[iter381];
+          output.writeString(iter381);
         }
       }
       output.writeListEnd();
@@ -12395,10 +12475,10 @@ const Grants = module.exports.Grants = class {
     if (this.writeDatabases !== null && this.writeDatabases !== undefined) {
       output.writeFieldBegin('writeDatabases', Thrift.Type.LIST, 6);
       output.writeListBegin(Thrift.Type.STRING, this.writeDatabases.length);
-      for (let iter377 in this.writeDatabases) {
-        if (this.writeDatabases.hasOwnProperty(iter377)) {
-          iter377 = this.writeDatabases[iter377];
-          output.writeString(iter377);
+      for (let iter382 in this.writeDatabases) {
+        if (this.writeDatabases.hasOwnProperty(iter382)) {
+          iter382 = this.writeDatabases[iter382];
+          output.writeString(iter382);
         }
       }
       output.writeListEnd();
@@ -12407,10 +12487,10 @@ const Grants = module.exports.Grants = class {
     if (this.readSubtrees !== null && this.readSubtrees !== undefined) {
       output.writeFieldBegin('readSubtrees', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRING, this.readSubtrees.length);
-      for (let iter378 in this.readSubtrees) {
-        if (this.readSubtrees.hasOwnProperty(iter378)) {
-          iter378 = this.readSubtrees[iter378];
-          output.writeString(iter378);
+      for (let iter383 in this.readSubtrees) {
+        if (this.readSubtrees.hasOwnProperty(iter383)) {
+          iter383 = this.readSubtrees[iter383];
+          output.writeString(iter383);
         }
       }
       output.writeListEnd();
@@ -12419,10 +12499,10 @@ const Grants = module.exports.Grants = class {
     if (this.writeSubtrees !== null && this.writeSubtrees !== undefined) {
       output.writeFieldBegin('writeSubtrees', Thrift.Type.LIST, 8);
       output.writeListBegin(Thrift.Type.STRING, this.writeSubtrees.length);
-      for (let iter379 in this.writeSubtrees) {
-        if (this.writeSubtrees.hasOwnProperty(iter379)) {
-          iter379 = this.writeSubtrees[iter379];
-          output.writeString(iter379);
+      for (let iter384 in this.writeSubtrees) {
+        if (this.writeSubtrees.hasOwnProperty(iter384)) {
+          iter384 = this.writeSubtrees[iter384];
+          output.writeString(iter384);
         }
       }
       output.writeListEnd();
@@ -12548,13 +12628,13 @@ const Clocks = module.exports.Clocks = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.peers = [];
-          const _rtmp3381 = input.readListBegin();
-          const _size380 = _rtmp3381.size || 0;
-          for (let _i382 = 0; _i382 < _size380; ++_i382) {
-            let elem383 = null;
-            elem383 = new ttypes.PeerClock();
-            elem383.read(input);
-            this.peers.push(elem383);
+          const _rtmp3386 = input.readListBegin();
+          const _size385 = _rtmp3386.size || 0;
+          for (let _i387 = 0; _i387 < _size385; ++_i387) {
+            let elem388 = null;
+            elem388 = new ttypes.PeerClock();
+            elem388.read(input);
+            this.peers.push(elem388);
           }
           input.readListEnd();
         } else {
@@ -12585,10 +12665,10 @@ const Clocks = module.exports.Clocks = class {
     if (this.peers !== null && this.peers !== undefined) {
       output.writeFieldBegin('peers', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.peers.length);
-      for (let iter384 in this.peers) {
-        if (this.peers.hasOwnProperty(iter384)) {
-          iter384 = this.peers[iter384];
-          iter384.write(output);
+      for (let iter389 in this.peers) {
+        if (this.peers.hasOwnProperty(iter389)) {
+          iter389 = this.peers[iter389];
+          iter389.write(output);
         }
       }
       output.writeListEnd();
@@ -12741,13 +12821,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3386 = input.readListBegin();
-          const _size385 = _rtmp3386.size || 0;
-          for (let _i387 = 0; _i387 < _size385; ++_i387) {
-            let elem388 = null;
-            elem388 = new ttypes.VectorEntry();
-            elem388.read(input);
-            this.seen.push(elem388);
+          const _rtmp3391 = input.readListBegin();
+          const _size390 = _rtmp3391.size || 0;
+          for (let _i392 = 0; _i392 < _size390; ++_i392) {
+            let elem393 = null;
+            elem393 = new ttypes.VectorEntry();
+            elem393.read(input);
+            this.seen.push(elem393);
           }
           input.readListEnd();
         } else {
@@ -12778,13 +12858,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.waitsFor = [];
-          const _rtmp3390 = input.readListBegin();
-          const _size389 = _rtmp3390.size || 0;
-          for (let _i391 = 0; _i391 < _size389; ++_i391) {
-            let elem392 = null;
-            elem392 = new ttypes.Origin();
-            elem392.read(input);
-            this.waitsFor.push(elem392);
+          const _rtmp3395 = input.readListBegin();
+          const _size394 = _rtmp3395.size || 0;
+          for (let _i396 = 0; _i396 < _size394; ++_i396) {
+            let elem397 = null;
+            elem397 = new ttypes.Origin();
+            elem397.read(input);
+            this.waitsFor.push(elem397);
           }
           input.readListEnd();
         } else {
@@ -12794,13 +12874,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 8:
         if (ftype == Thrift.Type.LIST) {
           this.retired = [];
-          const _rtmp3394 = input.readListBegin();
-          const _size393 = _rtmp3394.size || 0;
-          for (let _i395 = 0; _i395 < _size393; ++_i395) {
-            let elem396 = null;
-            elem396 = new ttypes.Origin();
-            elem396.read(input);
-            this.retired.push(elem396);
+          const _rtmp3399 = input.readListBegin();
+          const _size398 = _rtmp3399.size || 0;
+          for (let _i400 = 0; _i400 < _size398; ++_i400) {
+            let elem401 = null;
+            elem401 = new ttypes.Origin();
+            elem401.read(input);
+            this.retired.push(elem401);
           }
           input.readListEnd();
         } else {
@@ -12810,13 +12890,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 9:
         if (ftype == Thrift.Type.LIST) {
           this.links = [];
-          const _rtmp3398 = input.readListBegin();
-          const _size397 = _rtmp3398.size || 0;
-          for (let _i399 = 0; _i399 < _size397; ++_i399) {
-            let elem400 = null;
-            elem400 = new ttypes.LinkStatus();
-            elem400.read(input);
-            this.links.push(elem400);
+          const _rtmp3403 = input.readListBegin();
+          const _size402 = _rtmp3403.size || 0;
+          for (let _i404 = 0; _i404 < _size402; ++_i404) {
+            let elem405 = null;
+            elem405 = new ttypes.LinkStatus();
+            elem405.read(input);
+            this.links.push(elem405);
           }
           input.readListEnd();
         } else {
@@ -12826,12 +12906,12 @@ const StatusReply = module.exports.StatusReply = class {
         case 10:
         if (ftype == Thrift.Type.LIST) {
           this.lacks = [];
-          const _rtmp3402 = input.readListBegin();
-          const _size401 = _rtmp3402.size || 0;
-          for (let _i403 = 0; _i403 < _size401; ++_i403) {
-            let elem404 = null;
-            elem404 = input.readString();
-            this.lacks.push(elem404);
+          const _rtmp3407 = input.readListBegin();
+          const _size406 = _rtmp3407.size || 0;
+          for (let _i408 = 0; _i408 < _size406; ++_i408) {
+            let elem409 = null;
+            elem409 = input.readString();
+            this.lacks.push(elem409);
           }
           input.readListEnd();
         } else {
@@ -12841,12 +12921,12 @@ const StatusReply = module.exports.StatusReply = class {
         case 11:
         if (ftype == Thrift.Type.LIST) {
           this.unmet = [];
-          const _rtmp3406 = input.readListBegin();
-          const _size405 = _rtmp3406.size || 0;
-          for (let _i407 = 0; _i407 < _size405; ++_i407) {
-            let elem408 = null;
-            elem408 = input.readString();
-            this.unmet.push(elem408);
+          const _rtmp3411 = input.readListBegin();
+          const _size410 = _rtmp3411.size || 0;
+          for (let _i412 = 0; _i412 < _size410; ++_i412) {
+            let elem413 = null;
+            elem413 = input.readString();
+            this.unmet.push(elem413);
           }
           input.readListEnd();
         } else {
@@ -12856,12 +12936,12 @@ const StatusReply = module.exports.StatusReply = class {
         case 12:
         if (ftype == Thrift.Type.LIST) {
           this.notices = [];
-          const _rtmp3410 = input.readListBegin();
-          const _size409 = _rtmp3410.size || 0;
-          for (let _i411 = 0; _i411 < _size409; ++_i411) {
-            let elem412 = null;
-            elem412 = input.readString();
-            this.notices.push(elem412);
+          const _rtmp3415 = input.readListBegin();
+          const _size414 = _rtmp3415.size || 0;
+          for (let _i416 = 0; _i416 < _size414; ++_i416) {
+            let elem417 = null;
+            elem417 = input.readString();
+            this.notices.push(elem417);
           }
           input.readListEnd();
         } else {
@@ -12937,13 +13017,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 22:
         if (ftype == Thrift.Type.LIST) {
           this.unclaimed = [];
-          const _rtmp3414 = input.readListBegin();
-          const _size413 = _rtmp3414.size || 0;
-          for (let _i415 = 0; _i415 < _size413; ++_i415) {
-            let elem416 = null;
-            elem416 = new ttypes.VectorEntry();
-            elem416.read(input);
-            this.unclaimed.push(elem416);
+          const _rtmp3419 = input.readListBegin();
+          const _size418 = _rtmp3419.size || 0;
+          for (let _i420 = 0; _i420 < _size418; ++_i420) {
+            let elem421 = null;
+            elem421 = new ttypes.VectorEntry();
+            elem421.read(input);
+            this.unclaimed.push(elem421);
           }
           input.readListEnd();
         } else {
@@ -12974,10 +13054,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter417 in this.seen) {
-        if (this.seen.hasOwnProperty(iter417)) {
-          iter417 = this.seen[iter417];
-          iter417.write(output);
+      for (let iter422 in this.seen) {
+        if (this.seen.hasOwnProperty(iter422)) {
+          iter422 = this.seen[iter422];
+          iter422.write(output);
         }
       }
       output.writeListEnd();
@@ -13001,10 +13081,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.waitsFor !== null && this.waitsFor !== undefined) {
       output.writeFieldBegin('waitsFor', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.waitsFor.length);
-      for (let iter418 in this.waitsFor) {
-        if (this.waitsFor.hasOwnProperty(iter418)) {
-          iter418 = this.waitsFor[iter418];
-          iter418.write(output);
+      for (let iter423 in this.waitsFor) {
+        if (this.waitsFor.hasOwnProperty(iter423)) {
+          iter423 = this.waitsFor[iter423];
+          iter423.write(output);
         }
       }
       output.writeListEnd();
@@ -13013,10 +13093,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.retired !== null && this.retired !== undefined) {
       output.writeFieldBegin('retired', Thrift.Type.LIST, 8);
       output.writeListBegin(Thrift.Type.STRUCT, this.retired.length);
-      for (let iter419 in this.retired) {
-        if (this.retired.hasOwnProperty(iter419)) {
-          iter419 = this.retired[iter419];
-          iter419.write(output);
+      for (let iter424 in this.retired) {
+        if (this.retired.hasOwnProperty(iter424)) {
+          iter424 = this.retired[iter424];
+          iter424.write(output);
         }
       }
       output.writeListEnd();
@@ -13025,10 +13105,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.links !== null && this.links !== undefined) {
       output.writeFieldBegin('links', Thrift.Type.LIST, 9);
       output.writeListBegin(Thrift.Type.STRUCT, this.links.length);
-      for (let iter420 in this.links) {
-        if (this.links.hasOwnProperty(iter420)) {
-          iter420 = this.links[iter420];
-          iter420.write(output);
+      for (let iter425 in this.links) {
+        if (this.links.hasOwnProperty(iter425)) {
+          iter425 = this.links[iter425];
+          iter425.write(output);
         }
       }
       output.writeListEnd();
@@ -13037,10 +13117,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.lacks !== null && this.lacks !== undefined) {
       output.writeFieldBegin('lacks', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRING, this.lacks.length);
-      for (let iter421 in this.lacks) {
-        if (this.lacks.hasOwnProperty(iter421)) {
-          iter421 = this.lacks[iter421];
-          output.writeString(iter421);
+      for (let iter426 in this.lacks) {
+        if (this.lacks.hasOwnProperty(iter426)) {
+          iter426 = this.lacks[iter426];
+          output.writeString(iter426);
         }
       }
       output.writeListEnd();
@@ -13049,10 +13129,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.unmet !== null && this.unmet !== undefined) {
       output.writeFieldBegin('unmet', Thrift.Type.LIST, 11);
       output.writeListBegin(Thrift.Type.STRING, this.unmet.length);
-      for (let iter422 in this.unmet) {
-        if (this.unmet.hasOwnProperty(iter422)) {
-          iter422 = this.unmet[iter422];
-          output.writeString(iter422);
+      for (let iter427 in this.unmet) {
+        if (this.unmet.hasOwnProperty(iter427)) {
+          iter427 = this.unmet[iter427];
+          output.writeString(iter427);
         }
       }
       output.writeListEnd();
@@ -13061,10 +13141,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.notices !== null && this.notices !== undefined) {
       output.writeFieldBegin('notices', Thrift.Type.LIST, 12);
       output.writeListBegin(Thrift.Type.STRING, this.notices.length);
-      for (let iter423 in this.notices) {
-        if (this.notices.hasOwnProperty(iter423)) {
-          iter423 = this.notices[iter423];
-          output.writeString(iter423);
+      for (let iter428 in this.notices) {
+        if (this.notices.hasOwnProperty(iter428)) {
+          iter428 = this.notices[iter428];
+          output.writeString(iter428);
         }
       }
       output.writeListEnd();
@@ -13118,10 +13198,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.unclaimed !== null && this.unclaimed !== undefined) {
       output.writeFieldBegin('unclaimed', Thrift.Type.LIST, 22);
       output.writeListBegin(Thrift.Type.STRUCT, this.unclaimed.length);
-      for (let iter424 in this.unclaimed) {
-        if (this.unclaimed.hasOwnProperty(iter424)) {
-          iter424 = this.unclaimed[iter424];
-          iter424.write(output);
+      for (let iter429 in this.unclaimed) {
+        if (this.unclaimed.hasOwnProperty(iter429)) {
+          iter429 = this.unclaimed[iter429];
+          iter429.write(output);
         }
       }
       output.writeListEnd();
@@ -13172,12 +13252,12 @@ const StabilizeRequest = module.exports.StabilizeRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.peers = [];
-          const _rtmp3426 = input.readListBegin();
-          const _size425 = _rtmp3426.size || 0;
-          for (let _i427 = 0; _i427 < _size425; ++_i427) {
-            let elem428 = null;
-            elem428 = input.readString();
-            this.peers.push(elem428);
+          const _rtmp3431 = input.readListBegin();
+          const _size430 = _rtmp3431.size || 0;
+          for (let _i432 = 0; _i432 < _size430; ++_i432) {
+            let elem433 = null;
+            elem433 = input.readString();
+            this.peers.push(elem433);
           }
           input.readListEnd();
         } else {
@@ -13219,10 +13299,10 @@ const StabilizeRequest = module.exports.StabilizeRequest = class {
     if (this.peers !== null && this.peers !== undefined) {
       output.writeFieldBegin('peers', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRING, this.peers.length);
-      for (let iter429 in this.peers) {
-        if (this.peers.hasOwnProperty(iter429)) {
-          iter429 = this.peers[iter429];
-          output.writeString(iter429);
+      for (let iter434 in this.peers) {
+        if (this.peers.hasOwnProperty(iter434)) {
+          iter434 = this.peers[iter434];
+          output.writeString(iter434);
         }
       }
       output.writeListEnd();
@@ -13381,13 +13461,13 @@ const StabilizeReply = module.exports.StabilizeReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.outcomes = [];
-          const _rtmp3431 = input.readListBegin();
-          const _size430 = _rtmp3431.size || 0;
-          for (let _i432 = 0; _i432 < _size430; ++_i432) {
-            let elem433 = null;
-            elem433 = new ttypes.PullOutcome();
-            elem433.read(input);
-            this.outcomes.push(elem433);
+          const _rtmp3436 = input.readListBegin();
+          const _size435 = _rtmp3436.size || 0;
+          for (let _i437 = 0; _i437 < _size435; ++_i437) {
+            let elem438 = null;
+            elem438 = new ttypes.PullOutcome();
+            elem438.read(input);
+            this.outcomes.push(elem438);
           }
           input.readListEnd();
         } else {
@@ -13397,13 +13477,13 @@ const StabilizeReply = module.exports.StabilizeReply = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3435 = input.readListBegin();
-          const _size434 = _rtmp3435.size || 0;
-          for (let _i436 = 0; _i436 < _size434; ++_i436) {
-            let elem437 = null;
-            elem437 = new ttypes.VectorEntry();
-            elem437.read(input);
-            this.seen.push(elem437);
+          const _rtmp3440 = input.readListBegin();
+          const _size439 = _rtmp3440.size || 0;
+          for (let _i441 = 0; _i441 < _size439; ++_i441) {
+            let elem442 = null;
+            elem442 = new ttypes.VectorEntry();
+            elem442.read(input);
+            this.seen.push(elem442);
           }
           input.readListEnd();
         } else {
@@ -13424,10 +13504,10 @@ const StabilizeReply = module.exports.StabilizeReply = class {
     if (this.outcomes !== null && this.outcomes !== undefined) {
       output.writeFieldBegin('outcomes', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.outcomes.length);
-      for (let iter438 in this.outcomes) {
-        if (this.outcomes.hasOwnProperty(iter438)) {
-          iter438 = this.outcomes[iter438];
-          iter438.write(output);
+      for (let iter443 in this.outcomes) {
+        if (this.outcomes.hasOwnProperty(iter443)) {
+          iter443 = this.outcomes[iter443];
+          iter443.write(output);
         }
       }
       output.writeListEnd();
@@ -13436,10 +13516,10 @@ const StabilizeReply = module.exports.StabilizeReply = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter439 in this.seen) {
-        if (this.seen.hasOwnProperty(iter439)) {
-          iter439 = this.seen[iter439];
-          iter439.write(output);
+      for (let iter444 in this.seen) {
+        if (this.seen.hasOwnProperty(iter444)) {
+          iter444 = this.seen[iter444];
+          iter444.write(output);
         }
       }
       output.writeListEnd();
@@ -13618,13 +13698,13 @@ const StoreReply = module.exports.StoreReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.entries = [];
-          const _rtmp3441 = input.readListBegin();
-          const _size440 = _rtmp3441.size || 0;
-          for (let _i442 = 0; _i442 < _size440; ++_i442) {
-            let elem443 = null;
-            elem443 = new ttypes.StoreEntry();
-            elem443.read(input);
-            this.entries.push(elem443);
+          const _rtmp3446 = input.readListBegin();
+          const _size445 = _rtmp3446.size || 0;
+          for (let _i447 = 0; _i447 < _size445; ++_i447) {
+            let elem448 = null;
+            elem448 = new ttypes.StoreEntry();
+            elem448.read(input);
+            this.entries.push(elem448);
           }
           input.readListEnd();
         } else {
@@ -13652,10 +13732,10 @@ const StoreReply = module.exports.StoreReply = class {
     if (this.entries !== null && this.entries !== undefined) {
       output.writeFieldBegin('entries', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.entries.length);
-      for (let iter444 in this.entries) {
-        if (this.entries.hasOwnProperty(iter444)) {
-          iter444 = this.entries[iter444];
-          iter444.write(output);
+      for (let iter449 in this.entries) {
+        if (this.entries.hasOwnProperty(iter449)) {
+          iter449 = this.entries[iter449];
+          iter449.write(output);
         }
       }
       output.writeListEnd();
@@ -13960,13 +14040,13 @@ const LogReply = module.exports.LogReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.entries = [];
-          const _rtmp3446 = input.readListBegin();
-          const _size445 = _rtmp3446.size || 0;
-          for (let _i447 = 0; _i447 < _size445; ++_i447) {
-            let elem448 = null;
-            elem448 = new ttypes.LogEntry();
-            elem448.read(input);
-            this.entries.push(elem448);
+          const _rtmp3451 = input.readListBegin();
+          const _size450 = _rtmp3451.size || 0;
+          for (let _i452 = 0; _i452 < _size450; ++_i452) {
+            let elem453 = null;
+            elem453 = new ttypes.LogEntry();
+            elem453.read(input);
+            this.entries.push(elem453);
           }
           input.readListEnd();
         } else {
@@ -13994,10 +14074,10 @@ const LogReply = module.exports.LogReply = class {
     if (this.entries !== null && this.entries !== undefined) {
       output.writeFieldBegin('entries', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.entries.length);
-      for (let iter449 in this.entries) {
-        if (this.entries.hasOwnProperty(iter449)) {
-          iter449 = this.entries[iter449];
-          iter449.write(output);
+      for (let iter454 in this.entries) {
+        if (this.entries.hasOwnProperty(iter454)) {
+          iter454 = this.entries[iter454];
+          iter454.write(output);
         }
       }
       output.writeListEnd();
@@ -14063,13 +14143,13 @@ const ExportRequest = module.exports.ExportRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.since = [];
-          const _rtmp3451 = input.readListBegin();
-          const _size450 = _rtmp3451.size || 0;
-          for (let _i452 = 0; _i452 < _size450; ++_i452) {
-            let elem453 = null;
-            elem453 = new ttypes.VectorEntry();
-            elem453.read(input);
-            this.since.push(elem453);
+          const _rtmp3456 = input.readListBegin();
+          const _size455 = _rtmp3456.size || 0;
+          for (let _i457 = 0; _i457 < _size455; ++_i457) {
+            let elem458 = null;
+            elem458 = new ttypes.VectorEntry();
+            elem458.read(input);
+            this.since.push(elem458);
           }
           input.readListEnd();
         } else {
@@ -14127,10 +14207,10 @@ const ExportRequest = module.exports.ExportRequest = class {
     if (this.since !== null && this.since !== undefined) {
       output.writeFieldBegin('since', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.since.length);
-      for (let iter454 in this.since) {
-        if (this.since.hasOwnProperty(iter454)) {
-          iter454 = this.since[iter454];
-          iter454.write(output);
+      for (let iter459 in this.since) {
+        if (this.since.hasOwnProperty(iter459)) {
+          iter459 = this.since[iter459];
+          iter459.write(output);
         }
       }
       output.writeListEnd();
@@ -14301,13 +14381,13 @@ const ImportRequest = module.exports.ImportRequest = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.since = [];
-          const _rtmp3456 = input.readListBegin();
-          const _size455 = _rtmp3456.size || 0;
-          for (let _i457 = 0; _i457 < _size455; ++_i457) {
-            let elem458 = null;
-            elem458 = new ttypes.VectorEntry();
-            elem458.read(input);
-            this.since.push(elem458);
+          const _rtmp3461 = input.readListBegin();
+          const _size460 = _rtmp3461.size || 0;
+          for (let _i462 = 0; _i462 < _size460; ++_i462) {
+            let elem463 = null;
+            elem463 = new ttypes.VectorEntry();
+            elem463.read(input);
+            this.since.push(elem463);
           }
           input.readListEnd();
         } else {
@@ -14317,13 +14397,13 @@ const ImportRequest = module.exports.ImportRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3460 = input.readListBegin();
-          const _size459 = _rtmp3460.size || 0;
-          for (let _i461 = 0; _i461 < _size459; ++_i461) {
-            let elem462 = null;
-            elem462 = new ttypes.VectorEntry();
-            elem462.read(input);
-            this.seen.push(elem462);
+          const _rtmp3465 = input.readListBegin();
+          const _size464 = _rtmp3465.size || 0;
+          for (let _i466 = 0; _i466 < _size464; ++_i466) {
+            let elem467 = null;
+            elem467 = new ttypes.VectorEntry();
+            elem467.read(input);
+            this.seen.push(elem467);
           }
           input.readListEnd();
         } else {
@@ -14361,10 +14441,10 @@ const ImportRequest = module.exports.ImportRequest = class {
     if (this.since !== null && this.since !== undefined) {
       output.writeFieldBegin('since', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.since.length);
-      for (let iter463 in this.since) {
-        if (this.since.hasOwnProperty(iter463)) {
-          iter463 = this.since[iter463];
-          iter463.write(output);
+      for (let iter468 in this.since) {
+        if (this.since.hasOwnProperty(iter468)) {
+          iter468 = this.since[iter468];
+          iter468.write(output);
         }
       }
       output.writeListEnd();
@@ -14373,10 +14453,10 @@ const ImportRequest = module.exports.ImportRequest = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter464 in this.seen) {
-        if (this.seen.hasOwnProperty(iter464)) {
-          iter464 = this.seen[iter464];
-          iter464.write(output);
+      for (let iter469 in this.seen) {
+        if (this.seen.hasOwnProperty(iter469)) {
+          iter469 = this.seen[iter469];
+          iter469.write(output);
         }
       }
       output.writeListEnd();
@@ -14607,13 +14687,13 @@ const BundleHead = module.exports.BundleHead = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.since = [];
-          const _rtmp3466 = input.readListBegin();
-          const _size465 = _rtmp3466.size || 0;
-          for (let _i467 = 0; _i467 < _size465; ++_i467) {
-            let elem468 = null;
-            elem468 = new ttypes.VectorEntry();
-            elem468.read(input);
-            this.since.push(elem468);
+          const _rtmp3471 = input.readListBegin();
+          const _size470 = _rtmp3471.size || 0;
+          for (let _i472 = 0; _i472 < _size470; ++_i472) {
+            let elem473 = null;
+            elem473 = new ttypes.VectorEntry();
+            elem473.read(input);
+            this.since.push(elem473);
           }
           input.readListEnd();
         } else {
@@ -14651,10 +14731,10 @@ const BundleHead = module.exports.BundleHead = class {
     if (this.since !== null && this.since !== undefined) {
       output.writeFieldBegin('since', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.since.length);
-      for (let iter469 in this.since) {
-        if (this.since.hasOwnProperty(iter469)) {
-          iter469 = this.since[iter469];
-          iter469.write(output);
+      for (let iter474 in this.since) {
+        if (this.since.hasOwnProperty(iter474)) {
+          iter474 = this.since[iter474];
+          iter474.write(output);
         }
       }
       output.writeListEnd();
@@ -14702,12 +14782,12 @@ const BundleSignature = module.exports.BundleSignature = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.certificates = [];
-          const _rtmp3471 = input.readListBegin();
-          const _size470 = _rtmp3471.size || 0;
-          for (let _i472 = 0; _i472 < _size470; ++_i472) {
-            let elem473 = null;
-            elem473 = input.readBinary();
-            this.certificates.push(elem473);
+          const _rtmp3476 = input.readListBegin();
+          const _size475 = _rtmp3476.size || 0;
+          for (let _i477 = 0; _i477 < _size475; ++_i477) {
+            let elem478 = null;
+            elem478 = input.readBinary();
+            this.certificates.push(elem478);
           }
           input.readListEnd();
         } else {
@@ -14735,10 +14815,10 @@ const BundleSignature = module.exports.BundleSignature = class {
     if (this.certificates !== null && this.certificates !== undefined) {
       output.writeFieldBegin('certificates', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRING, this.certificates.length);
-      for (let iter474 in this.certificates) {
-        if (this.certificates.hasOwnProperty(iter474)) {
-          iter474 = this.certificates[iter474];
-          output.writeBinary(iter474);
+      for (let iter479 in this.certificates) {
+        if (this.certificates.hasOwnProperty(iter479)) {
+          iter479 = this.certificates[iter479];
+          output.writeBinary(iter479);
         }
       }
       output.writeListEnd();
@@ -15042,13 +15122,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3476 = input.readListBegin();
-          const _size475 = _rtmp3476.size || 0;
-          for (let _i477 = 0; _i477 < _size475; ++_i477) {
-            let elem478 = null;
-            elem478 = new ttypes.VectorEntry();
-            elem478.read(input);
-            this.seen.push(elem478);
+          const _rtmp3481 = input.readListBegin();
+          const _size480 = _rtmp3481.size || 0;
+          for (let _i482 = 0; _i482 < _size480; ++_i482) {
+            let elem483 = null;
+            elem483 = new ttypes.VectorEntry();
+            elem483.read(input);
+            this.seen.push(elem483);
           }
           input.readListEnd();
         } else {
@@ -15081,13 +15161,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.replaced = [];
-          const _rtmp3480 = input.readListBegin();
-          const _size479 = _rtmp3480.size || 0;
-          for (let _i481 = 0; _i481 < _size479; ++_i481) {
-            let elem482 = null;
-            elem482 = new ttypes.VectorEntry();
-            elem482.read(input);
-            this.replaced.push(elem482);
+          const _rtmp3485 = input.readListBegin();
+          const _size484 = _rtmp3485.size || 0;
+          for (let _i486 = 0; _i486 < _size484; ++_i486) {
+            let elem487 = null;
+            elem487 = new ttypes.VectorEntry();
+            elem487.read(input);
+            this.replaced.push(elem487);
           }
           input.readListEnd();
         } else {
@@ -15112,13 +15192,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 8:
         if (ftype == Thrift.Type.LIST) {
           this.corrections = [];
-          const _rtmp3484 = input.readListBegin();
-          const _size483 = _rtmp3484.size || 0;
-          for (let _i485 = 0; _i485 < _size483; ++_i485) {
-            let elem486 = null;
-            elem486 = new ttypes.Correction();
-            elem486.read(input);
-            this.corrections.push(elem486);
+          const _rtmp3489 = input.readListBegin();
+          const _size488 = _rtmp3489.size || 0;
+          for (let _i490 = 0; _i490 < _size488; ++_i490) {
+            let elem491 = null;
+            elem491 = new ttypes.Correction();
+            elem491.read(input);
+            this.corrections.push(elem491);
           }
           input.readListEnd();
         } else {
@@ -15128,13 +15208,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 9:
         if (ftype == Thrift.Type.LIST) {
           this.starts = [];
-          const _rtmp3488 = input.readListBegin();
-          const _size487 = _rtmp3488.size || 0;
-          for (let _i489 = 0; _i489 < _size487; ++_i489) {
-            let elem490 = null;
-            elem490 = new ttypes.OriginStarts();
-            elem490.read(input);
-            this.starts.push(elem490);
+          const _rtmp3493 = input.readListBegin();
+          const _size492 = _rtmp3493.size || 0;
+          for (let _i494 = 0; _i494 < _size492; ++_i494) {
+            let elem495 = null;
+            elem495 = new ttypes.OriginStarts();
+            elem495.read(input);
+            this.starts.push(elem495);
           }
           input.readListEnd();
         } else {
@@ -15144,13 +15224,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 10:
         if (ftype == Thrift.Type.LIST) {
           this.forks = [];
-          const _rtmp3492 = input.readListBegin();
-          const _size491 = _rtmp3492.size || 0;
-          for (let _i493 = 0; _i493 < _size491; ++_i493) {
-            let elem494 = null;
-            elem494 = new ttypes.Fork();
-            elem494.read(input);
-            this.forks.push(elem494);
+          const _rtmp3497 = input.readListBegin();
+          const _size496 = _rtmp3497.size || 0;
+          for (let _i498 = 0; _i498 < _size496; ++_i498) {
+            let elem499 = null;
+            elem499 = new ttypes.Fork();
+            elem499.read(input);
+            this.forks.push(elem499);
           }
           input.readListEnd();
         } else {
@@ -15160,13 +15240,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 11:
         if (ftype == Thrift.Type.LIST) {
           this.gaps = [];
-          const _rtmp3496 = input.readListBegin();
-          const _size495 = _rtmp3496.size || 0;
-          for (let _i497 = 0; _i497 < _size495; ++_i497) {
-            let elem498 = null;
-            elem498 = new ttypes.Gap();
-            elem498.read(input);
-            this.gaps.push(elem498);
+          const _rtmp3501 = input.readListBegin();
+          const _size500 = _rtmp3501.size || 0;
+          for (let _i502 = 0; _i502 < _size500; ++_i502) {
+            let elem503 = null;
+            elem503 = new ttypes.Gap();
+            elem503.read(input);
+            this.gaps.push(elem503);
           }
           input.readListEnd();
         } else {
@@ -15203,10 +15283,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter499 in this.seen) {
-        if (this.seen.hasOwnProperty(iter499)) {
-          iter499 = this.seen[iter499];
-          iter499.write(output);
+      for (let iter504 in this.seen) {
+        if (this.seen.hasOwnProperty(iter504)) {
+          iter504 = this.seen[iter504];
+          iter504.write(output);
         }
       }
       output.writeListEnd();
@@ -15230,10 +15310,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.replaced !== null && this.replaced !== undefined) {
       output.writeFieldBegin('replaced', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.replaced.length);
-      for (let iter500 in this.replaced) {
-        if (this.replaced.hasOwnProperty(iter500)) {
-          iter500 = this.replaced[iter500];
-          iter500.write(output);
+      for (let iter505 in this.replaced) {
+        if (this.replaced.hasOwnProperty(iter505)) {
+          iter505 = this.replaced[iter505];
+          iter505.write(output);
         }
       }
       output.writeListEnd();
@@ -15252,10 +15332,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.corrections !== null && this.corrections !== undefined) {
       output.writeFieldBegin('corrections', Thrift.Type.LIST, 8);
       output.writeListBegin(Thrift.Type.STRUCT, this.corrections.length);
-      for (let iter501 in this.corrections) {
-        if (this.corrections.hasOwnProperty(iter501)) {
-          iter501 = this.corrections[iter501];
-          iter501.write(output);
+      for (let iter506 in this.corrections) {
+        if (this.corrections.hasOwnProperty(iter506)) {
+          iter506 = this.corrections[iter506];
+          iter506.write(output);
         }
       }
       output.writeListEnd();
@@ -15264,10 +15344,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.starts !== null && this.starts !== undefined) {
       output.writeFieldBegin('starts', Thrift.Type.LIST, 9);
       output.writeListBegin(Thrift.Type.STRUCT, this.starts.length);
-      for (let iter502 in this.starts) {
-        if (this.starts.hasOwnProperty(iter502)) {
-          iter502 = this.starts[iter502];
-          iter502.write(output);
+      for (let iter507 in this.starts) {
+        if (this.starts.hasOwnProperty(iter507)) {
+          iter507 = this.starts[iter507];
+          iter507.write(output);
         }
       }
       output.writeListEnd();
@@ -15276,10 +15356,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.forks !== null && this.forks !== undefined) {
       output.writeFieldBegin('forks', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRUCT, this.forks.length);
-      for (let iter503 in this.forks) {
-        if (this.forks.hasOwnProperty(iter503)) {
-          iter503 = this.forks[iter503];
-          iter503.write(output);
+      for (let iter508 in this.forks) {
+        if (this.forks.hasOwnProperty(iter508)) {
+          iter508 = this.forks[iter508];
+          iter508.write(output);
         }
       }
       output.writeListEnd();
@@ -15288,10 +15368,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.gaps !== null && this.gaps !== undefined) {
       output.writeFieldBegin('gaps', Thrift.Type.LIST, 11);
       output.writeListBegin(Thrift.Type.STRUCT, this.gaps.length);
-      for (let iter504 in this.gaps) {
-        if (this.gaps.hasOwnProperty(iter504)) {
-          iter504 = this.gaps[iter504];
-          iter504.write(output);
+      for (let iter509 in this.gaps) {
+        if (this.gaps.hasOwnProperty(iter509)) {
+          iter509 = this.gaps[iter509];
+          iter509.write(output);
         }
       }
       output.writeListEnd();
@@ -15376,12 +15456,12 @@ const DigestRequest = module.exports.DigestRequest = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.ends = [];
-          const _rtmp3506 = input.readListBegin();
-          const _size505 = _rtmp3506.size || 0;
-          for (let _i507 = 0; _i507 < _size505; ++_i507) {
-            let elem508 = null;
-            elem508 = input.readString();
-            this.ends.push(elem508);
+          const _rtmp3511 = input.readListBegin();
+          const _size510 = _rtmp3511.size || 0;
+          for (let _i512 = 0; _i512 < _size510; ++_i512) {
+            let elem513 = null;
+            elem513 = input.readString();
+            this.ends.push(elem513);
           }
           input.readListEnd();
         } else {
@@ -15433,10 +15513,10 @@ const DigestRequest = module.exports.DigestRequest = class {
     if (this.ends !== null && this.ends !== undefined) {
       output.writeFieldBegin('ends', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRING, this.ends.length);
-      for (let iter509 in this.ends) {
-        if (this.ends.hasOwnProperty(iter509)) {
-          iter509 = this.ends[iter509];
-          output.writeString(iter509);
+      for (let iter514 in this.ends) {
+        if (this.ends.hasOwnProperty(iter514)) {
+          iter514 = this.ends[iter514];
+          output.writeString(iter514);
         }
       }
       output.writeListEnd();
@@ -15500,13 +15580,13 @@ const StoredKey = module.exports.StoredKey = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.writes = [];
-          const _rtmp3511 = input.readListBegin();
-          const _size510 = _rtmp3511.size || 0;
-          for (let _i512 = 0; _i512 < _size510; ++_i512) {
-            let elem513 = null;
-            elem513 = new ttypes.VectorEntry();
-            elem513.read(input);
-            this.writes.push(elem513);
+          const _rtmp3516 = input.readListBegin();
+          const _size515 = _rtmp3516.size || 0;
+          for (let _i517 = 0; _i517 < _size515; ++_i517) {
+            let elem518 = null;
+            elem518 = new ttypes.VectorEntry();
+            elem518.read(input);
+            this.writes.push(elem518);
           }
           input.readListEnd();
         } else {
@@ -15532,10 +15612,10 @@ const StoredKey = module.exports.StoredKey = class {
     if (this.writes !== null && this.writes !== undefined) {
       output.writeFieldBegin('writes', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.writes.length);
-      for (let iter514 in this.writes) {
-        if (this.writes.hasOwnProperty(iter514)) {
-          iter514 = this.writes[iter514];
-          iter514.write(output);
+      for (let iter519 in this.writes) {
+        if (this.writes.hasOwnProperty(iter519)) {
+          iter519 = this.writes[iter519];
+          iter519.write(output);
         }
       }
       output.writeListEnd();
@@ -15686,13 +15766,13 @@ const DigestReply = module.exports.DigestReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.ranges = [];
-          const _rtmp3516 = input.readListBegin();
-          const _size515 = _rtmp3516.size || 0;
-          for (let _i517 = 0; _i517 < _size515; ++_i517) {
-            let elem518 = null;
-            elem518 = new ttypes.RangeDigest();
-            elem518.read(input);
-            this.ranges.push(elem518);
+          const _rtmp3521 = input.readListBegin();
+          const _size520 = _rtmp3521.size || 0;
+          for (let _i522 = 0; _i522 < _size520; ++_i522) {
+            let elem523 = null;
+            elem523 = new ttypes.RangeDigest();
+            elem523.read(input);
+            this.ranges.push(elem523);
           }
           input.readListEnd();
         } else {
@@ -15702,13 +15782,13 @@ const DigestReply = module.exports.DigestReply = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3520 = input.readListBegin();
-          const _size519 = _rtmp3520.size || 0;
-          for (let _i521 = 0; _i521 < _size519; ++_i521) {
-            let elem522 = null;
-            elem522 = new ttypes.VectorEntry();
-            elem522.read(input);
-            this.seen.push(elem522);
+          const _rtmp3525 = input.readListBegin();
+          const _size524 = _rtmp3525.size || 0;
+          for (let _i526 = 0; _i526 < _size524; ++_i526) {
+            let elem527 = null;
+            elem527 = new ttypes.VectorEntry();
+            elem527.read(input);
+            this.seen.push(elem527);
           }
           input.readListEnd();
         } else {
@@ -15736,10 +15816,10 @@ const DigestReply = module.exports.DigestReply = class {
     if (this.ranges !== null && this.ranges !== undefined) {
       output.writeFieldBegin('ranges', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.ranges.length);
-      for (let iter523 in this.ranges) {
-        if (this.ranges.hasOwnProperty(iter523)) {
-          iter523 = this.ranges[iter523];
-          iter523.write(output);
+      for (let iter528 in this.ranges) {
+        if (this.ranges.hasOwnProperty(iter528)) {
+          iter528 = this.ranges[iter528];
+          iter528.write(output);
         }
       }
       output.writeListEnd();
@@ -15748,10 +15828,10 @@ const DigestReply = module.exports.DigestReply = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter524 in this.seen) {
-        if (this.seen.hasOwnProperty(iter524)) {
-          iter524 = this.seen[iter524];
-          iter524.write(output);
+      for (let iter529 in this.seen) {
+        if (this.seen.hasOwnProperty(iter529)) {
+          iter529 = this.seen[iter529];
+          iter529.write(output);
         }
       }
       output.writeListEnd();
@@ -16484,13 +16564,13 @@ const ChangeRequest = module.exports.ChangeRequest = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.changes = [];
-          const _rtmp3526 = input.readListBegin();
-          const _size525 = _rtmp3526.size || 0;
-          for (let _i527 = 0; _i527 < _size525; ++_i527) {
-            let elem528 = null;
-            elem528 = new ttypes.NodeChange();
-            elem528.read(input);
-            this.changes.push(elem528);
+          const _rtmp3531 = input.readListBegin();
+          const _size530 = _rtmp3531.size || 0;
+          for (let _i532 = 0; _i532 < _size530; ++_i532) {
+            let elem533 = null;
+            elem533 = new ttypes.NodeChange();
+            elem533.read(input);
+            this.changes.push(elem533);
           }
           input.readListEnd();
         } else {
@@ -16545,10 +16625,10 @@ const ChangeRequest = module.exports.ChangeRequest = class {
     if (this.changes !== null && this.changes !== undefined) {
       output.writeFieldBegin('changes', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.changes.length);
-      for (let iter529 in this.changes) {
-        if (this.changes.hasOwnProperty(iter529)) {
-          iter529 = this.changes[iter529];
-          iter529.write(output);
+      for (let iter534 in this.changes) {
+        if (this.changes.hasOwnProperty(iter534)) {
+          iter534 = this.changes[iter534];
+          iter534.write(output);
         }
       }
       output.writeListEnd();
@@ -16772,13 +16852,13 @@ const ChangeReply = module.exports.ChangeReply = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.nodes = [];
-          const _rtmp3531 = input.readListBegin();
-          const _size530 = _rtmp3531.size || 0;
-          for (let _i532 = 0; _i532 < _size530; ++_i532) {
-            let elem533 = null;
-            elem533 = new ttypes.ChangedNode();
-            elem533.read(input);
-            this.nodes.push(elem533);
+          const _rtmp3536 = input.readListBegin();
+          const _size535 = _rtmp3536.size || 0;
+          for (let _i537 = 0; _i537 < _size535; ++_i537) {
+            let elem538 = null;
+            elem538 = new ttypes.ChangedNode();
+            elem538.read(input);
+            this.nodes.push(elem538);
           }
           input.readListEnd();
         } else {
@@ -16819,10 +16899,10 @@ const ChangeReply = module.exports.ChangeReply = class {
     if (this.nodes !== null && this.nodes !== undefined) {
       output.writeFieldBegin('nodes', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.nodes.length);
-      for (let iter534 in this.nodes) {
-        if (this.nodes.hasOwnProperty(iter534)) {
-          iter534 = this.nodes[iter534];
-          iter534.write(output);
+      for (let iter539 in this.nodes) {
+        if (this.nodes.hasOwnProperty(iter539)) {
+          iter539 = this.nodes[iter539];
+          iter539.write(output);
         }
       }
       output.writeListEnd();
@@ -16875,13 +16955,13 @@ const ChangeManyRequest = module.exports.ChangeManyRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.requests = [];
-          const _rtmp3536 = input.readListBegin();
-          const _size535 = _rtmp3536.size || 0;
-          for (let _i537 = 0; _i537 < _size535; ++_i537) {
-            let elem538 = null;
-            elem538 = new ttypes.ChangeRequest();
-            elem538.read(input);
-            this.requests.push(elem538);
+          const _rtmp3541 = input.readListBegin();
+          const _size540 = _rtmp3541.size || 0;
+          for (let _i542 = 0; _i542 < _size540; ++_i542) {
+            let elem543 = null;
+            elem543 = new ttypes.ChangeRequest();
+            elem543.read(input);
+            this.requests.push(elem543);
           }
           input.readListEnd();
         } else {
@@ -16909,10 +16989,10 @@ const ChangeManyRequest = module.exports.ChangeManyRequest = class {
     if (this.requests !== null && this.requests !== undefined) {
       output.writeFieldBegin('requests', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.requests.length);
-      for (let iter539 in this.requests) {
-        if (this.requests.hasOwnProperty(iter539)) {
-          iter539 = this.requests[iter539];
-          iter539.write(output);
+      for (let iter544 in this.requests) {
+        if (this.requests.hasOwnProperty(iter544)) {
+          iter544 = this.requests[iter544];
+          iter544.write(output);
         }
       }
       output.writeListEnd();
@@ -16954,13 +17034,13 @@ const ChangeManyReply = module.exports.ChangeManyReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.replies = [];
-          const _rtmp3541 = input.readListBegin();
-          const _size540 = _rtmp3541.size || 0;
-          for (let _i542 = 0; _i542 < _size540; ++_i542) {
-            let elem543 = null;
-            elem543 = new ttypes.ChangeReply();
-            elem543.read(input);
-            this.replies.push(elem543);
+          const _rtmp3546 = input.readListBegin();
+          const _size545 = _rtmp3546.size || 0;
+          for (let _i547 = 0; _i547 < _size545; ++_i547) {
+            let elem548 = null;
+            elem548 = new ttypes.ChangeReply();
+            elem548.read(input);
+            this.replies.push(elem548);
           }
           input.readListEnd();
         } else {
@@ -16984,10 +17064,10 @@ const ChangeManyReply = module.exports.ChangeManyReply = class {
     if (this.replies !== null && this.replies !== undefined) {
       output.writeFieldBegin('replies', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.replies.length);
-      for (let iter544 in this.replies) {
-        if (this.replies.hasOwnProperty(iter544)) {
-          iter544 = this.replies[iter544];
-          iter544.write(output);
+      for (let iter549 in this.replies) {
+        if (this.replies.hasOwnProperty(iter549)) {
+          iter549 = this.replies[iter549];
+          iter549.write(output);
         }
       }
       output.writeListEnd();
@@ -17624,12 +17704,12 @@ const NodeReply = module.exports.NodeReply = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.children = [];
-          const _rtmp3546 = input.readListBegin();
-          const _size545 = _rtmp3546.size || 0;
-          for (let _i547 = 0; _i547 < _size545; ++_i547) {
-            let elem548 = null;
-            elem548 = input.readString();
-            this.children.push(elem548);
+          const _rtmp3551 = input.readListBegin();
+          const _size550 = _rtmp3551.size || 0;
+          for (let _i552 = 0; _i552 < _size550; ++_i552) {
+            let elem553 = null;
+            elem553 = input.readString();
+            this.children.push(elem553);
           }
           input.readListEnd();
         } else {
@@ -17653,13 +17733,13 @@ const NodeReply = module.exports.NodeReply = class {
         case 10:
         if (ftype == Thrift.Type.LIST) {
           this.nodes = [];
-          const _rtmp3550 = input.readListBegin();
-          const _size549 = _rtmp3550.size || 0;
-          for (let _i551 = 0; _i551 < _size549; ++_i551) {
-            let elem552 = null;
-            elem552 = new ttypes.ListedNode();
-            elem552.read(input);
-            this.nodes.push(elem552);
+          const _rtmp3555 = input.readListBegin();
+          const _size554 = _rtmp3555.size || 0;
+          for (let _i556 = 0; _i556 < _size554; ++_i556) {
+            let elem557 = null;
+            elem557 = new ttypes.ListedNode();
+            elem557.read(input);
+            this.nodes.push(elem557);
           }
           input.readListEnd();
         } else {
@@ -17710,10 +17790,10 @@ const NodeReply = module.exports.NodeReply = class {
     if (this.children !== null && this.children !== undefined) {
       output.writeFieldBegin('children', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRING, this.children.length);
-      for (let iter553 in this.children) {
-        if (this.children.hasOwnProperty(iter553)) {
-          iter553 = this.children[iter553];
-          output.writeString(iter553);
+      for (let iter558 in this.children) {
+        if (this.children.hasOwnProperty(iter558)) {
+          iter558 = this.children[iter558];
+          output.writeString(iter558);
         }
       }
       output.writeListEnd();
@@ -17732,10 +17812,10 @@ const NodeReply = module.exports.NodeReply = class {
     if (this.nodes !== null && this.nodes !== undefined) {
       output.writeFieldBegin('nodes', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRUCT, this.nodes.length);
-      for (let iter554 in this.nodes) {
-        if (this.nodes.hasOwnProperty(iter554)) {
-          iter554 = this.nodes[iter554];
-          iter554.write(output);
+      for (let iter559 in this.nodes) {
+        if (this.nodes.hasOwnProperty(iter559)) {
+          iter559 = this.nodes[iter559];
+          iter559.write(output);
         }
       }
       output.writeListEnd();
@@ -18030,13 +18110,13 @@ const WatchNodesReply = module.exports.WatchNodesReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.events = [];
-          const _rtmp3556 = input.readListBegin();
-          const _size555 = _rtmp3556.size || 0;
-          for (let _i557 = 0; _i557 < _size555; ++_i557) {
-            let elem558 = null;
-            elem558 = new ttypes.NodeEvent();
-            elem558.read(input);
-            this.events.push(elem558);
+          const _rtmp3561 = input.readListBegin();
+          const _size560 = _rtmp3561.size || 0;
+          for (let _i562 = 0; _i562 < _size560; ++_i562) {
+            let elem563 = null;
+            elem563 = new ttypes.NodeEvent();
+            elem563.read(input);
+            this.events.push(elem563);
           }
           input.readListEnd();
         } else {
@@ -18078,10 +18158,10 @@ const WatchNodesReply = module.exports.WatchNodesReply = class {
     if (this.events !== null && this.events !== undefined) {
       output.writeFieldBegin('events', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.events.length);
-      for (let iter559 in this.events) {
-        if (this.events.hasOwnProperty(iter559)) {
-          iter559 = this.events[iter559];
-          iter559.write(output);
+      for (let iter564 in this.events) {
+        if (this.events.hasOwnProperty(iter564)) {
+          iter564 = this.events[iter564];
+          iter564.write(output);
         }
       }
       output.writeListEnd();
@@ -18551,12 +18631,12 @@ const PostgresState = module.exports.PostgresState = class {
         case 13:
         if (ftype == Thrift.Type.LIST) {
           this.pendingRestart = [];
-          const _rtmp3561 = input.readListBegin();
-          const _size560 = _rtmp3561.size || 0;
-          for (let _i562 = 0; _i562 < _size560; ++_i562) {
-            let elem563 = null;
-            elem563 = input.readString();
-            this.pendingRestart.push(elem563);
+          const _rtmp3566 = input.readListBegin();
+          const _size565 = _rtmp3566.size || 0;
+          for (let _i567 = 0; _i567 < _size565; ++_i567) {
+            let elem568 = null;
+            elem568 = input.readString();
+            this.pendingRestart.push(elem568);
           }
           input.readListEnd();
         } else {
@@ -18573,12 +18653,12 @@ const PostgresState = module.exports.PostgresState = class {
         case 15:
         if (ftype == Thrift.Type.LIST) {
           this.voters = [];
-          const _rtmp3565 = input.readListBegin();
-          const _size564 = _rtmp3565.size || 0;
-          for (let _i566 = 0; _i566 < _size564; ++_i566) {
-            let elem567 = null;
-            elem567 = input.readI64();
-            this.voters.push(elem567);
+          const _rtmp3570 = input.readListBegin();
+          const _size569 = _rtmp3570.size || 0;
+          for (let _i571 = 0; _i571 < _size569; ++_i571) {
+            let elem572 = null;
+            elem572 = input.readI64();
+            this.voters.push(elem572);
           }
           input.readListEnd();
         } else {
@@ -18603,12 +18683,12 @@ const PostgresState = module.exports.PostgresState = class {
         case 18:
         if (ftype == Thrift.Type.LIST) {
           this.setAside = [];
-          const _rtmp3569 = input.readListBegin();
-          const _size568 = _rtmp3569.size || 0;
-          for (let _i570 = 0; _i570 < _size568; ++_i570) {
-            let elem571 = null;
-            elem571 = input.readString();
-            this.setAside.push(elem571);
+          const _rtmp3574 = input.readListBegin();
+          const _size573 = _rtmp3574.size || 0;
+          for (let _i575 = 0; _i575 < _size573; ++_i575) {
+            let elem576 = null;
+            elem576 = input.readString();
+            this.setAside.push(elem576);
           }
           input.readListEnd();
         } else {
@@ -18689,10 +18769,10 @@ const PostgresState = module.exports.PostgresState = class {
     if (this.pendingRestart !== null && this.pendingRestart !== undefined) {
       output.writeFieldBegin('pendingRestart', Thrift.Type.LIST, 13);
       output.writeListBegin(Thrift.Type.STRING, this.pendingRestart.length);
-      for (let iter572 in this.pendingRestart) {
-        if (this.pendingRestart.hasOwnProperty(iter572)) {
-          iter572 = this.pendingRestart[iter572];
-          output.writeString(iter572);
+      for (let iter577 in this.pendingRestart) {
+        if (this.pendingRestart.hasOwnProperty(iter577)) {
+          iter577 = this.pendingRestart[iter577];
+          output.writeString(iter577);
         }
       }
       output.writeListEnd();
@@ -18706,10 +18786,10 @@ const PostgresState = module.exports.PostgresState = class {
     if (this.voters !== null && this.voters !== undefined) {
       output.writeFieldBegin('voters', Thrift.Type.LIST, 15);
       output.writeListBegin(Thrift.Type.I64, this.voters.length);
-      for (let iter573 in this.voters) {
-        if (this.voters.hasOwnProperty(iter573)) {
-          iter573 = this.voters[iter573];
-          output.writeI64(iter573);
+      for (let iter578 in this.voters) {
+        if (this.voters.hasOwnProperty(iter578)) {
+          iter578 = this.voters[iter578];
+          output.writeI64(iter578);
         }
       }
       output.writeListEnd();
@@ -18728,10 +18808,10 @@ const PostgresState = module.exports.PostgresState = class {
     if (this.setAside !== null && this.setAside !== undefined) {
       output.writeFieldBegin('setAside', Thrift.Type.LIST, 18);
       output.writeListBegin(Thrift.Type.STRING, this.setAside.length);
-      for (let iter574 in this.setAside) {
-        if (this.setAside.hasOwnProperty(iter574)) {
-          iter574 = this.setAside[iter574];
-          output.writeString(iter574);
+      for (let iter579 in this.setAside) {
+        if (this.setAside.hasOwnProperty(iter579)) {
+          iter579 = this.setAside[iter579];
+          output.writeString(iter579);
         }
       }
       output.writeListEnd();
@@ -18892,13 +18972,13 @@ const DormantState = module.exports.DormantState = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3576 = input.readListBegin();
-          const _size575 = _rtmp3576.size || 0;
-          for (let _i577 = 0; _i577 < _size575; ++_i577) {
-            let elem578 = null;
-            elem578 = new ttypes.GroupMember();
-            elem578.read(input);
-            this.members.push(elem578);
+          const _rtmp3581 = input.readListBegin();
+          const _size580 = _rtmp3581.size || 0;
+          for (let _i582 = 0; _i582 < _size580; ++_i582) {
+            let elem583 = null;
+            elem583 = new ttypes.GroupMember();
+            elem583.read(input);
+            this.members.push(elem583);
           }
           input.readListEnd();
         } else {
@@ -18955,10 +19035,10 @@ const DormantState = module.exports.DormantState = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter579 in this.members) {
-        if (this.members.hasOwnProperty(iter579)) {
-          iter579 = this.members[iter579];
-          iter579.write(output);
+      for (let iter584 in this.members) {
+        if (this.members.hasOwnProperty(iter584)) {
+          iter584 = this.members[iter584];
+          iter584.write(output);
         }
       }
       output.writeListEnd();
@@ -19121,12 +19201,12 @@ const GroupLineage = module.exports.GroupLineage = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.ancestors = [];
-          const _rtmp3581 = input.readListBegin();
-          const _size580 = _rtmp3581.size || 0;
-          for (let _i582 = 0; _i582 < _size580; ++_i582) {
-            let elem583 = null;
-            elem583 = input.readString();
-            this.ancestors.push(elem583);
+          const _rtmp3586 = input.readListBegin();
+          const _size585 = _rtmp3586.size || 0;
+          for (let _i587 = 0; _i587 < _size585; ++_i587) {
+            let elem588 = null;
+            elem588 = input.readString();
+            this.ancestors.push(elem588);
           }
           input.readListEnd();
         } else {
@@ -19157,10 +19237,10 @@ const GroupLineage = module.exports.GroupLineage = class {
     if (this.ancestors !== null && this.ancestors !== undefined) {
       output.writeFieldBegin('ancestors', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRING, this.ancestors.length);
-      for (let iter584 in this.ancestors) {
-        if (this.ancestors.hasOwnProperty(iter584)) {
-          iter584 = this.ancestors[iter584];
-          output.writeString(iter584);
+      for (let iter589 in this.ancestors) {
+        if (this.ancestors.hasOwnProperty(iter589)) {
+          iter589 = this.ancestors[iter589];
+          output.writeString(iter589);
         }
       }
       output.writeListEnd();
@@ -19315,13 +19395,13 @@ const GroupState = module.exports.GroupState = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3586 = input.readListBegin();
-          const _size585 = _rtmp3586.size || 0;
-          for (let _i587 = 0; _i587 < _size585; ++_i587) {
-            let elem588 = null;
-            elem588 = new ttypes.GroupMember();
-            elem588.read(input);
-            this.members.push(elem588);
+          const _rtmp3591 = input.readListBegin();
+          const _size590 = _rtmp3591.size || 0;
+          for (let _i592 = 0; _i592 < _size590; ++_i592) {
+            let elem593 = null;
+            elem593 = new ttypes.GroupMember();
+            elem593.read(input);
+            this.members.push(elem593);
           }
           input.readListEnd();
         } else {
@@ -19338,13 +19418,13 @@ const GroupState = module.exports.GroupState = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.progress = [];
-          const _rtmp3590 = input.readListBegin();
-          const _size589 = _rtmp3590.size || 0;
-          for (let _i591 = 0; _i591 < _size589; ++_i591) {
-            let elem592 = null;
-            elem592 = new ttypes.MemberProgress();
-            elem592.read(input);
-            this.progress.push(elem592);
+          const _rtmp3595 = input.readListBegin();
+          const _size594 = _rtmp3595.size || 0;
+          for (let _i596 = 0; _i596 < _size594; ++_i596) {
+            let elem597 = null;
+            elem597 = new ttypes.MemberProgress();
+            elem597.read(input);
+            this.progress.push(elem597);
           }
           input.readListEnd();
         } else {
@@ -19390,12 +19470,12 @@ const GroupState = module.exports.GroupState = class {
         case 13:
         if (ftype == Thrift.Type.LIST) {
           this.copying = [];
-          const _rtmp3594 = input.readListBegin();
-          const _size593 = _rtmp3594.size || 0;
-          for (let _i595 = 0; _i595 < _size593; ++_i595) {
-            let elem596 = null;
-            elem596 = input.readString();
-            this.copying.push(elem596);
+          const _rtmp3599 = input.readListBegin();
+          const _size598 = _rtmp3599.size || 0;
+          for (let _i600 = 0; _i600 < _size598; ++_i600) {
+            let elem601 = null;
+            elem601 = input.readString();
+            this.copying.push(elem601);
           }
           input.readListEnd();
         } else {
@@ -19464,12 +19544,12 @@ const GroupState = module.exports.GroupState = class {
         case 22:
         if (ftype == Thrift.Type.LIST) {
           this.revoked = [];
-          const _rtmp3598 = input.readListBegin();
-          const _size597 = _rtmp3598.size || 0;
-          for (let _i599 = 0; _i599 < _size597; ++_i599) {
-            let elem600 = null;
-            elem600 = input.readI64();
-            this.revoked.push(elem600);
+          const _rtmp3603 = input.readListBegin();
+          const _size602 = _rtmp3603.size || 0;
+          for (let _i604 = 0; _i604 < _size602; ++_i604) {
+            let elem605 = null;
+            elem605 = input.readI64();
+            this.revoked.push(elem605);
           }
           input.readListEnd();
         } else {
@@ -19510,10 +19590,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter601 in this.members) {
-        if (this.members.hasOwnProperty(iter601)) {
-          iter601 = this.members[iter601];
-          iter601.write(output);
+      for (let iter606 in this.members) {
+        if (this.members.hasOwnProperty(iter606)) {
+          iter606 = this.members[iter606];
+          iter606.write(output);
         }
       }
       output.writeListEnd();
@@ -19527,10 +19607,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.progress !== null && this.progress !== undefined) {
       output.writeFieldBegin('progress', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.progress.length);
-      for (let iter602 in this.progress) {
-        if (this.progress.hasOwnProperty(iter602)) {
-          iter602 = this.progress[iter602];
-          iter602.write(output);
+      for (let iter607 in this.progress) {
+        if (this.progress.hasOwnProperty(iter607)) {
+          iter607 = this.progress[iter607];
+          iter607.write(output);
         }
       }
       output.writeListEnd();
@@ -19564,10 +19644,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.copying !== null && this.copying !== undefined) {
       output.writeFieldBegin('copying', Thrift.Type.LIST, 13);
       output.writeListBegin(Thrift.Type.STRING, this.copying.length);
-      for (let iter603 in this.copying) {
-        if (this.copying.hasOwnProperty(iter603)) {
-          iter603 = this.copying[iter603];
-          output.writeString(iter603);
+      for (let iter608 in this.copying) {
+        if (this.copying.hasOwnProperty(iter608)) {
+          iter608 = this.copying[iter608];
+          output.writeString(iter608);
         }
       }
       output.writeListEnd();
@@ -19616,10 +19696,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.revoked !== null && this.revoked !== undefined) {
       output.writeFieldBegin('revoked', Thrift.Type.LIST, 22);
       output.writeListBegin(Thrift.Type.I64, this.revoked.length);
-      for (let iter604 in this.revoked) {
-        if (this.revoked.hasOwnProperty(iter604)) {
-          iter604 = this.revoked[iter604];
-          output.writeI64(iter604);
+      for (let iter609 in this.revoked) {
+        if (this.revoked.hasOwnProperty(iter609)) {
+          iter609 = this.revoked[iter609];
+          output.writeI64(iter609);
         }
       }
       output.writeListEnd();
@@ -19699,13 +19779,13 @@ const FoundRequest = module.exports.FoundRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3606 = input.readListBegin();
-          const _size605 = _rtmp3606.size || 0;
-          for (let _i607 = 0; _i607 < _size605; ++_i607) {
-            let elem608 = null;
-            elem608 = new ttypes.GroupMember();
-            elem608.read(input);
-            this.members.push(elem608);
+          const _rtmp3611 = input.readListBegin();
+          const _size610 = _rtmp3611.size || 0;
+          for (let _i612 = 0; _i612 < _size610; ++_i612) {
+            let elem613 = null;
+            elem613 = new ttypes.GroupMember();
+            elem613.read(input);
+            this.members.push(elem613);
           }
           input.readListEnd();
         } else {
@@ -19748,10 +19828,10 @@ const FoundRequest = module.exports.FoundRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter609 in this.members) {
-        if (this.members.hasOwnProperty(iter609)) {
-          iter609 = this.members[iter609];
-          iter609.write(output);
+      for (let iter614 in this.members) {
+        if (this.members.hasOwnProperty(iter614)) {
+          iter614 = this.members[iter614];
+          iter614.write(output);
         }
       }
       output.writeListEnd();
@@ -19793,13 +19873,13 @@ const MembersRequest = module.exports.MembersRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3611 = input.readListBegin();
-          const _size610 = _rtmp3611.size || 0;
-          for (let _i612 = 0; _i612 < _size610; ++_i612) {
-            let elem613 = null;
-            elem613 = new ttypes.GroupMember();
-            elem613.read(input);
-            this.members.push(elem613);
+          const _rtmp3616 = input.readListBegin();
+          const _size615 = _rtmp3616.size || 0;
+          for (let _i617 = 0; _i617 < _size615; ++_i617) {
+            let elem618 = null;
+            elem618 = new ttypes.GroupMember();
+            elem618.read(input);
+            this.members.push(elem618);
           }
           input.readListEnd();
         } else {
@@ -19823,10 +19903,10 @@ const MembersRequest = module.exports.MembersRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter614 in this.members) {
-        if (this.members.hasOwnProperty(iter614)) {
-          iter614 = this.members[iter614];
-          iter614.write(output);
+      for (let iter619 in this.members) {
+        if (this.members.hasOwnProperty(iter619)) {
+          iter619 = this.members[iter619];
+          iter619.write(output);
         }
       }
       output.writeListEnd();
@@ -20230,13 +20310,13 @@ const MemberProbe = module.exports.MemberProbe = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.addresses = [];
-          const _rtmp3616 = input.readListBegin();
-          const _size615 = _rtmp3616.size || 0;
-          for (let _i617 = 0; _i617 < _size615; ++_i617) {
-            let elem618 = null;
-            elem618 = new ttypes.MemberAddress();
-            elem618.read(input);
-            this.addresses.push(elem618);
+          const _rtmp3621 = input.readListBegin();
+          const _size620 = _rtmp3621.size || 0;
+          for (let _i622 = 0; _i622 < _size620; ++_i622) {
+            let elem623 = null;
+            elem623 = new ttypes.MemberAddress();
+            elem623.read(input);
+            this.addresses.push(elem623);
           }
           input.readListEnd();
         } else {
@@ -20246,12 +20326,12 @@ const MemberProbe = module.exports.MemberProbe = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.unreachable = [];
-          const _rtmp3620 = input.readListBegin();
-          const _size619 = _rtmp3620.size || 0;
-          for (let _i621 = 0; _i621 < _size619; ++_i621) {
-            let elem622 = null;
-            elem622 = input.readI64();
-            this.unreachable.push(elem622);
+          const _rtmp3625 = input.readListBegin();
+          const _size624 = _rtmp3625.size || 0;
+          for (let _i626 = 0; _i626 < _size624; ++_i626) {
+            let elem627 = null;
+            elem627 = input.readI64();
+            this.unreachable.push(elem627);
           }
           input.readListEnd();
         } else {
@@ -20298,10 +20378,10 @@ const MemberProbe = module.exports.MemberProbe = class {
     if (this.addresses !== null && this.addresses !== undefined) {
       output.writeFieldBegin('addresses', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.addresses.length);
-      for (let iter623 in this.addresses) {
-        if (this.addresses.hasOwnProperty(iter623)) {
-          iter623 = this.addresses[iter623];
-          iter623.write(output);
+      for (let iter628 in this.addresses) {
+        if (this.addresses.hasOwnProperty(iter628)) {
+          iter628 = this.addresses[iter628];
+          iter628.write(output);
         }
       }
       output.writeListEnd();
@@ -20310,10 +20390,10 @@ const MemberProbe = module.exports.MemberProbe = class {
     if (this.unreachable !== null && this.unreachable !== undefined) {
       output.writeFieldBegin('unreachable', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.I64, this.unreachable.length);
-      for (let iter624 in this.unreachable) {
-        if (this.unreachable.hasOwnProperty(iter624)) {
-          iter624 = this.unreachable[iter624];
-          output.writeI64(iter624);
+      for (let iter629 in this.unreachable) {
+        if (this.unreachable.hasOwnProperty(iter629)) {
+          iter629 = this.unreachable[iter629];
+          output.writeI64(iter629);
         }
       }
       output.writeListEnd();
@@ -20438,12 +20518,12 @@ const TellRequest = module.exports.TellRequest = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.ancestors = [];
-          const _rtmp3626 = input.readListBegin();
-          const _size625 = _rtmp3626.size || 0;
-          for (let _i627 = 0; _i627 < _size625; ++_i627) {
-            let elem628 = null;
-            elem628 = input.readString();
-            this.ancestors.push(elem628);
+          const _rtmp3631 = input.readListBegin();
+          const _size630 = _rtmp3631.size || 0;
+          for (let _i632 = 0; _i632 < _size630; ++_i632) {
+            let elem633 = null;
+            elem633 = input.readString();
+            this.ancestors.push(elem633);
           }
           input.readListEnd();
         } else {
@@ -20494,10 +20574,10 @@ const TellRequest = module.exports.TellRequest = class {
     if (this.ancestors !== null && this.ancestors !== undefined) {
       output.writeFieldBegin('ancestors', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRING, this.ancestors.length);
-      for (let iter629 in this.ancestors) {
-        if (this.ancestors.hasOwnProperty(iter629)) {
-          iter629 = this.ancestors[iter629];
-          output.writeString(iter629);
+      for (let iter634 in this.ancestors) {
+        if (this.ancestors.hasOwnProperty(iter634)) {
+          iter634 = this.ancestors[iter634];
+          output.writeString(iter634);
         }
       }
       output.writeListEnd();
@@ -20662,13 +20742,13 @@ const ResumeRequest = module.exports.ResumeRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3631 = input.readListBegin();
-          const _size630 = _rtmp3631.size || 0;
-          for (let _i632 = 0; _i632 < _size630; ++_i632) {
-            let elem633 = null;
-            elem633 = new ttypes.GroupMember();
-            elem633.read(input);
-            this.members.push(elem633);
+          const _rtmp3636 = input.readListBegin();
+          const _size635 = _rtmp3636.size || 0;
+          for (let _i637 = 0; _i637 < _size635; ++_i637) {
+            let elem638 = null;
+            elem638 = new ttypes.GroupMember();
+            elem638.read(input);
+            this.members.push(elem638);
           }
           input.readListEnd();
         } else {
@@ -20711,10 +20791,10 @@ const ResumeRequest = module.exports.ResumeRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter634 in this.members) {
-        if (this.members.hasOwnProperty(iter634)) {
-          iter634 = this.members[iter634];
-          iter634.write(output);
+      for (let iter639 in this.members) {
+        if (this.members.hasOwnProperty(iter639)) {
+          iter639 = this.members[iter639];
+          iter639.write(output);
         }
       }
       output.writeListEnd();
@@ -21561,13 +21641,13 @@ const SqlAnswer = module.exports.SqlAnswer = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.columns = [];
-          const _rtmp3636 = input.readListBegin();
-          const _size635 = _rtmp3636.size || 0;
-          for (let _i637 = 0; _i637 < _size635; ++_i637) {
-            let elem638 = null;
-            elem638 = new ttypes.SqlColumn();
-            elem638.read(input);
-            this.columns.push(elem638);
+          const _rtmp3641 = input.readListBegin();
+          const _size640 = _rtmp3641.size || 0;
+          for (let _i642 = 0; _i642 < _size640; ++_i642) {
+            let elem643 = null;
+            elem643 = new ttypes.SqlColumn();
+            elem643.read(input);
+            this.columns.push(elem643);
           }
           input.readListEnd();
         } else {
@@ -21577,21 +21657,21 @@ const SqlAnswer = module.exports.SqlAnswer = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.rows = [];
-          const _rtmp3640 = input.readListBegin();
-          const _size639 = _rtmp3640.size || 0;
-          for (let _i641 = 0; _i641 < _size639; ++_i641) {
-            let elem642 = null;
-            elem642 = [];
-            const _rtmp3644 = input.readListBegin();
-            const _size643 = _rtmp3644.size || 0;
-            for (let _i645 = 0; _i645 < _size643; ++_i645) {
-              let elem646 = null;
-              elem646 = new ttypes.SqlValue();
-              elem646.read(input);
-              elem642.push(elem646);
+          const _rtmp3645 = input.readListBegin();
+          const _size644 = _rtmp3645.size || 0;
+          for (let _i646 = 0; _i646 < _size644; ++_i646) {
+            let elem647 = null;
+            elem647 = [];
+            const _rtmp3649 = input.readListBegin();
+            const _size648 = _rtmp3649.size || 0;
+            for (let _i650 = 0; _i650 < _size648; ++_i650) {
+              let elem651 = null;
+              elem651 = new ttypes.SqlValue();
+              elem651.read(input);
+              elem647.push(elem651);
             }
             input.readListEnd();
-            this.rows.push(elem642);
+            this.rows.push(elem647);
           }
           input.readListEnd();
         } else {
@@ -21642,10 +21722,10 @@ const SqlAnswer = module.exports.SqlAnswer = class {
     if (this.columns !== null && this.columns !== undefined) {
       output.writeFieldBegin('columns', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.columns.length);
-      for (let iter647 in this.columns) {
-        if (this.columns.hasOwnProperty(iter647)) {
-          iter647 = this.columns[iter647];
-          iter647.write(output);
+      for (let iter652 in this.columns) {
+        if (this.columns.hasOwnProperty(iter652)) {
+          iter652 = this.columns[iter652];
+          iter652.write(output);
         }
       }
       output.writeListEnd();
@@ -21654,14 +21734,14 @@ const SqlAnswer = module.exports.SqlAnswer = class {
     if (this.rows !== null && this.rows !== undefined) {
       output.writeFieldBegin('rows', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.LIST, this.rows.length);
-      for (let iter648 in this.rows) {
-        if (this.rows.hasOwnProperty(iter648)) {
-          iter648 = this.rows[iter648];
-          output.writeListBegin(Thrift.Type.STRUCT, iter648.length);
-          for (let iter649 in iter648) {
-            if (iter648.hasOwnProperty(iter649)) {
-              iter649 = iter648[iter649];
-              iter649.write(output);
+      for (let iter653 in this.rows) {
+        if (this.rows.hasOwnProperty(iter653)) {
+          iter653 = this.rows[iter653];
+          output.writeListBegin(Thrift.Type.STRUCT, iter653.length);
+          for (let iter654 in iter653) {
+            if (iter653.hasOwnProperty(iter654)) {
+              iter654 = iter653[iter654];
+              iter654.write(output);
             }
           }
           output.writeListEnd();
@@ -21820,13 +21900,13 @@ const SqlRequest = module.exports.SqlRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.parameters = [];
-          const _rtmp3651 = input.readListBegin();
-          const _size650 = _rtmp3651.size || 0;
-          for (let _i652 = 0; _i652 < _size650; ++_i652) {
-            let elem653 = null;
-            elem653 = new ttypes.SqlParameter();
-            elem653.read(input);
-            this.parameters.push(elem653);
+          const _rtmp3656 = input.readListBegin();
+          const _size655 = _rtmp3656.size || 0;
+          for (let _i657 = 0; _i657 < _size655; ++_i657) {
+            let elem658 = null;
+            elem658 = new ttypes.SqlParameter();
+            elem658.read(input);
+            this.parameters.push(elem658);
           }
           input.readListEnd();
         } else {
@@ -21954,10 +22034,10 @@ const SqlRequest = module.exports.SqlRequest = class {
     if (this.parameters !== null && this.parameters !== undefined) {
       output.writeFieldBegin('parameters', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.parameters.length);
-      for (let iter654 in this.parameters) {
-        if (this.parameters.hasOwnProperty(iter654)) {
-          iter654 = this.parameters[iter654];
-          iter654.write(output);
+      for (let iter659 in this.parameters) {
+        if (this.parameters.hasOwnProperty(iter659)) {
+          iter659 = this.parameters[iter659];
+          iter659.write(output);
         }
       }
       output.writeListEnd();
@@ -22507,13 +22587,13 @@ const SqlDatabases = module.exports.SqlDatabases = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.databases = [];
-          const _rtmp3656 = input.readListBegin();
-          const _size655 = _rtmp3656.size || 0;
-          for (let _i657 = 0; _i657 < _size655; ++_i657) {
-            let elem658 = null;
-            elem658 = new ttypes.SqlDatabaseState();
-            elem658.read(input);
-            this.databases.push(elem658);
+          const _rtmp3661 = input.readListBegin();
+          const _size660 = _rtmp3661.size || 0;
+          for (let _i662 = 0; _i662 < _size660; ++_i662) {
+            let elem663 = null;
+            elem663 = new ttypes.SqlDatabaseState();
+            elem663.read(input);
+            this.databases.push(elem663);
           }
           input.readListEnd();
         } else {
@@ -22537,10 +22617,10 @@ const SqlDatabases = module.exports.SqlDatabases = class {
     if (this.databases !== null && this.databases !== undefined) {
       output.writeFieldBegin('databases', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.databases.length);
-      for (let iter659 in this.databases) {
-        if (this.databases.hasOwnProperty(iter659)) {
-          iter659 = this.databases[iter659];
-          iter659.write(output);
+      for (let iter664 in this.databases) {
+        if (this.databases.hasOwnProperty(iter664)) {
+          iter664 = this.databases[iter664];
+          iter664.write(output);
         }
       }
       output.writeListEnd();

@@ -15,6 +15,7 @@ import {
   withRepeat,
 } from '../compaction/summary.js';
 import { isFarRetry, mergeWrites, unfold } from '../compaction/trail.js';
+import type { Listed } from '../conflicts/conflict-index.js';
 import { dropAllCopies, recordOverruled } from '../log/device-writes.js';
 import { setsValue } from '../log/effects.js';
 import { startOf } from '../log/key-history.js';
@@ -63,9 +64,12 @@ export function buildPage<Op, Value>(log: WriteLog<Op, Value>, request: PageRequ
   const page = { time: log.baseTime, vector: log.baseVector.clone(), after, entries, upTo };
   if (!hasArchive) return page;
   let room = PAGE_BYTES_MAX;
+  const open = new Map<string, ReadonlySet<Listed>>();
   const lost = log.ledger.all.filter((conflict) => {
     if (!isWithin(conflict.key, page) || writesOf(conflict).every(hasCompacted)) return false;
-    if (log.ledger.isDismissed(conflict)) return false;
+    if (!open.has(conflict.key)) open.set(conflict.key, new Set(log.conflicts.on(conflict.key)));
+    // It may be dismissed or retracted by a write in the log.
+    if (open.get(conflict.key)?.has(conflict) !== true) return false;
     room -= conflict.key.length + log.rules.machine.sizeOf(conflict.operation);
     return room >= 0;
   });

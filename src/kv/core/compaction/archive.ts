@@ -12,8 +12,11 @@ const CONFLICTS = `${ARCHIVE_KEYS}c`;
 const HELD_TRAILS = `${ARCHIVE_KEYS}r`;
 const ARCHIVE_END = `${ARCHIVE_KEYS}z`;
 
-/** The prefixes of the records that are only bytes: the starts of each origin, and staged snapshot pages. */
-const RECORDS = { starts: `${ARCHIVE_KEYS}s`, pages: `${ARCHIVE_KEYS}p` } as const;
+/**
+ * The prefixes of the records that are only bytes: the starts of each origin, and staged snapshot pages. The record of a key
+ * with conflicts in the log is only a name.
+ */
+const RECORDS = { starts: `${ARCHIVE_KEYS}s`, pages: `${ARCHIVE_KEYS}p`, contested: `${ARCHIVE_KEYS}k` } as const;
 
 type RecordKind = keyof typeof RECORDS;
 
@@ -149,10 +152,10 @@ export class Archive<Op> {
   setRecord(
     kind: RecordKind,
     name: string,
-    record: { readonly stamp: AcceptStamp; readonly bytes: Uint8Array } | null,
+    record: { readonly stamp: AcceptStamp; readonly bytes?: Uint8Array } | null,
   ): void {
     const key = RECORDS[kind] + name;
-    if (record === null) return this.#set(key, null);
+    if (record?.bytes === undefined) return this.#set(key, record && this.#entryOf(key, record.stamp));
     this.#set(key, {
       ...this.#entryOf(key, record.stamp),
       summary: { ...NO_WRITES, trail: { upTo: 1, bytes: record.bytes } },

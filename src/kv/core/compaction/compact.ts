@@ -154,7 +154,8 @@ function compactKey<Op, Value>(
   }
   if (isPrefix) log.remove(key, 0, due.length);
   else for (const write of due) log.drop(write);
-  if (base !== before || (base !== null && base === stored && machine.isDelete(base.operation))) log.setBase(key, base);
+  if (base !== before || (base !== null && base === stored && machine.isDelete(base.operation)))
+    log.setCompacted(key, base);
 }
 
 /** The writes on one key that one step compacts. */

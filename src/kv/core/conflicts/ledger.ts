@@ -10,12 +10,9 @@ import { nameOf } from '../log/outcomes.js';
 import { isOverruled } from '../log/overruling.js';
 import type { Conflict } from '../messages/conflict.js';
 import type { ReplicaStorage } from '../ports.js';
-import { VersionVector } from '../version-vector.js';
-import { type AcceptStamp, dateOf, hasSameStamp, nameStamp, nameWrite, type Write } from '../write.js';
-import { conflictOf, losersOf } from './losers.js';
-
-/** How many writes after the compacted ones are searched for a patch that overwrites one of these. */
-const PATCHES_AHEAD = 256;
+import type { VersionVector } from '../version-vector.js';
+import { type AcceptStamp, dateOf, hasSameStamp, marked, nameStamp, nameWrite, type Write } from '../write.js';
+import { conflictOf, losersOf, retractedBy, withInputs } from './losers.js';
 
 /** The part of the write log that the ledger uses. */
 interface LedgerLog<Op, Value> {
@@ -24,6 +21,9 @@ interface LedgerLog<Op, Value> {
   readonly limits: CoreLimits;
   readonly archive: Archive<Op>;
   readonly replaced: VersionVector;
+  readonly seen: VersionVector;
+  readonly baseTime: number;
+  readonly conflicts: { recorded(key: string): void };
 }
 
 interface Entry<Op> {
@@ -41,7 +41,9 @@ interface Arrival {
   readonly isKnown: boolean;
 }
 
-type Label<Op> = [at: number, conflict: Omit<Conflict<Op>, 'operation'>];
+const NONE: readonly never[] = [];
+
+type Label<Op> = [at: number, conflict: Omit<Conflict<Op>, 'operation' | 'causes'>];
 
 /** Stores the conflicts that the log cannot show, because one of their writes is compacted. */
 export class Ledger<Op, Value> {
@@ -50,6 +52,7 @@ export class Ledger<Op, Value> {
   /** By the name of the losing write, oldest first. Loaded on first use. */
   #loaded: Map<string, Entry<Op>> | null = null;
   #bytes = 0;
+  readonly #byKey = new Map<string, Set<Conflict<Op>>>();
   /** By client, the conflicts that it lost. Built on first use after a change. */
   #byLoser: Map<string, Conflict<Op>[]> | null = null;
   /** The batch parts that arrived too late for their position, since the last call of `completeBatches`. */
@@ -68,6 +71,27 @@ export class Ledger<Op, Value> {
 
   get all(): readonly Conflict<Op>[] {
     return Array.from(this.#entries.values(), ({ conflict }) => conflict);
+  }
+
+  /** The keys that have conflicts. */
+  get keys(): Iterable<string> {
+    return this.size === 0 ? [] : this.#byKey.keys();
+  }
+
+  /** The conflicts of one key. */
+  on(key: string): readonly Conflict<Op>[] {
+    const conflicts = this.size === 0 ? undefined : this.#byKey.get(key);
+    return conflicts === undefined ? NONE : [...conflicts];
+  }
+
+  /** The accept time up to which a new write must spare its client's writes. Other replicas may have them in their logs. */
+  sparedBy({ key, client }: Write<Op>): number {
+    let spared = 0;
+    for (const { lost, winner } of (this.size === 0 ? undefined : this.#byKey.get(key)) ?? NONE) {
+      const won = winner?.client === client ? winner.stamp.acceptTime : 0;
+      spared = Math.max(spared, this.#log.baseTime, lost.stamp.acceptTime, won);
+    }
+    return spared;
   }
 
   /** `device` is a result of `deviceOfClient`. */
@@ -91,7 +115,7 @@ export class Ledger<Op, Value> {
 
   /** `isShifted` is true if the conflict is listed under an earlier stamp than its own. */
   add(conflict: Conflict<Op>, isShifted = false): void {
-    const { operation, ...rest } = conflict;
+    const { operation, causes = [], ...rest } = conflict;
     const { key, lost } = rest;
     const known = this.find(key, lost.stamp);
     const { isTotal, equal } = this.#log.rules.machine;
@@ -105,8 +129,12 @@ export class Ledger<Op, Value> {
     this.#remove(nameWrite({ key, ...lost.stamp }));
     const at = this.#uptime();
     const label = JSON.stringify([at, rest] satisfies Label<Op>);
-    this.#log.archive.setConflict(label, { ...lost.stamp, client: lost.client, clientTime: 0, key, operation });
+    const write = { ...lost.stamp, client: lost.client, clientTime: 0, key, operation };
+    // The label is a key of the storage, and has no room for the causes. They are stored as the names of the write.
+    const overToo = causes.filter(({ acceptTime }) => acceptTime <= write.acceptTime);
+    this.#log.archive.setConflict(label, overToo.length === 0 ? write : { ...write, overToo });
     this.#index(this.#entries, { conflict, at, label });
+    this.#log.conflicts.recorded(key);
     const { conflictsMax, conflictBytesMax } = this.#log.limits;
     this.evicted += this.#dropWhile(() => this.size > conflictsMax || this.#bytes > conflictBytesMax);
   }
@@ -131,22 +159,31 @@ export class Ledger<Op, Value> {
     return this.#dropWhile(({ at }) => at + this.#log.limits.conflictMsMax <= this.#uptime()) > 0;
   }
 
+  /** The compacted delete that precedes the writes of a key without a base, as a plain write; null if there is none. */
+  deleteBefore([first]: readonly Write<Op>[]): Write<Op> | null {
+    const { archive, rules } = this.#log;
+    const tombstone = first === undefined ? null : archive.tombstone(first.key);
+    return first && tombstone && rules.order(tombstone, first) < 0 ? marked(tombstone, false, false) : null;
+  }
+
   /** Records the losers among the first `count` writes of `history`, which are about to be compacted. */
-  compacting(base: Write<Op> | null, history: readonly Write<Op>[], count: number): void {
-    const { rules, replaced } = this.#log;
+  compacting(stored: Write<Op> | null, history: readonly Write<Op>[], count: number): void {
+    const { rules, replaced, seen } = this.#log;
     const { order } = rules;
     const { isBlind, isPatch, dismissed } = rules.machine;
     const last = history[count - 1] as Write<Op>;
-    const isAlone = history.length === 1 && !needsReplay(base, last, rules);
+    for (const { key, lost } of retractedBy(history, this.on(last.key), rules))
+      this.#remove(nameWrite({ key, ...lost.stamp }));
+    const isAlone = history.length === 1 && !needsReplay(stored, last, rules);
     if (isAlone && isBlind(last.operation) && !isOverruled(last, rules.machine)) return;
+    const base = stored ?? this.deleteBefore(history);
     const due = history.slice(0, count);
-    const ahead = due.some(({ operation }) => isPatch(operation)) ? PATCHES_AHEAD : 0;
-    const end = Math.max(count + ahead, history.findLastIndex(({ operation }) => isBlind(operation)) + 1);
-    const relevant = history.slice(0, end);
-    for (const loser of losersOf(base, relevant, rules, false)) {
+    const decides = ({ operation }: Write<Op>): boolean => isBlind(operation) || isPatch(operation);
+    const relevant = history.slice(0, Math.max(count, history.findLastIndex(decides) + 1));
+    for (const loser of withInputs(losersOf(base, relevant, rules, false), { base, history }, seen, rules)) {
       // A loser from the trail is shown only while the late write is in the log.
       if (order(loser.write, last) <= 0 || !relevant.includes(loser.write, count))
-        this.add(conflictOf(loser, base, relevant, { order, replaced, told: NOTHING }));
+        this.add(conflictOf(loser, base, relevant, { order, replaced }));
     }
     if (base?.summary !== undefined) this.#listOvertaken(base, due);
     for (const { key, operation } of due) {
@@ -203,7 +240,9 @@ export class Ledger<Op, Value> {
       if (!isBlind || isKnown || knows(write, base) || machine.isDelete(base.operation)) return;
       if (isExpired(startOf(base, rules), dateOf(write))) return;
       const isBetween = (other: Write<Op>): boolean => order(base, other) < 0 && order(other, write) < 0;
-      const isFirst = !storage.history(write.key).some((other) => isBetween(other) && machine.isBlind(other.operation));
+      const overwrites = (other: Write<Op>): boolean =>
+        machine.isBlind(other.operation) && !isOverruled(other, machine);
+      const isFirst = !storage.history(write.key).some((other) => isBetween(other) && overwrites(other));
       if (isFirst) this.overwritten(base, write);
       return;
     }
@@ -237,7 +276,7 @@ export class Ledger<Op, Value> {
     const { rules, replaced } = this.#log;
     const losersIn = (of: Write<Op>): readonly Conflict<Op>[] => {
       const { floor, writes } = unfold(of, rules);
-      const evidence = { order: rules.order, replaced, told: NOTHING };
+      const evidence = { order: rules.order, replaced };
       return losersOf(floor, writes, rules, false).map((loser) => conflictOf(loser, floor, writes, evidence));
     };
     const listed = new Set(sides.flatMap(losersIn).map(({ lost }) => nameStamp(lost.stamp)));
@@ -280,18 +319,11 @@ export class Ledger<Op, Value> {
     }
   }
 
-  /** True if the log has a dismissal of the conflict. */
-  isDismissed({ key, lost }: Conflict<Op>): boolean {
-    const { storage, rules } = this.#log;
-    const name = nameStamp(lost.stamp);
-    return storage.history(key).some(({ operation }) => rules.machine.dismissed(operation) === name);
-  }
-
   get #entries(): Map<string, Entry<Op>> {
     if (this.#loaded !== null) return this.#loaded;
-    const entries = this.#log.archive.conflicts().map(([label, { operation }]) => {
+    const entries = this.#log.archive.conflicts().map(([label, { operation, overToo: causes }]) => {
       const [at, rest] = JSON.parse(label) as Label<Op>;
-      return { conflict: { ...rest, operation }, at, label };
+      return { conflict: { ...rest, operation, ...(causes && { causes }) }, at, label };
     });
     this.#loaded = new Map();
     for (const entry of entries.sort((a, b) => a.at - b.at)) this.#index(this.#loaded, entry);
@@ -299,7 +331,9 @@ export class Ledger<Op, Value> {
   }
 
   #index(entries: Map<string, Entry<Op>>, entry: Entry<Op>): void {
-    entries.set(nameWrite({ key: entry.conflict.key, ...entry.conflict.lost.stamp }), entry);
+    const { key, lost } = entry.conflict;
+    entries.set(nameWrite({ key, ...lost.stamp }), entry);
+    this.#byKey.set(key, (this.#byKey.get(key) ?? new Set()).add(entry.conflict));
     this.#bytes += this.#bytesOf(entry);
     this.#byLoser = null;
   }
@@ -321,11 +355,13 @@ export class Ledger<Op, Value> {
   #remove(name: string): void {
     const entry = this.#entries.get(name);
     if (entry === undefined) return;
+    const { key } = entry.conflict;
     this.#entries.delete(name);
+    this.#byKey.get(key)?.delete(entry.conflict);
+    if (this.#byKey.get(key)?.size === 0) this.#byKey.delete(key);
+    this.#log.conflicts.recorded(key);
     this.#bytes -= this.#bytesOf(entry);
     this.#byLoser = null;
     this.#log.archive.setConflict(entry.label, null);
   }
 }
-
-const NOTHING = new VersionVector();

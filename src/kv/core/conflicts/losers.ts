@@ -1,27 +1,26 @@
 import { isDeviceClient } from '../../../base/device-id.js';
-import type { ClientId, Origin } from '../../../base/ids.js';
+import type { Origin } from '../../../base/ids.js';
+import { stampsOf } from '../compaction/summary.js';
 import { needsReplay, replayOf, unfold } from '../compaction/trail.js';
-import { knows, SeenWrites } from '../log/causality.js';
+import { hasSeen, knows, sparedBy } from '../log/causality.js';
 import { positionOf } from '../log/key-history.js';
 import type { KeyRules } from '../log/key-rules.js';
 import { isDecidedByBase, nameOf, outcomesOf } from '../log/outcomes.js';
 import type { Concurrent, Conflict, LossRule } from '../messages/conflict.js';
 import type { Fate, WriteName } from '../messages/history.js';
-import type { VersionVector } from '../version-vector.js';
-import { hasMetadata, hasSameStamp, type StampOrder, type Write } from '../write.js';
-
-/** A patch is compared with this many concurrent patches of each origin. */
-const PATCHES_MAX = 64;
+import type { KeyEntry } from '../ports.js';
+import { VersionVector } from '../version-vector.js';
+import { type AcceptStamp, hasMetadata, hasSameStamp, type StampOrder, type Write } from '../write.js';
+import { LaterWrites, Replacers } from './later-writes.js';
 
 interface Evidence {
   readonly order: StampOrder;
   readonly replaced: VersionVector;
-  readonly told: VersionVector;
   readonly namesOverwritten?: (origin: Origin) => boolean;
 }
 
 export function conflictOf<Op>(
-  { write, rule, winner }: Loser<Op>,
+  { write, rule, winner, causes }: Loser<Op>,
   base: Write<Op> | null,
   history: readonly Write<Op>[],
   evidence: Evidence,
@@ -29,16 +28,16 @@ export function conflictOf<Op>(
   const there = winner === null ? undefined : history[positionOf(history, winner.stamp, evidence.order)];
   const other = winner !== null && there !== undefined && hasSameStamp(there, winner.stamp) ? there : base;
   const concurrent = other === null ? 'unknown' : areConcurrent(write, other, rule, evidence);
-  return { key: write.key, lost: nameOf(write), operation: write.operation, rule, winner, concurrent };
+  const conflict = { key: write.key, lost: nameOf(write), operation: write.operation, rule, winner, concurrent };
+  return causes.length === 0 ? conflict : { ...conflict, causes };
 }
 
 /**
  * Determines whether two writes are concurrent. A blind winner names the writes that it overwrote (except in edition
- * 1), so an unnamed loser is concurrent. Otherwise the client's vector may decide: vectors are only replicated whole,
- * so if one covers the later write but not the earlier, the later write's origin had not claimed the earlier.
+ * 1), so an unnamed loser is concurrent.
  */
 function areConcurrent<Op>(lost: Write<Op>, winner: Write<Op>, rule: LossRule, evidence: Evidence): Concurrent {
-  const { order, replaced, told, namesOverwritten } = evidence;
+  const { order, replaced, namesOverwritten } = evidence;
   const [earlier, later] = order(lost, winner) < 0 ? [lost, winner] : [winner, lost];
   if (later.resubmitted === true) return 'unknown';
   if (earlier.resubmitted === true || replaced.includes(earlier)) return 'unknown';
@@ -46,32 +45,42 @@ function areConcurrent<Op>(lost: Write<Op>, winner: Write<Op>, rule: LossRule, e
   if (isDeviceClient(later.client)) return rule === 'overwritten' ? 'yes' : 'unknown';
   if (earlier.origin === later.origin) return 'no';
   // A replica that knew the earlier write would have given the later one a higher accept time.
-  if (earlier.acceptTime === later.acceptTime) return 'yes';
-  return told.includes(later) && !told.includes(earlier) ? 'yes' : 'unknown';
+  return earlier.acceptTime === later.acceptTime ? 'yes' : 'unknown';
 }
 
-interface Loser<Op> {
+export interface Loser<Op> {
   readonly write: Write<Op>;
   readonly rule: LossRule;
   readonly winner: WriteName | null;
+  /** See `Conflict.causes`. */
+  readonly causes: readonly AcceptStamp[];
 }
 
-/**
- * Returns the losing writes of a key. A write has not lost if its own client overwrote it, or the overwriting replica
- * held it. A write without effect has lost only if it was inapplicable.
- */
+/** Returns the losing writes of a key, in order. The result is the same whichever replaced writes were pruned. */
 export function losersOf<Op, Value>(
   base: Write<Op> | null,
   history: readonly Write<Op>[],
   rules: KeyRules<Op, Value>,
   isSure: boolean,
 ): readonly Loser<Op>[] {
-  if (!needsReplay(base, history[0], rules)) return losersOver(base, history, rules, isSure);
+  const isReplayed = needsReplay(base, history[0], rules) || missesTrail(base, history, rules);
+  if (!isReplayed) return losersOver(base, history, rules, isSure);
   const { floor, writes } = unfold(base, rules);
   // These were listed when they were compacted, and may have been dismissed since.
   const listed = new Set(losersOver(floor, writes, rules, false).map(({ write }) => write));
   const replay = replayOf(base, history, rules);
   return losersOver(replay.base, replay.history, rules, false).filter(({ write }) => !listed.has(write));
+}
+
+/** True if a device made one of the patches without all writes of the base, so that a patch of the trail may lose to it. */
+function missesTrail<Op, Value>(
+  base: Write<Op> | null,
+  history: readonly Write<Op>[],
+  rules: KeyRules<Op, Value>,
+): boolean {
+  if (base?.summary?.trail === undefined) return false;
+  const stamps = stampsOf(base);
+  return history.some((it) => rules.machine.isPatch(it.operation) && stamps.some((stamp) => !knows(it, stamp)));
 }
 
 function losersOver<Op, Value>(
@@ -80,62 +89,153 @@ function losersOver<Op, Value>(
   rules: KeyRules<Op, Value>,
   isSure: boolean,
 ): readonly Loser<Op>[] {
-  const { writes: outcomes, overruled } = outcomesOf(base, history, rules, 0, isSure);
+  const { machine, order } = rules;
+  const { replaced, redundant } = replacedIn(history, rules);
+  // Another replica may have pruned the replaced puts and deletes, so no outcome may depend on them.
+  const isPrunable = (write: Write<Op>): boolean => replaced.has(write) && machine.isBlind(write.operation);
+  const kept = replaced.size === 0 ? history : history.filter((write) => !isPrunable(write));
+  const { writes: outcomes, overruled } = outcomesOf(base, kept, rules, 0, isSure);
   const losers: Loser<Op>[] = [];
-  const seenWrites = new SeenWrites();
-  /** The clients with a later blind write that takes effect. */
-  const blinds = new Set<ClientId>();
-  /** By origin, the later patches that take effect before the next blind write, the latest first. */
-  const patches = new Map<Origin, Write<Op>[]>();
-  const { machine } = rules;
-  for (let at = history.length - 1; at >= 0; at--) {
-    const write = history[at] as Write<Op>;
-    const outcome = outcomes[at] as Fate;
+  const later = new LaterWrites(rules);
+  /** The next put or delete that takes effect. */
+  let overwriter: Write<Op> | null = null;
+  /** The operations after this accept time are concurrent with a later put or delete, which may have pruned their input. */
+  let intactUpTo = Number.POSITIVE_INFINITY;
+  /** The puts and deletes that take no effect because of the earlier write `by`. They count only for writes before that. */
+  let deferred: { readonly write: Write<Op>; readonly by: AcceptStamp }[] = [];
+  /** The least that a later overruled write spares. It counts only before the put or delete that overrules it. */
+  let spared = Number.POSITIVE_INFINITY;
+  const add = (write: Write<Op>): void => {
+    later.addBlind(write);
+    if (!redundant.has(write)) intactUpTo = Math.min(intactUpTo, sparedBy(write, order));
+  };
+  let at = kept.length;
+  for (const write of history.toReversed()) {
+    if (deferred.length > 0) {
+      for (const it of deferred) if (order(write, it.by) < 0) add(it.write);
+      deferred = deferred.filter(({ by }) => order(write, by) >= 0);
+    }
+    if (isPrunable(write)) {
+      add(write);
+      continue;
+    }
+    const outcome = outcomes[--at] as Fate;
     if (base !== null && isDecidedByBase(base, write, rules)) continue;
-    if (outcome.kind === 'no-effect') {
-      const isLost =
-        outcome.rule === 'inapplicable' && write.replaced !== true && machine.dismissed(write.operation) === null;
-      if (isLost) losers.push({ write, rule: 'inapplicable', winner: outcome.by });
+    const { operation } = write;
+    const isBlind = machine.isBlind(operation);
+    const namers = later.namersOf(write);
+    const by = 'by' in outcome ? outcome.by : null;
+    if (outcome.kind === 'no-effect' && outcome.rule !== 'inapplicable' && outcome.rule !== 'met') {
+      if (by === null || outcome.rule === 'anew') continue;
+      if (isBlind) deferred.push({ write, by: by.stamp });
+      // A writer that had only this copy of a retried write has seen the write.
+      const hadNoFirst = ({ over }: Write<Op>): boolean => isBlind || over === undefined || order(over, by.stamp) < 0;
+      if (outcome.rule === 'repeat') for (const namer of namers.filter(hadNoFirst)) later.addName(by.stamp, namer);
       continue;
     }
-    if (outcome.kind === 'overwritten' && overruled.has(at)) {
-      const isListed = write.replaced !== true && !blinds.has(write.client);
-      if (isListed) losers.push({ write, rule: 'overwritten', winner: outcome.by });
-      continue;
+    const isOverruled = overruled.has(at);
+    const isIntact = overwriter === null || write.acceptTime <= intactUpTo;
+    const lose = (rule: LossRule, winner: WriteName | null): void => {
+      losers.push({ write, rule, winner, causes: deferred.map((it) => it.by) });
+    };
+    if (replaced.has(write) || write.replaced === true || machine.dismissed(operation) !== null) {
+      // It is no conflict.
+    } else if (isOverruled) {
+      if (namers.length === 0) lose(outcome.kind === 'overwritten' ? 'overwritten' : 'inapplicable', by);
+    } else if (outcome.kind === 'no-effect' && outcome.rule === 'inapplicable' && isIntact) {
+      if (by === null || !later.excuses(write, namers, by.stamp)) lose('inapplicable', by);
+    } else if (overwriter !== null && namers.length === 0) {
+      if (outcome.kind !== 'expired' && !later.excuses(write, namers, overwriter))
+        lose('overwritten', nameOf(overwriter));
+    } else if (machine.isPatch(operation)) {
+      const rival = later.rivalOf(write, namers);
+      if (rival !== undefined) lose('overwritten', nameOf(rival));
     }
-    const isBlind = machine.isBlind(write.operation);
-    const isSeen = seenWrites.take(write, isBlind) || write.replaced === true;
-    const isOverwritten = outcome.kind === 'overwritten' && !isSeen && !blinds.has(write.client);
-    if (isOverwritten) losers.push({ write, rule: 'overwritten', winner: outcome.by });
-    if (isBlind) blinds.add(write.client);
-    if (isBlind) patches.clear();
-    if (!machine.isPatch(write.operation)) continue;
-    const winner = isOverwritten ? undefined : patchOver(write, patches.values(), rules);
-    if (winner !== undefined) losers.push({ write, rule: 'overwritten', winner: nameOf(winner) });
-    const own = patches.get(write.origin) ?? [];
-    own.push(write);
-    patches.set(write.origin, own);
+    if (machine.isPatch(operation)) later.addPatch(write);
+    if (isOverruled) {
+      later.addBlind(write);
+      spared = Math.min(spared, sparedBy(write, order));
+    } else if (isBlind) {
+      add(write);
+      intactUpTo = Math.min(intactUpTo, spared);
+      overwriter = write;
+    }
   }
   return losers.reverse();
 }
 
-/** The first of the later patches that changes a field of this one to something else, and had not seen it. */
-function patchOver<Op, Value>(
-  patch: Write<Op>,
-  later: Iterable<readonly Write<Op>[]>,
+/** The writes that a later put or delete replaces. The `redundant` ones replace nothing that a later write does not. */
+function replacedIn<Op, Value>(
+  history: readonly Write<Op>[],
   { machine, order }: KeyRules<Op, Value>,
-): Write<Op> | undefined {
-  let first: Write<Op> | undefined;
-  for (const run of later) {
-    for (let at = run.length - 1; at >= Math.max(0, run.length - PATCHES_MAX); at--) {
-      const other = run[at] as Write<Op>;
-      if (first !== undefined && order(first, other) < 0) break;
-      const isKnown = other.after === undefined || knows(other, patch);
-      // The later patches of an origin know the patch too, unless they come from devices.
-      if (isKnown && !run.some(({ client }) => isDeviceClient(client))) break;
-      if (isKnown) continue;
-      if (other.client !== patch.client && machine.collide(patch.operation, other.operation)) first = other;
-    }
+): Readonly<Record<'replaced' | 'redundant', ReadonlySet<Write<Op>>>> {
+  const replacers = new Replacers<Op>(order);
+  const replaced = new Set<Write<Op>>();
+  const redundant = new Set<Write<Op>>();
+  for (let at = history.findLastIndex(({ operation }) => machine.isBlind(operation)); at >= 0; at--) {
+    const write = history[at] as Write<Op>;
+    const isReplaced = replacers.of(write).length > 0 && !machine.isTotal(write.operation);
+    if (isReplaced) replaced.add(write);
+    if (machine.isBlind(write.operation) && !replacers.add(write) && isReplaced) redundant.add(write);
   }
-  return first;
+  return { replaced, redundant };
+}
+
+/**
+ * Adds to the causes of each inapplicable operation the earlier writes on its key, which made its input. `seen` stands for
+ * the writes on other keys, if a merge has read any.
+ */
+export function withInputs<Op, Value>(
+  losers: readonly Loser<Op>[],
+  { base, history }: KeyEntry<Op>,
+  seen: VersionVector,
+  { machine, order }: KeyRules<Op, Value>,
+): readonly Loser<Op>[] {
+  const inputs = new VersionVector();
+  if (base !== null) inputs.raiseTo(stampsOf(base));
+  let at = 0;
+  return losers.map((loser) => {
+    if (loser.rule !== 'inapplicable') return loser;
+    for (let write = history[at]; write !== undefined && order(write, loser.write) <= 0; write = history[++at]) {
+      inputs.raise(write.origin, write.acceptTime);
+      if (machine.reads(write.operation).length === 0) continue;
+      for (const [origin, time] of seen.entries()) inputs.raise(origin, Math.min(time, write.acceptTime));
+    }
+    const { origin: own, acceptTime: upTo } = loser.write;
+    const causes = Array.from(inputs.entries(), ([origin, time]) => ({ origin, acceptTime: Math.min(time, upTo) }));
+    return { ...loser, causes: [...loser.causes, ...causes.filter((it) => it.origin !== own && it.acceptTime > 0)] };
+  });
+}
+
+/**
+ * Returns those of the compacted conflicts of a key that writes in its log retract. A device sends its writes at any time, so
+ * it can show long after a loss that it had replaced the loser before it saw the winner.
+ */
+export function retractedBy<Op, Value>(
+  history: readonly Write<Op>[],
+  conflicts: readonly Conflict<Op>[],
+  rules: KeyRules<Op, Value>,
+): ReadonlySet<Conflict<Op>> {
+  const { machine, order } = rules;
+  const retracted = new Set<Conflict<Op>>();
+  const [replacers, later] = [new Replacers<Op>(order), new LaterWrites(rules)];
+  const writes = conflicts.length === 0 ? [] : [...history];
+  for (const conflict of conflicts.toSorted((a, b) => order(b.lost.stamp, a.lost.stamp))) {
+    const { key, lost, operation, rule, winner } = conflict;
+    for (let next = writes.at(-1); next !== undefined && order(next, lost.stamp) > 0; next = writes.at(-1)) {
+      writes.pop();
+      if (machine.isPatch(next.operation)) later.addPatch(next);
+      if (!machine.isBlind(next.operation)) continue;
+      replacers.add(next);
+      later.addBlind(next);
+    }
+    if (winner === null || rule === 'late' || machine.isTotal(operation)) continue;
+    const write = { ...lost.stamp, client: lost.client, clientTime: 0, key, operation };
+    // A write of an earlier release does not say what it spares.
+    const isReplaced = replacers.of(write).some((it) => it.spares !== undefined || !hasSeen(it, winner.stamp));
+    const namers = later.namersOf(write).filter((it) => !hasSameStamp(it, winner.stamp));
+    const isNamed = namers.length > 0 && rule === 'overwritten' && !machine.isPatch(operation);
+    if (isReplaced || isNamed || later.excuses(write, namers, winner.stamp)) retracted.add(conflict);
+  }
+  return retracted;
 }

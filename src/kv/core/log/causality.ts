@@ -1,193 +1,70 @@
 import { isDeviceClient } from '../../../base/device-id.js';
-import type { ClientId } from '../../../base/ids.js';
-import { stampsOf, summaryOf } from '../compaction/summary.js';
-import type { KeyEntry } from '../ports.js';
-import { VersionVector } from '../version-vector.js';
-import { type AcceptStamp, type Causality, type Draft, hasSameStamp, stampOf, type Write } from '../write.js';
-import { positionOf } from './key-history.js';
-import type { KeyRules } from './key-rules.js';
+import { type AcceptStamp, hasSameStamp, type StampOrder, type Write } from '../write.js';
 
 /*
- * What a write knew of the other writes on its key. Stamps order writes, but cannot tell an update from a conflict. So
- * a put, delete or patch names the writes that it overwrites, and any other overwritten write is a conflict.
+ * What a write knew of the other writes on its key. Stamps order writes, but cannot tell an update from a conflict. So a
+ * put or delete carries two records, which `recording.ts` makes:
+ *
+ * - It *names* the writes whose result it overwrote, in `over` and `overToo`. So does a patch.
+ * - It *replaces* the earlier writes of its own client, except those that it *spares*.
+ *
+ * An overwritten write that is neither named nor replaced is a conflict. Only replaced writes are pruned.
  */
 
-/** A patch treats all writes further back than this as seen. */
-const PATCH_LOOKBACK = 1_024;
-/** The most overwritten writes that a write names for the earlier writes of its client. */
-const INHERITED_MAX = 32;
-
-/** Which writes of a key's history a new write knows. */
-export interface Knowledge<Op> {
-  /** True if the writer had the write. */
-  includes(write: Write<Op>): boolean;
-  /** The replica's claims, if the writer also had writes beyond them. */
-  readonly claimed?: VersionVector;
+/** The writes that a write names: the last put or delete, and what `overToo` adds. */
+export function namesOf<Op>({ over, overToo = [] }: Write<Op>): readonly AcceptStamp[] {
+  return over === undefined ? overToo : [over, ...overToo];
 }
 
-/** The knowledge of a replica's client. Reads show the writes of an unfinished transfer before they are claimed. */
-export function shownBy<Op>(claimed: VersionVector): Knowledge<Op> {
-  return { includes: () => true, claimed };
+/** For each origin, the last operation that the write names. It also names that origin's earlier ones, back to `over`. */
+export function namedOperationsOf<Op>({ over, overToo = [] }: Write<Op>, order: StampOrder): readonly AcceptStamp[] {
+  return over === undefined || overToo.length === 0 ? overToo : overToo.filter((stamp) => order(stamp, over) > 0);
 }
 
-/** Computes the causal metadata of a new blind write or patch, from the known writes that take effect. */
-export function causalityOf<Op, Value>(
-  { base, history }: KeyEntry<Op>,
-  seen: Knowledge<Op>,
-  { client, operation }: Pick<Write<Op>, 'client' | 'operation'>,
-  after: number,
-  rules: KeyRules<Op, Value>,
-  takesEffect: (position: number) => boolean,
-): Causality {
-  const { machine, order } = rules;
-  const isPatch = machine.isPatch(operation);
-  if (history.length === 0 && base === null && !isPatch) return {};
-  const last = new VersionVector();
-  let over: AcceptStamp | undefined;
-  let inherited: readonly AcceptStamp[] = [];
-  let at = history.length - 1;
-  for (; at >= 0; at--) {
-    const write = history[at] as Write<Op>;
-    if (write.replaced === true || !seen.includes(write)) continue;
-    const isBlind = machine.isBlind(write.operation);
-    const isFar = isPatch && history.length - at > PATCH_LOOKBACK;
-    if (!isBlind) last.raise(write.origin, write.acceptTime);
-    if (!isFar && (!isBlind || !takesEffect(at) || (base !== null && order(write, base) <= 0))) continue;
-    // The client's earlier write leaves the log because of this one, which takes over its `over` and `overToo`.
-    const isOwn = write.client === client && !isPatch;
-    if (isOwn) inherited = write.overToo ?? [];
-    else if (!isPatch) inherited = inheritedFrom(history, at, client, rules);
-    over = isOwn ? write.over : stampOf(write);
-    if (!isPatch && over !== undefined && seen.claimed?.includes(over) === false)
-      inherited = [...namedByUnclaimed(history, over, seen.claimed, rules), ...inherited];
-    break;
-  }
-  if (at < 0 && base !== null) {
-    // Other replicas may still have these writes in their logs.
-    const { anchor } = summaryOf(base, rules);
-    over = anchor === null ? undefined : stampOf(anchor);
-    for (const stamp of stampsOf(base)) if (over === undefined || order(stamp, over) > 0) last.raiseTo([stamp]);
-  }
-  const overToo: AcceptStamp[] = [];
-  if (last.size > 0) for (const [origin, acceptTime] of last.entries()) overToo.push({ origin, acceptTime });
-  for (const stamp of inherited) {
-    const there = history[positionOf(history, stamp, order)];
-    const isHere = (there !== undefined && hasSameStamp(there, stamp)) || stamp.acceptTime <= (base?.acceptTime ?? 0);
-    const isNamed = (over?.acceptTime ?? 0) < stamp.acceptTime && last.includes(stamp);
-    if (isHere && !isNamed && overToo.length < last.size + INHERITED_MAX) overToo.push(stamp);
-  }
-  // A patch always has `after`, which distinguishes it from one of an earlier edition.
-  const known = isPatch ? Math.max(after, 1) : history.length === 0 ? 0 : after;
-  const causality: Pick<Draft<Op>, keyof Causality> = {};
-  if (known > 0) causality.after = known;
-  if (over !== undefined) causality.over = over;
-  if (overToo.length > 0) causality.overToo = overToo;
-  return causality;
+/** True if a write names the earlier write `other`. `isBlind` is true if that is a put or delete. */
+export function names<Op>(write: Write<Op>, other: AcceptStamp, isBlind: boolean, order: StampOrder): boolean {
+  const { over, overToo } = write;
+  if (over !== undefined && hasSameStamp(over, other)) return true;
+  const isRange = !isBlind && (over === undefined || order(over, other) < 0);
+  const covers = ({ origin, acceptTime }: AcceptStamp): boolean =>
+    origin === other.origin && (isRange ? acceptTime >= other.acceptTime : acceptTime === other.acceptTime);
+  return overToo?.some(covers) === true;
 }
 
 /**
- * The writes that a chain of unclaimed writes, from `last` backwards, was written over. Conflicts are listed among
- * claimed writes, where the chain may be missing.
+ * The accept time up to which a put or delete spares its client's earlier writes. It spares those before an operation that
+ * it names, since they may be the input of that operation.
  */
-function namedByUnclaimed<Op, Value>(
-  history: readonly Write<Op>[],
-  last: AcceptStamp,
-  claimed: VersionVector,
-  { machine, order }: KeyRules<Op, Value>,
-): readonly AcceptStamp[] {
-  const named: AcceptStamp[] = [];
-  const clients = new Set<ClientId>();
-  const end = positionOf(history, last, order);
-  let first = end;
-  for (let stamp: AcceptStamp | undefined = last; stamp !== undefined && !claimed.includes(stamp); ) {
-    const at: number = positionOf(history, stamp, order);
-    const write: Write<Op> | undefined = history[at];
-    if (write === undefined || !hasSameStamp(write, stamp)) break;
-    [stamp, first] = [write.over, at];
-    clients.add(write.client);
-    // The earliest come first, because they are claimed first and the list is cut.
-    named.unshift(...(stamp === undefined ? [] : [stamp]), ...(write.overToo ?? []));
-    named.splice(INHERITED_MAX);
-  }
-  // A write does not name the earlier one of its client, which it prunes only once it is claimed.
-  for (let at = end - 1; clients.size > 0 && at >= Math.max(0, first - PATCH_LOOKBACK); at--) {
-    const write = history[at] as Write<Op>;
-    const isLastClaimed = machine.isBlind(write.operation) && claimed.includes(write) && clients.delete(write.client);
-    if (isLastClaimed && !named.some((it) => hasSameStamp(it, write))) named.unshift(stampOf(write));
-  }
-  return named;
+export function sparedBy<Op>(write: Write<Op>, order: StampOrder): number {
+  let spared = write.spares ?? 0;
+  if (write.overToo === undefined) return spared;
+  for (const { acceptTime } of namedOperationsOf(write, order)) spared = Math.max(spared, acceptTime);
+  return spared;
 }
 
-/** The writes that the client's last blind write before `end` was written over. That write is about to be pruned. */
-function inheritedFrom<Op, Value>(
-  history: readonly Write<Op>[],
-  end: number,
-  client: ClientId,
-  { machine }: KeyRules<Op, Value>,
-): readonly AcceptStamp[] {
-  for (let at = end - 1; at >= Math.max(0, end - PATCH_LOOKBACK); at--) {
-    const { client: writer, operation, over, overToo = [] } = history[at] as Write<Op>;
-    if (!machine.isBlind(operation)) break;
-    if (writer === client) return over === undefined ? overToo : [over, ...overToo];
-  }
-  return [];
+/**
+ * The client time below which a put or delete replaces its client's writes. A resubmitted write also replaces its
+ * original. Without a value it replaces none, because the write that overwrote it may precede it.
+ */
+export function reachOf<Op>({ clientTime, resubmitted, replaced }: Write<Op>): number {
+  if (resubmitted === true && replaced === true) return 0;
+  return resubmitted === true ? clientTime + 1 : clientTime;
 }
 
-/** True if only this write records that its predecessor was overwritten knowingly. It must then not be pruned. */
-export function isOnlyWitness<Op>(history: readonly Write<Op>[], position: number): boolean {
-  const { over, overToo = [] } = history[position] as Write<Op>;
-  const names = (write: Write<Op>, stamp: AcceptStamp): boolean =>
-    [write.over ?? write, ...(write.overToo ?? [])].some((named) => hasSameStamp(named, stamp));
-  const isOpen = (stamp: AcceptStamp): boolean =>
-    history.some((write) => hasSameStamp(write, stamp)) && !history.slice(position + 1).some((it) => names(it, stamp));
-  return (over !== undefined && isOpen(over)) || overToo.some(isOpen);
+/** True if the put or delete `later` replaces an earlier write. */
+export function replaces<Op>(later: Write<Op>, write: Write<Op>, order: StampOrder): boolean {
+  return (
+    later.client === write.client && write.clientTime < reachOf(later) && sparedBy(later, order) < write.acceptTime
+  );
 }
 
-/** True if the device or replica that made a blind write, or a patch, had the earlier write `other` or a put after it. */
-export function knows<Op>({ origin, client, over, overToo = [] }: Write<Op>, other: AcceptStamp): boolean {
-  if (origin === other.origin && !isDeviceClient(client)) return true;
-  if (over !== undefined && hasSameStamp(over, other)) return true;
-  if ((over?.acceptTime ?? 0) > other.acceptTime) return true;
+/** True if the names in a write show that its writer had the earlier write `other`, or a put or delete after it. */
+export function hasSeen<Op>({ over, overToo = [] }: Write<Op>, other: AcceptStamp): boolean {
+  if (over !== undefined && (hasSameStamp(over, other) || over.acceptTime > other.acceptTime)) return true;
   return overToo.some((stamp) => stamp.origin === other.origin && stamp.acceptTime >= other.acceptTime);
 }
 
-/** Scans a key's history backwards for the writes that a later one overwrote knowingly. */
-export class SeenWrites {
-  /** The later blind writes that may have overwritten writes not yet scanned. */
-  #open: Write<never>[] = [];
-  /** The writes that were overwritten by pruned ones. */
-  readonly #inherited: AcceptStamp[] = [];
-
-  /** Processes the next earlier write. True if a later blind write overwrote it knowingly. */
-  take<Op>(write: Write<Op>, isBlind: boolean): boolean {
-    const { acceptTime } = write;
-    let isSeen = this.#inherited.some(
-      (it) => it.origin === write.origin && (isBlind ? it.acceptTime === acceptTime : it.acceptTime >= acceptTime),
-    );
-    for (const stamp of (isBlind && write.overToo) || []) {
-      if (stamp.acceptTime <= (write.over?.acceptTime ?? 0)) this.#inherited.push(stamp);
-    }
-    if (this.#open.length > 0) {
-      this.#open = this.#open.filter(({ origin, over, overToo }) => {
-        if (over === undefined && overToo === undefined) {
-          // A replica of an earlier edition does not say what it overwrote, but it had all that it had accepted itself.
-          const isOwn = origin === write.origin;
-          isSeen ||= isOwn;
-          return !(isOwn && isBlind);
-        }
-        if (over !== undefined && hasSameStamp(over, write)) {
-          isSeen = true;
-          return false;
-        }
-        if (over !== undefined && write.acceptTime < over.acceptTime) return false;
-        isSeen ||=
-          !isBlind && overToo?.some((it) => it.origin === write.origin && it.acceptTime >= write.acceptTime) === true;
-        return true;
-      });
-    }
-    // A device names all that it had.
-    const hadNothing = write.over === undefined && write.overToo === undefined && isDeviceClient(write.client);
-    if (isBlind && write.resubmitted !== true && !hadNothing) this.#open.push(write as Write<never>);
-    return isSeen;
-  }
+/** Like `hasSeen`, but also true if one replica accepted both. A device may not have what its server has. */
+export function knows<Op>(write: Write<Op>, other: AcceptStamp): boolean {
+  return (write.origin === other.origin && !isDeviceClient(write.client)) || hasSeen(write, other);
 }

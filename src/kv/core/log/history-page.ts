@@ -36,7 +36,7 @@ export function historyPage<Op, Value>(
   const from = only === null && isThere ? index + 1 : index;
   const most = only === null ? Math.min(writesMax, WRITES_MAX) : Number(isThere);
   const to = Math.min(from + most, history.length);
-  const window = windowOf(log, key, from, to, { isOpen: true, isEnd: false });
+  const window = windowOf(log, key, from, to);
   const outcomes = outcomesOf(window.base, window.writes, rules, asOf, window.isSure);
   const writes: PastWrite<Op>[] = [];
   let bytes = 0;

@@ -21,21 +21,13 @@ export interface KeyWindow<Op> {
 
 /**
  * The part of the history that decides the outcomes of the writes in `[from, to)`: between the surrounding blind writes
- * if possible, else all of it. `isOpen`: only the preceding value matters. `isEnd`: no later write matters.
+ * if possible, else all of it.
  */
-export function windowOf<Op, Value>(
-  log: WriteLog<Op, Value>,
-  key: string,
-  from: number,
-  to: number,
-  { isOpen, isEnd }: { readonly isOpen: boolean; readonly isEnd: boolean },
-): KeyWindow<Op> {
+export function windowOf<Op, Value>(log: WriteLog<Op, Value>, key: string, from: number, to: number): KeyWindow<Op> {
   const { storage, rules } = log;
   const history = storage.history(key);
   const whole = { base: storage.base(key), writes: history, start: 0, isSure: false };
-  if (history.length < LONG_MIN || rules.readings !== undefined) return whole;
-  if (whole.base !== null && (history[0] as Write<Op>).acceptTime <= whole.base.acceptTime) return whole;
-  if (needsReplay(whole.base, history[0], rules)) return whole;
+  if (!isDivisible(log, whole.base, history)) return whole;
   const takesEffect = log.histories.surelyTakesEffect(key);
   const isSure = (at: number): boolean => takesEffect(history[at] as Write<Op>);
   const isWall = (at: number): boolean => {
@@ -46,10 +38,9 @@ export function windowOf<Op, Value>(
   const first = Math.max(0, start - BESIDE_MAX);
   while (start > first && !isWall(start)) start -= 1;
   const isInMiddle = start > 0 && !isWall(start);
-  if (isInMiddle && !isOpen) return whole;
   if (isInMiddle) start = from;
   let end = to;
-  if (!isEnd && log.histories.mayHaveBlind(key)) {
+  if (log.histories.mayHaveBlind(key)) {
     const last = Math.min(history.length, to + BESIDE_MAX);
     while (end < last && !isWall(end)) end += 1;
     if (end === last && last < history.length) return whole;
@@ -60,6 +51,28 @@ export function windowOf<Op, Value>(
   const writes = history.slice(start, end);
   if (!writes.every((_, i) => isSure(start + i))) return whole;
   return { base, writes, start, isSure: true };
+}
+
+/** The part of the history from `start` on, with the value before it; null if that does not decide its outcomes. */
+export function windowFrom<Op, Value>(log: WriteLog<Op, Value>, key: string, start: number): KeyWindow<Op> | null {
+  const history = log.storage.history(key);
+  const writes = history.slice(start);
+  if (!isDivisible(log, log.storage.base(key), history) || !writes.every(log.histories.surelyTakesEffect(key)))
+    return null;
+  const base = baseOf(log, log.histories.readBefore(key, start));
+  // An absent value does not say which write left it so.
+  return base === undefined || base === null ? null : { base, writes, start, isSure: true };
+}
+
+/** True if the history is long, and its writes apply in order to the base. */
+function isDivisible<Op, Value>(
+  { rules }: WriteLog<Op, Value>,
+  base: Write<Op> | null,
+  history: readonly Write<Op>[],
+): boolean {
+  const [first] = history;
+  if (first === undefined || history.length < LONG_MIN || rules.readings !== undefined) return false;
+  return (base === null || first.acceptTime > base.acceptTime) && !needsReplay(base, first, rules);
 }
 
 /** Returns a write that sets the value; undefined if this replica cannot compute the value. */

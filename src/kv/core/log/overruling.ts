@@ -2,7 +2,7 @@ import { isDeviceClient, MARK_KEYS } from '../../../base/device-id.js';
 import type { StateMachine } from '../../../base/state-machine.js';
 import { AHEAD_RATE } from '../clock.js';
 import type { KeyEntry } from '../ports.js';
-import { marked, type Write, withCausality } from '../write.js';
+import { type Write, withCausality } from '../write.js';
 
 /*
  * A device's write may be accepted long after it was made, and carries that time in `after`. Its put or delete is
@@ -60,10 +60,9 @@ export function isOverruled<Op>(write: Write<Op>, machine: Machine<Op>): boolean
   return write.after === OVERRULED && isOverrulable(write, machine);
 }
 
-/** Returns the write with the record that it is overruled. It then overwrites nothing. */
+/** Returns the write with the record that it is overruled. It keeps its names, as it does where the order overrules it. */
 export function overruled<Op>(write: Write<Op>): Write<Op> {
-  const { replaced } = write;
-  return withCausality(marked(write, false, write.part === true), { after: OVERRULED, ...(replaced && { replaced }) });
+  return withCausality(write, { after: OVERRULED });
 }
 
 /** True if `earlier` overrules a put or delete of a device that follows it. */

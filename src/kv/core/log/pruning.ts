@@ -2,8 +2,8 @@ import type { ClientId } from '../../../base/ids.js';
 import { CORE_LIMITS } from '../limits.js';
 import type { ReplicaStorage } from '../ports.js';
 import type { VersionVector } from '../version-vector.js';
-import type { AcceptStamp, StampOrder, Write } from '../write.js';
-import { SeenWrites } from './causality.js';
+import { type AcceptStamp, hasSameStamp, nameStamp, type StampOrder, type Write } from '../write.js';
+import { namedOperationsOf, names, namesOf, reachOf, replaces, sparedBy } from './causality.js';
 import { setsValue } from './effects.js';
 import { positionOf } from './key-history.js';
 import type { KeyRules } from './key-rules.js';
@@ -11,24 +11,40 @@ import type { KeyRules } from './key-rules.js';
 const NOTHING: readonly never[] = [];
 
 /*
- * Pruning. A blind write replaces its client's earlier blind writes on the key (and, if resubmitted, its original
- * copies), but not across an operation that reads the key. A `total` stays, so that retries can yield to it. `seen`
- * must cover the replacing write, so that a vector never covers a write that is absent along with its replacement. The
- * parts of a batch are pruned together, so that an interrupted transfer delivers all or none.
+ * Pruning. A blind write is pruned by a later one that replaces it (causality.ts), but not across an operation that reads
+ * the key. A `total` stays, so that retries can yield to it. `seen` must cover the replacing write, so that a vector never
+ * covers a write that is absent along with its replacement. The parts of a batch are pruned together, so that an
+ * interrupted transfer delivers all or none.
  */
 
-/** True if the blind write `later` is a later operation of the same client, or a resubmitted copy. */
-function replaces<Op>(later: Write<Op>, write: Write<Op>): boolean {
-  return later.client === write.client && write.clientTime < reachOf(later);
+/** Which writes a log holds. */
+export interface Holdings {
+  readonly seen: VersionVector;
+  /** Covers the compacted writes. */
+  readonly baseVector: VersionVector;
+  readonly order: StampOrder;
+}
+
+/** True if the log has pruned the write with this stamp. Whoever receives its claims then also receives the replacement. */
+export function isPruned<Op>(stamp: AcceptStamp, history: readonly Write<Op>[], log: Holdings): boolean {
+  const there = history[positionOf(history, stamp, log.order)];
+  if (there !== undefined && hasSameStamp(there, stamp)) return false;
+  return log.seen.includes(stamp) && !log.baseVector.includes(stamp);
 }
 
 /**
- * The client time below which a blind write replaces its client's earlier ones. A resubmitted write without a value
- * replaces none, because the write that overwrote it may precede it.
+ * True if `later` replaces the write, and says all that it says about other writes. A client that has moved may overwrite its
+ * write at a replica that lacks it. That write is then the only evidence that its predecessor was overwritten knowingly.
  */
-function reachOf<Op>({ clientTime, resubmitted, replaced }: Write<Op>): number {
-  if (resubmitted === true && replaced === true) return 0;
-  return resubmitted === true ? clientTime + 1 : clientTime;
+function standsInFor<Op>(later: Write<Op>, write: Write<Op>, history: readonly Write<Op>[], log: Holdings): boolean {
+  const { order } = log;
+  if (!replaces(later, write, order) || sparedBy(later, order) > sparedBy(write, order)) return false;
+  const operations = namedOperationsOf(write, order);
+  if (operations.length > 0) {
+    const isSameStart = later.over && write.over ? hasSameStamp(later.over, write.over) : later.over === write.over;
+    if (!isSameStart || namedOperationsOf(later, order).length !== operations.length) return false;
+  }
+  return namesOf(write).every((stamp) => names(later, stamp, true, order) || isPruned(stamp, history, log));
 }
 
 /**
@@ -39,17 +55,19 @@ function reachOf<Op>({ clientTime, resubmitted, replaced }: Write<Op>): number {
 export function replacedSince<Op, Value>(
   history: readonly Write<Op>[],
   from: number,
-  seen: VersionVector,
+  log: Holdings,
   { machine, readings }: KeyRules<Op, Value>,
   since = 0,
 ): { readonly positions: readonly number[]; readonly unclaimed: number | null } {
   if (readings !== undefined) return { positions: [], unclaimed: null };
+  const { seen } = log;
   const [only] = history;
   if (only === undefined || history.length === 1) {
     const isNew = only !== undefined && only.acceptTime >= from && !seen.includes(only);
     return { positions: [], unclaimed: isNew ? only.acceptTime : null };
   }
-  const reaches = new Map<ClientId, { late: number; early: number }>();
+  /** By client: its latest new write, its nearest write that stays, and the reach of its writes that are not new. */
+  const reaches = new Map<ClientId, { readonly late: Write<Op>; nearest: Write<Op>; early: number }>();
   const positions: number[] = [];
   let unclaimed: number | null = null;
   for (let at = history.length - 1; at >= 0; at--) {
@@ -64,61 +82,71 @@ export function replacedSince<Op, Value>(
       continue;
     }
     const reach = reaches.get(write.client);
-    if (reach !== undefined && write.clientTime < reach.late && !machine.isTotal(write.operation)) {
-      if (write.part !== true || write.clientTime >= reach.early) positions.push(at);
-    }
-    const own = reachOf(write);
-    if (isLate) {
-      if (own > (reach?.late ?? 0) && isClaimed()) reaches.set(write.client, { late: own, early: 0 });
-    } else if (reach !== undefined && own > reach.early && isClaimed()) {
-      reach.early = own;
+    const isReplaced =
+      reach !== undefined &&
+      !machine.isTotal(write.operation) &&
+      (standsInFor(reach.late, write, history, log) || standsInFor(reach.nearest, write, history, log));
+    if (isReplaced && (write.part !== true || write.clientTime >= reach.early)) positions.push(at);
+    if (!isClaimed()) continue;
+    if (isLate && (reach === undefined || reachOf(write) > reachOf(reach.late))) {
+      reaches.set(write.client, { late: write, nearest: write, early: 0 });
+    } else if (reach !== undefined) {
+      if (!isReplaced) reach.nearest = write;
+      if (!isLate) reach.early = Math.max(reach.early, reachOf(write));
     }
   }
   return { positions, unclaimed };
 }
 
-/** True if `write` is replaced by a write at or after the position `after` that `seen` covers. */
+/** A test of whether a later write of a history makes an earlier one unnecessary. */
+type StandsIn<Op> = (later: Write<Op>, write: Write<Op>, history: readonly Write<Op>[], log: Holdings) => boolean;
+
+/** The part of the log that pruning reads. */
+interface PrunedLog<Op, Value> extends Holdings {
+  readonly storage: Pick<ReplicaStorage<Op>, 'run' | 'history'>;
+  readonly rules: KeyRules<Op, Value>;
+}
+
+/** True if a claimed write at or after the position `after` stands in for `write`. */
 function isReplaced<Op, Value>(
+  log: PrunedLog<Op, Value>,
   write: Write<Op>,
   history: readonly Write<Op>[],
   after: number,
-  seen: VersionVector,
-  { machine, readings }: KeyRules<Op, Value>,
+  standsIn: StandsIn<Op> = standsInFor,
 ): boolean {
+  const { machine, readings } = log.rules;
   if (readings !== undefined || !machine.isBlind(write.operation) || machine.isTotal(write.operation)) return false;
   for (let at = after; at < history.length; at++) {
     const later = history[at] as Write<Op>;
     if (!machine.isBlind(later.operation)) return false;
-    if (replaces(later, write) && seen.includes(later)) return true;
+    if (standsIn(later, write, history, log) && log.seen.includes(later)) return true;
   }
   return false;
 }
 
 /** True if `write` need not be inserted. A batch part is always kept, since other parts may follow. */
 export function isPrunedOnArrival<Op, Value>(
+  log: PrunedLog<Op, Value>,
   history: readonly Write<Op>[],
   position: number,
   write: Write<Op>,
-  seen: VersionVector,
-  rules: KeyRules<Op, Value>,
 ): boolean {
-  return write.part !== true && isReplaced(write, history, position, seen, rules);
+  return write.part !== true && isReplaced(log, write, history, position);
 }
 
-/** The local parts of the batch with this stamp if each is replaced by a claimed write; else none. */
+/** The local parts of the batch with this stamp if a claimed write stands in for each; else none. */
 export function replacedBatch<Op, Value>(
+  log: PrunedLog<Op, Value>,
   { origin, acceptTime }: AcceptStamp,
-  storage: Pick<ReplicaStorage<Op>, 'run' | 'history'>,
-  seen: VersionVector,
-  order: StampOrder,
-  rules: KeyRules<Op, Value>,
+  standsIn: StandsIn<Op> = standsInFor,
 ): readonly Write<Op>[] {
   const parts: Write<Op>[] = [];
-  const run = storage.run(origin, acceptTime - 1, acceptTime);
+  const run = log.storage.run(origin, acceptTime - 1, acceptTime);
   for (let next = run.next(); next.done !== true; next = run.next()) {
     const part = next.value;
-    const history = storage.history(part.key);
-    if (!isReplaced(part, history, positionOf(history, part, order) + 1, seen, rules)) {
+    const history = log.storage.history(part.key);
+    if (!isReplaced(log, part, history, positionOf(history, part, log.order) + 1, standsIn)) {
       run.return?.();
       return [];
     }
@@ -127,11 +155,21 @@ export function replacedBatch<Op, Value>(
   return parts;
 }
 
+/** True if the write's client has overwritten it, and its batch. The log then keeps it only to judge conflicts. */
+export function isEvidence<Op, Value>(log: PrunedLog<Op, Value>, write: Write<Op>): boolean {
+  const isOwn: StandsIn<Op> = (later, it) => later.client === it.client && it.clientTime < reachOf(later);
+  const history = log.storage.history(write.key);
+  if (!isReplaced(log, write, history, positionOf(history, write, log.order) + 1, isOwn)) return false;
+  return write.part !== true || replacedBatch(log, write, isOwn).length > 0;
+}
+
 /*
- * Dropping values. An overwritten write w keeps only its name, for retries to yield to, when two conditions hold:
- * - It can never become visible again. A later claimed blind write promises, in `after`, that it and every later
- *   operation of its client follow w wherever they are accepted. A replica receives that write before it claims w.
- * - A later blind write was made with knowledge of w. Otherwise w is a conflict, and must stay restorable.
+ * Dropping values. An overwritten write w keeps only its name, for retries to yield to, if a claimed blind write v meets three
+ * conditions:
+ * - v promises, in `after`, that it and every later operation of its client follow w wherever they are accepted. A replica
+ *   receives v before it claims w, so w can never become visible again.
+ * - v names w. Otherwise w is a conflict, and must stay restorable.
+ * - v does not spare w, which it does if w is the input of an operation.
  */
 
 /** The search for values to drop ends after this many consecutive older writes without such a value. */
@@ -146,30 +184,31 @@ export function overwrittenSince<Op, Value>(
   seen: VersionVector,
   rules: KeyRules<Op, Value>,
 ): readonly number[] {
-  const { machine, limits = CORE_LIMITS } = rules;
+  const { machine, order, limits = CORE_LIMITS } = rules;
   const { keptBytesMax } = limits;
   // Most histories are short, and have only small values.
   if (history.length <= LIGHT_MAX && !history.some(({ operation }) => machine.sizeOf(operation) > keptBytesMax))
     return NOTHING;
   const positions: number[] = [];
-  const seenWrites = new SeenWrites();
-  let behind = 0;
+  /** The names of the writes that the later writes meet the conditions for. */
+  const overwritten = new Set<string>();
   let light = 0;
   const least = Math.max(0, history.length - EXAMINED_MAX);
   for (let at = history.length - 1; at >= 0; at--) {
     const write = history[at] as Write<Op>;
-    const { origin, acceptTime, operation, part } = write;
+    const { origin, acceptTime, operation, part, after = 0 } = write;
     const isOld = acceptTime < from;
-    if (isOld && (write.replaced === true || light > LIGHT_MAX || at < least || behind === 0)) break;
+    if (isOld && (write.replaced === true || light > LIGHT_MAX || at < least || overwritten.size === 0)) break;
     if (!seen.covers(origin, acceptTime)) continue;
     const isBlind = machine.isBlind(operation);
     const isHeavy = part !== true && setsValue(write, rules) && machine.sizeOf(operation) > keptBytesMax;
     light = isHeavy ? 0 : light + Number(isOld);
-    const isSeen = seenWrites.take(write, isBlind);
-    if (isSeen && isHeavy && acceptTime <= behind && !machine.isTotal(operation)) positions.push(at);
-    // A resubmitted write without a value may follow the write that overwrote it, so it does not count.
-    if (isBlind && !(write.replaced === true && write.resubmitted === true))
-      behind = Math.max(behind, write.after ?? 0);
+    if (overwritten.delete(nameStamp(write)) && isHeavy && !machine.isTotal(operation)) positions.push(at);
+    // A resubmitted write may follow the write that overwrote it, so it does not count.
+    if (!isBlind || write.resubmitted === true) continue;
+    const spared = sparedBy(write, order);
+    for (const stamp of namesOf(write))
+      if (stamp.acceptTime > spared && stamp.acceptTime <= after) overwritten.add(nameStamp(stamp));
   }
   return positions;
 }

@@ -8,6 +8,7 @@ import { Archive } from '../compaction/archive.js';
 import { isRepeat, isRetryOf, summaryOf, totalOf, withRepeat } from '../compaction/summary.js';
 import { droppedAt, floorUnder, isFarRetry, needsReplay, trailBytesOf, unfold } from '../compaction/trail.js';
 import { TrailBudget } from '../compaction/trail-budget.js';
+import { ConflictIndex } from '../conflicts/conflict-index.js';
 import { Ledger } from '../conflicts/ledger.js';
 import { CORE_LIMITS, type CoreLimits } from '../limits.js';
 import { Lineage } from '../membership/lineage.js';
@@ -23,14 +24,14 @@ import {
   type WriteId,
   withCausality,
 } from '../write.js';
-import { causalityOf, isOnlyWitness, shownBy } from './causality.js';
 import { Dependencies } from './dependencies.js';
 import { yieldsTo } from './effects.js';
 import { foldHistory, positionOf, type ValueUnder } from './key-history.js';
 import type { KeyRules } from './key-rules.js';
 import { LongHistories } from './long-histories.js';
 import { isOverruledByBase, madeOf, overruled } from './overruling.js';
-import { isPrunedOnArrival, overwrittenSince, replacedBatch, replacedSince } from './pruning.js';
+import { isEvidence, isPrunedOnArrival, overwrittenSince, replacedBatch, replacedSince } from './pruning.js';
+import { causalityOf } from './recording.js';
 
 /** The estimated overhead of a write in a batch, in bytes. */
 const STAMP_BYTES = 16;
@@ -60,6 +61,8 @@ interface WriteLogOptions {
   readonly isWhole: boolean;
   /** True if no member runs edition 1, which neither names overwritten writes nor drops values. */
   readonly areMembersCurrent: () => boolean;
+  /** True if the writes of the origin name the writes that they overwrote. */
+  readonly namesOverwritten: (origin: Origin) => boolean;
   /** False while pruning is forbidden. */
   readonly prunes: () => boolean;
   /**
@@ -76,6 +79,7 @@ interface WriteLogOptions {
 const DEFAULTS: WriteLogOptions = {
   isWhole: false,
   areMembersCurrent: () => true,
+  namesOverwritten: () => true,
   prunes: () => true,
   mayBeOmitted: () => false,
   beforeChange: () => undefined,
@@ -99,6 +103,7 @@ export class WriteLog<Op, Value> {
   readonly lineage: Lineage<Op>;
   readonly trails: TrailBudget<Op, Value>;
   readonly ledger: Ledger<Op, Value>;
+  readonly conflicts: ConflictIndex<Op, Value>;
   readonly options: WriteLogOptions;
   /** Keys to prune once their received writes are claimed, with the first accept time. Overflow only costs space. */
   #received = new Map<string, number>();
@@ -146,6 +151,7 @@ export class WriteLog<Op, Value> {
     this.lineage = new Lineage(this.archive, this.seen, this.limits.startsMax, stored?.lineage);
     this.trails = new TrailBudget(this, stored?.trailBytes ?? 0);
     this.ledger = new Ledger(this, uptime);
+    this.conflicts = new ConflictIndex(this, stored?.judged);
   }
 
   /** The accept time up to which the log is empty. */
@@ -221,6 +227,7 @@ export class WriteLog<Op, Value> {
     this.lacking.note(write.operation);
     this.histories.inserted(write, position);
     this.dependencies?.inserted(write);
+    this.conflicts.inserted(write, position);
   }
 
   remove(key: string, position: number, count = 1): void {
@@ -232,6 +239,7 @@ export class WriteLog<Op, Value> {
       this.histories.removed(write, position);
       this.dependencies?.removed(write);
     }
+    this.conflicts.removed(key);
   }
 
   /** Makes the first write on the key its base. */
@@ -242,12 +250,19 @@ export class WriteLog<Op, Value> {
     this.#storage.settle(key, true);
     this.histories.removed(write, 0);
     this.dependencies?.removed(write);
+    this.conflicts.removed(key);
     this.trails.based(key, write);
     this.#baseChanged(key);
   }
 
-  /** Replaces the base of the key. A tombstone goes to the archive, unless the key has writes in the log. */
+  /** Replaces the base of the key by one with other writes, which may cause conflicts in its log. */
   setBase(key: string, base: Write<Op> | null): void {
+    this.setCompacted(key, base);
+    this.conflicts.rewritten(key);
+  }
+
+  /** Stores the base that compaction has made. A tombstone goes to the archive, unless the key has writes in the log. */
+  setCompacted(key: string, base: Write<Op> | null): void {
     const isTombstone = base !== null && this.rules.machine.isDelete(base.operation);
     const isArchived = isTombstone && this.storage.history(key).length === 0;
     this.trails.based(key, base);
@@ -281,7 +296,9 @@ export class WriteLog<Op, Value> {
   }
 
   lowerSeen(origin: Origin, acceptTime: number): void {
-    if (this.seen.lower(origin, acceptTime)) this.#storage.lowerSeen(origin, acceptTime);
+    if (!this.seen.lower(origin, acceptTime)) return;
+    this.#storage.lowerSeen(origin, acceptTime);
+    this.conflicts.reset();
   }
 
   /** The part of a session's needs that is neither claimed nor replaced; null if there is none. */
@@ -301,15 +318,16 @@ export class WriteLog<Op, Value> {
       else {
         const base = this.baseTime === 0 ? null : (this.storage.base(key) ?? this.archive.tombstone(key));
         const takesEffect = (position: number): boolean => this.histories.takesEffect(key, position);
-        const known = causalityOf(
-          { base, history },
-          shownBy(this.seen),
-          write,
-          Math.min(after, write.acceptTime),
-          this.rules,
+        // Reads show the writes of an unfinished transfer too.
+        const known = {
+          base,
+          history,
+          includes: isAny,
           takesEffect,
-        );
-        this.insert(withCausality(write, known), history.length);
+          spared: Math.min(this.ledger.sparedBy(write), write.acceptTime - 1),
+        };
+        const causality = causalityOf(this, known, write, Math.min(after, write.acceptTime));
+        this.insert(withCausality(write, causality), history.length);
       }
     }
     this.#accepted(writes);
@@ -344,7 +362,7 @@ export class WriteLog<Op, Value> {
       if (there.replaced === true && write.replaced !== true) this.exchange(write, position);
       return;
     }
-    if (this.options.prunes() && isPrunedOnArrival(history, position, write, this.seen, this.rules)) return;
+    if (this.options.prunes() && isPrunedOnArrival(this, history, position, write)) return;
     if (this.#isTaken(write) || (this.baseTime > 0 && !this.#checkAgainstBase(write, receipt))) return;
     const others = late.size === 0 ? undefined : late.get(write.key);
     if (others === undefined && history.length - position < this.limits.lateWritesMin)
@@ -549,6 +567,11 @@ export class WriteLog<Op, Value> {
     }
   }
 
+  /** True if the write stays in the log only to judge conflicts. */
+  isEvidence(write: Write<Op>): boolean {
+    return this.options.prunes() && isEvidence(this, write);
+  }
+
   /** About how many bytes a write takes in a batch. */
   bytesOf(write: Write<Op>): number {
     const shares = SHARE_BYTES * (write.summary?.shares.length ?? 0);
@@ -579,19 +602,11 @@ export class WriteLog<Op, Value> {
   /** Prunes the writes, from the accept time `since` on, that claimed writes at or after `from` replace. */
   #pruneKey(key: string, from: number, since = 0): void {
     if (!this.histories.mayHaveBlind(key) || !this.options.prunes()) return;
-    const { positions: places, unclaimed } = replacedSince(
-      this.storage.history(key),
-      from,
-      this.seen,
-      this.rules,
-      since,
-    );
+    const { positions: places, unclaimed } = replacedSince(this.storage.history(key), from, this, this.rules, since);
     for (const position of places) {
       const write = this.storage.history(key)[position] as Write<Op>;
-      if (from - write.acceptTime > 2 * this.rules.retryWindow && isOnlyWitness(this.storage.history(key), position))
-        continue;
       if (write.part !== true) this.remove(key, position);
-      else for (const part of replacedBatch(write, this.storage, this.seen, this.order, this.rules)) this.drop(part);
+      else for (const part of replacedBatch(this, write)) this.drop(part);
     }
     if (unclaimed !== null) this.#noteReceived(key, unclaimed);
     this.#dropValues(key, from);
@@ -629,9 +644,13 @@ export class WriteLog<Op, Value> {
       other.client === write.client && other.acceptTime < write.acceptTime;
     const previous = isDeviceClient(write.client) ? this.storage.history(write.key).findLast(isPrevious) : undefined;
     const first = previous?.acceptTime ?? this.histories.firstOf(write);
-    if (first !== write.acceptTime) this.#pruneKey(write.key, write.acceptTime, first);
+    if (first !== write.acceptTime) this.#pruneKey(write.key, write.acceptTime, Math.max(first, write.spares ?? 0));
     else this.#dropValues(write.key, write.acceptTime);
   }
+}
+
+function isAny(): boolean {
+  return true;
 }
 
 /** Returns a delete without its metadata. That of a device keeps the time at which it was made. */

@@ -49,6 +49,7 @@ export function restamped<Op>(write: Write<Op>, moved: (stamp: AcceptStamp) => A
     ...(write.after === undefined ? {} : { after: write.after < acceptTime ? write.after : shiftedAfter }),
     ...(over !== undefined && isSound(over) ? { over } : {}),
     ...(overToo.length === 0 ? {} : { overToo }),
+    ...(write.spares !== undefined && write.spares < acceptTime ? { spares: write.spares } : {}),
     ...(write.replaced === true ? { replaced: true } : {}),
   });
 }

@@ -11,6 +11,8 @@ export interface ConflictCursor {
   readonly target: VersionVector;
   /** If set, the conflicts within `target` whose losing write is at or before this stamp were reported too. */
   readonly after: AcceptStamp | null;
+  /** If set, the parts of the batch `after` were reported only up to this key. */
+  readonly afterKey?: string;
 }
 
 /** Where a listing of conflicts starts or resumes. */
@@ -51,6 +53,11 @@ export interface Conflict<Op> {
   /** Null only if the operation did not apply to a key that was never written. */
   readonly winner: WriteName | null;
   readonly concurrent: Concurrent;
+  /**
+   * For each of some origins, the last of the earlier writes without which the write might not have lost. A cursor that covers
+   * loser and winner, but not these, has yet to report the conflict. Only replicas exchange this field.
+   */
+  readonly causes?: readonly AcceptStamp[];
 }
 
 export type ConflictsReply<Op> =
@@ -62,10 +69,21 @@ export type ConflictsReply<Op> =
       readonly cursor: ConflictCursor;
       /** True if more may be left. */
       readonly more: boolean;
+      /** The number of conflicts on this page and the following ones. Absent if it is not known yet. */
+      readonly total?: number;
     }
   | MissingReply;
 
-/** The cursor just after the conflict whose losing write is `after`, in a reply from `before` to `end`. */
-export function cursorBehindLoser(before: ConflictCursor, end: ConflictCursor, after: AcceptStamp): ConflictCursor {
-  return { told: before.told, target: end.after === null ? end.told : end.target, after };
+/**
+ * The cursor just after the conflict whose losing write is `after`, in a reply from `before` to `end`. `afterKey` is its key,
+ * if further parts of its batch follow.
+ */
+export function cursorBehindLoser(
+  before: ConflictCursor,
+  end: ConflictCursor,
+  after: AcceptStamp,
+  afterKey?: string,
+): ConflictCursor {
+  const cursor = { told: before.told, target: end.after === null ? end.told : end.target, after };
+  return afterKey === undefined ? cursor : { ...cursor, afterKey };
 }

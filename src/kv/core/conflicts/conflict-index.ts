@@ -1,0 +1,299 @@
+import { compareKeys } from '../../../base/ids.js';
+import { iterable } from '../compaction/archive.js';
+import { needsReplay, unfold } from '../compaction/trail.js';
+import { names, replaces } from '../log/causality.js';
+import { mayBeOverruled } from '../log/effects.js';
+import type { WriteLog } from '../log/write-log.js';
+import type { Conflict } from '../messages/conflict.js';
+import { VersionVector } from '../version-vector.js';
+import { type AcceptStamp, hasSameStamp, nameStamp, type StampOrder, type Write } from '../write.js';
+import { conflictOf, losersOf, retractedBy, withInputs } from './losers.js';
+import { tailOf } from './tail.js';
+
+/** The most keys that wait to be judged. Beyond it, they are found again by a walk through the log. */
+const CHANGED_KEYS_MAX = 262_144;
+/** The state is saved once this many writes were judged, so that a restart need not walk through more. */
+const UNSAVED_WRITES_MAX = 4_096;
+/** Stands for a change that only removed writes. */
+const NO_WRITE = Number.POSITIVE_INFINITY;
+
+/** A conflict without its operation, which may be large. */
+export type Listed = Omit<Conflict<never>, 'operation'>;
+
+/** The conflicts of one key. */
+interface KeyConflicts {
+  /** Those that the log shows, dismissed or not. */
+  readonly logged: readonly Listed[];
+  /** Those of the log and of the ledger that are neither dismissed nor retracted. */
+  readonly open: readonly Listed[];
+  /** True if the key must be judged again after a restart. */
+  readonly isContested: boolean;
+}
+
+/**
+ * Keeps the conflicts of all keys, so that listing them does not read the log. A change that may cause a conflict marks its
+ * key, which is judged in the background or by the next listing. An ordinary update marks nothing.
+ *
+ * Only two things are stored: the names of the keys with conflicts in the log, and the vector `judged`.
+ */
+export class ConflictIndex<Op, Value> {
+  readonly #log: WriteLog<Op, Value>;
+  readonly #keys = new Map<string, KeyConflicts>();
+  /** The keys to judge, each with the earliest accept time of its new writes; 0 if anything may have changed. */
+  readonly #changed = new Map<string, number>();
+  /** The keys to judge again once more writes are claimed. */
+  readonly #unclaimed = new Set<string>();
+  #claims = 0;
+  /** The keys whose names are stored. */
+  readonly #stored = new Set<string>();
+  /** The judged keys whose names may have to be stored or removed. */
+  readonly #unstored = new Set<string>();
+  /** Each conflict among the writes that this covers is on a stored key. */
+  #judged: VersionVector;
+  /** If set, the keys of the writes beyond this vector have yet to be marked. */
+  #walked: VersionVector | null;
+  /** The claims when the current round of background steps began, and the most keys that it has left to judge. */
+  #round: { readonly seen: VersionVector; left: number } | null = null;
+  #unsaved = 0;
+  #isLoaded = false;
+  /** All open conflicts in the order of a listing; null after a change. */
+  #sorted: readonly Listed[] | null = null;
+
+  constructor(log: WriteLog<Op, Value>, judged: VersionVector | undefined) {
+    this.#log = log;
+    this.#judged = judged?.clone() ?? new VersionVector();
+    this.#walked = log.storage.size === 0 ? null : this.#judged.clone();
+  }
+
+  get judged(): VersionVector {
+    return this.#judged;
+  }
+
+  /** All open conflicts, ordered by the losers' stamps and then by key. Those on changed keys may be out of date. */
+  get all(): readonly Listed[] {
+    const { order } = this.#log;
+    this.#sorted ??= [...this.#keys.values()].flatMap(({ open }) => open).sort((a, b) => compareLosers(a, b, order));
+    return this.#sorted;
+  }
+
+  /** The open conflicts of one key. */
+  on(key: string): readonly Listed[] {
+    this.#load();
+    if (this.#walked !== null || this.#unclaimed.has(key)) this.#judge(key, 0);
+    else if (this.#changed.has(key)) this.#judge(key, this.#changed.get(key) ?? 0);
+    return this.#keys.get(key)?.open ?? [];
+  }
+
+  /** Adds the operation to a conflict whose key has not changed since it was judged. */
+  withOperation(listed: Listed): Conflict<Op> {
+    const { key, lost } = listed;
+    const log = this.#log;
+    const { operation } =
+      log.ledger.find(key, lost.stamp) ??
+      log.get({ key, ...lost.stamp }) ??
+      (unfold(log.storage.base(key), log.rules).writes.find((it) => hasSameStamp(it, lost.stamp)) as Write<Op>);
+    return { ...listed, operation };
+  }
+
+  /** Notes a write that was inserted at this position of its key's history. */
+  inserted(write: Write<Op>, position: number): void {
+    const log = this.#log;
+    this.#unsaved += 1;
+    if (log.dependencies !== null) for (const { key } of log.dependentsOf(write.key, write)) this.#mark(key, 0);
+    // Dropping a value replaces a claimed write by its name, and changes no conflict.
+    if (this.#isUpdate(write, position) || (write.replaced === true && log.seen.includes(write))) return;
+    if (this.#judged.includes(write)) this.rewritten(write.key);
+    else this.#mark(write.key, write.acceptTime);
+  }
+
+  /** Notes that writes on the key were pruned or compacted, which causes no conflict. */
+  removed(key: string): void {
+    if (this.#keys.size > 0 && this.#keys.has(key)) this.#mark(key, NO_WRITE);
+  }
+
+  /** Notes a change of the key's conflicts in the ledger. */
+  recorded(key: string): void {
+    this.#mark(key, NO_WRITE);
+  }
+
+  /** Notes a change that a walk through the new writes would not find after a restart. */
+  rewritten(key: string): void {
+    if (this.#log.storage.history(key).length === 0) return this.removed(key);
+    this.#store(key, true);
+    this.#mark(key, 0);
+  }
+
+  /** Judges all keys again, because writes were taken back. */
+  reset(): void {
+    this.#judged = new VersionVector();
+    this.#walked = new VersionVector();
+    this.#round = null;
+    for (const key of this.#keys.keys()) this.#mark(key, 0);
+  }
+
+  /** Judges up to `keysMax` changed keys under the prefix. True if the index is then up to date for the prefix. */
+  refresh(prefix: string, keysMax: number): boolean {
+    this.#load();
+    if (this.#walked !== null && this.#changed.size < keysMax) this.#walk(keysMax);
+    let left = keysMax;
+    for (const [key, from] of this.#changed) {
+      // A walk continues only once there is room for more keys.
+      if (!key.startsWith(prefix) && this.#walked === null) continue;
+      if (left-- === 0) return false;
+      this.#judge(key, from);
+    }
+    return this.#walked === null;
+  }
+
+  /**
+   * Runs one step in the background, and stores its results. A round of steps ends once it has judged the keys that had
+   * changed when it began. `save` stores the replica's state. True if the round needs more steps.
+   */
+  step(save: () => void): boolean {
+    const log = this.#log;
+    const keysMax = log.limits.compactionWrites;
+    this.#load();
+    if (this.#walked !== null) {
+      this.#round = null;
+      this.refresh('', keysMax);
+    } else {
+      this.#round ??= { seen: log.seen.clone(), left: this.#changed.size };
+      this.refresh('', Math.min(keysMax, this.#round.left));
+      this.#round.left -= keysMax;
+    }
+    let room = keysMax;
+    for (const key of this.#unstored) {
+      if (room-- === 0) return true;
+      this.#unstored.delete(key);
+      // A key that has changed again stays stored until it is judged.
+      this.#store(key, this.#changed.has(key) || this.#keys.get(key)?.isContested === true);
+    }
+    if (this.#round === null || this.#round.left > 0 || this.#walked !== null) return true;
+    this.#judged = this.#round.seen;
+    this.#round = null;
+    if (this.#unsaved < UNSAVED_WRITES_MAX) return false;
+    this.#unsaved = 0;
+    save();
+    return false;
+  }
+
+  /** True if the write is the first on its key, or a put or delete that knew the last one. It then causes no conflict. */
+  #isUpdate(write: Write<Op>, position: number): boolean {
+    const log = this.#log;
+    const { key, operation } = write;
+    const { rules, order } = log;
+    const history = log.storage.history(key);
+    if (position < history.length - 1 || (this.#keys.size > 0 && this.#keys.has(key))) return false;
+    if (this.#unclaimed.size > 0 && this.#unclaimed.has(key)) return false;
+    const base = log.baseTime === 0 ? null : log.storage.base(key);
+    if (!rules.machine.isBlind(operation))
+      return position === 0 && base === null && rules.machine.effectOf(operation) !== 'other';
+    if (mayBeOverruled(history, position, rules) || needsReplay(base, history[0], rules)) return false;
+    const last = history[position - 1];
+    if (last === undefined) return true;
+    const isKnown = names(write, last, true, order) || replaces(write, last, order);
+    return isKnown && rules.machine.isBlind(last.operation) && log.histories.takesEffect(key, position - 1);
+  }
+
+  #store(key: string, isStored: boolean): void {
+    const { archive, storage } = this.#log;
+    const [stamp] = storage.history(key);
+    if (!isStored || stamp === undefined) {
+      if (this.#stored.delete(key)) archive.setRecord('contested', key, null);
+    } else if (!this.#stored.has(key)) {
+      this.#stored.add(key);
+      archive.setRecord('contested', key, { stamp });
+    }
+  }
+
+  #mark(key: string, from: number): void {
+    const marked = this.#changed.get(key);
+    if (marked !== undefined) this.#changed.set(key, Math.min(marked, from));
+    // A walk finds only new writes.
+    else if (this.#changed.size < CHANGED_KEYS_MAX || from === 0 || from === NO_WRITE) this.#changed.set(key, from);
+    else this.#walked = this.#judged.clone();
+  }
+
+  /** Marks the keys that had conflicts before a restart, and those whose writes may have been claimed. */
+  #load(): void {
+    const { archive, ledger, claims } = this.#log;
+    if (!this.#isLoaded) {
+      for (const key of archive.recordNames('contested')) this.#stored.add(key);
+      for (const key of [...this.#stored, ...ledger.keys]) this.#mark(key, 0);
+      this.#isLoaded = true;
+    }
+    if (this.#claims === claims) return;
+    this.#claims = claims;
+    for (const key of this.#unclaimed) this.#mark(key, 0);
+    this.#unclaimed.clear();
+  }
+
+  /** Marks the keys of the next writes beyond `#walked`. */
+  #walk(writesMax: number): void {
+    const log = this.#log;
+    const walked = this.#walked as VersionVector;
+    let left = writesMax;
+    for (const origin of log.storage.origins()) {
+      for (const write of iterable(log.storage.run(origin, walked.get(origin), Number.POSITIVE_INFINITY))) {
+        // The parts of a batch share a stamp.
+        if (left-- <= 0 && !walked.includes(write)) return;
+        walked.raise(origin, write.acceptTime);
+        this.#unsaved += 1;
+        for (const { key } of [write, ...log.dependentsOf(write.key, write)]) this.#mark(key, 0);
+      }
+    }
+    this.#walked = null;
+  }
+
+  #judge(key: string, from: number): void {
+    const log = this.#log;
+    const { rules, seen, ledger } = log;
+    this.#changed.delete(key);
+    const before = this.#keys.get(key);
+    const history = log.storage.history(key);
+    const isClaimed = history.every((write) => seen.includes(write));
+    if (!isClaimed || (log.readsOthers(key) && log.hasBeyond(seen))) this.#unclaimed.add(key);
+    const claimed = isClaimed ? history : history.filter((write) => seen.includes(write));
+    const logged = claimed.length === 0 ? [] : this.#losersOn(key, claimed, isClaimed ? from : 0, before?.logged ?? []);
+    const kept = ledger.on(key);
+    // A merge procedure that is missing now may be there after a restart, and decide that a write has lost.
+    const isContested = logged.length > 0 || claimed.some(({ operation }) => rules.machine.lacks(operation) !== null);
+    if (isContested || this.#stored.has(key)) this.#unstored.add(key);
+    if (before === undefined && !isContested && kept.length === 0) return;
+    const dismissed = new Set(history.map(({ operation }) => rules.machine.dismissed(operation)));
+    const retracted = retractedBy(claimed, kept, rules);
+    const open = [
+      ...kept.filter((conflict) => !retracted.has(conflict)),
+      ...logged.filter(({ lost }) => ledger.find(key, lost.stamp) === undefined),
+    ].filter(({ lost }) => !dismissed.has(nameStamp(lost.stamp)));
+    if (isContested || kept.length > 0) this.#keys.set(key, { logged, open, isContested });
+    else this.#keys.delete(key);
+    this.#sorted = null;
+  }
+
+  /** The conflicts among the claimed writes on a key. `before` are those from before the writes at or after `from`. */
+  #losersOn(key: string, history: readonly Write<Op>[], from: number, before: readonly Listed[]): readonly Listed[] {
+    const log = this.#log;
+    const { order, replaced, seen } = log;
+    const base = log.storage.base(key) ?? log.ledger.deleteBefore(history);
+    const tail = from > 0 ? tailOf(log, key, from) : null;
+    const rules = log.readsOthers(key) ? log.rulesUnder((write) => seen.includes(write)) : log.rules;
+    const losers =
+      tail === null ? losersOf(base, history, rules, false) : losersOf(tail.base, tail.writes, rules, true);
+    const last = tail === null ? undefined : history[tail.start - 1];
+    const isEarlier = (stamp: AcceptStamp): boolean => last !== undefined && order(stamp, last) <= 0;
+    const evidence = { order, replaced, namesOverwritten: log.options.namesOverwritten };
+    return [
+      ...before.filter(({ lost }) => isEarlier(lost.stamp) && log.get({ key, ...lost.stamp }) !== undefined),
+      ...withInputs(losers, { base, history }, seen, rules).map((loser) => {
+        const { operation: _, ...listed } = conflictOf(loser, base, history, evidence);
+        return listed;
+      }),
+    ];
+  }
+}
+
+/** The order of a listing. The parts of a batch share a stamp. */
+export function compareLosers(a: Listed, b: Listed, order: StampOrder): number {
+  return order(a.lost.stamp, b.lost.stamp) || compareKeys(a.key, b.key);
+}

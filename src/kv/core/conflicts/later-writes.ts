@@ -1,0 +1,144 @@
+import { deviceOfClient, isDeviceClient } from '../../../base/device-id.js';
+import type { ClientId, Origin } from '../../../base/ids.js';
+import { hasSeen, knows, namedOperationsOf, names, namesOf, reachOf, replaces, sparedBy } from '../log/causality.js';
+import type { KeyRules } from '../log/key-rules.js';
+import { type AcceptStamp, hasSameStamp, type StampOrder, type Write } from '../write.js';
+
+/* Both classes follow a scan of a key's history from its end, and answer for the write that the scan has reached. */
+
+/** A patch is compared with this many later patches of each origin, to find one that it lost to. */
+const RIVALS_MAX = 64;
+/** A patch that lost is compared with this many later patches, to find those that replace its fields. */
+export const SUCCESSORS_MAX = 256;
+
+/** The later puts and deletes that may replace a write. */
+export class Replacers<Op> {
+  readonly #order: StampOrder;
+  /** By client. A write is left out if another replaces all that it replaces. */
+  readonly #writes = new Map<ClientId, readonly Write<Op>[]>();
+
+  constructor(order: StampOrder) {
+    this.#order = order;
+  }
+
+  /** Adds a put or delete. False if a later write already replaces all that it replaces. */
+  add(write: Write<Op>): boolean {
+    const order = this.#order;
+    const open = this.#writes.get(write.client)?.filter((it) => sparedBy(it, order) < write.acceptTime) ?? [];
+    const isCovered = open.some((it) => reachOf(it) >= reachOf(write) && sparedBy(it, order) <= sparedBy(write, order));
+    this.#writes.set(write.client, isCovered ? open : [...open, write]);
+    return !isCovered;
+  }
+
+  /** The later writes that replace the write. */
+  of(write: Write<Op>): readonly Write<Op>[] {
+    return this.#writes.get(write.client)?.filter((later) => replaces(later, write, this.#order)) ?? [];
+  }
+}
+
+/** The later writes that may have overwritten a write, knowingly or not. */
+export class LaterWrites<Op, Value> {
+  readonly #rules: KeyRules<Op, Value>;
+  /** By accept time, the stamps that later puts and deletes name. */
+  readonly #named = new Map<number, { readonly origin: Origin; readonly by: Write<Op> }[]>();
+  /** The puts and deletes whose named operations the scan has not passed yet. */
+  #ranges: Write<Op>[] = [];
+  /** By origin, a put or delete of edition 1, which names nothing. It had the earlier writes of its origin. */
+  readonly #silent = new Map<Origin, Write<Op>>();
+  /** By origin, a put or delete that has inherited the name of an operation. That names the operations before it too. */
+  readonly #heirs = new Map<Origin, Write<Op>>();
+  /** The patches, the latest first. */
+  readonly #patches: Write<Op>[] = [];
+  readonly #patchesByOrigin = new Map<Origin, { readonly run: Write<Op>[]; hasDevices: boolean }>();
+
+  constructor(rules: KeyRules<Op, Value>) {
+    this.#rules = rules;
+  }
+
+  /** Adds a put or delete whose names count. */
+  addBlind(write: Write<Op>): void {
+    if (write.resubmitted === true) return;
+    const named = namesOf(write);
+    for (const stamp of named) this.addName(stamp, write);
+    if (namedOperationsOf(write, this.#rules.order).length > 0) this.#ranges.push(write);
+    const isSilent = named.length === 0 && write.after === undefined && write.spares === undefined;
+    if (isSilent && !isDeviceClient(write.client)) this.#silent.set(write.origin, write);
+  }
+
+  addName({ origin, acceptTime }: AcceptStamp, by: Write<Op>): void {
+    const named = this.#named.get(acceptTime);
+    if (named === undefined) this.#named.set(acceptTime, [{ origin, by }]);
+    else named.push({ origin, by });
+  }
+
+  addPatch(write: Write<Op>): void {
+    this.#patches.push(write);
+    const own = this.#patchesByOrigin.get(write.origin) ?? { run: [], hasDevices: false };
+    own.run.push(write);
+    own.hasDevices ||= isDeviceClient(write.client);
+    this.#patchesByOrigin.set(write.origin, own);
+  }
+
+  /** The later puts and deletes that name the write. The caller asks once for each write that is not replaced. */
+  namersOf(write: Write<Op>): readonly Write<Op>[] {
+    const { machine, order } = this.#rules;
+    const isBlind = machine.isBlind(write.operation);
+    const exact = this.#named.get(write.acceptTime)?.filter(({ origin }) => origin === write.origin) ?? [];
+    const namers = exact.map(({ by }) => by);
+    const inheritor = namers.find(({ over }) => over !== undefined && order(write, over) < 0);
+    if (isBlind) this.#heirs.clear();
+    else if (inheritor !== undefined) this.#heirs.set(write.origin, inheritor);
+    for (const it of [this.#silent.get(write.origin), this.#heirs.get(write.origin)])
+      if (it !== undefined) namers.push(it);
+    if (isBlind) this.#silent.delete(write.origin);
+    this.#ranges = this.#ranges.filter(({ over }) => over === undefined || order(over, write) < 0);
+    // A client's write is spared as the input of an operation, but its client has overwritten it all the same.
+    const isOwn = (it: Write<Op>): boolean => it.client === write.client && (it.spares ?? 0) < write.acceptTime;
+    return namers.concat(this.#ranges.filter((it) => isOwn(it) || names(it, write, isBlind, order)));
+  }
+
+  /**
+   * True if a write was overwritten knowingly, by writes that had not seen its `winner`. Nothing was then lost to the winner.
+   * If the winner is the patch `rival`, only the fields that both set matter.
+   */
+  excuses(write: Write<Op>, namers: readonly Write<Op>[], winner: AcceptStamp, rival: Op | null = null): boolean {
+    const { machine, order } = this.#rules;
+    if (namers.some((it) => !hasSeen(it, winner))) return true;
+    if (!machine.isPatch(write.operation)) return false;
+    const hasSeenWinner = (later: Write<Op>): boolean =>
+      hasSameStamp(later, winner) || (order(later, winner) > 0 && knows(later, winner));
+    return !machine.hasFieldLeft(write.operation, this.#successorsOf(write, hasSeenWinner), rival);
+  }
+
+  /** The first later patch that sets a field of this patch to another value, and had not seen it. */
+  rivalOf(patch: Write<Op>, namers: readonly Write<Op>[]): Write<Op> | undefined {
+    const { order } = this.#rules;
+    let first: Write<Op> | undefined;
+    for (const { run, hasDevices } of this.#patchesByOrigin.values()) {
+      for (let at = run.length - 1; at >= Math.max(0, run.length - RIVALS_MAX); at--) {
+        const other = run[at] as Write<Op>;
+        if (first !== undefined && order(first, other) < 0) break;
+        const isKnown = other.after === undefined || knows(other, patch);
+        // The later patches of an origin know the patch too, unless they come from devices.
+        if (isKnown && !hasDevices) break;
+        if (isKnown || other.client === patch.client) continue;
+        if (!this.excuses(patch, namers, other, other.operation)) first = other;
+      }
+    }
+    return first;
+  }
+
+  /** The later patches that had seen a patch, but neither its winner nor a later put or delete. */
+  *#successorsOf(patch: Write<Op>, hasSeenWinner: (later: Write<Op>) => boolean): Generator<Op> {
+    const patches = this.#patches;
+    for (let at = patches.length - 1; at >= Math.max(0, patches.length - SUCCESSORS_MAX); at--) {
+      const later = patches[at] as Write<Op>;
+      if (hasSeenWinner(later) || (later.over !== undefined && this.#rules.order(later.over, patch) > 0)) continue;
+      // Another device's patch may arrive at any time, and would retract a conflict that is stable.
+      const isOtherDevice =
+        isDeviceClient(later.client) && deviceOfClient(later.client) !== deviceOfClient(patch.client);
+      const isOwn = later.client === patch.client && later.clientTime > patch.clientTime;
+      if (isOwn || (!isOtherDevice && knows(later, patch))) yield later.operation;
+    }
+  }
+}

@@ -1,0 +1,336 @@
+import { expect } from 'vitest';
+import { deviceClientOf, MARK_KEYS, TAGS } from '../../../src/base/device-id.js';
+import { losersOf } from '../../../src/kv/core/conflicts/losers.js';
+import { cursorBehindLoser } from '../../../src/kv/core/messages/conflict.js';
+import { VersionVector } from '../../../src/kv/core/version-vector.js';
+import { nameOperation, nameStamp, nameWrite, stampOrder } from '../../../src/kv/core/write.js';
+import { kvMachine } from '../../../src/kv/machine/kv.js';
+import { dismissal, dismissed } from '../../../src/kv/machine/kv-conflicts.js';
+import {
+  conflictsOf,
+  copyOf,
+  exchange,
+  fold,
+  homeOf,
+  introduce,
+  LIMITS,
+  NOTHING_HEARD,
+  openOver,
+  tryPull,
+} from '../../kv/core/replicas.js';
+
+/*
+ * Three replicas that write, sync, compact and restart, with devices, and with readers that list conflicts at any replica.
+ * After each step, the checks below judge the lists.
+ */
+
+const RETRY_WINDOW_MS = 1_000;
+const order = stampOrder('higher');
+const nameOf = ({ key, lost }) => nameWrite({ key, ...lost.stamp });
+
+/** A reader of conflicts that resumes from its cursor at any replica that can serve it. */
+class Poller {
+  from = { kind: 'start' };
+  readonly losers = new Set();
+  /** The overwritten writes, with their winners, that were reported in the first page of a reply. */
+  readonly #pairs = new Set();
+
+  /** Takes at most `taken` conflicts of a reply. False if the replica cannot serve it, or has no more. */
+  ask(replica, conflictsMax, taken, isRetried): boolean {
+    const { from } = this;
+    const reply = replica.reader.conflicts({ prefix: '', from, needs: null, conflictsMax });
+    if (reply.kind !== 'conflicts') return false;
+    const conflicts = reply.conflicts.slice(0, taken);
+    for (const conflict of conflicts) {
+      this.losers.add(nameOf(conflict));
+      if (conflict.rule !== 'overwritten' || isRetried(conflict.key) || !replica.seen().includes(conflict.winner.stamp))
+        continue;
+      const pair = `${nameOf(conflict)} ${nameStamp(conflict.winner.stamp)}`;
+      expect(this.#pairs.has(pair), `${pair} is reported again`).toBe(false);
+      if (from.cursor.after === null) this.#pairs.add(pair);
+    }
+    const last = conflicts.at(-1);
+    if (conflicts.length === reply.conflicts.length) this.from = { kind: 'cursor', cursor: reply.cursor };
+    else if (last !== undefined)
+      this.from = { kind: 'cursor', cursor: cursorBehindLoser(from.cursor, reply.cursor, last.lost.stamp, last.key) };
+    return reply.more || conflicts.length < reply.conflicts.length;
+  }
+}
+
+export class World {
+  #now = 1_800_000_000_000;
+  readonly #terms;
+  readonly #homes;
+  readonly #pollers = [new Poller(), new Poller()];
+  /** Every write as its replica accepted it, whatever was pruned or compacted since. */
+  readonly #writes = new Map();
+  /** By write, what its replica claimed, and the stamp of the value that it showed. */
+  readonly #known = new Map();
+  /** The requests that may still be retried. */
+  #requests = [];
+  readonly #retried = new Set();
+  readonly #lastStamps = new Map();
+  /** The conflicts that a replica listed while both writes were stable. */
+  readonly #final = new Map();
+  readonly #devices = ['a', 'b'].map((digit) => ({
+    client: deviceClientOf(digit.repeat(24), digit.repeat(12), digit),
+    seen: new VersionVector(),
+    times: new Map(),
+    outbox: [],
+    server: 0,
+  }));
+  #clientTime = 0;
+  /** Covers the writes that a replica may have compacted. */
+  #old = new VersionVector();
+  #hasCompacted = false;
+  /** The keys on which a device has overwritten old operations unseen. If they are compacted, they lose as one total. */
+  readonly #totalled = new Set();
+
+  constructor(history: 'pruned' | 'whole') {
+    this.#terms = { history, clock: 'hybrid', retryWindowMs: RETRY_WINDOW_MS };
+    this.#homes = ['a', 'b', 'c'].map((id) => homeOf(id, this.#terms));
+    introduce(this.#replicas);
+  }
+
+  get #replicas() {
+    return this.#homes.map(({ replica }) => replica);
+  }
+
+  get #exactKeys(): string[] {
+    return ['k', 'l'].filter((key) => !(this.#hasCompacted && this.#totalled.has(key)));
+  }
+
+  /** The conflicts at each replica. */
+  lists(): string[][] {
+    return this.#replicas.map((it) => conflictsOf(it).map((one) => `${nameOf(one)} ${one.rule}`));
+  }
+
+  step(step): void {
+    const home = this.#homes[step.at];
+    this[step.kind](step, home?.replica, home);
+    for (const replica of step.kind === 'sync' ? this.#replicas : home === undefined ? [] : [home.replica])
+      this.#check(replica);
+  }
+
+  /** Syncs all replicas, and checks that each reader receives every conflict. */
+  end(): void {
+    for (const [who] of this.#devices.entries()) this.step({ kind: 'push', who, at: this.#devices[who].server });
+    this.step({ kind: 'sync' });
+    const [, replica] = this.#replicas;
+    for (const poller of this.#pollers) {
+      while (poller.ask(replica, 2, 2, (key) => this.#retried.has(key)));
+      for (const conflict of conflictsOf(replica).filter(({ key }) => this.#exactKeys.includes(key)))
+        expect(poller.losers, 'what was reported').toContain(nameOf(conflict));
+    }
+    for (const at of [0, 1, 2]) this.step({ kind: 'compact', at });
+  }
+
+  write({ client, key, operation, isBatch }, replica): void {
+    const sender = { client, clientTime: ++this.#clientTime, after: this.#lastStamps.get(client) ?? 0, needs: null };
+    const request = isBatch
+      ? { ...sender, parts: ['k', 'l'].map((key) => ({ key, operation })) }
+      : { ...sender, key, operation };
+    this.#requests.push(request);
+    this.#accept(replica, request);
+  }
+
+  retry({ back }, replica): void {
+    const request = this.#requests.at(-1 - back);
+    if (request === undefined) return;
+    for (const { key } of request.parts ?? [request]) this.#retried.add(key);
+    this.#accept(replica, request);
+  }
+
+  dismiss({ back }, replica): void {
+    const conflict = conflictsOf(replica).at(-1 - back);
+    const operation = conflict && dismissal(nameStamp(conflict.lost.stamp));
+    if (conflict) this.write({ client: 'dan', key: conflict.key, operation, isBatch: false }, replica);
+  }
+
+  pull({ from, isCut }, replica): void {
+    const peer = this.#replicas[from];
+    if (peer === replica) return;
+    if (!isCut) return void tryPull(replica, peer, this.#now);
+    const request = replica.nextPull(peer.id, { ...LIMITS, writesMax: 2 });
+    replica.integrate(peer.id, request, peer.serve(request, this.#now), this.#now);
+    replica.interrupted(peer.id);
+  }
+
+  tick(): void {
+    this.#now += 1;
+  }
+
+  /** Makes all writes stable, and old enough to be compacted. */
+  sync(): void {
+    exchange(this.#replicas, this.#now, 1);
+    this.#now += 3 * RETRY_WINDOW_MS;
+    this.#requests = [];
+    this.#old = this.#replicas[0].seen();
+    exchange(this.#replicas, this.#now, 3);
+  }
+
+  compact(_, replica): void {
+    fold(replica, this.#now);
+    this.#hasCompacted = true;
+  }
+
+  restart(_, replica, home): void {
+    const storage = copyOf(home.storage);
+    Object.assign(home, { storage, replica: openOver(storage, replica.id, this.#terms) });
+  }
+
+  ask({ who, most, taken }, replica): void {
+    this.#pollers[who].ask(replica, most, taken, (key) => this.#retried.has(key));
+  }
+
+  /** A device makes a write, which waits in its outbox. */
+  edit({ who, key, operation }): void {
+    const { seen, times, outbox } = this.#devices[who];
+    this.tick();
+    outbox.push({ key, operation, seen, saw: times.get(key) ?? 0, made: this.#replicas[0].reading(this.#now) });
+    this.tick();
+  }
+
+  /** A device sends its writes to a server that has all that the device has seen, and takes a new state. */
+  push({ who, at }, replica): void {
+    const device = this.#devices[who];
+    const { client } = device;
+    if (!replica.seen().dominates(device.seen)) return;
+    for (const { key, operation, seen, saw, made } of device.outbox.splice(0)) {
+      const parts = [
+        { key, operation },
+        { key: MARK_KEYS + client, operation: { kind: 'put', value: new Uint8Array() } },
+      ];
+      const isUnseen = (it) =>
+        it.key === key && this.#old.includes(it) && !seen.includes(it) && !kvMachine.isBlind(it.operation);
+      if (kvMachine.isBlind(operation) && [...this.#writes.values()].some(isUnseen)) this.#totalled.add(key);
+      const knowledge = { times: new Map([[key, saw]]), seen, isEarlier: () => false };
+      this.#accept(replica, {
+        client,
+        clientTime: ++this.#clientTime * TAGS,
+        after: made,
+        needs: null,
+        parts,
+        saw: knowledge,
+      });
+    }
+    const { claimed } = replica.reader;
+    const timeOf = (key) => claimed.read(key, claimed.entryOf(key), this.#now)?.stamp.acceptTime ?? 0;
+    Object.assign(device, {
+      seen: replica.seen(),
+      times: new Map(['k', 'l'].map((key) => [key, timeOf(key)])),
+      server: at,
+    });
+  }
+
+  #accept(replica, request): void {
+    const claimed = replica.seen();
+    const keys = (request.parts ?? [request]).map(({ key }) => key);
+    const shown = new Map(keys.map((key) => [key, replica.read({ key, needs: null }, this.#now).stamp]));
+    const unclaimed = new Set([...replica.log(null)].filter((it) => !claimed.includes(it)).map(({ key }) => key));
+    const reply = replica.accept(request, this.#now);
+    if (reply.kind !== 'accepted') return;
+    this.#lastStamps.set(request.client, Math.max(this.#lastStamps.get(request.client) ?? 0, reply.stamp.acceptTime));
+    for (const write of replica.log(null)) {
+      if (order(write, reply.stamp) !== 0 || this.#writes.has(nameWrite(write))) continue;
+      this.#writes.set(nameWrite(write), write);
+      if (request.saw === undefined)
+        this.#known.set(nameWrite(write), {
+          claimed,
+          shown: shown.get(write.key),
+          hasUnclaimed: unclaimed.has(write.key),
+        });
+    }
+  }
+
+  #check(replica): void {
+    const seen = replica.seen();
+    const writes = [...this.#writes.values()].filter((write) => seen.includes(write)).sort(order);
+    const dismissals = new Set([...replica.log(null), ...writes].map((it) => `${dismissed(it.operation)} ${it.key}`));
+    const conflicts = conflictsOf(replica);
+    const listed = new Set(conflicts.map(nameOf));
+    const rules = { machine: kvMachine, order, retryWindow: 0, mayJump: true };
+    const keys = this.#exactKeys;
+    // A loss against a base is recorded when its other write arrives, before that is claimed.
+    const early = new Set(
+      conflicts.filter(({ winner }) => winner !== null && !seen.includes(winner.stamp)).map(nameOf),
+    );
+    const whole = keys
+      .flatMap((key) =>
+        losersOf(
+          null,
+          writes.filter((it) => it.key === key),
+          rules,
+          false,
+        ),
+      )
+      .map(({ write }) => nameWrite(write))
+      .filter((name) => !dismissals.has(name) && !early.has(name));
+    expect(
+      conflicts
+        .filter(({ key }) => keys.includes(key))
+        .map(nameOf)
+        .filter((name) => !early.has(name))
+        .sort(),
+      `the conflicts at ${replica.id}, and those of the whole history`,
+    ).toEqual(whole.sort());
+    for (const [name, vector] of this.#final) {
+      if (seen.dominates(vector) && !dismissals.has(name) && !this.#isReplacedByDevice(name, writes))
+        expect(listed, 'a stable conflict stays').toContain(name);
+    }
+    const isStable = (named) => named === null || replica.reader.stateOf(named.stamp, NOTHING_HEARD).stable;
+    for (const conflict of conflicts.filter(({ key }) => keys.includes(key))) {
+      if (isStable(conflict.lost) && isStable(conflict.winner) && !this.#final.has(nameOf(conflict)))
+        this.#final.set(nameOf(conflict), seen);
+      this.#checkConflict(conflict, writes);
+    }
+    for (const write of writes)
+      if (!listed.has(nameWrite(write)) && !dismissals.has(nameWrite(write))) this.#checkKept(write, writes);
+  }
+
+  /** True if a device has a later write on the key of its own losing write. It may have made that before it saw the winner. */
+  #isReplacedByDevice(name, writes): boolean {
+    const lost = this.#writes.get(name);
+    const isLater = (it) => it.client === lost.client && it.key === lost.key && order(it, lost) > 0;
+    return !this.#known.has(name) && writes.some(isLater);
+  }
+
+  /** Judges a conflict by what the replicas really had, not by what the writes record. */
+  #checkConflict({ key, lost, rule, winner, concurrent }, writes): void {
+    const name = nameWrite({ key, ...lost.stamp });
+    if (rule === 'overwritten' && !this.#retried.has(key) && kvMachine.isBlind(this.#writes.get(name).operation)) {
+      for (const write of writes.filter((it) => it.key === key && kvMachine.isBlind(it.operation))) {
+        const shown = this.#known.get(nameWrite(write))?.shown;
+        expect(shown && nameStamp(shown), `${nameWrite(write)} was written over the loser`).not.toBe(
+          nameStamp(lost.stamp),
+        );
+      }
+    }
+    const [ofLoser, ofWinner] = [lost, winner].map((it) => it && this.#known.get(nameWrite({ key, ...it.stamp })));
+    if (rule === 'overwritten' || concurrent === 'unknown' || !ofLoser || !ofWinner) return;
+    const isKnown = ofLoser.claimed.includes(winner.stamp) || ofWinner.claimed.includes(lost.stamp);
+    expect(concurrent, `${name} and its winner are concurrent`).toBe(isKnown ? 'no' : 'yes');
+  }
+
+  /** A put that is overwritten, and is no conflict, was overwritten by its own client or at a replica that showed it. */
+  #checkKept(write, writes): void {
+    const { key, client, operation } = write;
+    if (operation.kind !== 'put' || operation.ttlMs !== undefined || key.startsWith(MARK_KEYS)) return;
+    const blinds = writes.filter((it) => it.key === key && kvMachine.isBlind(it.operation));
+    const copies = blinds.filter((it) => nameOperation(it) === nameOperation(write));
+    const isFirst = (one) =>
+      !blinds.some((it) => it.client === one.client && it.clientTime >= one.clientTime && order(it, one) < 0);
+    const later = blinds.filter((it) => order(it, write) > 0);
+    if (!isFirst(write) || !later.some((it) => isFirst(it) && this.#known.has(nameWrite(it)))) return;
+    const mayHaveSeen = (it) => {
+      const known = this.#known.get(nameWrite(it));
+      // What a device saw is not recorded. A replica shows the stamp of the last operation on a put.
+      if (known === undefined || known.hasUnclaimed || it.client === client) return true;
+      const isOperation = (stamp) => !kvMachine.isBlind(this.#writes.get(nameWrite({ key, ...stamp })).operation);
+      return (
+        known.shown !== undefined && (isOperation(known.shown) || copies.some((copy) => order(copy, known.shown) === 0))
+      );
+    };
+    expect(later.some(mayHaveSeen), `${nameWrite(write)} is lost silently`).toBe(true);
+  }
+}

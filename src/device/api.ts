@@ -220,8 +220,8 @@ export interface DeviceCollection<V, Absent = undefined> extends Queryable<V, Ab
   /** Updates the given fields of a JSON value, or runs another merge procedure. The server's result is final. */
   merge(key: string, value: V | FieldsOf<V>, procedure?: string, options?: DeviceMergeOptions<V>): Promise<DeviceWrite>;
   merge(key: string, value: V | FieldsOf<V>, options: DeviceMergeOptions<V>): Promise<DeviceWrite>;
-  /** Asks a server for up to 1,000 conflicts of the collection, whoever lost them. It needs the network. */
-  conflicts(options?: DeviceReadOptions): Promise<readonly DeviceConflict<V>[]>;
+  /** Asks a server for up to 1,000 conflicts of the collection, or of its keys that start with `prefix`, whoever lost them. It needs the network. */
+  conflicts(options?: DeviceReadOptions & { readonly prefix?: string }): Promise<readonly DeviceConflict<V>[]>;
 }
 
 /** A collection of integers. Each increment counts exactly once. */

@@ -3,6 +3,7 @@ import { keyRangeOf } from '../client/query/order.js';
 import { QueryableCollection } from '../client/query/queryable.js';
 import {
   checkOptions,
+  checkPrefix,
   decodeOperation,
   decodeValue,
   encodePart,
@@ -114,10 +115,14 @@ export class Collection<V, Parts extends CollectionParts<V> = CollectionParts<V>
     return this.write(() => this.part.merge(key, value, procedure as string | undefined, options));
   }
 
-  async conflicts(options: DeviceReadOptions = {}): Promise<readonly DeviceConflict<V>[]> {
-    checkOptions(options, READ_OPTIONS, 'conflicts');
+  async conflicts(
+    options: DeviceReadOptions & { readonly prefix?: string } = {},
+  ): Promise<readonly DeviceConflict<V>[]> {
+    checkOptions(options, { prefix: true, ...READ_OPTIONS }, 'conflicts');
+    const { prefix = '' } = options;
+    checkPrefix(prefix);
     const core = this.#core;
-    const { conflicts } = await ask(core, { kind: 'conflicts', prefix: this.prefix }, options);
+    const { conflicts } = await ask(core, { kind: 'conflicts', prefix: this.prefix + prefix }, options);
     return this.#decoded(conflicts, options, ({ key, stamp, operation, rule, lostBy, wonBy }) => {
       const dismiss = (): Promise<DeviceWrite> => dismissConflict(core, key, stamp);
       const restore = async (): Promise<DeviceWrite> => {

@@ -15,7 +15,7 @@ const TEXT_OR_BYTES = { name: 'text', decode: (bytes) => textOf(bytes) ?? bytes 
 
 /** The operation that restores a losing one, as `restore` of a session chooses it. */
 export function restoring(operation: WireOperation): WireOperation {
-  if (operation.kind === 'put' || operation.kind === 'putIfAbsent') return { kind: 'put', value: operation.value };
+  if (operation.kind === 'put' || operation.kind === 'putIfAbsent') return { ...operation, kind: 'put' };
   if (operation.kind !== 'merge') return operation;
   const { value, procedure } = operation;
   return isPatch(fromWire(operation)) ? { kind: 'merge', value, procedure } : { kind: 'put', value };

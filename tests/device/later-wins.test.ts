@@ -135,15 +135,16 @@ test('retrying a lost write restores it, and dismisses its conflict everywhere',
   expect([ana.problems, servers[1].get('note'), servers[1].losers()]).toEqual([[], 'Monday', []]);
 });
 
-test('a restored put has no time to live, as in a session', async () => {
+test('a restored put has its time to live again, as in a session', async () => {
   const { world, servers, ana, ben, write } = await cafe(['a']);
   await ana.collection('').put('note', 'Monday', { ttlMs: DAY });
   await write(ben, 'Tuesday');
   for (const device of [ben, ana]) await device.sync();
   await ana.problems[0].retry();
   await ana.sync();
-  world.jump(2 * DAY);
   expect(servers[0].get('note')).toBe('Monday');
+  world.jump(2 * DAY);
+  expect(servers[0].get('note')).toBeUndefined();
 });
 
 test('a device that may not read a key learns that its write lost, but not to whom', async () => {

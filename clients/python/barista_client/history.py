@@ -150,6 +150,8 @@ class Loser(NamedTuple):
     #: The procedure of a merge; None for other writes.
     procedure: Optional[str]
     is_late: bool
+    #: The time to live of a put or put-if-absent; None if it has none.
+    ttl_ms: Optional[int]
 
 
 def read_loser(connection: Connection, request: ttypes.HistoryRequest) -> Optional[Loser]:
@@ -157,9 +159,13 @@ def read_loser(connection: Connection, request: ttypes.HistoryRequest) -> Option
     page = _read_page(connection, request)
     writes = _writes_of(page)
     if not page.writes:
-        return Loser(writes[0], None, False) if writes else None
+        return Loser(writes[0], None, False, _ttl_of(page.base.operation)) if writes else None
     given = page.writes[0]
-    return Loser(writes[-1], getattr(given.operation.merge, "procedure", None), bool(given.late))
+    return Loser(writes[-1], getattr(given.operation.merge, "procedure", None), bool(given.late), _ttl_of(given.operation))
+
+
+def _ttl_of(operation: ttypes.Operation) -> Optional[int]:
+    return getattr(operation.putFor or operation.putIfAbsentFor, "ttlMs", None)
 
 
 def restoring(loser: Loser) -> Operation:
@@ -172,7 +178,7 @@ def restoring(loser: Loser) -> Operation:
     if loser.procedure in _PATCHES:
         return Operation.merge(write.operand, loser.procedure)
     if _CARRIED[write.kind] == "value":
-        return Operation("put", write.operand)
+        return Operation.put(write.operand, ttl_ms=loser.ttl_ms)
     if write.kind != "remove" and write.fate.what not in ("overwritten", "expired", "met", "inapplicable"):
         raise BaristaError("ERR_OPTION", f"the {write.kind} {write.stamp} is still in effect and would be applied twice")
     return Operation(write.kind, write.operand)

@@ -223,9 +223,9 @@ class Session:
     def restore(self, key: str, stamp: Stamp) -> Stamp:
         """Re-apply a losing write. ``history`` and ``conflicts`` provide its write ID.
 
-        A write that set a value becomes an unconditional put. A JSON merge patch is applied again. Any other operation
-        is repeated, unless it is still in effect (ERR_OPTION). Raises ERR_GONE if the replica no longer has the write,
-        and ``MissingError`` if no responding replica has received it yet.
+        A write that set a value becomes an unconditional put, with its time to live. A JSON merge patch is applied
+        again. Any other operation is repeated, unless it is still in effect (ERR_OPTION). Raises ERR_GONE if the
+        replica no longer has the write, and ``MissingError`` if no responding replica has received it yet.
         """
         return self._resolve(key, stamp, restoring)
 

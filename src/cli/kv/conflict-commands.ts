@@ -1,5 +1,6 @@
 import { type Command, Option } from 'commander';
 import { BaristaError } from '../../base/errors.js';
+import type { ConflictSelection } from '../../client/session/calls.js';
 import { readStamp } from '../../client/session/stamp.js';
 import type { AcceptStamp } from '../../kv/core/write.js';
 import { SIGNED_CA_HELP, signedByOption } from '../admin/bundle-commands.js';
@@ -85,6 +86,7 @@ Example:
     .argument('[PREFIX]', 'the key prefix (default: all keys)', '')
     .option('--since <where>', '"start" for all; "now"; a write ID; or a cursor from --json', 'start')
     .option('--json', 'print one JSON line per conflict, then one with the cursor')
+    .option('--count', 'print only the number of conflicts')
     .addHelpText(
       'after',
       `
@@ -108,8 +110,8 @@ dismiss KEY TIME@ID#INCARNATION". Beyond 10,000 conflicts or 32 MiB, the oldest
 are dropped. "barista restore KEY TIME@ID#INCARNATION" re-applies a losing
 write.
 
-With a cursor, each conflict is printed once, at any replica. With a write ID,
-the command prints the conflicts of writes ordered after it.
+With a cursor, each conflict is printed at least once, at any replica. With a
+write ID, the command prints the conflicts of writes ordered after it.
 
 If a wrong clock has moved a TIME away from the time of day, the line ends with
 "; written DATE" or "; winner written DATE", in UTC, and the JSON has "date".
@@ -134,33 +136,40 @@ Examples:
       prefix,
       since: String(options['since']),
       json: options['json'] === true,
+      isCount: options['count'] === true,
     }),
   );
 
   const dismiss = addWriteCommand(program, 'dismiss', 'nearest')
-    .summary('remove a conflict from the list')
-    .description(
-      'Removes a conflict from the output of "conflicts", at every replica. The value of the key is unchanged.',
-    )
-    .argument('<KEY>', 'the key')
-    .argument('<TIME@ID#INCARNATION>', 'the ID of the losing write', stamp)
+    .summary('remove conflicts from the list')
+    .description('Removes conflicts from the output of "conflicts", at every replica. No value changes.')
+    .usage('[options] KEY TIME@ID#INCARNATION [KEY TIME@ID#INCARNATION]... | --prefix PREFIX')
+    .argument('[KEY]', 'the key')
+    .argument('[TIME@ID#INCARNATION]', 'the ID of the losing write', stamp)
+    .argument('[MORE...]', 'further pairs of a key and a write ID')
+    .option('--prefix <PREFIX>', 'dismiss all conflicts on keys that start with PREFIX, and print their number')
     .addHelpText(
       'after',
       `
 A dismissal is a write on the key, and requires write permission. Once it is
-compacted, the losing write cannot be restored. If the replica no longer has
-that write, the command fails with ERR_GONE.
+compacted, the losing write cannot be restored. If one conflict is given, and
+the replica no longer has its write, the command fails with ERR_GONE. If the
+command fails with several, some may be dismissed: run it again.
 ${SILENT_HELP}
-Example:
-  barista dismiss table-4 3546816153600000@till-7#1 --at 127.0.0.1:7070`,
+Examples:
+  barista dismiss table-4 3546816153600000@till-7#1 --at 127.0.0.1:7070
+  barista dismiss --prefix table- --at 127.0.0.1:7070`,
     );
-  onAction<readonly [string, AcceptStamp]>(dismiss, 'nearest', run, ([key, stamp]) =>
-    handledBy(async () => (await import('./conflict-run.js')).handleResolve, {
-      kind: 'dismiss',
-      key,
-      stamp,
-    }),
-  );
+  onAction<DismissWords>(dismiss, 'nearest', run, (words, options) => {
+    const [key, stamp, more] = words;
+    const prefix = options['prefix'] as string | undefined;
+    if (prefix === undefined && key !== undefined && stamp !== undefined && more.length === 0)
+      return handledBy(async () => (await import('./conflict-run.js')).handleResolve, { kind: 'dismiss', key, stamp });
+    return handledBy(async () => (await import('./conflict-run.js')).handleDismissAll, {
+      kind: 'dismiss-all',
+      selection: selectionOf(words, prefix),
+    });
+  });
 
   const restore: Command = addWriteCommand(program, 'restore', 'nearest')
     .summary('restore a backup, or re-apply an overwritten write')
@@ -196,11 +205,11 @@ Example:
     .addHelpText(
       'after',
       `
-Restoring a write: a write that set a value becomes an unconditional put. A JSON
-merge patch is applied again. Any other operation is repeated, unless it is
-still in effect, as a "late" one is. If the write is neither in the log nor
-listed by "conflicts", the command fails with ERR_GONE. The conflict stays
-listed until "barista dismiss". Prints nothing.
+Restoring a write: a write that set a value becomes an unconditional put, with
+its time to live. A JSON merge patch is applied again. Any other operation is
+repeated, unless it is still in effect, as a "late" one is. If the write is
+neither in the log nor listed by "conflicts", the command fails with ERR_GONE.
+The conflict stays listed until "barista dismiss". Prints nothing.
 
 Restoring a backup: of a directory or of several files, the latest complete
 backup is used. The whole file is verified first. Afterwards, start a replica
@@ -272,6 +281,25 @@ Examples:
       handledBy(async () => (await import('./conflict-run.js')).handleResolve, { kind: 'restore', key: word, stamp }),
     );
   });
+}
+
+type DismissWords = readonly [key: string | undefined, stamp: AcceptStamp | undefined, more: readonly string[]];
+
+/** The conflicts that the arguments of `dismiss` select. Throws ERR_OPTION if they are incomplete. */
+function selectionOf([key, first, more]: DismissWords, prefix: string | undefined): ConflictSelection {
+  const advice = 'Usage: barista dismiss KEY TIME@ID#INCARNATION, or: barista dismiss --prefix PREFIX';
+  const wrong = (message: string): BaristaError => new BaristaError('ERR_OPTION', message, { advice });
+  if (prefix !== undefined && key !== undefined) throw wrong('dismiss takes keys or --prefix, but not both');
+  if (prefix !== undefined) return { prefix };
+  if (key === undefined || first === undefined || more.length % 2 > 0)
+    throw wrong('dismiss requires a KEY and a TIME@ID#INCARNATION for each conflict');
+  const conflicts = [{ key, lost: { stamp: first } }];
+  for (let at = 0; at < more.length; at += 2) {
+    const stamp = readStamp(more[at + 1] ?? '');
+    if (stamp === null) throw wrong(`${JSON.stringify(more[at + 1])} is not a write ID`);
+    conflicts.push({ key: more[at] ?? '', lost: { stamp } });
+  }
+  return conflicts;
 }
 
 interface RestoreOptions extends TlsFlags, BundleReadFlags {

@@ -1,5 +1,12 @@
 import { BaristaError } from '../../base/errors.js';
-import { binary, type Missing, type Stamp } from '../../client/library.js';
+import {
+  binary,
+  type Client,
+  type ConflictSelection,
+  type Missing,
+  type Session,
+  type Stamp,
+} from '../../client/library.js';
 import { readStamp } from '../../client/session/stamp.js';
 import type { WriteReply } from '../../kv/core/messages/messages.js';
 import type { AcceptStamp } from '../../kv/core/write.js';
@@ -30,7 +37,7 @@ export async function* historyLines(
 /** Yields a line for each conflict. */
 export async function* conflictLines(
   request: ClientRequest,
-  { prefix, since, json }: ConflictsTask,
+  { prefix, since, json, isCount }: ConflictsTask,
 ): AsyncGenerator<string, undefined> {
   await using client = await libraryClient(request);
   const conflicts = client.conflicts({
@@ -39,6 +46,11 @@ export async function* conflictLines(
     codec: binary,
     timeoutMs: callMs(request),
   });
+  if (isCount) {
+    const count = await conflicts.count();
+    yield json ? JSON.stringify({ count }) : String(count);
+    return undefined;
+  }
   for await (const conflict of conflicts) {
     yield json ? formatConflictJson(conflict, conflicts.cursor) : formatConflict(conflict);
   }
@@ -49,15 +61,15 @@ export async function* conflictLines(
 /** Restores a lost write, or dismisses its conflict. */
 export async function resolve(request: ClientRequest, { kind, key, stamp }: ResolveTask): Promise<WriteReply> {
   await using client = await libraryClient(request);
-  const session = client.session({
-    codec: binary,
-    timeoutMs: callMs(request),
-    onMissing: 'try-another',
-    retryAt: request.retryAt ?? 'any-replica',
-  });
-  const write = await session[kind](key, stamp);
+  const session = resolvingSession(client, request);
+  const write = await (kind === 'restore' ? session.restore(key, stamp) : session.dismiss(key, stamp));
   if (write.kind === 'missing') throw missingWritesError(write);
   return write;
+}
+
+function resolvingSession(client: Client, request: ClientRequest): Session<Uint8Array> {
+  const retryAt = request.retryAt ?? 'any-replica';
+  return client.session({ codec: binary, timeoutMs: callMs(request), onMissing: 'try-another', retryAt });
 }
 
 function missingWritesError({ missing, lost }: Missing): BaristaError {
@@ -79,6 +91,13 @@ export async function handleResolve(request: ClientRequest, task: ResolveTask): 
   return accepted(request, await resolve(request, task));
 }
 
+export async function handleDismissAll(request: ClientRequest, { selection }: DismissAllTask): Promise<number> {
+  await using client = await libraryClient(request);
+  const { count, last } = await resolvingSession(client, request).dismiss(selection);
+  if ('prefix' in selection) await showLines([String(count)]);
+  return last === null ? 0 : accepted(request, { kind: 'accepted', stamp: last.stamp });
+}
+
 export async function handleConflicts(request: ClientRequest, task: ConflictsTask): Promise<number> {
   for await (const line of conflictLines(request, task)) await showLines([line]);
   return 0;
@@ -88,10 +107,13 @@ export type HistoryTask = { readonly kind: 'history'; readonly key: string; read
 
 export type ResolveTask = { readonly kind: 'restore' | 'dismiss'; readonly key: string; readonly stamp: AcceptStamp };
 
+export type DismissAllTask = { readonly kind: 'dismiss-all'; readonly selection: ConflictSelection };
+
 /** Conflicts. `since` is `start`, `now`, a stamp as text, or a cursor. */
 export type ConflictsTask = {
   readonly kind: 'conflicts';
   readonly prefix: string;
   readonly since: string;
   readonly json: boolean;
+  readonly isCount?: boolean;
 };

@@ -447,7 +447,7 @@ export interface ConflictsOptions extends ReadManyOptions {
    * - `start` (default): all retained conflicts.
    * - `now`: lists nothing, but after the loop `cursor` marks the current position.
    * - a stamp: conflicts of writes after that one, and of all writes that reach the replica from now on.
-   * - a `conflicts.cursor` or `watch.cursor` of the same prefix: resumes there, with no gaps or duplicates.
+   * - a `conflicts.cursor` or `watch.cursor` of the same prefix: resumes there. It misses no conflict, but may repeat one.
    */
   readonly since?: 'start' | 'now' | Stamp | string;
   /** Limits the conflicts to keys with this prefix. */
@@ -467,6 +467,24 @@ export interface Conflicts<V> extends AsyncIterable<Loss<V>> {
   readonly cursor: string | null;
   /** Collects all conflicts into an array. */
   toArray(): Promise<Loss<V>[]>;
+  /** Counts the conflicts that the loop has yet to deliver, without fetching them. It includes those with invalid values. */
+  count(): Promise<number>;
+}
+
+/** Identifies a conflict. Each entry of `conflicts` is one. */
+export interface LoserName {
+  readonly key: string;
+  readonly lost: { readonly stamp: Stamp };
+}
+
+/** Several conflicts: those of a list, or all on the keys that start with `prefix`. */
+export type ConflictSelection = Iterable<LoserName> | { readonly prefix: string };
+
+/** The result of dismissing several conflicts. */
+export interface Dismissed {
+  readonly count: number;
+  /** The last write of the dismissals, to wait for their replication; null if there were none. */
+  readonly last: (WriteProgress & { readonly stamp: Stamp }) | null;
 }
 
 /**

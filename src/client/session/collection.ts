@@ -2,8 +2,10 @@ import type {
   AcceptedWrite,
   BatchPart,
   CallOptions,
+  ConflictSelection,
   Conflicts,
   ConflictsOptions,
+  Dismissed,
   History,
   HistoryOptions,
   Lasting,
@@ -67,6 +69,8 @@ export interface Collection<V> {
   restore(key: string, stamp: Stamp, options?: CallOptions): Promise<AcceptedWrite>;
   /** Removes the conflict of the losing write `stamp` from `conflicts`, at every replica. The value is unchanged. */
   dismiss(key: string, stamp: Stamp, options?: CallOptions): Promise<AcceptedWrite>;
+  /** Dismisses the given conflicts, or with `{ prefix }` all on the collection's keys that start with it. */
+  dismiss(conflicts: ConflictSelection, options?: CallOptions): Promise<Dismissed>;
 }
 
 /**

@@ -24,23 +24,27 @@ import { decodeWatchCursor } from './watch-cursor.js';
  * - flags
  * - the vectors `target` and `told`
  * - if the remainder was partly delivered, its last delivered stamp
+ * - if that is a batch that was partly delivered, its last delivered key
  * - a CRC-32 of all the above
  */
 
 const VERSION = 1;
 const IS_DELIVERED = 1;
 const HAS_AFTER = 2;
+const HAS_AFTER_KEY = 4;
 const VALID_SINCE = "since must be 'start', 'now', a stamp or a cursor";
 
-export function encodeConflictCursor({ told, target, after }: ConflictCursor, scope: CursorScope): string {
+export function encodeConflictCursor({ told, target, after, afterKey }: ConflictCursor, scope: CursorScope): string {
   const isDelivered = told.equals(target);
   const bytes = new ByteWriter();
   writeScope(bytes, VERSION, scope);
-  bytes.number((isDelivered ? IS_DELIVERED : 0) + (after === null ? 0 : HAS_AFTER));
+  const hasAfter = after === null ? 0 : HAS_AFTER + (afterKey === undefined ? 0 : HAS_AFTER_KEY);
+  bytes.number((isDelivered ? IS_DELIVERED : 0) + hasAfter);
   writePosition(bytes, { told, target }, isDelivered);
   if (after !== null) {
     writeOrigin(bytes, after.origin);
     bytes.number(after.acceptTime);
+    if (afterKey !== undefined) bytes.text(afterKey);
   }
   return toChecksummedText('conflict cursor', bytes.take());
 }
@@ -49,11 +53,14 @@ function decodeConflictCursor(cursor: string, scope: CursorScope): ConflictCurso
   return fromChecksummedText('conflict cursor', cursor, (bytes) => {
     readScope(bytes, 'conflict cursor', VERSION, scope);
     const flags = bytes.number();
-    if (flags > 3) throw new RangeError('unknown flags');
+    if (flags > IS_DELIVERED + HAS_AFTER + HAS_AFTER_KEY) throw new RangeError('unknown flags');
     const position = readPosition(bytes, (flags & IS_DELIVERED) !== 0);
     if ((flags & HAS_AFTER) === 0) return { ...position, after: null };
     const origin = readOrigin(bytes);
-    return { ...position, after: { origin, acceptTime: bytes.number() } };
+    const after = { origin, acceptTime: bytes.number() };
+    return (flags & HAS_AFTER_KEY) === 0
+      ? { ...position, after }
+      : { ...position, after, afterKey: bytes.uncachedText() };
   });
 }
 

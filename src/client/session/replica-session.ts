@@ -4,7 +4,7 @@ import { BaristaError, toBaristaError } from '../../base/errors.js';
 import type { ClientId } from '../../base/ids.js';
 import { fail, succeed } from '../../base/outcome.js';
 import { partsOf, type Submission } from '../../kv/core/calls.js';
-import type { ConflictsFrom, ConflictsReply, Conflict as CoreConflict } from '../../kv/core/messages/conflict.js';
+import type { Conflict as CoreConflict } from '../../kv/core/messages/conflict.js';
 import type { Fate, HistoryReply } from '../../kv/core/messages/history.js';
 import type { ReadReply, WriteReply } from '../../kv/core/messages/messages.js';
 import type { MissingReply } from '../../kv/core/messages/missing.js';
@@ -51,8 +51,10 @@ import type {
   BatchPart,
   CallOptions,
   Change,
+  ConflictSelection,
   Conflicts,
   ConflictsOptions,
+  Dismissed,
   Found,
   History,
   HistoryOptions,
@@ -113,7 +115,8 @@ import { isInRange, positionOf } from './scan-range.js';
 import type { Session } from './session.js';
 import { SessionAttachments } from './session-attachments.js';
 import { type CollectionView, SessionCollection, SessionCounters, SessionSets, served } from './session-collection.js';
-import { SessionConflicts } from './session-conflicts.js';
+import { type AskConflicts, pagesOf, SessionConflicts } from './session-conflicts.js';
+import { checkedLosers, checkedPrefix, dismissAll, dismissalOf, isSelection } from './session-dismissals.js';
 import { dismissing, historyOf, historyRequestOf, restoring, writesReadIn } from './session-history.js';
 import { SessionScan } from './session-scan.js';
 import { SessionWatch } from './session-watch.js';
@@ -537,8 +540,30 @@ class ReplicaSession<V> implements Session<V> {
     return this.#resolve('restore', key, stamp, options);
   }
 
-  dismiss(key: string, stamp: Stamp, options: CallOptions = {}): Promise<Write> {
-    return this.#resolve('dismiss', key, stamp, options);
+  dismiss(key: string, stamp: Stamp, options?: CallOptions): Promise<Write>;
+  dismiss(conflicts: ConflictSelection, options?: CallOptions): Promise<Dismissed>;
+  dismiss(
+    which: string | ConflictSelection,
+    second?: Stamp | CallOptions,
+    options: CallOptions = {},
+  ): Promise<Write | Dismissed> {
+    if (isSelection(which)) return this.#dismissAll(which, (second ?? {}) as CallOptions);
+    return this.#resolve('dismiss', which, second as Stamp, options);
+  }
+
+  /** The keys and the prefix of a selection are those that this view shows. */
+  async #dismissAll(selection: ConflictSelection, options: CallOptions): Promise<Dismissed> {
+    checkOptions(options, CALL_OPTIONS, 'dismiss');
+    const pages =
+      Symbol.iterator in selection
+        ? [{ conflicts: checkedLosers(selection).map(({ key, lost }) => ({ key: this.#hidden + key, lost })) }]
+        : pagesOf(this.#conflictPages(this.#hidden + checkedPrefix(selection), options), { kind: 'start' });
+    return dismissAll(pages, async (losers) => {
+      // A dismissal must be ordered after the loser, or it would be compacted first.
+      for (const { key, lost } of losers) this.#needs.found(key, lost.stamp, ADD_TO_NEEDS);
+      this.#needs.heard(this.#route.heard);
+      return served(await this.#submit('dismiss', this.#needs.batch(losers.map(dismissalOf)), options));
+    });
   }
 
   /** Looks up a losing write, and restores or dismisses it with a write that is ordered after it and its winner. */
@@ -571,14 +596,18 @@ class ReplicaSession<V> implements Session<V> {
     const { prefix = '' } = options;
     const scope = { cluster: this.#route.cluster, prefix };
     const from = conflictsFrom(options.since, scope);
-    const ask = (from: ConflictsFrom): Promise<ConflictsReply<KvOperation>> => {
+    const ask = this.#conflictPages(prefix, options);
+    return new SessionConflicts<V>({ ask, read: (conflict) => this.#readConflict(conflict, tolerate) }, from, scope);
+  }
+
+  #conflictPages(prefix: string, options: CallOptions): AskConflicts {
+    return (from, conflictsMax = CONFLICTS_PAGE) => {
       const needs = this.#needs.readRange((key) => key.startsWith(prefix));
-      const request = { prefix, from, needs, conflictsMax: CONFLICTS_PAGE };
+      const request = { prefix, from, needs, conflictsMax };
       return this.#serve('conflicts', options, (connection, timeoutMs, done) =>
         connection.conflicts(request, timeoutMs, done),
       );
     };
-    return new SessionConflicts<V>({ ask, read: (conflict) => this.#readConflict(conflict, tolerate) }, from, scope);
   }
 
   #readConflict(conflict: CoreConflict<KvOperation>, tolerate: Tolerate): Loss<V> | null {

@@ -7,8 +7,10 @@ import { allOf } from './async-loop.js';
 import type {
   AcceptedWrite,
   CallOptions,
+  ConflictSelection,
   Conflicts,
   ConflictsOptions,
+  Dismissed,
   History,
   HistoryOptions,
   MergeOptions,
@@ -29,6 +31,7 @@ import { missingWrites } from './missing-writes.js';
 import { CONFLICTS_OPTIONS, SCAN_OPTIONS, WATCH_OPTIONS } from './option-names.js';
 import { cursorWithin, encodeCursor, positionOf } from './scan-range.js';
 import type { Session } from './session.js';
+import { isSelection } from './session-dismissals.js';
 import type { ValueCodec } from './value-codec.js';
 
 const MISSING_ADVICE =
@@ -132,8 +135,15 @@ export class SessionCollection<V, Parts extends CollectionParts<V> = CollectionP
     return this.writeKey(key, (full) => this.session.restore(full, stamp, options));
   }
 
-  dismiss(key: string, stamp: Stamp, options?: CallOptions): Promise<AcceptedWrite> {
-    return this.writeKey(key, (full) => this.session.dismiss(full, stamp, options));
+  dismiss(key: string, stamp: Stamp, options?: CallOptions): Promise<AcceptedWrite>;
+  dismiss(conflicts: ConflictSelection, options?: CallOptions): Promise<Dismissed>;
+  dismiss(
+    which: string | ConflictSelection,
+    second?: Stamp | CallOptions,
+    options?: CallOptions,
+  ): Promise<AcceptedWrite | Dismissed> {
+    if (isSelection(which)) return this.session.dismiss(which, second as CallOptions | undefined);
+    return this.writeKey(which, (full) => this.session.dismiss(full, second as Stamp, options));
   }
 
   protected async writeKey(key: string, write: (full: string) => Promise<Write>): Promise<AcceptedWrite> {

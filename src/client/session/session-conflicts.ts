@@ -6,6 +6,7 @@ import {
   type Conflict as CoreConflict,
   cursorBehindLoser,
 } from '../../kv/core/messages/conflict.js';
+import { hasSameStamp } from '../../kv/core/write.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import { allOf } from './async-loop.js';
 import type { Conflicts, Loss } from './calls.js';
@@ -15,9 +16,13 @@ import type { CursorScope } from './position-bytes.js';
 
 type Reply = ConflictsReply<KvOperation>;
 
+type Page = Extract<Reply, { kind: 'conflicts' }>;
+
+/** Requests a page. */
+export type AskConflicts = (from: ConflictsFrom, conflictsMax?: number) => Promise<Reply>;
+
 export interface ConflictSteps<V> {
-  /** Requests the next page. */
-  ask(from: ConflictsFrom): Promise<Reply>;
+  readonly ask: AskConflicts;
   /** Converts a conflict for the program, and records it as read. Null if its value is invalid and skipped. */
   read(conflict: CoreConflict<KvOperation>): Loss<V> | null;
 }
@@ -47,17 +52,17 @@ export class SessionConflicts<V> implements Conflicts<V> {
       throw new BaristaError('ERR_OPTION', 'conflicts can be iterated only once: list them again from their cursor');
     }
     this.#isIterated = true;
-    this.#position ??= (await this.#ask(this.#from)).cursor;
-    for (let more = true; more; ) {
-      const before: ConflictCursor = this.#position;
-      const reply = await this.#ask({ kind: 'cursor', cursor: before });
-      for (const conflict of reply.conflicts) {
+    for await (const { conflicts, cursor } of pagesOf(this.#steps.ask, this.#from)) {
+      // The first page has conflicts only if the list began at a cursor.
+      const before = this.#position ?? cursor;
+      for (const [at, conflict] of conflicts.entries()) {
         const given = this.#steps.read(conflict);
-        this.#position = cursorBehindLoser(before, reply.cursor, conflict.lost.stamp);
+        const [{ stamp }, next] = [conflict.lost, conflicts[at + 1]?.lost.stamp];
+        const isInBatch = next !== undefined && hasSameStamp(next, stamp);
+        this.#position = cursorBehindLoser(before, cursor, stamp, isInBatch ? conflict.key : undefined);
         if (given !== null) yield given;
       }
-      this.#position = reply.cursor;
-      more = reply.more;
+      this.#position = cursor;
     }
     return undefined;
   }
@@ -66,9 +71,27 @@ export class SessionConflicts<V> implements Conflicts<V> {
     return allOf(this);
   }
 
-  async #ask(from: ConflictsFrom): Promise<Extract<Reply, { kind: 'conflicts' }>> {
-    const reply = await this.#steps.ask(from);
-    if (reply.kind === 'conflicts') return reply;
-    throw missingWrites(`no responding replica has the required writes: ${reply.missing}`, reply);
+  async count(): Promise<number> {
+    const from = this.#position === null ? this.#from : ({ kind: 'cursor', cursor: this.#position } as const);
+    let count = 0;
+    // A replica of an earlier release sends no total, so its conflicts are fetched and counted.
+    const ask: AskConflicts = (at) => this.#steps.ask(at, count === 0 ? 1 : undefined);
+    for await (const { conflicts, total } of pagesOf(ask, from)) {
+      if (total !== undefined) return count + total;
+      count += conflicts.length;
+    }
+    return count;
+  }
+}
+
+/** Yields the pages from a position on. Each is requested once the one before it is consumed. */
+export async function* pagesOf(ask: AskConflicts, start: ConflictsFrom): AsyncGenerator<Page, undefined> {
+  for (let from = start; ; ) {
+    const reply = await ask(from);
+    if (reply.kind === 'missing')
+      throw missingWrites(`no responding replica has the required writes: ${reply.missing}`, reply);
+    yield reply;
+    if (!reply.more) return undefined;
+    from = { kind: 'cursor', cursor: reply.cursor };
   }
 }

@@ -10,7 +10,7 @@ import { VersionVector } from '../../kv/core/version-vector.js';
 import { nameStamp } from '../../kv/core/write.js';
 import { type KvOperation, kvMachine } from '../../kv/machine/kv.js';
 import { dismissal, dismissed, isPatch } from '../../kv/machine/kv-conflicts.js';
-import { decodeOperation, decodeValue } from './arguments.js';
+import { decodeOperation, decodeValue, ttlOption } from './arguments.js';
 import type { Dismissal, History, HistoryOptions, PastBase, PastWrite, Stamp } from './calls.js';
 import type { Tolerate } from './invalid-values.js';
 import { HISTORY_WRITES } from './limits.js';
@@ -122,6 +122,7 @@ export function restoring(page: Page, key: string, stamp: Stamp): KvOperation {
   switch (operation.kind) {
     case 'put':
     case 'putIfAbsent':
+      return { kind: 'put', value: operation.value, ...ttlOption(operation.ttlMs) };
     case 'merge':
     case 'total':
       return { kind: 'put', value: operation.value };

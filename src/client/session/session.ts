@@ -4,8 +4,10 @@ import type {
   Batch,
   BatchPart,
   CallOptions,
+  ConflictSelection,
   Conflicts,
   ConflictsOptions,
+  Dismissed,
   History,
   HistoryOptions,
   MergeOptions,
@@ -109,7 +111,7 @@ export interface Session<V = string> {
   history(key: string, options?: HistoryOptions): Promise<History<V> | Missing>;
   /**
    * Reapplies a losing write as a new write of this session. `stamp` identifies it, as reported by `history` and
-   * `conflicts`. A write that set a value becomes an unconditional put. A JSON merge patch is applied again. An
+   * `conflicts`. A write that set a value becomes an unconditional put, with its time to live. A JSON merge patch is applied again. An
    * operation that modifies a value is repeated, unless it is still in effect, as a `late` one is (ERR_OPTION). Rejects
    * with ERR_GONE if the write is neither in the log nor a retained conflict. The conflict stays listed until it is
    * dismissed.
@@ -120,6 +122,11 @@ export interface Session<V = string> {
    * that leaves its value unchanged. Rejects with ERR_GONE if the replica no longer has the losing write.
    */
   dismiss(key: string, stamp: Stamp, options?: CallOptions): Promise<Write>;
+  /**
+   * Dismisses the given conflicts, or with `{ prefix }` all on the keys that start with it. The timeout applies to each
+   * request. After an error some may be dismissed, and the call can be repeated.
+   */
+  dismiss(conflicts: ConflictSelection, options?: CallOptions): Promise<Dismissed>;
   /**
    * Lists the losing writes and their winners: all that are retained, or those selected by `since`. The session records
    * them as read.

@@ -192,6 +192,58 @@ export function runConflictSuite(make: () => LibraryWorld): void {
       expect(await allOf(ana.conflicts({ prefix: 'conflict/', since: cursor }))).toHaveLength(1);
     });
 
+    test('stay listed when the session that lost restores its write, or saves the key again', async () => {
+      const [ana, ben] = [a.sessions.session(), b.sessions.session()];
+      const lost = await stampOf(ana.put('stays/k', 'ana', { ttlMs: 3_600_000 }));
+      await nextMoment();
+      await ben.put('stays/k', 'ben');
+      await exchange();
+      await ana.restore('stays/k', lost);
+      expect(await ana.get('stays/k')).toMatchObject({ value: 'ana', expires: expect.any(Number) });
+      for (const text of ['again', 'and again']) await ana.put('stays/k', text);
+      await exchange();
+      for (const { sessions } of [a, b])
+        expect(await sessions.conflicts({ prefix: 'stays/' }).toArray()).toMatchObject([{ lost: { stamp: lost } }]);
+    });
+
+    test('are counted, and are dismissed by a list or by a prefix', async () => {
+      const seats = a.sessions.session().collection('seat/');
+      const keys = Array.from({ length: 150 }, (_, i) => `${i % 2 === 0 ? 'a' : 'b'}${i % 140}`);
+      await Promise.all([...new Set(keys)].map((key) => seats.put(key, 'taken')));
+      await Promise.all(keys.map((key) => seats.putIfAbsent(key, 'mine')));
+      const counts = () => Promise.all(['', 'a'].map((prefix) => seats.conflicts({ prefix }).count()));
+      expect(await counts()).toEqual([150, 75]);
+      const some = (await seats.conflicts({ prefix: 'a' }).toArray()).slice(0, 5);
+      for (const wrong of [{}, { prefix: 1 }, { prefx: 'a' }, [...some, { key: 'a0' }], [null]])
+        expect(await errorOf(seats.dismiss(wrong))).toMatchObject({ code: 'ERR_OPTION' });
+      expect(await seats.dismiss(some)).toMatchObject({ count: 5 });
+      expect(await counts()).toEqual([145, 70]);
+      expect(await seats.dismiss({ prefix: 'a' })).toMatchObject({ count: 70 });
+      expect(await counts()).toEqual([75, 0]);
+      expect(await seats.dismiss({ prefix: 'a' })).toEqual({ count: 0, last: null });
+      expect(await a.sessions.session().dismiss({ prefix: 'seat/' })).toMatchObject({ count: 75 });
+      await exchange();
+      expect(await b.sessions.conflicts({ prefix: 'seat/' }).count()).toBe(0);
+      expect(await seats.get('a0')).toBe('taken');
+    });
+
+    test('resume between two parts of a batch that lost', async () => {
+      const keys = ['parts/a', 'parts/b', 'parts/c'];
+      await a.sessions.session().batch(keys.map((key) => ({ key, kind: 'put', value: 'ana' })));
+      await nextMoment();
+      for (const key of keys) await b.sessions.session().put(key, 'ben');
+      await exchange();
+      const listed: string[] = [];
+      let since = 'start';
+      for (const { sessions } of [a, b, a, b]) {
+        const rest = sessions.conflicts({ prefix: 'parts/', since });
+        expect(await rest.count()).toBe(keys.length - listed.length);
+        for await (const { key } of rest) if (listed.push(key) > 0) break;
+        since = rest.cursor;
+      }
+      expect(listed).toEqual(keys);
+    });
+
     test('resume from a cursor on any replica, without gaps or duplicates', async () => {
       const begun = a.sessions.conflicts({ prefix: 'on/', since: 'now' });
       expect(begun.cursor).toBeNull();

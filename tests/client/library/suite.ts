@@ -136,11 +136,11 @@ export function runLibrarySuite(make: () => LibraryWorld): void {
         ['putIfAbsent', 'stands'],
       ]);
       expect(history.writes[1]?.operation).toMatchObject({ value: '1', ttlMs: 400, expires: expect.any(Number) });
-      // What it set comes back to stay.
+      // Its time to live begins again.
       await session.restore('lasting/n', history.writes[1]?.stamp ?? write.stamp);
-      const back = await session.get('lasting/n');
-      expect(back).toMatchObject({ kind: 'found', value: '1' });
-      expect(back).not.toHaveProperty('expires');
+      const back = await session.history('lasting/n');
+      expect(back.writes.at(-1).operation).toMatchObject({ kind: 'put', value: '1', ttlMs: 400 });
+      await vi.waitUntil(async () => (await session.get('lasting/n')).kind === 'absent', 10_000);
       for (const wrong of [0, -1, 0.5, Number.NaN, ttlMs + 1, '5']) {
         const call = session.put('lasting/no', 'v', { ttlMs: wrong as never });
         expect(await errorOf(call)).toMatchObject({ code: 'ERR_INVALID_VALUE' });

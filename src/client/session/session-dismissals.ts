@@ -1,0 +1,79 @@
+import { BaristaError } from '../../base/errors.js';
+import { BATCH_PARTS_MAX } from '../../base/limits.js';
+import type { BatchPart } from '../../kv/core/messages/messages.js';
+import { nameStamp } from '../../kv/core/write.js';
+import type { KvOperation } from '../../kv/machine/kv.js';
+import { dismissal } from '../../kv/machine/kv-conflicts.js';
+import { checkOptions, checkPrefix, checkText } from './arguments.js';
+import type { ConflictSelection, Dismissed, LoserName, Stamp, WriteProgress } from './calls.js';
+import { checkedStamp } from './stamp.js';
+
+/** The most batches of dismissals that are in flight at once. */
+const BATCHES_MAX = 32;
+
+type Page = { readonly conflicts: readonly LoserName[] };
+/** Writes the dismissals of conflicts on different keys as one batch. */
+type Submit = (losers: readonly LoserName[]) => Promise<WriteProgress & { readonly stamp: Stamp }>;
+
+/** True if the first argument of `dismiss` selects several conflicts. Anything else is taken for a key. */
+export function isSelection(which: string | ConflictSelection): which is ConflictSelection {
+  return typeof which === 'object' && which !== null;
+}
+
+/** The prefix of a selection that is not a list. It has no default, so that a mistake does not dismiss everything. */
+export function checkedPrefix(selection: { readonly prefix: string }): string {
+  checkOptions(selection, { prefix: true }, 'dismiss');
+  if (typeof selection.prefix !== 'string') {
+    const advice = "Pass an array of conflicts, or { prefix: '' } to dismiss all.";
+    throw new BaristaError('ERR_OPTION', 'dismiss takes a key and a stamp, several conflicts, or a prefix', { advice });
+  }
+  checkPrefix(selection.prefix);
+  return selection.prefix;
+}
+
+/** Validates the conflicts that a program passes, so that none is dismissed if one is invalid. */
+export function checkedLosers(conflicts: Iterable<LoserName>): readonly LoserName[] {
+  return Array.from(conflicts, (conflict) => {
+    if (typeof conflict?.key !== 'string')
+      throw new BaristaError(
+        'ERR_OPTION',
+        'dismiss takes conflicts as `conflicts` lists them, each with `key` and `lost`',
+      );
+    checkText(conflict.key);
+    return { key: conflict.key, lost: { stamp: checkedStamp(conflict.lost?.stamp, 'lost.stamp must be a stamp') } };
+  });
+}
+
+export function dismissalOf({ key, lost }: LoserName): BatchPart<KvOperation> {
+  return { key, operation: dismissal(nameStamp(lost.stamp)) };
+}
+
+/** Dismisses the conflicts of each page in batches, before it takes the next page. */
+export async function dismissAll(pages: AsyncIterable<Page> | Iterable<Page>, submit: Submit): Promise<Dismissed> {
+  let count = 0;
+  let last: Dismissed['last'] = null;
+  for await (const { conflicts } of pages) {
+    const batches = batchesOf(conflicts);
+    for (let at = 0; at < batches.length; at += BATCHES_MAX) {
+      const written = await Promise.all(batches.slice(at, at + BATCHES_MAX).map(submit));
+      for (const write of written) if (write.stamp.acceptTime >= (last?.stamp.acceptTime ?? 0)) last = write;
+    }
+    count += conflicts.length;
+  }
+  return { count, last };
+}
+
+/** A batch has at most one write on each key, so the n-th dismissal on a key goes into the n-th layer of batches. */
+function batchesOf(conflicts: readonly LoserName[]): readonly (readonly LoserName[])[] {
+  const layers: LoserName[][][] = [];
+  const counts = new Map<string, number>();
+  for (const { key, lost } of conflicts) {
+    const depth = counts.get(key) ?? 0;
+    counts.set(key, depth + 1);
+    const layer = layers[depth] ?? [];
+    layers[depth] = layer;
+    if (layer.length === 0 || layer.at(-1)?.length === BATCH_PARTS_MAX) layer.push([]);
+    layer.at(-1)?.push({ key, lost });
+  }
+  return layers.flat();
+}

@@ -1,6 +1,16 @@
 import type { Clock, Timers } from '../base/time.js';
 
-export const systemClock: Clock = { now: () => Date.now() };
+let clockOffsetMs = 0;
+
+/** The wall clock without the offset of a script, whose change must not look like a suspension of the process. */
+export const machineClock: Clock = { now: () => Date.now() };
+
+export const systemClock: Clock = { now: () => Date.now() + clockOffsetMs };
+
+/** Makes `systemClock` wrong by this many milliseconds, for a replica of a script. */
+export function setClockOffset(ms: number): void {
+  clockOffsetMs = ms;
+}
 
 /** Monotonic milliseconds, unaffected by clock changes. They do not advance while the machine is suspended. */
 export const monotonicMs = (): number => performance.now();

@@ -1,5 +1,5 @@
 /**
- * Exits this process when its parent exits. The parent holds the other end of standard input and never writes to it;
+ * Exits this process when its parent exits. The parent holds the other end of standard input, and
  * the kernel closes it even after a crash or SIGKILL. `onEnd`, which must be synchronous, runs before the exit. A
  * replica started with standard input closed exits immediately.
  *

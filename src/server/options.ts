@@ -18,6 +18,10 @@ export interface ServerOptions extends DataOptions {
   /** See `ReplicaConfig.maxDriftMs`. */
   readonly maxDriftMs?: number | null | undefined;
   readonly antiEntropyMs: number | null;
+  /** See `DriverSettings`; absent: true. */
+  readonly updateNotices?: boolean;
+  /** The error of the clock at the start, in milliseconds. Only a master sets it. */
+  readonly clockOffsetMs?: number;
   /** The interval of heartbeats on idle links; absent: the default. */
   readonly heartbeatMs?: number | undefined;
   /** Sets the horizon of the cluster, in milliseconds; null: never. Absent: it is unchanged. */

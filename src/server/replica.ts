@@ -29,7 +29,7 @@ import { DEFAULT_SETTINGS } from '../kv/driver/settings.js';
 import { type KvOperation, kvMachineWith } from '../kv/machine/kv.js';
 import type { Procedures } from '../kv/machine/procedures.js';
 import type { CallListener } from '../net/call-listener.js';
-import { monotonicMs, systemClock, systemTimers } from '../net/system.js';
+import { machineClock, monotonicMs, systemClock, systemTimers } from '../net/system.js';
 import type { TlsOptions } from '../net/tls/options.js';
 import { ReplicaConnection } from '../rpc/client.js';
 import type { RecordBackup } from '../rpc/record-backup.js';
@@ -62,6 +62,8 @@ export interface ReplicaOptions extends DataOptions {
   /** See `ReplicaConfig.maxDriftMs`. */
   readonly maxDriftMs?: number | null | undefined;
   readonly antiEntropyMs: number | null;
+  /** See `DriverSettings`; absent: true. */
+  readonly updateNotices?: boolean;
   /** The interval of heartbeats on idle links; absent: the default. */
   readonly heartbeatMs?: number | undefined;
   /** See `DriverSettings`; absent: no limit. */
@@ -199,6 +201,7 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
   const secure = control?.dialer;
   const config = { life, terms, machine, storage, maxDriftMs, steady: monotonicMs, earliestMs: EARLIEST_CLOCK_MS };
   let { horizonMs } = options;
+  const { updateNotices = true } = options;
   const driver = new Driver({
     openReplica: (peers) => {
       const core = new Replica({
@@ -224,7 +227,8 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
       ...DEFAULT_SETTINGS,
       leavesCopies,
       antiEntropyMs,
-      heartbeatMs: options.heartbeatMs ?? HEARTBEAT_MS,
+      updateNotices,
+      heartbeatMs: updateNotices ? (options.heartbeatMs ?? HEARTBEAT_MS) : null,
       compactMs: antiEntropyMs === null ? null : COMPACT_PERIOD_MS,
       blockingAnswersMax: options.blockingAnswersMax ?? DEFAULT_SETTINGS.blockingAnswersMax,
     },
@@ -351,7 +355,7 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
   try {
     if (options.listen !== null) {
       const { host, port } = options.listen;
-      const stallWatch = new StallWatch({ clock: systemClock, timers: systemTimers }, retryWindowMs);
+      const stallWatch = new StallWatch({ clock: machineClock, timers: systemTimers }, retryWindowMs);
       stalls = stallWatch;
       const open = withoutReserved({ ...served(driver, stallWatch, () => keeper), ...attachments.calls, status });
       const service = { ...(control?.guard(open) ?? open), arriving: () => driver.arriving() };

@@ -6,6 +6,8 @@ import type { Log } from '../base/log.js';
 import { loadProcedures } from '../client/session/procedure-files.js';
 import { ProgramProcedures } from '../client/session/procedures.js';
 import { Procedures } from '../kv/machine/procedures.js';
+import { serveClockRequests } from '../net/clock-control.js';
+import { setClockOffset } from '../net/system.js';
 import type { Listener } from '../rpc/server.js';
 import { tuneEngine } from './engine.js';
 import { greeting } from './greeting.js';
@@ -33,6 +35,10 @@ const BLOCKING_ANSWERS_MAX = 16;
 export async function startServer(given: ServerOptions): Promise<void> {
   const options = { ...given, memoryBytes: budgetOf(given.memoryBytes, process.constrainedMemory()) };
   if (options.lifeline) exitWithParent(() => undefined);
+  if (options.lifeline && options.runId !== null) {
+    setClockOffset(options.clockOffsetMs ?? 0);
+    serveClockRequests(process.stdin, process.stdout);
+  }
   const isInteractive = !options.lifeline && options.json !== true && process.stdout.isTTY === true;
   const log = openLog(options.id, {
     level: options.lifeline && options.logLevel === 'info' ? 'warn' : options.logLevel,

@@ -30,6 +30,8 @@ export function optionsOf(words: readonly string[]): ServerOptions {
     history: word('--history') as 'pruned' | 'whole',
     maxDriftMs: named.has('--max-drift') ? millisecondsOf(word('--max-drift')) : undefined,
     antiEntropyMs: millisecondsOf(word('--anti-entropy')),
+    ...(named.has('--update-notices') ? { updateNotices: word('--update-notices') === 'on' } : {}),
+    ...(named.has('--clock-offset') ? { clockOffsetMs: Number(word('--clock-offset')) } : {}),
     dataDir: named.get('--data-dir') ?? null,
     procedureFiles,
     tls: named.has('--tls-cert') ? { cert: word('--tls-cert'), ...(ca === undefined ? {} : { ca }) } : null,

@@ -7,6 +7,7 @@ import { checkMetadr } from '../gateways/metadr-command.js';
 import { checkResqlite } from '../gateways/resqlite-command.js';
 import { hubCaOption, hubOf, hubOption, hubTokenOption, type SiteFlags } from '../hub/site-options.js';
 import {
+  change,
   driftLimit,
   duration,
   durationOrOff,
@@ -71,6 +72,8 @@ interface Options extends TlsFlags, SiteFlags {
   readonly baristaSqlJson?: number;
   readonly lifeline?: true;
   readonly runId?: string;
+  readonly updateNotices?: 'on' | 'off';
+  readonly clockOffset?: number;
 }
 
 const HELP = `
@@ -223,6 +226,9 @@ export function addServerCommand(program: Command, run: (options: ServerOptions)
       // can be distinguished from those of another run.
       .addOption(new Option('--lifeline', 'exit when standard input closes').hideHelp())
       .addOption(new Option('--run-id <id>', 'the run this replica belongs to').argParser(id).hideHelp())
+      // These options are for the replicas of a script.
+      .addOption(new Option('--update-notices <state>').argParser(oneOf(['on', 'off'])).hideHelp())
+      .addOption(new Option('--clock-offset <ms>').argParser(change).hideHelp())
       .addHelpText('after', HELP)
       .action(async (options: Options, command: Command) => {
         if (options.metricsPort === undefined && command.getOptionValueSource('metricsHost') !== 'default') {
@@ -260,6 +266,8 @@ export function addServerCommand(program: Command, run: (options: ServerOptions)
           horizonMs: options.horizon === 'never' ? null : options.horizon,
           maxDriftMs: options.maxDrift === 'off' ? null : options.maxDrift,
           antiEntropyMs: options.antiEntropy === 'off' ? null : options.antiEntropy,
+          ...(options.updateNotices === undefined ? {} : { updateNotices: options.updateNotices === 'on' }),
+          ...(options.clockOffset === undefined ? {} : { clockOffsetMs: options.clockOffset }),
           heartbeatMs: options.heartbeat,
           attachmentGraceMs: options.attachmentGrace,
           dataDir: options.dataDir ?? null,

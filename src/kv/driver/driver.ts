@@ -194,7 +194,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
       heard: () => this.#surveys.heard,
       askNeighbours: () => {
         const attest = this.#answers.awaited.nextRound() || this.#answers.awaitsEnded;
-        if (this.#hasAntiEntropy) this.#surveys.ask();
+        if (this.#isEager) this.#surveys.ask();
         const hops = this.#links.size > REPORT_LINKS_MAX ? 0 : REPORT_HOPS;
         this.#askNeighbours(attest ? hops : null);
       },
@@ -372,13 +372,13 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
     const link = this.#linkOf(notice, 'news');
     if (link instanceof BaristaError) return done(fail(link));
     // A replica that sends no notices holds no heartbeats, so that the peer keeps pulling.
-    const heldMs = this.#hasAntiEntropy ? Math.min(notice.budgetMs ?? 0, this.#config.settings.heartbeatMs ?? 0) : 0;
+    const heldMs = this.#isEager ? Math.min(notice.budgetMs ?? 0, this.#config.settings.heartbeatMs ?? 0) : 0;
     if (heldMs > 0) return link.holdHeartbeat(heldMs, done);
     done(succeed(undefined));
     const news = this.#replica.trustedNews(notice);
     this.#duplicates.heard(news, this.#missing(news.fresh));
     this.#noteVector(link, news.from, news.fresh);
-    if (news.surveys !== undefined && this.#hasAntiEntropy) this.#surveys.take(link.peer, news.surveys, news.told);
+    if (news.surveys !== undefined && this.#isEager) this.#surveys.take(link.peer, news.surveys, news.told);
   }
 
   link(request: LinkRequest, done: Done<void>): void {
@@ -518,7 +518,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
       log.debug?.({ peer, writes: batch.writes.length }, `received writes from replica ${peer}`);
     if (outcome.more) return;
     this.#prune();
-    if (!this.#hasAntiEntropy) return;
+    if (!this.#isEager) return;
     this.#surveys.changed();
     this.#noteMembers();
     // The peer has seen the request, and with it what this replica holds, unless a bundle answered it.
@@ -604,7 +604,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
     this.#gate.changed('claims');
     this.#gate.answer((outcome) => {
       if (outcome.ok) this.#reincarnate();
-      if (this.#hasAntiEntropy && peer !== null) this.#links.get(peer)?.pull(() => undefined);
+      if (this.#isEager && peer !== null) this.#links.get(peer)?.pull(() => undefined);
     }, succeed(undefined));
   }
 
@@ -710,7 +710,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
 
   /** Pulls from some neighbours for a waiting caller. Unless `hops` is null, the pulls also request reports. */
   #askNeighbours(hops: number | null): void {
-    if (!this.#hasAntiEntropy) return;
+    if (!this.#isEager) return;
     const links = [...this.#links.values()];
     const { askedMax } = this.#config.settings;
     for (let i = 0; i < Math.min(links.length, askedMax); i++) {
@@ -722,17 +722,18 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
     this.#asked += askedMax;
   }
 
-  get #hasAntiEntropy(): boolean {
-    return this.#config.settings.antiEntropyMs !== null;
+  /** True if events such as new writes start a sync, and not only timers and requests. */
+  get #isEager(): boolean {
+    return this.#config.settings.antiEntropyMs !== null && this.#config.settings.updateNotices;
   }
 
   #notifyNeighbours(): void {
-    if (this.#hasAntiEntropy) for (const link of this.#links.values()) link.notify();
+    if (this.#isEager) for (const link of this.#links.values()) link.notify();
   }
 
   /** Records that a neighbour holds at least `vector`, and pulls the missing writes. */
   #noteVector(link: Link<KvOperation>, from: Origin, vector: VersionVector): void {
-    if (!this.#hasAntiEntropy) return;
+    if (!this.#isEager) return;
     link.heardFrom(from, vector);
     const lacking = this.#missing(this.#replica.trusted(link.peer, vector));
     if (lacking === null) return;

@@ -246,7 +246,10 @@ export class Link<Op> {
           if (wasHeld || this.#received > 0) this.#startHeartbeat();
         }),
     );
-    if (settings.antiEntropyMs !== null) this.#tick(settings.antiEntropyMs);
+    const periodMs = settings.antiEntropyMs;
+    if (periodMs === null) return;
+    if (settings.updateNotices) this.#tick(periodMs);
+    else this.#cancelTimer = timers.after(periodMs, () => this.#tick(periodMs));
   }
 
   /** The error code of the last pull; null if it succeeded, none was tried, or the peer pushes its writes. */
@@ -501,7 +504,8 @@ export class Link<Op> {
     this.pull((outcome) => {
       const now = this.#now;
       const isEmpty = outcome.ok && this.#received === 0;
-      this.#pauseMs = isEmpty ? Math.min(IDLE_FACTOR * (now - this.#begunAt), IDLE_MS_MAX) : 0;
+      const mayPause = isEmpty && this.#context.settings.updateNotices;
+      this.#pauseMs = mayPause ? Math.min(IDLE_FACTOR * (now - this.#begunAt), IDLE_MS_MAX) : 0;
       if (outcome.ok && this.#nextPush === null && Math.abs(now - this.#pushedAt) >= PUSH_MS)
         this.#push(() => undefined);
       done();

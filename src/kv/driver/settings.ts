@@ -2,6 +2,8 @@
 export interface DriverSettings {
   /** The period of anti-entropy with each neighbour. Null: pull only on request, and ignore update notices. */
   readonly antiEntropyMs: number | null;
+  /** False for purely periodic anti-entropy: the replica sends no update notices, and no event starts a pull. */
+  readonly updateNotices: boolean;
   /** The interval of heartbeats, which replace most pulls of an idle link; null: a link pulls once a period. */
   readonly heartbeatMs: number | null;
   /** How often to ask neighbours for stability reports and to compact stable writes; null: only on request. */
@@ -42,6 +44,7 @@ export interface DriverSettings {
 
 export const DEFAULT_SETTINGS: DriverSettings = {
   antiEntropyMs: null,
+  updateNotices: true,
   heartbeatMs: null,
   compactMs: null,
   pullTimeoutMs: 2_000,

@@ -1,17 +1,20 @@
+import type { Writable } from 'node:stream';
+import type { BaristaError } from '../src/base/errors.js';
 import type { Origin } from '../src/base/ids.js';
 import type { Done } from '../src/base/outcome.js';
+import type { Conflict } from '../src/kv/core/messages/conflict.js';
 import type { BatchPart } from '../src/kv/core/messages/messages.js';
-import type { Guarantee } from '../src/kv/core/session.js';
+import type { Guarantee, SessionState } from '../src/kv/core/session.js';
 import type { VersionVector } from '../src/kv/core/version-vector.js';
-import type { Write } from '../src/kv/core/write.js';
 import type { KvOperation } from '../src/kv/machine/kv.js';
 import type { Plan } from '../src/lab/sim/plan.js';
 import type { PlanChecker } from '../src/lab/sim/verdict.js';
 import type { TlsOptions } from '../src/net/tls/options.js';
-import type { GetResult } from './results.js';
+import type { GetResult, LogEntry, WriteResult } from './results.js';
 import type { ScriptedDevices } from './scripted-devices.js';
 import type { ScriptedGroup } from './scripted-group.js';
 import type { Simulation } from './simulation.js';
+import type { Layout } from './topology.js';
 
 /** The IDs of a script, by kind. */
 export interface Ids {
@@ -19,6 +22,14 @@ export interface Ids {
   readonly clients: readonly string[];
   /** Absent if there are none. */
   readonly devices?: readonly string[];
+}
+
+/** Receives errors that do not come from a command: a replica that died, a record that could not be written. */
+export interface ErrorSink {
+  report(error: BaristaError): void;
+  warn(message: string): void;
+  /** Receives the logs of replica processes; absent: standard error. */
+  readonly log?: Writable;
 }
 
 export type GroupOfScript = Pick<ScriptedGroup, keyof ScriptedGroup>;
@@ -41,14 +52,18 @@ export interface Cluster {
    * replicas keep their data.
    */
   restartServer(id: string): Promise<void>;
-  /** Starts a client linked to one replica. */
-  joinClient(id: string, server: string): Promise<void>;
+  /** Starts a client linked to one replica. Without `guarantees` it has those of the run. */
+  joinClient(id: string, server: string, guarantees?: readonly Guarantee[]): Promise<void>;
   /** Starts a device linked to one replica. The calls for clients also take its ID. Resolves with remarks on its sync. */
   joinDevice(id: string, server: string, prefixes: readonly string[]): Promise<readonly string[] | undefined>;
   readonly devices: Pick<ScriptedDevices, 'get' | 'sync'>;
   /** Disconnects two replicas, or a client and a replica. Symmetric and idempotent. */
   breakConnection(a: string, b: string): Promise<void>;
   createConnection(a: string, b: string): Promise<void>;
+  /** Changes many links between replicas at once. */
+  relink(layout: Layout): Promise<void>;
+  /** Makes `to` pull from `from`, once. */
+  sync(from: string, to: string): Promise<void>;
   /** Resolves when all replicas in each network partition have the same writes. */
   stabilize(): Promise<void>;
   /**
@@ -60,34 +75,37 @@ export interface Cluster {
    * new incarnation.
    */
   retireServer(id: string): Promise<void>;
-  /** Writes one key. Resolves with the reason if the operation was accepted and has no effect, else with undefined. */
-  write(client: string, key: string, operation: KvOperation): Promise<readonly string[] | undefined>;
-  /**
-   * Writes several keys as one atomic write. Resolves with the reasons of the operations that have no effect, or
-   * undefined.
-   */
-  batch(client: string, parts: readonly BatchPart<KvOperation>[]): Promise<readonly string[] | undefined>;
+  write(client: string, key: string, operation: KvOperation): Promise<WriteResult>;
+  /** Writes several keys as one atomic write. */
+  batch(client: string, parts: readonly BatchPart<KvOperation>[]): Promise<WriteResult>;
   get(client: string, key: string): Promise<GetResult>;
   /**
    * Pipelines a `write`: starts it before earlier calls have completed. `pipelineGet` does the same for `get`. Returns
    * false, and does nothing, if the result could differ from sequential execution. Pipelined calls may complete out of
    * order.
    */
-  pipelineWrite(client: string, key: string, operation: KvOperation, done: Done<void>): boolean;
+  pipelineWrite(client: string, key: string, operation: KvOperation, done: Done<WriteResult>): boolean;
   pipelineGet(client: string, key: string, done: Done<GetResult>): boolean;
   /** Waits until `begin` calls `done`, which it does when a pipelined call completes. */
   waitFor(begin: (done: Done<void>) => void): Promise<void>;
   /** Yields the replica's store, ascending by key. */
   store(server: string): AsyncIterable<{ readonly key: string; readonly value: Uint8Array }>;
   /** Yields the replica's write log, in total order. */
-  log(server: string): AsyncIterable<Write<KvOperation>>;
+  log(server: string): AsyncIterable<LogEntry>;
+  /** Yields the conflicts that the replica knows, ordered by the losing write. */
+  conflicts(server: string): AsyncIterable<Conflict<KvOperation>>;
+  session(client: string): SessionState;
   clock(server: string): Promise<VersionVector>;
   /** Resolves with the members that the replica knows. */
   members(server: string): Promise<readonly Origin[]>;
+  /** Makes a replica's wall clock wrong by this many milliseconds. */
+  setClock(server: string, offsetMs: number): Promise<void>;
   /** Suspends a replica (SIGSTOP). */
   pause(server: string): Promise<void>;
   resume(server: string): Promise<void>;
   sleep(ms: number): Promise<void>;
+  /** Ends the sleep in progress. Returns false if there is none. */
+  wake(): boolean;
   /** The Raft group that a script initializes from its servers, with its tree and keys. */
   readonly group: GroupOfScript;
   /**
@@ -114,12 +132,22 @@ export interface ClusterOptions {
   readonly guarantees: readonly Guarantee[];
   /** The period of anti-entropy in milliseconds; null: replicas exchange writes only when `stabilize` asks. */
   readonly antiEntropyMs: number | null;
+  /** False for purely periodic anti-entropy; absent: true. */
+  readonly updateNotices?: boolean;
+  /** True if requested pulls also carry stability reports, and the log says which writes are stable. */
+  readonly stability?: boolean;
   /** Milliseconds that a client waits for one replica before it tries the next. */
   readonly timeoutMs: number;
   /** The port of the first replica; the others get the next ones. Null: the system picks the ports. */
   readonly basePort: number | null;
   /** The data directory, with a subdirectory for each run; null keeps data in memory. */
   readonly dataDir: string | null;
+  /** True to keep data in a temporary directory if there is no `dataDir`. */
+  readonly durable?: boolean;
+  /** Seeds the random choices of the simulated world; absent: 1. */
+  readonly seed?: number;
+  /** The longest extra delay of a link between simulated replicas, in milliseconds; absent: 0. */
+  readonly delayMs?: number;
   /** Modules that export merge procedures for the replicas. */
   readonly procedureFiles?: readonly string[];
   /** The directory with the replicas' certificates; absent or null for no TLS. */

@@ -13,6 +13,8 @@ export interface Parameter {
   readonly name: string;
   /** The kind of ids that this parameter takes, for completion. `stores` are servers and devices. */
   readonly ids: 'servers' | 'clients' | 'devices' | 'stores' | 'all' | 'none';
+  /** True if the argument may be omitted. Only the last one may. */
+  readonly isOptional?: true;
 }
 
 /**
@@ -53,7 +55,10 @@ export interface Command {
 
 type Begin<Words> = (cluster: Cluster, args: Words, ended: (finish: Finish) => void) => boolean;
 
-type Args<P extends readonly Parameter[]> = readonly [...{ readonly [K in keyof P]: string }, ...string[]];
+type Args<P extends readonly Parameter[]> = readonly [
+  ...{ readonly [K in keyof P]: P[K] extends { isOptional: true } ? string | undefined : string },
+  ...string[],
+];
 
 interface Definition<P extends readonly Parameter[]> {
   readonly name: string;
@@ -89,12 +94,33 @@ export function define<const P extends readonly Parameter[]>(definition: Definit
     pace,
     ...(begin === undefined ? {} : { begin: begin as Begin<readonly string[]> }),
     run(cluster, args, output) {
-      const fits = repeats ? args.length >= parameters.length : args.length === parameters.length;
-      assert(fits, `${name} was given ${args.length} arguments`);
+      assert(accepts({ parameters, repeats }, args.length), `${name} was given ${args.length} arguments`);
       return definition.run(cluster, args as unknown as Args<P>, output);
     },
   };
 }
+
+/** True if the command takes this number of arguments. */
+export function accepts({ parameters, repeats }: Pick<Command, 'parameters' | 'repeats'>, count: number): boolean {
+  if (count >= parameters.length) return repeats || count === parameters.length;
+  return parameters[count]?.isOptional === true;
+}
+
+/** Prints a line for each item, no faster than the reader reads. */
+export async function printEach<T>(
+  items: AsyncIterable<T>,
+  format: (item: T) => string,
+  output: Output,
+): Promise<void> {
+  for await (const item of items) {
+    output.print(format(item));
+    const slow = output.drained();
+    if (slow !== undefined) await slow;
+  }
+}
+
+/** The maximum number of concurrent joins. Each may start a process, and too many would starve each other. */
+export const JOINS_IN_FLIGHT_MAX = 32;
 
 export const CLIENT: Parameter = { name: 'CLIENT', ids: 'clients' };
 export const SERVER: Parameter = { name: 'SERVER', ids: 'servers' };

@@ -1,35 +1,30 @@
 import { BaristaError } from '../src/base/errors.js';
-import { compareOrigins } from '../src/base/ids.js';
 import { didYouMean } from '../src/base/nearest.js';
 import { unwrap } from '../src/base/outcome.js';
 import { printable, quoted } from '../src/base/printable.js';
 import { actionRestAt } from '../src/lab/sim/actions.js';
+import { clockOffsetOf, guaranteesOf, idsOf, sleepMsOf } from './argument-syntax.js';
 import {
+  accepts,
   CLIENT,
   type Command,
   type CommandResult,
   define,
+  JOINS_IN_FLIGHT_MAX,
   KEY,
   type Output,
   type Parameter,
   SERVER,
 } from './command.js';
 import { DEVICE_COMMANDS } from './device-commands.js';
-import { formatClock, formatEntry, formatGet, formatMember, formatWrite } from './format.js';
+import { formatGet } from './format.js';
 import { GROUP_COMMANDS } from './group-commands.js';
+import { INSPECT_COMMANDS } from './inspect-commands.js';
+import { LINK_COMMANDS } from './link-commands.js';
 import { byNames } from './operation-syntax.js';
 import type { GetResult } from './results.js';
 import { describeVerdict } from './simulation.js';
 import { WRITE_COMMANDS } from './write-commands.js';
-
-/** Prints a line for each item, no faster than the reader reads. */
-async function printEach<T>(items: AsyncIterable<T>, format: (item: T) => string, output: Output): Promise<void> {
-  for await (const item of items) {
-    output.print(format(item));
-    const slow = output.drained();
-    if (slow !== undefined) await slow;
-  }
-}
 
 function printGet(key: string, result: GetResult, output: Output): CommandResult {
   output.print(formatGet(key, result));
@@ -38,16 +33,34 @@ function printGet(key: string, result: GetResult, output: Output): CommandResult
 
 const NEW_SERVER: Parameter = { name: 'SERVER', ids: 'none' };
 const NEW_CLIENT: Parameter = { name: 'CLIENT', ids: 'none' };
-const ID: Parameter = { name: 'ID', ids: 'all' };
 const MS: Parameter = { name: 'MS', ids: 'none' };
 const SETTING: Parameter = { name: 'SETTING', ids: 'none' };
 const ACTION: Parameter = { name: 'ACTION', ids: 'none' };
 
-/** The longest delay of a timer in milliseconds, about 25 days. */
-const SLEEP_MS_MAX = 2 ** 31 - 1;
+/** The runner handles this command itself, in line order with the results of the others. */
+export const EXPECT: Command = define({
+  name: 'expect',
+  parameters: [{ name: 'LINE', ids: 'none', isOptional: true }],
+  restAt: () => 1,
+  help:
+    'checks the next line of output of the command before it, or the code of its error; the expect lines must ' +
+    'cover the whole output; without LINE, checks that there is no output',
+  run: async () => 'ran',
+});
 
 /** All commands, in the order of the help. */
 export const COMMANDS: readonly Command[] = [
+  define({
+    name: 'options',
+    parameters: [{ name: 'OPTION', ids: 'none' }],
+    repeats: true,
+    help: 'sets options of the run, such as --tie-break lower; must precede all other commands',
+    // The lines at the beginning of a script are taken out before it runs, so this is a misplaced one.
+    async run() {
+      const advice = 'Move it to the top of the script. For the prompt, pass the options to barista master.';
+      throw new BaristaError('ERR_SYNTAX', 'options must precede all other commands of a script', { advice });
+    },
+  }),
   define({
     name: 'joinServer',
     parameters: [NEW_SERVER],
@@ -55,6 +68,22 @@ export const COMMANDS: readonly Command[] = [
     pace: 'overlaps',
     async run(cluster, [server]) {
       await cluster.joinServer(server);
+      return 'ran';
+    },
+  }),
+  define({
+    name: 'joinServers',
+    parameters: [NEW_SERVER],
+    repeats: true,
+    help: 'starts several replicas; a range such as s1..s5 names each of them',
+    async run(cluster, words) {
+      const ids = idsOf(words);
+      const joins: PromiseSettledResult<void>[] = [];
+      for (let at = 0; at < ids.length; at += JOINS_IN_FLIGHT_MAX) {
+        const due = ids.slice(at, at + JOINS_IN_FLIGHT_MAX);
+        joins.push(...(await Promise.allSettled(due.map((id) => cluster.joinServer(id)))));
+      }
+      for (const join of joins) if (join.status === 'rejected') throw join.reason;
       return 'ran';
     },
   }),
@@ -70,7 +99,7 @@ export const COMMANDS: readonly Command[] = [
   define({
     name: 'restartServer',
     parameters: [NEW_SERVER],
-    help: 'restarts a killed replica with its data and links it as joinServer does; requires --data-dir',
+    help: 'restarts a killed replica with its data and links it as joinServer does; requires --durable or --data-dir',
     pace: 'overlaps',
     async run(cluster, [server]) {
       await cluster.restartServer(server);
@@ -79,42 +108,15 @@ export const COMMANDS: readonly Command[] = [
   }),
   define({
     name: 'joinClient',
-    parameters: [NEW_CLIENT, SERVER],
-    help: 'starts a client linked to one replica',
+    parameters: [NEW_CLIENT, SERVER, { name: 'GUARANTEES', ids: 'none', isOptional: true }],
+    help: 'starts a client linked to one replica; GUARANTEES replaces --guarantees for this client',
     pace: 'overlaps',
-    async run(cluster, [client, server]) {
-      await cluster.joinClient(client, server);
+    async run(cluster, [client, server, guarantees]) {
+      await cluster.joinClient(client, server, guarantees === undefined ? undefined : guaranteesOf(guarantees));
       return 'ran';
     },
   }),
-  define({
-    name: 'breakConnection',
-    parameters: [ID, ID],
-    help: 'disconnects two replicas, or a replica and a client or device, in both directions',
-    async run(cluster, [a, b]) {
-      await cluster.breakConnection(a, b);
-      return 'ran';
-    },
-  }),
-  define({
-    name: 'createConnection',
-    parameters: [ID, ID],
-    help: 'creates or restores a link',
-    async run(cluster, [a, b]) {
-      await cluster.createConnection(a, b);
-      return 'ran';
-    },
-  }),
-  define({
-    name: 'stabilize',
-    parameters: [],
-    help: 'waits until all replicas in each network partition have the same writes, and their devices are in sync',
-    pace: 'long',
-    async run(cluster) {
-      await cluster.stabilize();
-      return 'ran';
-    },
-  }),
+  ...LINK_COMMANDS,
   define({
     name: 'compact',
     parameters: [],
@@ -150,48 +152,14 @@ export const COMMANDS: readonly Command[] = [
     begin: (cluster, [client, key], ended) =>
       cluster.pipelineGet(client, key, (outcome) => ended((output) => printGet(key, unwrap(outcome), output))),
   }),
+  ...INSPECT_COMMANDS,
+  EXPECT,
   define({
-    name: 'printStore',
-    parameters: [{ ...SERVER, ids: 'stores' }],
-    help: 'prints the store of a replica, or the keys that a device shows',
-    prints: 'KEY:VALUE per line, sorted by key',
-    async run(cluster, [server], output) {
-      await printEach(cluster.store(server), ({ key, value }) => formatEntry(key, value), output);
-      return 'ran';
-    },
-  }),
-  define({
-    name: 'printLog',
-    parameters: [SERVER],
-    help:
-      'prints the write log of a replica in order; without --history whole, writes that the same client ' +
-      'overwrote are omitted',
-    prints:
-      'one line per write: TIME@SERVER#INCARNATION CLIENT:CLIENT_TIME, then put KEY:VALUE, delete KEY, ' +
-      'increment KEY:NUMBER, ...',
-    async run(cluster, [server], output) {
-      await printEach(cluster.log(server), formatWrite, output);
-      return 'ran';
-    },
-  }),
-  define({
-    name: 'printClock',
-    parameters: [SERVER],
-    help: 'prints the version vector of a replica',
-    prints: 'SERVER#INCARNATION:TIME per line, sorted by ID; 0 for a member without writes',
-    async run(cluster, [server], output) {
-      for (const line of formatClock(await cluster.clock(server))) output.print(line);
-      return 'ran';
-    },
-  }),
-  define({
-    name: 'printMembers',
-    parameters: [SERVER],
-    help: 'prints the members that a replica knows, including retired ones',
-    prints: 'SERVER#INCARNATION per line, sorted by ID',
-    async run(cluster, [server], output) {
-      const members = await cluster.members(server);
-      for (const member of [...members].sort(compareOrigins)) output.print(formatMember(member));
+    name: 'setClock',
+    parameters: [SERVER, { name: 'OFFSET', ids: 'none' }],
+    help: "makes a replica's clock wrong by a duration such as +2h or -90s; 0 corrects it; requires --clock hybrid",
+    async run(cluster, [server, offset]) {
+      await cluster.setClock(server, clockOffsetOf(offset));
       return 'ran';
     },
   }),
@@ -254,7 +222,7 @@ export const COMMANDS: readonly Command[] = [
     help: 'waits for the given number of milliseconds',
     pace: 'long',
     async run(cluster, [ms]) {
-      await cluster.sleep(milliseconds(ms));
+      await cluster.sleep(sleepMsOf(ms));
       return 'ran';
     },
   }),
@@ -296,8 +264,9 @@ export function commandNamed(name: string, alsoKnown: readonly string[] = []): C
     const advice = 'Comments start with #.';
     throw new BaristaError('ERR_UNKNOWN_COMMAND', `unknown command ${quoted(name)}`, { advice });
   }
-  const known = [...COMMANDS.map((command) => command.name), ...alsoKnown];
-  const meant = didYouMean(NAMED_ELSEWHERE.get(name.toLowerCase()) ?? name, known);
+  const known = [...alsoKnown, ...COMMANDS.map((command) => command.name)];
+  // Whoever writes `help` does not mean `heal`.
+  const meant = name === 'help' ? '' : didYouMean(NAMED_ELSEWHERE.get(name.toLowerCase()) ?? name, known);
   throw new BaristaError('ERR_UNKNOWN_COMMAND', `unknown command ${quoted(name)}${meant}`);
 }
 
@@ -310,9 +279,10 @@ export function restAt(words: readonly string[]): number {
 /** Returns the words after the command's name. Throws if their number is wrong. */
 export function argumentsOf(command: Command, words: readonly string[]): readonly string[] {
   const args = words.slice(1);
+  if (accepts(command, args.length)) return args;
   const expected = command.parameters.length;
-  if (args.length === expected || (command.repeats && args.length > expected)) return args;
-  const takes = `${command.repeats ? 'at least ' : ''}${count(expected)}`;
+  const fewer = accepts(command, expected - 1) ? `${expected - 1} or ` : '';
+  const takes = `${command.repeats ? 'at least ' : fewer}${count(expected)}`;
   const message = `${command.name} takes ${takes}, but was given ${args.length}`;
   throw new BaristaError('ERR_SYNTAX', message, { advice: `Usage: ${hint(command, args)}` });
 }
@@ -333,7 +303,8 @@ function count(words: number): string {
 
 /** Returns how to write the command, such as `get CLIENT KEY`. */
 export function usageOf(command: Command): string {
-  const words = command.parameters.map(({ name }, i) => {
+  const words = command.parameters.map(({ name, isOptional }, i) => {
+    if (isOptional === true) return `[${name}]`;
     const twins = command.parameters.filter((other) => other.name === name).length > 1;
     return twins ? `${name}${i + 1}` : name;
   });
@@ -370,11 +341,4 @@ function wrap(text: string, width: number): readonly string[] {
     }
   }
   return [...lines, line];
-}
-
-function milliseconds(text: string): number {
-  const ms = /^\d{1,10}$/.test(text) ? Number(text) : Number.NaN;
-  if (ms <= SLEEP_MS_MAX) return ms;
-  const advice = `Expected an integer number of milliseconds, up to ${SLEEP_MS_MAX}.`;
-  throw new BaristaError('ERR_SYNTAX', `invalid sleep duration ${quoted(text)}`, { advice });
 }

@@ -1,5 +1,6 @@
 import type { Cluster } from './cluster.js';
 import { COMMANDS, findCommand } from './commands.js';
+import { asWord } from './script.js';
 
 /** Words that the prompt accepts in addition to script commands. */
 export const PROMPT_WORDS: readonly string[] = ['help', 'exit', 'quit'];
@@ -36,9 +37,4 @@ function candidates(words: readonly string[], ids: ReturnType<Cluster['ids']>): 
     default:
       return [];
   }
-}
-
-/** Returns the id as it must be typed: quoted if the lexer would read it as something else. */
-function asWord(id: string): string {
-  return /^["'#]|\s/.test(id) ? JSON.stringify(id) : id;
 }

@@ -3,11 +3,13 @@ import { MARK_KEYS, TAGS, userOfDevice } from '../src/base/device-id.js';
 import type { Origin } from '../src/base/ids.js';
 import { printable, quoted } from '../src/base/printable.js';
 import type { WatchedEvent } from '../src/group/host/events.js';
+import type { Conflict } from '../src/kv/core/messages/conflict.js';
+import { GUARANTEES, type SessionState } from '../src/kv/core/session.js';
 import type { VersionVector } from '../src/kv/core/version-vector.js';
-import type { Write } from '../src/kv/core/write.js';
+import { nameStamp, type Write } from '../src/kv/core/write.js';
 import type { KvOperation } from '../src/kv/machine/kv.js';
 import { dismissed } from '../src/kv/machine/kv-conflicts.js';
-import type { DeviceProblem, GetResult } from './results.js';
+import type { DeviceProblem, GetResult, LogEntry } from './results.js';
 import type { NodeResult } from './scripted-group.js';
 
 /**
@@ -51,6 +53,39 @@ export function formatWrite(write: Write<KvOperation>): string {
     device === null ? `${printable(client)}:${clientTime}` : `${printable(device)}:${Math.floor(clientTime / TAGS)}`;
   const what = replaced === true ? `put ${printable(key)} (its value is gone)` : formatOperation(key, operation);
   return `${acceptTime}@${printable(origin)} ${who} ${what}`;
+}
+
+/** As `formatWrite`, after `stable` or `tentative` if the run tracks stability. */
+export function formatLogEntry({ write, isStable }: LogEntry): string {
+  return `${isStable === null ? '' : isStable ? 'stable ' : 'tentative '}${formatWrite(write)}`;
+}
+
+const LOSSES = {
+  overwritten: 'overwritten by',
+  inapplicable: 'inapplicable after',
+  late: 'applied late after',
+} as const;
+
+/** `stamp put key:value; overwritten by stamp; concurrent: yes`. */
+export function formatConflict({ key, lost, operation, rule, winner, concurrent }: Conflict<KvOperation>): string {
+  const why = winner === null ? rule : `${LOSSES[rule]} ${nameStamp(winner.stamp)}`;
+  return printable(`${nameStamp(lost.stamp)} ${formatOperation(key, operation)}; ${why}; concurrent: ${concurrent}`);
+}
+
+/** The guarantees of a session, and then the vector that each kind of request needs, unless that is empty. */
+export function formatSession({ guarantees, keyNeeds, otherNeeds, writeNeeds }: SessionState): string[] {
+  const line = (requests: string, needs: VersionVector): string[] =>
+    needs.size === 0 ? [] : [`${requests} need ${formatClock(needs).join(' ')}`];
+  // With all guarantees a session is causal: its reads need what its writes need.
+  const isCausal = guarantees.length === GUARANTEES.length;
+  return [
+    `guarantees ${guarantees.join(',') || 'none'}`,
+    ...keyNeeds
+      .toSorted(([a], [b]) => (a < b ? -1 : 1))
+      .flatMap(([key, needs]) => line(`reads of ${printable(key)}`, needs)),
+    ...(isCausal ? line('reads', writeNeeds) : line('other reads', otherNeeds)),
+    ...line('writes', writeNeeds),
+  ];
 }
 
 /** `kind code put key:value`, with further operations after commas. */

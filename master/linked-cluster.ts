@@ -2,24 +2,24 @@ import type { Address } from '../src/base/address.js';
 import { checkId } from '../src/base/checks.js';
 import { BaristaError } from '../src/base/errors.js';
 import { type ClientId, compareIds, incarnationOf, type Origin, type ReplicaId } from '../src/base/ids.js';
-import { type Done, fail, type Outcome, succeed } from '../src/base/outcome.js';
+import { type Done, type Outcome, succeed } from '../src/base/outcome.js';
 import { Client } from '../src/client/client.js';
 import type { LogReply, PullOutcome, StabilizeReply, Status, StoreReply } from '../src/kv/core/messages/admin.js';
+import type { Conflict, ConflictsReply } from '../src/kv/core/messages/conflict.js';
 import type { BatchPart, ReadReply, WriteReply } from '../src/kv/core/messages/messages.js';
-import { type Guarantee, Session } from '../src/kv/core/session.js';
+import { type Guarantee, Session, type SessionState } from '../src/kv/core/session.js';
 import type { VersionVector } from '../src/kv/core/version-vector.js';
-import type { Write } from '../src/kv/core/write.js';
 import type { KvOperation } from '../src/kv/machine/kv.js';
 import { mayMismatch } from '../src/kv/machine/type-mismatch.js';
 import type { Cluster, ClusterOptions, Ids } from './cluster.js';
 import { describeNoEffect, isPrinted } from './format.js';
-import { logPages, storePages } from './pages.js';
-import type { GetResult } from './results.js';
+import { conflictPages, logPages, storePages } from './pages.js';
+import type { GetResult, LogEntry, WriteResult } from './results.js';
 import { ScriptedDevices } from './scripted-devices.js';
 import { type RunningServer, ScriptedGroup, unlinked } from './scripted-group.js';
 import type { Simulation } from './simulation.js';
 import { stabilizePart } from './stabilize.js';
-import { Topology } from './topology.js';
+import { type Layout, namedIn, Topology } from './topology.js';
 import type { ReplicaHandle, ScriptConnection, World } from './world.js';
 
 /** Milliseconds that the master waits for a replica to execute an admin request. */
@@ -68,6 +68,10 @@ export class LinkedCluster implements Cluster {
   readonly #timeoutMs: number;
   /** True if replicas act only on requests and use no clock, so that no result depends on the time of a call. */
   readonly #isPassive: boolean;
+  readonly #hasWallClock: boolean;
+  readonly #tracksStability: boolean;
+  /** Ends the sleep in progress; null if there is none. */
+  #sleeping: AbortController | null = null;
   readonly #servers = new Map<string, Server>();
   readonly #clients = new Map<string, LinkedClient>();
   /** The highest known incarnation of each id. */
@@ -80,11 +84,13 @@ export class LinkedCluster implements Cluster {
   readonly group: ScriptedGroup;
   readonly devices: ScriptedDevices;
 
-  constructor(world: World, { guarantees, timeoutMs, clock, antiEntropyMs }: ClusterOptions) {
+  constructor(world: World, { guarantees, timeoutMs, clock, antiEntropyMs, stability = false }: ClusterOptions) {
     this.#world = world;
     this.#guarantees = guarantees;
     this.#timeoutMs = timeoutMs;
     this.#isPassive = clock === 'logical' && antiEntropyMs === null;
+    this.#hasWallClock = clock === 'hybrid';
+    this.#tracksStability = stability;
     const runningServer = ({ id, address, handle }: Server): readonly RunningServer[] =>
       address === null ? [] : [{ id, address, admin: handle.admin }];
     this.devices = new ScriptedDevices(world, (device) =>
@@ -121,7 +127,7 @@ export class LinkedCluster implements Cluster {
       const incarnation = this.#joinedAs.get(id);
       if (incarnation === undefined) throw this.#unknownIdError('server', id, 'there was never a');
       if (!this.#world.keepsData) {
-        const advice = `Run the script with --data-dir, or start the server empty: joinServer ${id}`;
+        const advice = `Run the script with --durable or --data-dir, or start the server empty: joinServer ${id}`;
         throw new BaristaError('ERR_OPTION', `server ${id} has no stored data`, { advice });
       }
       return this.#start(id, incarnation);
@@ -138,10 +144,10 @@ export class LinkedCluster implements Cluster {
     await server.handle.kill();
   }
 
-  joinClient(id: string, serverId: string): Promise<void> {
+  joinClient(id: string, serverId: string, guarantees = this.#guarantees): Promise<void> {
     return this.#joining(id, () => {
       const server = this.#server(serverId);
-      const client = new Client(new Session<KvOperation>(id as ClientId, this.#guarantees), this.#timeoutMs);
+      const client = new Client(new Session<KvOperation>(id as ClientId, guarantees), this.#timeoutMs);
       this.#clients.set(id, { client, pipelined: null, connections: new Map() });
       this.#topology.link(id, server.id);
       return this.#attach(id, server);
@@ -179,6 +185,33 @@ export class LinkedCluster implements Cluster {
     await Promise.all([this.#syncLink(server, other), this.#syncLink(other, server)]);
   }
 
+  async relink(layout: Layout): Promise<void> {
+    for (const id of namedIn(layout)) this.#server(id);
+    await this.group.catchUp();
+    const replicas = this.#liveServers().map(({ id }) => id);
+    const changed = this.#topology.arrange(layout, replicas);
+    // Links are cut first, so that no write crosses an old link and a new one.
+    for (const isLinked of [false, true]) {
+      const due = changed.filter(([a, b]) => this.#topology.linked(a, b) === isLinked);
+      const ends = due.map(([a, b]) => [this.#server(a), this.#server(b)] as const);
+      await Promise.all(ends.flatMap(([a, b]) => [this.#syncLink(a, b), this.#syncLink(b, a)]));
+    }
+  }
+
+  async sync(from: string, to: string): Promise<void> {
+    for (const id of [from, to]) this.#runningServer(id);
+    if (from === to)
+      throw new BaristaError('ERR_INVALID_LINK', `${to} cannot sync with itself`, { advice: 'Name two replicas.' });
+    if (!this.#topology.linked(from, to)) {
+      const advice = `Link them first: createConnection ${from} ${to}`;
+      throw new BaristaError('ERR_NOT_LINKED', `${from} and ${to} are not linked`, { advice });
+    }
+    const { outcomes } = await this.#pullFrom(to, [from], this.#tracksStability);
+    const error = outcomes[0]?.error ?? null;
+    if (error === null) return;
+    throw BaristaError.of(error.code, `replica ${to} could not pull from replica ${from}: ${error.message}`);
+  }
+
   async stabilize(): Promise<void> {
     let failure: Error | null = null;
     // The first sweep may bring a replica what it needs to accept the writes of a device.
@@ -186,6 +219,7 @@ export class LinkedCluster implements Cluster {
       await this.devices.syncAll();
       failure = (await this.#sweep(false)) ?? failure;
     }
+    if (this.#tracksStability && failure === null) await this.compact();
     await this.devices.syncAll();
     await this.#enablePipelining(this.#clients.values());
     if (failure !== null) throw failure;
@@ -214,11 +248,11 @@ export class LinkedCluster implements Cluster {
     if (server !== undefined) server.incarnation = null;
   }
 
-  write(clientId: string, key: string, operation: KvOperation): Promise<readonly string[] | undefined> {
+  write(clientId: string, key: string, operation: KvOperation): Promise<WriteResult> {
     return this.#write(clientId, [{ key, operation }], (client, done) => client.write(key, operation, done));
   }
 
-  batch(clientId: string, parts: readonly BatchPart<KvOperation>[]): Promise<readonly string[] | undefined> {
+  batch(clientId: string, parts: readonly BatchPart<KvOperation>[]): Promise<WriteResult> {
     return this.#write(clientId, parts, (client, done) => client.batch(parts, done));
   }
 
@@ -226,7 +260,7 @@ export class LinkedCluster implements Cluster {
     clientId: string,
     parts: readonly BatchPart<KvOperation>[],
     ask: (client: Client, done: Done<WriteReply>) => void,
-  ): Promise<readonly string[] | undefined> {
+  ): Promise<WriteResult> {
     if (this.devices.has(clientId)) {
       await this.devices.sync(clientId);
       await this.devices.get(clientId).write(parts);
@@ -240,7 +274,7 @@ export class LinkedCluster implements Cluster {
       .catch((thrown: unknown) => {
         throw isLinked ? thrown : unlinked(clientId);
       });
-    if (reply.kind === 'missing') throw missingWritesError(clientId, reply.missing);
+    if (reply.kind === 'missing') return 'ERR_DEP';
     if (!parts.some(({ operation }) => mayMismatch(operation))) return undefined;
     const remarks: string[] = [];
     for (const { key, operation } of parts) {
@@ -261,13 +295,12 @@ export class LinkedCluster implements Cluster {
     return this.#world.answer<GetResult>((done) => client.read(key, (outcome) => done(resultOf(outcome))));
   }
 
-  pipelineWrite(clientId: string, key: string, operation: KvOperation, done: Done<void>): boolean {
+  pipelineWrite(clientId: string, key: string, operation: KvOperation, done: Done<WriteResult>): boolean {
     if (mayMismatch(operation) || ('value' in operation && operation.value.length > PIPELINED_BYTES_MAX)) return false;
     const client = this.#pipelinedClient(clientId);
     client?.write(key, operation, (outcome) => {
       if (!outcome.ok) done(outcome);
-      else if (outcome.value.kind === 'missing') done(fail(missingWritesError(clientId, outcome.value.missing)));
-      else done(succeed(undefined));
+      else done(succeed(outcome.value.kind === 'missing' ? 'ERR_DEP' : undefined));
     });
     return client !== null;
   }
@@ -333,21 +366,49 @@ export class LinkedCluster implements Cluster {
     for await (const page of pages) yield* page.filter(isPrinted);
   }
 
-  async *log(id: string): AsyncGenerator<Write<KvOperation>> {
+  async *log(id: string): AsyncGenerator<LogEntry> {
     const { admin } = this.#runningServer(id).handle;
+    const stable = this.#tracksStability ? (await this.#status(id)).stable : null;
     const pages = logPages((request) =>
       this.#world.answer<LogReply<KvOperation>>((done) => admin.log(request, ADMIN_TIMEOUT_MS, done)),
+    );
+    for await (const page of pages) {
+      yield* page
+        .filter(isPrinted)
+        .map((write) => ({ write, isStable: stable === null ? null : write.acceptTime <= stable }));
+    }
+  }
+
+  async *conflicts(id: string): AsyncGenerator<Conflict<KvOperation>> {
+    const { admin } = this.#runningServer(id).handle;
+    const pages = conflictPages((request) =>
+      this.#world.answer<ConflictsReply<KvOperation>>((done) => admin.conflicts(request, ADMIN_TIMEOUT_MS, done)),
     );
     for await (const page of pages) yield* page.filter(isPrinted);
   }
 
+  session(clientId: string): SessionState {
+    return this.#client(clientId).client.session.state;
+  }
+
   async clock(id: string): Promise<VersionVector> {
+    return (await this.#status(id)).seen;
+  }
+
+  #status(id: string): Promise<Status> {
     const { admin } = this.#runningServer(id).handle;
-    return (await this.#world.answer<Status>((done) => admin.status(ADMIN_TIMEOUT_MS, done))).seen;
+    return this.#world.answer<Status>((done) => admin.status(ADMIN_TIMEOUT_MS, done));
   }
 
   async members(id: string): Promise<readonly Origin[]> {
     return (await this.clock(id)).sorted().map(([origin]) => origin);
+  }
+
+  async setClock(id: string, offsetMs: number): Promise<void> {
+    const { handle } = this.#runningServer(id);
+    if (this.#hasWallClock) return handle.setClock(offsetMs);
+    const advice = 'Begin the script with: options --clock hybrid';
+    throw new BaristaError('ERR_OPTION', 'the logical clock ignores the time of day', { advice });
   }
 
   async pause(id: string): Promise<void> {
@@ -377,8 +438,15 @@ export class LinkedCluster implements Cluster {
     await Promise.all(others.map((other) => this.#syncLink(server, other)));
   }
 
-  sleep(ms: number): Promise<void> {
-    return this.#world.sleep(ms);
+  async sleep(ms: number): Promise<void> {
+    this.#sleeping = new AbortController();
+    await this.#world.sleep(ms, this.#sleeping.signal);
+    this.#sleeping = null;
+  }
+
+  wake(): boolean {
+    this.#sleeping?.abort();
+    return this.#sleeping !== null;
   }
 
   simulation(): Simulation {
@@ -398,10 +466,12 @@ export class LinkedCluster implements Cluster {
   }
 
   async close(): Promise<void> {
+    this.wake();
     this.devices.close();
     for (const { client } of this.#clients.values()) client.close();
-    for (const { handle, ordered } of this.#servers.values()) {
-      handle.admin.close();
+    for (const { handle, ordered, address } of this.#servers.values()) {
+      // A replica that is still starting has no connection.
+      if (address !== null) handle.admin.close();
       ordered?.close();
     }
     await this.#world.close();
@@ -600,13 +670,6 @@ function needsOf(session: Session<KvOperation>): VersionVector {
   const needs = writeNeeds.clone();
   for (const vector of [otherNeeds, ...keyNeeds.map(([, own]) => own)]) needs.merge(vector);
   return needs;
-}
-
-function missingWritesError(clientId: string, missing: VersionVector): BaristaError {
-  return new BaristaError(
-    'ERR_DEP',
-    `no linked replica has the writes that the session of ${clientId} depends on: ${missing}`,
-  );
 }
 
 function resultOf(outcome: Outcome<ReadReply<Uint8Array>>): Outcome<GetResult> {

@@ -1,19 +1,12 @@
-import type { BaristaError } from '../src/base/errors.js';
 import { COMPACT_PERIOD_MS } from '../src/base/limits.js';
 import { PROTOCOL_VERSION } from '../src/kv/core/messages/messages.js';
 import { DEFAULT_SETTINGS } from '../src/kv/driver/settings.js';
 import { checkedProcedures } from './checked-procedures.js';
-import type { Cluster, ClusterOptions } from './cluster.js';
+import type { Cluster, ClusterOptions, ErrorSink } from './cluster.js';
 import { LinkedCluster } from './linked-cluster.js';
 import type { World } from './world.js';
 
 export type WorldName = 'processes' | 'simulated';
-
-/** Receives errors that do not come from a command: a replica that died, a record that could not be written. */
-export interface ErrorSink {
-  report(error: BaristaError): void;
-  warn(message: string): void;
-}
 
 /** Opens an empty cluster. The caller must close it. `tap` may wrap its world, to observe it. */
 export async function openCluster(
@@ -22,34 +15,20 @@ export async function openCluster(
   errors: ErrorSink,
   tap = (plain: World): World => plain,
 ): Promise<Cluster> {
-  const { tieBreak, clock, retryWindowMs, history, maxDriftMs, antiEntropyMs, dataDir } = options;
   if (world === 'processes') {
     const { ProcessWorld } = await import('./process-world.js');
-    return new LinkedCluster(
-      tap(
-        new ProcessWorld(
-          options,
-          (error) => errors.report(error),
-          (message) => errors.warn(message),
-        ),
-      ),
-      options,
-    );
+    return new LinkedCluster(tap(new ProcessWorld(options, errors)), options);
   }
+  const { tieBreak, clock, retryWindowMs, history, maxDriftMs, antiEntropyMs, updateNotices = true } = options;
   const kept = history === 'whole' ? { history } : {};
   const terms = { protocol: PROTOCOL_VERSION, cluster: 'simulated', tieBreak, clock, retryWindowMs, ...kept };
   const settings = {
     ...DEFAULT_SETTINGS,
     antiEntropyMs,
+    updateNotices,
     compactMs: antiEntropyMs === null ? null : COMPACT_PERIOD_MS,
   };
   const { SimulatedWorld } = await import('./simulated-world.js');
   const { procedures } = await checkedProcedures(options.procedureFiles ?? []);
-  const simulated = new SimulatedWorld(
-    { terms, maxDriftMs, settings, procedures },
-    dataDir !== null,
-    1,
-    options.checkerFor,
-  );
-  return new LinkedCluster(tap(simulated), options);
+  return new LinkedCluster(tap(new SimulatedWorld({ terms, maxDriftMs, settings, procedures }, options)), options);
 }

@@ -1,8 +1,11 @@
+import { assert } from '../src/base/outcome.js';
 import type { LogReply, LogRequest, StoreReply, StoreRequest } from '../src/kv/core/messages/admin.js';
+import type { Conflict, ConflictsFrom, ConflictsReply, ConflictsRequest } from '../src/kv/core/messages/conflict.js';
 import type { AcceptStamp, Write } from '../src/kv/core/write.js';
 import type { KvOperation } from '../src/kv/machine/kv.js';
 
 const PAGE_ITEMS_MAX = 10_000;
+const PAGE_CONFLICTS_MAX = 1_024;
 
 type Entries = StoreReply<Uint8Array>['entries'];
 
@@ -29,5 +32,23 @@ export async function* logPages(
     yield page.entries;
     more = page.more;
     after = page.entries.at(-1) ?? after;
+  }
+}
+
+/** Yields the conflicts of a replica in the same way, ordered by the losing write. */
+export async function* conflictPages(
+  ask: (request: ConflictsRequest) => Promise<ConflictsReply<KvOperation>>,
+): AsyncGenerator<readonly Conflict<KvOperation>[]> {
+  for (let from: ConflictsFrom = { kind: 'start' }, more = true; more; ) {
+    const page: ConflictsReply<KvOperation> = await ask({
+      prefix: '',
+      from,
+      needs: null,
+      conflictsMax: PAGE_CONFLICTS_MAX,
+    });
+    assert(page.kind === 'conflicts', 'a replica resumes from its own cursor');
+    yield page.conflicts;
+    more = page.more;
+    from = { kind: 'cursor', cursor: page.cursor };
   }
 }

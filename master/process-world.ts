@@ -1,7 +1,10 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Address } from '../src/base/address.js';
 import { BaristaError } from '../src/base/errors.js';
+import { fileError } from '../src/base/file-error.js';
 import type { ReplicaId } from '../src/base/ids.js';
 import { type Done, promised } from '../src/base/outcome.js';
 import type { Channel, ChannelEvents, Dial } from '../src/device/protocol/messages.js';
@@ -10,7 +13,7 @@ import { systemClock, systemTimers } from '../src/net/system.js';
 import { optionsOfReplica } from '../src/net/tls/folder.js';
 import { ReplicaConnection } from '../src/rpc/client.js';
 import { checkedProcedures } from './checked-procedures.js';
-import type { ClusterOptions } from './cluster.js';
+import type { ClusterOptions, ErrorSink } from './cluster.js';
 import { ReplicaProcess } from './replica-process.js';
 import { Run } from './run.js';
 import type { Admin, DevicePlatform, ReplicaHandle, ScriptConnection, World } from './world.js';
@@ -20,24 +23,28 @@ export class ProcessWorld implements World {
   readonly #options: ClusterOptions;
   readonly #run: Run;
   readonly #dataDir: string | null;
-  readonly #report: (error: BaristaError) => void;
+  readonly #errors: ErrorSink;
   readonly #processes = new Set<ReplicaProcess>();
-
+  /** The error of each replica's clock in milliseconds, by the name of its folder. */
+  readonly #clockOffsets = new Map<string, number>();
+  #isClosed = false;
   #dial: Dial | null = null;
 
   readonly keepsData: boolean;
   readonly simulation = null;
 
-  /** `report` receives errors that occur between commands. */
-  constructor(options: ClusterOptions, report: (error: BaristaError) => void, warn: (message: string) => void) {
+  constructor(options: ClusterOptions, errors: ErrorSink) {
+    const { dataDir, durable = false, basePort } = options;
     this.#options = options;
-    this.#report = report;
-    this.keepsData = options.dataDir !== null;
-    this.#run = Run.open({ basePort: options.basePort, warn });
-    this.#dataDir = options.dataDir === null ? null : join(resolve(options.dataDir), this.#run.id);
+    this.#errors = errors;
+    this.keepsData = dataDir !== null || durable;
+    const temporary = durable && dataDir === null ? temporaryDirectory() : null;
+    this.#run = Run.open({ basePort, warn: (message) => errors.warn(message) });
+    this.#dataDir = dataDir === null ? temporary : join(resolve(dataDir), this.#run.id);
   }
 
   startReplica(id: ReplicaId, incarnation: number, onDeath: (error: BaristaError) => void): ReplicaHandle {
+    if (this.#isClosed) throw new BaristaError('ERR_CLOSED', `replica ${id} did not start: the run has ended`);
     const {
       tieBreak,
       clock,
@@ -45,6 +52,7 @@ export class ProcessWorld implements World {
       history,
       maxDriftMs,
       antiEntropyMs,
+      updateNotices = true,
       procedureFiles = [],
       tls = null,
       web = false,
@@ -53,7 +61,7 @@ export class ProcessWorld implements World {
     const folder = `${Buffer.from(id).toString('hex')}.${incarnation}`;
     const dataDir = this.#dataDir === null ? null : join(this.#dataDir, folder);
     const onUnexpectedExit = (error: BaristaError): void => {
-      this.#report(error);
+      this.#errors.report(error);
       onDeath(error);
     };
     const replica = ReplicaProcess.start({
@@ -67,6 +75,9 @@ export class ProcessWorld implements World {
       maxDriftMs,
       dataDir,
       antiEntropyMs,
+      updateNotices,
+      clockOffsetMs: this.#clockOffsets.get(folder) ?? 0,
+      log: this.#errors.log,
       procedureFiles,
       tls,
       web,
@@ -75,7 +86,9 @@ export class ProcessWorld implements World {
     this.#processes.add(replica);
     void replica.exited.then(() => this.#processes.delete(replica));
     // The master authenticates to a replica with that replica's own certificate.
-    return new ProcessHandle(id, replica, secureDialer(tls && optionsOfReplica(tls, id)), () => this.#dial as Dial);
+    const secure = secureDialer(tls && optionsOfReplica(tls, id));
+    const onClockSet = (offsetMs: number): void => void this.#clockOffsets.set(folder, offsetMs);
+    return new ProcessHandle(id, replica, secure, () => this.#dial as Dial, onClockSet);
   }
 
   async devicePlatform(): Promise<DevicePlatform> {
@@ -104,13 +117,25 @@ export class ProcessWorld implements World {
     return promised(call);
   }
 
-  async sleep(ms: number): Promise<void> {
-    await delay(ms);
+  async sleep(ms: number, signal?: AbortSignal): Promise<void> {
+    // The only rejection is that of the signal.
+    await delay(ms, undefined, { signal }).catch(() => undefined);
   }
 
   async close(): Promise<void> {
+    this.#isClosed = true;
     await Promise.all([...this.#processes].map((replica) => replica.kill()));
     await this.#run.close();
+    const isTemporary = this.#options.dataDir === null;
+    if (isTemporary && this.#dataDir !== null) rmSync(this.#dataDir, { recursive: true, force: true });
+  }
+}
+
+function temporaryDirectory(): string {
+  try {
+    return mkdtempSync(join(tmpdir(), 'barista-data-'));
+  } catch (thrown) {
+    throw fileError('ERR_OPTION', thrown, 'create a data directory in', tmpdir());
   }
 }
 
@@ -120,10 +145,18 @@ class ProcessHandle implements ReplicaHandle {
   readonly #process: ReplicaProcess;
   readonly #secure: SecureDialer | undefined;
   readonly #dial: () => Dial;
+  readonly #onClockSet: (offsetMs: number) => void;
   #address: Address | null = null;
   #admin: ReplicaConnection | null = null;
 
-  constructor(id: string, replica: ReplicaProcess, secure: SecureDialer | undefined, dial: () => Dial) {
+  constructor(
+    id: string,
+    replica: ReplicaProcess,
+    secure: SecureDialer | undefined,
+    dial: () => Dial,
+    onClockSet: (offsetMs: number) => void,
+  ) {
+    this.#onClockSet = onClockSet;
     this.#dial = dial;
     this.#id = id;
     this.#process = replica;
@@ -146,6 +179,11 @@ class ProcessHandle implements ReplicaHandle {
 
   dialDevice(_device: string, events: ChannelEvents): Channel {
     return this.#dial()(this.#process.webUrl ?? '', events);
+  }
+
+  async setClock(offsetMs: number): Promise<void> {
+    await this.#process.setClock(offsetMs);
+    this.#onClockSet(offsetMs);
   }
 
   pause(): Promise<void> {

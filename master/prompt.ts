@@ -59,6 +59,7 @@ export async function runPrompt(options: PromptOptions): Promise<void> {
     historySize: HISTORY_MAX,
     completer: (line, done) => done(null, complete(line, cluster.ids())),
     onInterrupt: () => {
+      if (cluster.wake()) return void screen.write('\n');
       if (isInterrupted && input.typed === '') {
         // A running command does not delay the exit.
         hasLeft = true;

@@ -19,6 +19,10 @@ export interface ReplicaArguments {
   readonly maxDriftMs?: number | null | undefined;
   /** Null: only on request. */
   readonly antiEntropyMs: number | null;
+  /** Absent: true. */
+  readonly updateNotices?: boolean;
+  /** The error of its clock; absent: 0. */
+  readonly clockOffsetMs?: number;
   /** Null: in memory. */
   readonly dataDir: string | null;
   readonly procedureFiles: readonly string[];
@@ -30,7 +34,7 @@ export interface ReplicaArguments {
 
 /** Returns the arguments after `server`. */
 export function argumentsOf(options: ReplicaArguments): readonly string[] {
-  const { dataDir, runId } = options;
+  const { dataDir, runId, clockOffsetMs = 0 } = options;
   const named = {
     '--id': options.id,
     '--port': `${options.port}`,
@@ -42,6 +46,8 @@ export function argumentsOf(options: ReplicaArguments): readonly string[] {
     '--history': options.history,
     ...(options.maxDriftMs === undefined ? {} : { '--max-drift': durationOf(options.maxDriftMs) }),
     '--anti-entropy': durationOf(options.antiEntropyMs),
+    ...(options.updateNotices === false ? { '--update-notices': 'off' } : {}),
+    ...(clockOffsetMs === 0 ? {} : { '--clock-offset': `${clockOffsetMs}` }),
     ...(dataDir === null ? {} : { '--data-dir': dataDir }),
     ...(options.web === true ? { '--web': '0' } : {}),
   };

@@ -6,6 +6,7 @@ import { fileURLToPath } from 'node:url';
 import type { Address } from '../src/base/address.js';
 import { BaristaError } from '../src/base/errors.js';
 import { loaderArguments } from '../src/base/loader-arguments.js';
+import { CLOCK_SET, clockRequest } from '../src/net/clock-control.js';
 import type { TlsOptions } from '../src/net/tls/options.js';
 import { type Announcement, readAnnouncement } from './announcement.js';
 import { childEnvironment } from './child-environment.js';
@@ -24,6 +25,9 @@ const STOP_LIMIT_MS = 10_000;
  * can be reported.
  */
 const FAILED_EXIT_LIMIT_MS = 1_000;
+
+/** Milliseconds within which a replica must confirm a change of its clock. */
+const CLOCK_LIMIT_MS = 10_000;
 
 /** True if scripts/bundle.mjs has bundled the command line into a few files. */
 declare const IS_BUNDLED: true | undefined;
@@ -52,6 +56,9 @@ export interface ReplicaSpec {
   readonly dataDir: string | null;
   /** The period of anti-entropy in milliseconds; null: only on request. */
   readonly antiEntropyMs: number | null;
+  readonly updateNotices?: boolean;
+  /** The error of its clock, in milliseconds; absent: 0. */
+  readonly clockOffsetMs?: number;
   /** Modules that export merge procedures; absent: none. */
   readonly procedureFiles?: readonly string[];
   /** The directory with the replicas' certificates; absent or null for no TLS. */
@@ -61,7 +68,7 @@ export interface ReplicaSpec {
   /** Called once with ERR_DIED if the replica exits after it started listening, unless `kill` caused that. */
   readonly onUnexpectedExit?: (error: BaristaError) => void;
   /** Receives the replica's log; standard error by default. */
-  readonly log?: Writable;
+  readonly log?: Writable | undefined;
   /** Runs instead of the program of a replica, with the arguments of `barista server`. */
   readonly command?: readonly [file: string, ...args: string[]];
   readonly startLimitMs?: number;
@@ -100,6 +107,7 @@ export class ReplicaProcess {
   #listening = false;
   #killed = false;
   #exit: ReplicaExit | null = null;
+  #onClockSet: (() => void) | null = null;
 
   private constructor(spec: ReplicaSpec) {
     this.id = spec.id;
@@ -149,6 +157,22 @@ export class ReplicaProcess {
     this.#process.kill('SIGCONT');
   }
 
+  /** Makes the replica's clock wrong by this many milliseconds. Resolves when it has confirmed that. */
+  async setClock(offsetMs: number): Promise<void> {
+    const confirmed = new Promise<'confirmed'>((resolve) => {
+      this.#onClockSet = () => resolve('confirmed');
+    });
+    this.#process.stdin.write(clockRequest(offsetMs));
+    const end = await Promise.race([confirmed, this.exited, delay(CLOCK_LIMIT_MS, 'late', { ref: false })]);
+    if (end === 'late') throw new BaristaError('ERR_TIMEOUT', `replica ${this.id} did not set its clock`);
+    if (end !== 'confirmed') throw this.#exitedError();
+  }
+
+  #printed(text: string): void {
+    if (text.includes(CLOCK_SET)) this.#onClockSet?.();
+    this.#log.write(text.replace(CLOCK_SET, ''));
+  }
+
   async #awaitExit(): Promise<ReplicaExit> {
     const end = await exitOf(this.#process);
     const exit = { ...end, expected: this.#killed };
@@ -164,7 +188,7 @@ export class ReplicaProcess {
     const limitMs = this.#spec.startLimitMs ?? START_LIMIT_MS;
     const timeout = new AbortController();
     const announcement = await Promise.race([
-      readAnnouncement(this.#process.stdout, (text) => this.#log.write(text)),
+      readAnnouncement(this.#process.stdout, (text) => this.#printed(text)),
       delay(limitMs, null, { signal: timeout.signal }),
     ]);
     timeout.abort();

@@ -2,18 +2,13 @@ import { BaristaError } from '../src/base/errors.js';
 import { succeed } from '../src/base/outcome.js';
 import type { ScriptSource } from '../src/formats/script-source.js';
 import type { Cluster } from './cluster.js';
-import type { Command, CommandResult, Finish, Output } from './command.js';
-import { argumentsOf, commandNamed, restAt } from './commands.js';
+import { type Command, type CommandResult, type Finish, JOINS_IN_FLIGHT_MAX, type Output } from './command.js';
+import { argumentsOf, commandNamed, EXPECT, restAt } from './commands.js';
+import { type Checked, type ExitStatus, Expectations } from './expectations.js';
 import { lexLine } from './script.js';
 
-/** 0: all commands ran. 1: one failed. 2: one is unknown. */
-export type ExitStatus = 0 | 1 | 2;
-
-/** Called once for each line that could not be run, in the order of the lines. */
+/** Called once for each line that could not be run, and each unmet expectation, in the order of the lines. */
 export type Report = (line: number, error: BaristaError) => void;
-
-// The maximum number of concurrent joins. Each may start a process, and too many would starve each other.
-const JOINS_IN_FLIGHT_MAX = 32;
 
 /**
  * The maximum number of pipelined commands whose results are not printed yet. This is enough to keep five replicas
@@ -21,10 +16,10 @@ const JOINS_IN_FLIGHT_MAX = 32;
  */
 const PIPELINE_MAX = 1_024;
 
-/** A pipelined command; `finish` is null until it has completed. */
+/** A pipelined command; `finish` is null until it has completed. For an `expect` line it is the text of that line. */
 interface Pipelined {
   readonly number: number;
-  finish: Finish | null;
+  finish: Finish | string | null;
 }
 
 /** Called for each line that ran, but perhaps not as intended. */
@@ -42,9 +37,8 @@ export const newRunner: NewRunner = (...parts) => new Runner(...parts);
 export class Runner {
   readonly #cluster: Cluster;
   readonly #output: Output;
-  readonly #report: Report;
+  readonly #expectations: Expectations;
   readonly #remark: Remark;
-  #status: ExitStatus = 0;
   /** Resolves when every join since the last `settle` has completed, and any failure was reported. */
   #joins: Promise<void> = Promise.resolve();
   #joining = 0;
@@ -58,13 +52,26 @@ export class Runner {
   constructor(cluster: Cluster, output: Output, report: Report, remark: Remark = () => undefined) {
     this.#remark = remark;
     this.#cluster = cluster;
-    this.#output = output;
-    this.#report = report;
+    const expectations = new Expectations(report);
+    this.#expectations = expectations;
+    this.#output = {
+      print: (line) => {
+        expectations.printed(line);
+        output.print(line);
+      },
+      drained: () => output.drained(),
+      flush: () => output.flush(),
+    };
   }
 
   /** The worst status so far. */
   get status(): ExitStatus {
-    return this.#status;
+    return this.#expectations.status;
+  }
+
+  /** Calls `listener` for each command, with its output and its `expect` lines. */
+  onChecked(listener: (checked: Checked) => void): void {
+    this.#expectations.onChecked = listener;
   }
 
   /**
@@ -83,10 +90,23 @@ export class Runner {
     } catch (thrown) {
       return this.#refuseWith(number, thrown);
     }
+    if (command === EXPECT) return this.#expect(number, text);
     if (command.begin !== undefined && this.#joining === 0 && this.#output.drained() === undefined) {
-      if (this.#begin(number, command, args)) return this.#left < PIPELINE_MAX || this.#untilLeft(PIPELINE_MAX / 2);
+      if (this.#begin(number, command, args)) return this.#untilRoom();
     }
     return this.#run(number, command, args);
+  }
+
+  /** Checks an `expect` line when the command before it has completed. It does not stall the pipeline. */
+  #expect(number: number, text: string): boolean | Promise<boolean> {
+    if (this.#joining > 0) return this.settle().then(() => this.#expect(number, text));
+    if (this.#left > 0) this.#pipeline.push({ number, finish: text });
+    else this.#expectations.expect(number, text);
+    return this.#untilRoom();
+  }
+
+  #untilRoom(): boolean | Promise<boolean> {
+    return this.#left < PIPELINE_MAX || this.#untilLeft(PIPELINE_MAX / 2);
   }
 
   async #run(number: number, command: Command, args: readonly string[]): Promise<boolean> {
@@ -97,13 +117,14 @@ export class Runner {
       return true;
     }
     if (this.#joining > 0) await this.settle();
+    this.#expectations.begin(number);
     if (command.pace === 'long') this.#output.flush();
     try {
       const ended = await command.run(this.#cluster, args, this.#output);
       if (ended === 'ends') return false;
       this.#note(number, ended);
     } catch (thrown) {
-      this.#fail(number, thrown);
+      this.#fail(thrown);
     }
     const slow = this.#output.drained();
     if (slow !== undefined) await slow;
@@ -117,7 +138,8 @@ export class Runner {
 
   async #refuseWith(number: number, thrown: unknown): Promise<boolean> {
     await this.settle();
-    this.#fail(number, thrown);
+    this.#expectations.begin(number);
+    this.#fail(thrown);
     return true;
   }
 
@@ -131,6 +153,12 @@ export class Runner {
     await this.caughtUp();
     await this.#joins;
     this.#joining = 0;
+  }
+
+  /** Ends the script: waits for all commands, and completes the checks of the last one. */
+  async end(): Promise<void> {
+    await this.settle();
+    this.#expectations.end();
   }
 
   get #left(): number {
@@ -159,10 +187,15 @@ export class Runner {
     for (let next = this.#pipeline[this.#printed]; next !== undefined; next = this.#pipeline[this.#printed]) {
       if (next.finish === null) break;
       this.#printed += 1;
+      if (typeof next.finish === 'string') {
+        this.#expectations.expect(next.number, next.finish);
+        continue;
+      }
+      this.#expectations.begin(next.number);
       try {
         this.#note(next.number, next.finish(this.#output));
       } catch (thrown) {
-        this.#fail(next.number, thrown);
+        this.#fail(thrown);
       }
     }
     if (this.#left === 0 || this.#printed >= PIPELINE_MAX) {
@@ -183,7 +216,7 @@ export class Runner {
   }
 
   #note(number: number, ended: CommandResult): void {
-    if (ended === 'failed') this.#worsen(1);
+    if (ended === 'failed') this.#expectations.failed(null);
     if (typeof ended === 'object') for (const text of ended.remarks ?? []) this.#remark(number, text);
   }
 
@@ -196,18 +229,14 @@ export class Runner {
     );
     this.#joins = this.#joins.then(async () => {
       const failed = await failure;
-      if (failed !== null) this.#fail(number, failed.thrown);
+      this.#expectations.begin(number);
+      if (failed !== null) this.#fail(failed.thrown);
     });
   }
 
-  #fail(number: number, thrown: unknown): void {
+  #fail(thrown: unknown): void {
     if (!(thrown instanceof BaristaError)) throw thrown;
-    this.#worsen(thrown.code === 'ERR_UNKNOWN_COMMAND' ? 2 : 1);
-    this.#report(number, thrown);
-  }
-
-  #worsen(status: ExitStatus): void {
-    if (status > this.#status) this.#status = status;
+    this.#expectations.failed(thrown);
   }
 }
 
@@ -226,7 +255,7 @@ export async function runScript(source: ScriptSource, runner: Runner, output: Ou
       if (!(typeof continues === 'boolean' ? continues : await continues)) break;
     }
   }
-  await runner.settle();
+  await runner.end();
   output.flush();
   return runner.status;
 }

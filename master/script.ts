@@ -58,6 +58,11 @@ export function lexLine(line: string, restAt: RestAt): string[] {
   return words;
 }
 
+/** Returns a word as it must be typed: quoted if the lexer would read it as something else. */
+export function asWord(word: string): string {
+  return /^["'#]|\s/.test(word) ? JSON.stringify(word) : word;
+}
+
 /**
  * Throws if a carriage return hides a line behind a comment. That happens if some lines end with a carriage return
  * alone and others do not.

@@ -1,3 +1,4 @@
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { crc32 } from 'node:zlib';
 import type { Address } from '../src/base/address.js';
 import { type Origin, originOf, type ReplicaId } from '../src/base/ids.js';
@@ -15,7 +16,7 @@ import { DeterminismChecker } from '../src/lab/sim/merging.js';
 import { Network } from '../src/lab/sim/network.js';
 import { Recorder } from '../src/lab/sim/recorder.js';
 import { type SimReplicaSpec, startReplica } from '../src/lab/sim/replica.js';
-import { REPLICA_CALLS, type ReplicaNetwork } from '../src/lab/sim/replica-calls.js';
+import { REPLICA_CALLS, type ReplicaHost, type ReplicaNetwork } from '../src/lab/sim/replica-calls.js';
 import { Scheduler } from '../src/lab/sim/scheduler.js';
 import { checkPlan } from '../src/lab/sim/verdict.js';
 import type { ClusterOptions } from './cluster.js';
@@ -23,6 +24,9 @@ import { Simulation } from './simulation.js';
 import type { DevicePlatform, ReplicaHandle, World } from './world.js';
 
 const checksum = (bytes: Uint8Array): number => crc32(bytes);
+
+/** A long sleep yields to the event loop after this many events, so that it can be interrupted. */
+const EVENTS_PER_TURN = 1_000;
 
 /** The state that survives a replica's restart. */
 interface DurableState {
@@ -43,15 +47,19 @@ export class SimulatedWorld implements World {
   readonly #network: ReplicaNetwork;
   /** The state of each replica, by the origin under which it was first started. */
   readonly #kept = new Map<Origin, DurableState>();
+  readonly #hosts = new Set<ReplicaHost>();
+  readonly #delayMsMax: number;
+  /** Draws the delay of each link between replicas. */
+  readonly #delays: Random;
 
   /** `spec` has the settings of all replicas. */
   constructor(
     spec: Omit<SimReplicaSpec, keyof DurableState>,
-    keepsData: boolean,
-    seed = 1,
-    checkerFor?: ClusterOptions['checkerFor'],
+    { dataDir, durable = false, seed = 1, delayMs = 0, checkerFor }: ClusterOptions,
   ) {
-    this.keepsData = keepsData;
+    this.keepsData = dataDir !== null || durable;
+    this.#delayMsMax = delayMs;
+    this.#delays = seededRandom(~seed);
     this.#spec = spec;
     const { procedures = new DeterminismChecker() } = spec;
     this.simulation = new Simulation(async (plan) => {
@@ -77,6 +85,7 @@ export class SimulatedWorld implements World {
     const { storage, disk } = kept;
     const onReincarnate = (origin: Origin): void => keep({ ...kept, origin });
     const host = this.#network.host(first);
+    this.#delayLinksOf(host);
     const linkedAt = (replica: string): Address | null => driver.linkTo(replica as ReplicaId)?.address ?? null;
     const group = { name: this.#spec.terms.cluster, disk, random: this.#random, linkedAt, needsLinks: true };
     const driver = startReplica(host, { ...this.#spec, storage, origin: kept.origin, onReincarnate, group });
@@ -103,6 +112,9 @@ export class SimulatedWorld implements World {
         if (service !== undefined) REPLICA_CALLS.answer(service, name, request, (outcome) => answers.push(outcome));
         return answers[0]?.ok === true ? answers[0].value : null;
       },
+      setClock: async (offsetMs) => {
+        host.skewMs = offsetMs;
+      },
       pause: async () => host.process.pause(),
       resume: async () => host.process.resume(),
       kill: async () => {
@@ -110,6 +122,16 @@ export class SimulatedWorld implements World {
         kept.disk.directory.kill();
       },
     };
+  }
+
+  /** Gives each link of a new host a delay of its own, in each direction. */
+  #delayLinksOf(host: ReplicaHost): void {
+    if (this.#delayMsMax === 0 || this.#hosts.has(host)) return;
+    for (const other of this.#hosts) {
+      this.#network.wire(host, other).latencyMs = this.#delays.below(this.#delayMsMax + 1);
+      this.#network.wire(other, host).latencyMs = this.#delays.below(this.#delayMsMax + 1);
+    }
+    this.#hosts.add(host);
   }
 
   async devicePlatform(): Promise<DevicePlatform> {
@@ -128,12 +150,15 @@ export class SimulatedWorld implements World {
     }
   }
 
-  async sleep(ms: number): Promise<void> {
+  async sleep(ms: number, signal?: AbortSignal): Promise<void> {
     let over = false;
     this.#scheduler.after(ms, () => {
       over = true;
     });
-    while (!over) this.#scheduler.step();
+    for (let events = 1; !over && signal?.aborted !== true; events++) {
+      this.#scheduler.step();
+      if (events % EVENTS_PER_TURN === 0) await nextTurn();
+    }
   }
 
   async close(): Promise<void> {}

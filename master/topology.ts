@@ -3,16 +3,33 @@ import { compareIds } from '../src/base/ids.js';
 /** One round of a sweep: each replica pulls from the given neighbours, all at the same time. */
 export type Round = ReadonlyMap<string, readonly string[]>;
 
+/** A change of many links between replicas. */
+export type Layout =
+  /** Cuts the links between the sides, and restores those that an earlier partition cut. Unnamed replicas form a side. */
+  | { readonly kind: 'partition'; readonly sides: readonly (readonly string[])[] }
+  /** Among these replicas, links only those that are adjacent in the list. */
+  | { readonly kind: 'chain'; readonly ids: readonly string[] }
+  | { readonly kind: 'heal' };
+
+/** Returns the replicas that a layout names. */
+export function namedIn(layout: Layout): readonly string[] {
+  return layout.kind === 'partition' ? layout.sides.flat() : layout.kind === 'chain' ? layout.ids : [];
+}
+
 /** Tracks which replicas and clients are linked. Links are symmetric. */
 export class Topology {
   readonly #neighbours = new Map<string, Set<string>>();
+  /** The links that the current partition has cut, and that no command has changed since. */
+  #cut: Topology | null = null;
 
   link(a: string, b: string): void {
+    this.#cut?.unlink(a, b);
     this.#of(a).add(b);
     this.#of(b).add(a);
   }
 
   unlink(a: string, b: string): void {
+    this.#cut?.unlink(a, b);
     this.#neighbours.get(a)?.delete(b);
     this.#neighbours.get(b)?.delete(a);
   }
@@ -28,8 +45,35 @@ export class Topology {
 
   /** Forgets an id and all its links. */
   remove(id: string): void {
+    this.#cut?.remove(id);
     for (const neighbour of this.#neighbours.get(id) ?? []) this.#neighbours.get(neighbour)?.delete(id);
     this.#neighbours.delete(id);
+  }
+
+  /** Applies a layout to the links among `replicas`. Returns the pairs whose link has changed. */
+  arrange(layout: Layout, replicas: readonly string[]): readonly (readonly [string, string])[] {
+    const cut = new Topology();
+    const changed: (readonly [string, string])[] = [];
+    for (const [i, a] of replicas.entries()) {
+      for (const b of replicas.slice(i + 1)) {
+        let isLinked = true;
+        if (layout.kind === 'chain') {
+          const { ids } = layout;
+          if (!ids.includes(a) || !ids.includes(b)) continue;
+          isLinked = ids.some((id, at) => id === a && (ids[at - 1] === b || ids[at + 1] === b));
+        } else if (layout.kind === 'partition') {
+          if (!this.linked(a, b) && this.#cut?.linked(a, b) !== true) continue;
+          const sides = layout.sides.filter((side) => side.includes(a) || side.includes(b));
+          isLinked = sides.length === 0 || sides.some((side) => side.includes(a) && side.includes(b));
+          if (!isLinked) cut.link(a, b);
+        }
+        if (isLinked !== this.linked(a, b)) changed.push([a, b]);
+        if (isLinked) this.link(a, b);
+        else this.unlink(a, b);
+      }
+    }
+    if (layout.kind === 'partition') this.#cut = cut;
+    return changed;
   }
 
   /** Returns the connected components of the network restricted to `ids`. */

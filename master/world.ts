@@ -5,6 +5,7 @@ import type { Done } from '../src/base/outcome.js';
 import type { CoreOptions } from '../src/device/core/device-core.js';
 import type { Channel, ChannelEvents } from '../src/device/protocol/messages.js';
 import type { GroupCallName } from '../src/group/host/calls.js';
+import type { Asking } from '../src/kv/core/calls.js';
 import type { AdminConnection, ClientConnection } from '../src/kv/core/ports.js';
 import type { KvOperation } from '../src/kv/machine/kv.js';
 import type { Simulation } from './simulation.js';
@@ -14,7 +15,9 @@ export interface GroupCaller {
   call(name: GroupCallName, request: unknown, timeoutMs: number, done: Done<never>): void;
 }
 
-export type Admin = AdminConnection<KvOperation, Uint8Array> & GroupCaller;
+export type Admin = AdminConnection<KvOperation, Uint8Array> &
+  Asking<KvOperation, Uint8Array, 'conflicts'> &
+  GroupCaller;
 
 /** A client's own connection to one replica. `status` replies after everything sent earlier on this connection. */
 export type ScriptConnection = ClientConnection<KvOperation, Uint8Array> & Pick<Admin, 'status' | 'call'>;
@@ -36,6 +39,8 @@ export interface ReplicaHandle {
    * not virtual.
    */
   peek?(name: string, request: unknown): unknown;
+  /** Makes its wall clock wrong by this many milliseconds. The error survives a restart with the same data. */
+  setClock(offsetMs: number): Promise<void>;
   pause(): Promise<void>;
   resume(): Promise<void>;
   /** Resolves when the replica is gone, whatever state it was in. */
@@ -57,7 +62,8 @@ export interface World {
   devicePlatform(): Promise<DevicePlatform>;
   /** Waits for a call to complete; rejects with its error. */
   answer<T>(call: (done: Done<T>) => void): Promise<T>;
-  sleep(ms: number): Promise<void>;
+  /** Resolves early if the signal is aborted. */
+  sleep(ms: number, signal?: AbortSignal): Promise<void>;
   /** Stops all replicas. Idempotent. */
   close(): Promise<void>;
 }

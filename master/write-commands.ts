@@ -1,8 +1,10 @@
 import { BaristaError } from '../src/base/errors.js';
 import { unwrap } from '../src/base/outcome.js';
 import { quoted } from '../src/base/printable.js';
-import { CLIENT, type Command, define, type Parameter } from './command.js';
+import { CLIENT, type Command, type CommandResult, define, type Output, type Parameter } from './command.js';
+import { formatGet } from './format.js';
 import { OPERATION_FORMS, type OperationForm, partFrom, restAt, wordsOf } from './operation-syntax.js';
+import type { WriteResult } from './results.js';
 
 const OPERATION: Parameter = { name: 'OPERATION', ids: 'none' };
 
@@ -14,17 +16,30 @@ export const WRITE_COMMANDS: readonly Command[] = [
     parameters: [CLIENT, OPERATION],
     repeats: true,
     help: 'writes several keys atomically; each OPERATION is one of the above, in quotes and without the client',
-    async run(cluster, [client, ...operations]) {
+    prints: 'KEY:ERR_DEP for each key, if no replica meets the session guarantees',
+    async run(cluster, [client, ...operations], output) {
       const bare = operations.find((operation) => /^[^\s#]+$/.test(operation.trim()));
       if (bare !== undefined) {
         const advice = 'Put quotes around each operation: batch CLIENT "put KEY VALUE" "delete KEY"';
         throw new BaristaError('ERR_SYNTAX', `invalid operation ${quoted(bare)}`, { advice });
       }
       const parts = operations.map(partFrom).filter((part) => part !== null);
-      return { remarks: await cluster.batch(client, parts) };
+      return finishWrite(
+        parts.map(({ key }) => key),
+        await cluster.batch(client, parts),
+        output,
+      );
     },
   }),
 ];
+
+/** A refused write is a result, as a refused read is. */
+function finishWrite(keys: readonly string[], result: WriteResult, output: Output): CommandResult {
+  if (result === undefined) return 'ran';
+  if (result !== 'ERR_DEP') return { remarks: result };
+  for (const key of keys) output.print(formatGet(key, { kind: result }));
+  return 'ran';
+}
 
 function standaloneCommand(form: OperationForm): Command {
   const [name = '', ...words] = wordsOf(form);
@@ -35,15 +50,15 @@ function standaloneCommand(form: OperationForm): Command {
     // The client shifts the index by one.
     restAt: () => (rest < 0 ? rest : rest + 1),
     help: form.help,
-    async run(cluster, [client, key = '', ...carried]) {
-      return { remarks: await cluster.write(client, key, form.of(...carried)) };
+    ...(name === 'put' && {
+      prints: 'KEY:ERR_DEP if no replica meets the session guarantees; so does each write below',
+    }),
+    async run(cluster, [client, key = '', ...carried], output) {
+      return finishWrite([key], await cluster.write(client, key, form.of(...carried)), output);
     },
     begin(cluster, [client, key = '', ...carried], ended) {
       return cluster.pipelineWrite(client, key, form.of(...carried), (outcome) => {
-        ended(() => {
-          unwrap(outcome);
-          return 'ran';
-        });
+        ended((output) => finishWrite([key], unwrap(outcome), output));
       });
     },
   });

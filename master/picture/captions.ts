@@ -55,7 +55,7 @@ export function isIdleSync(event: RunEvent): boolean {
 }
 
 /** Describes the results of a step that no event shows. `idle` is the number of its idle pulls. */
-export function resultsOf({ output, remarks, error, omitted }: Step, idle: number): readonly Caption[] {
+export function resultsOf({ output, remarks, error, unmet, omitted }: Step, idle: number): readonly Caption[] {
   const note = (count: number, text: string): Caption[] => (count > 0 ? [{ tone: 'note', text }] : []);
   return [
     ...note(idle, `(${counted(idle, 'pull')} with nothing new)`),
@@ -65,6 +65,7 @@ export function resultsOf({ output, remarks, error, omitted }: Step, idle: numbe
     ...note(omitted.output, `… and ${counted(omitted.output, 'more line')}`),
     ...remarks.map((text): Caption => ({ tone: 'conflict', text })),
     ...(error === null ? [] : [{ tone: 'bad', text: error } as const]),
+    ...unmet.map((text): Caption => ({ tone: 'bad', text })),
   ];
 }
 

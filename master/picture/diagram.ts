@@ -45,7 +45,7 @@ export interface Band {
 
 /** Lays out a run: time runs down, with the script on the left and a line for each participant on the right. */
 export function drawDiagram(recording: Recording): Diagram {
-  const { title, range, totals } = recording;
+  const { title, options, range, totals } = recording;
   const isLong = range === null && recording.steps.length < commandsIn(totals);
   const steps = isLong ? recording.steps.slice(0, PREVIEW_STEPS) : recording.steps;
   const rows = rowsOf(recording, steps);
@@ -60,6 +60,7 @@ export function drawDiagram(recording: Recording): Diagram {
     summary.push({ tone: 'note', text: `No line is drawn for ${counted(lanes.omitted, 'participant')}.` });
   if (!recording.isFinished) summary.push({ tone: 'bad', text: `The run was interrupted at line ${totals.lastLine}.` });
   const width = Math.max(lanes.right + MARGIN, summary.length > 1 ? 860 : 480);
+  if (options.length > 0) summary.unshift({ tone: 'command', text: `options ${options.join(' ')}` });
   const sheet = { recording, rows, lanes, left, cells, width };
   const plain = drawBody(sheet, false);
   return {

@@ -38,7 +38,7 @@ ${slice('intro', intro)}
 ${slice('names', header)}
 ${slice('rows', { svg: rows.svg + cursor, height: rows.height })}
 </main>
-<aside aria-label="State of the replicas">
+<aside aria-label="State of the replicas and clients">
 <nav aria-label="Steps">
 <button id="previous" type="button">← Previous</button>
 <input id="position" type="range" min="0" max="${Math.max(0, steps.length - 1)}" value="0" aria-label="Step">
@@ -56,7 +56,7 @@ ${slice('rows', { svg: rows.svg + cursor, height: rows.height })}
 }
 
 /**
- * Returns the viewer's input. A step lists only the replicas that it changed, each as `[id, condition, contents]`.
+ * Returns the viewer's input. A step lists only the replicas and clients that it changed, each as `[id, condition, contents]`.
  * Contents, their listings and the lines of those are numbers in `pool`.
  */
 function viewerData(steps: readonly Step[], bands: ReadonlyMap<Step, Band>): object {
@@ -96,12 +96,18 @@ function viewerData(steps: readonly Step[], bands: ReadonlyMap<Step, Band>): obj
       return [change];
     });
   };
+  const sessionsOf = ({ sessions }: Step): unknown[] =>
+    [...sessions].map(([id, session]) => [
+      visible(id),
+      'client',
+      pool.add([displayed(id), [listing('Session', session)]]),
+    ]);
   return {
     steps: steps.map((step) => ({
       line: step.line,
       text: visible(step.text),
       ...bands.get(step),
-      changes: changesOf(step),
+      changes: [...changesOf(step), ...sessionsOf(step)],
     })),
     pool: pool.values,
   };

@@ -1,5 +1,5 @@
 import { type AcceptStamp, nameStamp } from '../../src/kv/core/write.js';
-import { isOwnAdvance } from './captions.js';
+import { isIdle, isOwnAdvance } from './captions.js';
 import type { Lanes } from './lanes.js';
 import type { DeviceSync, Exchange, Loss, Request, RunEvent, Step } from './recording.js';
 import type { Row } from './rows.js';
@@ -60,10 +60,11 @@ export class Marks {
     else if (kind === 'command') this.#command(step, y);
   }
 
-  #command({ command, actors, error, output, events }: Step, y: number): void {
-    // The rows of the requests follow.
+  #command({ command, actors, error, output, events, scene }: Step, y: number): void {
+    // The rows of the requests, or of the exchange, follow.
     if (events.some((event) => event?.kind === 'request')) return;
-    const points = actors.flatMap((id) => this.#at(id, y) ?? []);
+    if (command === 'sync' && events.some((event) => event?.kind === 'exchange' && !isIdle(event))) return;
+    const points = (command === 'heal' ? scene.partitions.flat() : actors).flatMap((id) => this.#at(id, y) ?? []);
     const [a, b] = points;
     if (a === undefined) return;
     const isUnlinked = command.startsWith('get') && output.some((line) => line.endsWith(':ERR_CONN'));
@@ -71,7 +72,16 @@ export class Marks {
     // A command that was refused has not touched its participants.
     if (error !== null) return;
     if (command === 'killServer') return this.#add('killed', shape.end(a));
-    if (command.startsWith('join') || command === 'restartServer' || command === 'resume') {
+    if (command === 'joinServers') this.over.push(points.map(shape.bar).join(''));
+    else if (command === 'chain')
+      this.#add(
+        'link',
+        points
+          .slice(1)
+          .map((to, i) => shape.link(points[i] as Point, to, false, 0))
+          .join(''),
+      );
+    else if (command.startsWith('join') || command === 'restartServer' || command === 'resume') {
       this.over.push(shape.bar(a));
       if (b !== undefined) this.#add('link', shape.link(a, b, false, 0));
     } else if (command === 'pause') this.#add('paused', shape.pause(a));

@@ -34,6 +34,7 @@ export class Observer implements Listener {
   remembersWrites = true;
   readonly #stage: Stage;
   readonly #readsContents: boolean;
+  readonly #showsStability: boolean;
   readonly #probes = new Map<string, Probe>();
   readonly #writes = new WriteIndex();
   /** The losing writes that were reported. */
@@ -44,7 +45,8 @@ export class Observer implements Listener {
   readonly #unread = new Set<string>();
   #isTransferring = false;
 
-  constructor(stage: Stage, readsContents: boolean) {
+  constructor(stage: Stage, readsContents: boolean, showsStability: boolean) {
+    this.#showsStability = showsStability;
     this.#stage = stage;
     this.#readsContents = readsContents;
   }
@@ -59,7 +61,7 @@ export class Observer implements Listener {
   }
 
   started(replica: string, inspect: Inspect): void {
-    this.#probes.set(replica, new Probe(inspect));
+    this.#probes.set(replica, new Probe(inspect, this.#showsStability));
     this.#members.delete(replica);
     this.#unread.add(replica);
     this.#totalsOf(replica).vector = new VersionVector();

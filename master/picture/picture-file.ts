@@ -1,11 +1,11 @@
-import { accessSync, appendFileSync, constants, renameSync, statSync, writeFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { accessSync, appendFileSync, constants, statSync } from 'node:fs';
+import { dirname } from 'node:path';
 import { BaristaError } from '../../src/base/errors.js';
 import { fileError, newFileError } from '../../src/base/file-error.js';
 import { printable } from '../../src/base/printable.js';
 import { finalPathOf, isStandardOutput, isStream } from '../../src/client/files/paths.js';
 import { writeAll } from '../../src/client/files/write-all.js';
-import { removeLeftover } from '../../src/disk/node/remove-leftover.js';
+import { replaceUserFile } from '../user-file.js';
 
 /** Throws ERR_OPTION if the picture cannot be written to the path, or would replace the script. */
 export function checkPictureFile(path: string, script: string | null): void {
@@ -27,15 +27,9 @@ export function checkPictureFile(path: string, script: string | null): void {
 /** Replaces the file atomically, so that a failure keeps the previous picture. */
 export function writePictureFile(path: string, text: string): void {
   if (isStream(path)) return writeToStream(path, text);
-  const target = finalPathOf(path);
-  // The name of the target may already have the maximum length.
-  const temporary = join(dirname(target), `.barista-picture.${process.pid}.tmp`);
   try {
-    const mode = statSync(target, { throwIfNoEntry: false })?.mode ?? 0o666;
-    writeFileSync(temporary, text, { mode });
-    renameSync(temporary, target);
+    replaceUserFile(path, text);
   } catch (thrown) {
-    removeLeftover(temporary);
     throw newFileError('ERR_STORAGE', thrown, path);
   }
 }

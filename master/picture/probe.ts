@@ -4,7 +4,7 @@ import type { LogReply, Status, StoreReply } from '../../src/kv/core/messages/ad
 import type { Conflict, ConflictsFrom, ConflictsReply } from '../../src/kv/core/messages/conflict.js';
 import type { AcceptStamp } from '../../src/kv/core/write.js';
 import type { KvOperation } from '../../src/kv/machine/kv.js';
-import { formatClock, formatEntry, formatWrite, isPrinted } from '../format.js';
+import { formatClock, formatEntry, formatLogEntry, isPrinted } from '../format.js';
 import { CONFLICT_PAGES_MAX, ENTRIES_MAX } from './limits.js';
 import type { Contents, Listing } from './recording.js';
 import type { Inspect } from './tap.js';
@@ -15,9 +15,11 @@ const CONFLICTS_PER_PAGE = 1_024;
 /** Reads the state of one replica process. */
 export class Probe {
   readonly #inspect: Inspect;
+  readonly #showsStability: boolean;
   #conflictsFrom: ConflictsFrom = { kind: 'start' };
 
-  constructor(inspect: Inspect) {
+  constructor(inspect: Inspect, showsStability: boolean) {
+    this.#showsStability = showsStability;
     this.#inspect = inspect;
   }
 
@@ -65,7 +67,10 @@ export class Probe {
     ]);
     if (log === null || store === null) return null;
     const logged = log.entries.filter(isPrinted);
-    const writes = logged.slice(-ENTRIES_MAX).map((write) => clipped(formatWrite(write)));
+    const writes = logged.slice(-ENTRIES_MAX).map((write) => {
+      const isStable = this.#showsStability ? write.acceptTime <= status.stable : null;
+      return clipped(formatLogEntry({ write, isStable }));
+    });
     const entries = store.entries.filter(isPrinted).map(({ key, value }) => clipped(formatEntry(key, value)));
     const logNotes = [
       ...(after !== null || log.more || writes.length < logged.length

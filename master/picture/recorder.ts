@@ -1,10 +1,12 @@
 import { BaristaError } from '../../src/base/errors.js';
-import type { ClusterOptions } from '../cluster.js';
+import { idsOf, sidesOf } from '../argument-syntax.js';
+import type { Cluster, ClusterOptions } from '../cluster.js';
 import type { Command } from '../command.js';
-import { findCommand, restAt } from '../commands.js';
+import { EXPECT, findCommand, restAt } from '../commands.js';
+import { formatSession } from '../format.js';
 import { lexLine } from '../script.js';
 import { WRITE_COMMANDS } from '../write-commands.js';
-import { DETAILS_MAX, STEPS_MAX } from './limits.js';
+import { DETAILS_MAX, ENTRIES_MAX, STEPS_MAX } from './limits.js';
 import { Observer } from './observer.js';
 import type { LineRange, Recording, Scene, Step } from './recording.js';
 import { changesStage, Stage } from './stage.js';
@@ -14,17 +16,27 @@ import { clipped } from './text.js';
 const LOCAL_COMMANDS: ReadonlySet<string> = new Set([
   ...WRITE_COMMANDS.map(({ name }) => name),
   ...['get', 'breakConnection', 'createConnection', 'printStore', 'printLog', 'printClock', 'printMembers'],
+  ...['printConflicts', 'printSession'],
 ]);
 
 /** The commands that let the group settle before they take effect. */
-const FAULT_COMMANDS: ReadonlySet<string> = new Set(['breakConnection', 'killServer', 'pause']);
+const FAULT_COMMANDS: ReadonlySet<string> = new Set([
+  'breakConnection',
+  'partition',
+  'chain',
+  'heal',
+  'killServer',
+  'pause',
+]);
 
 export interface RecorderOptions {
   readonly title: string;
+  /** The words of the script's `options` lines. */
+  readonly options: readonly string[];
   readonly range: LineRange | null;
   /** True to read each replica's log and store after each step. */
   readonly readsContents: boolean;
-  readonly cluster: Pick<ClusterOptions, 'clock' | 'antiEntropyMs'>;
+  readonly cluster: Pick<ClusterOptions, 'clock' | 'antiEntropyMs' | 'stability'>;
 }
 
 /** A script line that has a command, valid or not. */
@@ -39,6 +51,8 @@ export interface ScriptCommand {
 /** Records a run. The caller announces each command with `begin`, and calls `catchUp` once those have completed. */
 export class Recorder {
   readonly observer: Observer;
+  /** The source of the clients' sessions; null until the script starts. */
+  cluster: Pick<Cluster, 'session'> | null = null;
   readonly #options: RecorderOptions;
   readonly #stage = new Stage();
   readonly #steps: Step[] = [];
@@ -48,10 +62,12 @@ export class Recorder {
   #baseline: Step | null = null;
   #comments: string[] = [];
   #isFinished = false;
+  /** The drawn step that each `expect` line checks. */
+  readonly #checkedBy = new Map<number, Step>();
 
   constructor(options: RecorderOptions) {
     this.#options = options;
-    this.observer = new Observer(this.#stage, options.readsContents);
+    this.observer = new Observer(this.#stage, options.readsContents, options.cluster.stability === true);
   }
 
   get hasPending(): boolean {
@@ -73,7 +89,13 @@ export class Recorder {
       return null;
     }
     this.observer.remembersWrites = !isOver;
-    return { line, text, words: words ?? [], command: findCommand(words?.[0] ?? ''), isDrawn };
+    const command = findCommand(words?.[0] ?? '');
+    if (command === EXPECT) {
+      const { step } = this.observer.running;
+      if (step !== null) this.#checkedBy.set(line, step);
+      this.#comments = [];
+    }
+    return { line, text, words: words ?? [], command, isDrawn };
   }
 
   /** True if the command needs a `catchUp` after it. Others are only counted, and so can be pipelined. */
@@ -88,8 +110,8 @@ export class Recorder {
     commands.set(name, (commands.get(name) ?? 0) + 1);
     let step: Step | null = null;
     if (this.isTracked(parsed)) {
-      const actors = words.slice(1).filter((_, i) => command !== undefined && namesParticipant(command, i));
-      step = this.#newStep(line, name, clipped(withoutComment(parsed)), actors);
+      const args = words.slice(1);
+      step = this.#newStep(line, name, clipped(withoutComment(parsed)), args, actorsOf(command, args));
       this.#pending.push({ step, isDrawn });
       if (isDrawn) this.#steps.push(step);
     }
@@ -105,7 +127,12 @@ export class Recorder {
     else step.omitted.output += 1;
   }
 
-  failed(line: number, { code, message }: BaristaError): void {
+  failed(line: number, { code, message, advice }: BaristaError): void {
+    if (code === 'ERR_EXPECT') {
+      this.observer.incident('unmet expectation', line);
+      this.#checkedBy.get(line)?.unmet.push(...advice.split('\n').map((text) => clipped(text.trim())));
+      return;
+    }
     this.observer.incident(`command failed with ${code}`, line);
     const step = this.#pendingAt(line);
     if (step !== undefined) step.error = clipped(`${code}: ${message}`);
@@ -128,23 +155,36 @@ export class Recorder {
         this.observer.noteFollowers(step);
         step.earlier.push(...step.events.splice(0).filter((event) => event !== null));
       }
-      if (step.error === null) this.#stage.apply(step.command, step.actors);
+      if (step.error === null) this.#stage.apply(step.command, step.args);
       if (isDrawn) step.scene = this.#scene();
     }
     const last = drawn.at(-1);
     if (this.#baseline === null && (isNextDrawn || last !== undefined)) {
-      this.#baseline = this.#newStep(0, '', '', []);
+      this.#baseline = this.#newStep(0, '', '', [], []);
       await this.observer.read(this.observer.replicas, this.#baseline, true);
       this.#baseline.scene = opening ?? this.#scene();
+      this.#readSessions(this.#baseline, [...this.#baseline.scene.lives.keys()]);
     }
     if (last === undefined) return;
     await this.observer.read(this.#affectedBy(last), last, false);
     last.scene = this.#scene();
+    for (const step of drawn) if (step.error === null) this.#readSessions(step, step.actors);
     // Joins overlap, so their replicas were read together. Each one's contents belong to the step that started it.
     for (const { actors, contents } of drawn) {
       const [id = ''] = actors;
       const read = last.contents.get(id);
       if (read !== undefined) contents.set(id, read);
+    }
+  }
+
+  #readSessions({ sessions }: Step, ids: readonly string[]): void {
+    const { cluster } = this;
+    if (cluster === null || !this.#options.readsContents) return;
+    for (const { id, role } of this.#stage.lanes) {
+      if (role !== 'client' || !ids.includes(id)) continue;
+      const lines = formatSession(cluster.session(id));
+      const note = lines.length > ENTRIES_MAX ? `the first ${ENTRIES_MAX} lines` : '';
+      sessions.set(id, { lines: lines.slice(0, ENTRIES_MAX).map((line) => clipped(line)), note });
     }
   }
 
@@ -157,14 +197,18 @@ export class Recorder {
 
   /** Returns what was recorded so far. */
   recording(): Recording {
-    const { title, range } = this.#options;
+    const { title, options, range } = this.#options;
     const [first] = this.#steps;
     for (const [id, contents] of this.#baseline?.contents ?? []) {
       if (first?.contents.has(id) === false) first.contents.set(id, contents);
     }
+    for (const [id, session] of this.#baseline?.sessions ?? []) {
+      if (first?.sessions.has(id) === false) first.sessions.set(id, session);
+    }
     const opening = this.#baseline?.scene ?? this.#scene();
     return {
       title,
+      options,
       range,
       opening,
       lanes: this.#stage.lanes,
@@ -182,12 +226,13 @@ export class Recorder {
     return [...new Set(events.flatMap((event) => (event?.kind === 'request' && event.isWrite ? [event.replica] : [])))];
   }
 
-  #newStep(line: number, command: string, text: string, actors: readonly string[]): Step {
+  #newStep(line: number, command: string, text: string, args: readonly string[], actors: readonly string[]): Step {
     return {
       line,
       command,
       text,
       comments: [...this.#comments],
+      args,
       actors,
       events: [],
       earlier: [],
@@ -195,6 +240,8 @@ export class Recorder {
       remarks: [],
       omitted: { events: 0, output: 0, conflicts: 0 },
       contents: new Map(),
+      sessions: new Map(),
+      unmet: [],
       error: null,
       scene: this.#steps.at(-1)?.scene ?? this.#scene(),
     };
@@ -217,6 +264,18 @@ function wordsOf(text: string): readonly string[] | null {
     if (thrown instanceof BaristaError) return null;
     throw thrown;
   }
+}
+
+function actorsOf(command: Command | undefined, args: readonly string[]): readonly string[] {
+  if (command === undefined) return [];
+  try {
+    if (command.name === 'partition') return sidesOf(args).flat();
+    if (command.name === 'joinServers' || command.name === 'chain') return idsOf(args);
+  } catch (thrown) {
+    if (thrown instanceof BaristaError) return [];
+    throw thrown;
+  }
+  return args.filter((_, i) => namesParticipant(command, i));
 }
 
 function namesParticipant({ name, parameters }: Command, index: number): boolean {

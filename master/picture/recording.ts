@@ -126,7 +126,8 @@ export interface Step {
   readonly text: string;
   /** The comment lines above the command. */
   readonly comments: readonly string[];
-  /** The arguments that may name participants. */
+  readonly args: readonly string[];
+  /** The arguments that may name participants, with ranges expanded. */
   readonly actors: readonly string[];
   /** An entry is null while its call is in flight. */
   readonly events: (RunEvent | null)[];
@@ -138,6 +139,10 @@ export interface Step {
   readonly omitted: { events: number; output: number; conflicts: number };
   /** The contents of the replicas that were read after the command; null if one did not respond. */
   readonly contents: Map<string, Contents | null>;
+  /** The sessions of the clients that were read after the command. */
+  readonly sessions: Map<string, Listing>;
+  /** The lines that describe an unmet expectation. */
+  readonly unmet: string[];
   error: string | null;
   scene: Scene;
 }
@@ -162,6 +167,7 @@ export interface Totals {
 
 export interface Recording {
   readonly title: string;
+  readonly options: readonly string[];
   readonly lanes: readonly Lane[];
   /** The scene before the first step. */
   readonly opening: Scene;

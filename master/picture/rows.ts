@@ -54,10 +54,12 @@ function runsOf(steps: readonly Step[]): readonly (readonly Step[])[] {
   return runs;
 }
 
-function isRoutine({ output, remarks, error, events, earlier }: Step): boolean {
+function isRoutine({ output, remarks, error, unmet, events, earlier }: Step): boolean {
   const isAccepted = (event: RunEvent | null): boolean =>
     event?.kind === 'request' && (event.reply.kind === 'accepted' || event.reply.kind === 'committed');
-  return output.length + remarks.length + earlier.length === 0 && error === null && events.every(isAccepted);
+  return (
+    output.length + remarks.length + unmet.length + earlier.length === 0 && error === null && events.every(isAccepted)
+  );
 }
 
 function rowsOfStep(step: Step, before: Scene, isFirst: boolean): readonly Row[] {

@@ -1,7 +1,10 @@
+import { idsOf } from '../argument-syntax.js';
+import { layoutOf } from '../link-commands.js';
 import { Topology } from '../topology.js';
 import type { Lane, Life, Scene } from './recording.js';
 
-const STAGE_COMMANDS = /^(?:join.+|(?:kill|restart)Server|(?:break|create)Connection|pause|resume)$/;
+const STAGE_COMMANDS =
+  /^(?:join.+|(?:kill|restart)Server|(?:break|create)Connection|partition|chain|heal|pause|resume)$/;
 
 /** True if the command changes the participants or their links. */
 export function changesStage(command: string): boolean {
@@ -20,11 +23,21 @@ export class Stage {
     return [...this.#lanes.values()];
   }
 
+  /** The links between running replicas, once for each direction. */
+  get links(): readonly (readonly [string, string])[] {
+    const running = this.#replicas().filter((id) => this.isRunning(id));
+    return running.flatMap((a) => running.filter((b) => this.#topology.linked(a, b)).map((b) => [a, b] as const));
+  }
+
   /** Applies a command that succeeded. Any `joinSomething ID` adds a participant, so new kinds need no code here. */
-  apply(command: string, [a = '', b = '']: readonly string[]): void {
+  apply(command: string, args: readonly string[]): void {
     if (!changesStage(command)) return;
     this.#scene = null;
-    if (command === 'joinServer' || command === 'restartServer') {
+    const [a = '', b = ''] = args;
+    const layout = layoutOf(command, args);
+    if (layout !== null) this.#topology.arrange(layout, this.#replicas());
+    else if (command === 'joinServers') for (const id of idsOf(args)) this.apply('joinServer', [id]);
+    else if (command === 'joinServer' || command === 'restartServer') {
       for (const other of this.#replicas()) this.#topology.link(a, other);
       this.#join({ id: a, role: 'replica', home: null });
     } else if (command.startsWith('join')) {

@@ -4,6 +4,7 @@ import type { Done, Outcome } from '../../src/base/outcome.js';
 import type { Channel, ChannelEvents } from '../../src/device/protocol/messages.js';
 import type { GroupCallName } from '../../src/group/host/calls.js';
 import type { CallName } from '../../src/kv/core/calls.js';
+import { overlay } from '../overlay.js';
 import type { Admin, ReplicaHandle, World } from '../world.js';
 import { PROBE_TIMEOUT_MS } from './limits.js';
 
@@ -91,16 +92,5 @@ function tapConnection<Connection extends object>(
     stabilize: tapped('stabilize'),
     call: (name: Name, request: unknown, ms: number, done: Done<unknown>) =>
       methods.call(name, request, ms, observed(name, request, done)),
-  });
-}
-
-/** Returns the target with some members replaced. The others stay bound to it, since they may use private fields. */
-function overlay<Target extends object>(target: Target, replaced: object): Target {
-  return new Proxy(target, {
-    get(_, key): unknown {
-      if (Object.hasOwn(replaced, key)) return Reflect.get(replaced, key);
-      const member: unknown = Reflect.get(target, key);
-      return typeof member === 'function' ? member.bind(target) : member;
-    },
   });
 }

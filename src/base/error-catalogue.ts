@@ -251,11 +251,16 @@ export const CATALOGUE = {
   },
   ERR_UNKNOWN_COMMAND: {
     when: 'A script contains an unknown command.',
-    advice: '`barista master --help` lists the commands.',
+    advice: '`barista help script-commands` lists the commands.',
   },
   ERR_SYNTAX: {
     when: 'A line of a script or batch has the wrong number of arguments or an invalid argument, or is not text.',
-    advice: '`barista master --help` lists the arguments of each command.',
+    advice: '`barista help script-commands` lists the arguments of each command.',
+    several: true,
+  },
+  ERR_EXPECT: {
+    when: 'The output of a command in a script differs from the `expect` lines after it.',
+    advice: 'Correct the script, or accept the output with `barista test --update`.',
     several: true,
   },
   ERR_UNKNOWN_ID: {

@@ -18,6 +18,10 @@ export const actions: Actions = {
     const { runMaster } = await import('./lab/run-master.js');
     await runMaster(request);
   },
+  async test(request) {
+    const { runTests } = await import('./test/test-run.js');
+    await runTests(request);
+  },
   async server(options) {
     const { startServer } = await import('../server/start.js');
     await startServer(options);

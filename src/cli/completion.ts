@@ -1,4 +1,5 @@
 import type { Argument, Command, Option } from 'commander';
+import { HELP_TOPICS } from './help.js';
 
 /** A possible completion. */
 export interface Candidate {
@@ -23,7 +24,8 @@ export function candidatesFor(program: Command, typed: readonly string[]): reado
   const commands = program.createHelp().visibleCommands(program);
   if (named === undefined)
     return (last.startsWith('-') ? optionsOf(program) : commands.map(candidateOf)).filter(matches);
-  if (named === 'help') return commands.map(candidateOf).filter(matches);
+  const topics = Object.entries(HELP_TOPICS).map(([word, help]) => ({ word, help }));
+  if (named === 'help') return [...commands.map(candidateOf), ...topics].filter(matches);
   const command = program.commands.find((one) => one.name() === named || one.aliases().includes(named));
   if (command === undefined) return [];
 
@@ -66,7 +68,8 @@ function argumentAt(command: Command, words: readonly string[]): readonly Candid
     .slice(0, -1)
     .filter((word, at) => !word.startsWith('-') && optionNamed(command, words[at - 1]) === null);
   const { registeredArguments } = command;
-  const argument: Argument | undefined = registeredArguments[operands.length - 1];
+  const argument: Argument | undefined =
+    registeredArguments[operands.length - 1] ?? registeredArguments.find(({ variadic }) => variadic);
   if (argument === undefined) return [];
   if (argument.argChoices !== undefined) return argument.argChoices.map((word) => ({ word, help: '' }));
   const choices = choicesOf(argument as { readonly parseArg?: unknown });

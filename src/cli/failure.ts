@@ -1,3 +1,4 @@
+import { toBaristaError } from '../base/errors.js';
 import { fileError } from '../base/file-error.js';
 import { printable } from '../base/printable.js';
 import { printableLines } from './printable-lines.js';
@@ -24,4 +25,10 @@ interface Failure {
 /** Formats a failure: the location, code and message, with the advice on the next line. */
 export function describeFailure(where: string, { code, message, advice }: Failure): string {
   return `${printable(where)}${code}: ${printable(message)}\n  ${printableLines(advice)}\n`;
+}
+
+/** Formats an exception that nothing expected, with its stack. */
+export function describeCrash(thrown: unknown): string {
+  const stack = thrown instanceof Error ? `${thrown.stack ?? ''}\n` : '';
+  return describeFailure('barista: ', toBaristaError(thrown)) + stack;
 }

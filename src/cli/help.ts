@@ -8,6 +8,16 @@ export const HELP_LAYOUT: HelpConfiguration = {
   argumentTerm: (argument) => (argument.name().includes('|') ? 'ACTION' : argument.name()),
 };
 
+/** The pages of `barista help` that are not about one command. */
+export const HELP_TOPICS = {
+  scripts: 'syntax, expectations and exit status of scripts',
+  'script-commands': 'the commands of scripts',
+  'script-options': 'the options of scripts and of barista master',
+  simulations: 'the settings and faults of scripted simulations',
+} as const;
+
+export type HelpTopic = keyof typeof HELP_TOPICS;
+
 const QUICK_START = `
 Quick start:
   barista cluster 3 --base-port 7070    # start three local replicas
@@ -39,7 +49,7 @@ const SECTIONS: Readonly<Record<string, readonly string[]>> = {
   'Maintain a cluster:': ['link', 'unlink', 'retire', 'verify', 'compact', 'log', 'repair', 'repair-clock'],
   'Connect many clusters:': ['hub'],
   'Control access:': ['certs', 'user', 'limit'],
-  'Test and simulate:': ['master', 'sim', 'check'],
+  'Test and simulate:': ['master', 'test', 'sim', 'check'],
   'Compatibility with other systems:': ['metadr', 'metadr-server', 'resqlite'],
 };
 
@@ -55,7 +65,8 @@ export function arrangeHelp(program: Command): void {
   }
   // Commander lists sections and commands in the order of this array.
   (program.commands as Command[]).sort((a, b) => rank(a) - rank(b));
+  const topics = `Run "barista help TOPIC" for one of these topics:\n${Object.keys(HELP_TOPICS).join(', ')}.`;
   program
     .description(`${program.description()}\n${QUICK_START}`)
-    .addHelpText('after', '\nRun "barista COMMAND --help" for the options and examples of a command.');
+    .addHelpText('after', `\nRun "barista COMMAND --help" for the options and examples of a command.\n${topics}`);
 }

@@ -2,6 +2,8 @@ import type { EventEmitter } from 'node:events';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { type Address, parseAddress } from '../base/address.js';
 import { checkId } from '../base/checks.js';
+import { parseChoices } from '../base/choice-list.js';
+import { parseDuration } from '../base/duration.js';
 import { RETRY_WINDOW_MS_DEFAULT, RETRY_WINDOW_MS_MAX, TTL_MS_MAX } from '../base/limits.js';
 import { didYouMean } from '../base/nearest.js';
 import { quoted } from '../base/printable.js';
@@ -10,15 +12,6 @@ import type { AcceptStamp } from '../kv/core/write.js';
 import { BUDGET_BYTES_MIN } from '../server/memory-budget.js';
 
 /** Parsers for option values. For an invalid value, each throws a message that says what is valid. */
-
-const UNITS_MS: ReadonlyMap<string, number> = new Map([
-  ['ms', 1],
-  ['s', 1000],
-  ['m', 60_000],
-  ['h', 3_600_000],
-  ['d', 24 * 3_600_000],
-  ['w', 7 * 24 * 3_600_000],
-]);
 
 const UNITS_BYTES: ReadonlyMap<string, number> = new Map([
   ['MB', 1e6],
@@ -146,13 +139,9 @@ export function proceduresOption(): Option {
 
 function milliseconds(text: string): number {
   if (/^\d+$/.test(text)) throw new InvalidArgumentError(`A duration needs a unit: "${text}ms" or "${text}s"?`);
-  if (!/^(?:\d+(?:\.\d+)?(?:ms|[smhdw]))+$/.test(text)) {
-    throw new InvalidArgumentError('Expected a duration such as 250ms, 2s or 1m. The units are ms, s, m, h, d and w.');
-  }
-  let ms = 0;
-  for (const [, number, unit = ''] of text.matchAll(/([\d.]+)([a-z]+)/g))
-    ms += Number(number) * (UNITS_MS.get(unit) ?? 0);
-  return Math.round(ms);
+  const ms = parseDuration(text);
+  if (ms !== null) return ms;
+  throw new InvalidArgumentError('Expected a duration such as 250ms, 2s or 1m. The units are ms, s, m, h, d and w.');
 }
 
 /** Parses a duration or `off`. It does not return null, which Commander treats as a missing value. */
@@ -227,17 +216,9 @@ export function oneOf<const Choice extends string>(
 /** Returns a parser for a comma-separated list of `choices`, or `none` or `all`. */
 export function listOf<const Choice extends string>(choices: readonly Choice[]): (text: string) => readonly Choice[] {
   return (text) => {
-    if (text === 'none') return [];
-    if (text === 'all') return choices;
-    const words = text.split(',').map((word) => word.trim());
-    const alone = words.find((word) => word === 'none' || word === 'all');
-    if (alone !== undefined) throw new InvalidArgumentError(`"${alone}" cannot be combined with other values.`);
-    const unknown = words.find((word) => !choices.some((choice) => choice === word));
-    if (unknown === undefined) return choices.filter((choice) => words.includes(choice));
-    const known = [...choices, 'none', 'all'];
-    throw new InvalidArgumentError(
-      `${quoted(unknown)} is not one of ${known.join(', ')}${didYouMean(unknown, known) || '.'}`,
-    );
+    const chosen = parseChoices(text, choices);
+    if (typeof chosen === 'string') throw new InvalidArgumentError(chosen);
+    return chosen;
   };
 }
 

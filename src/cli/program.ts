@@ -7,7 +7,7 @@ import { addCompletionCommands } from './completion-command.js';
 import { describeFailure } from './failure.js';
 import { addMetadrCommand, addMetadrServerCommand, type MetadrServerRequest } from './gateways/metadr-command.js';
 import { addResqliteCommand } from './gateways/resqlite-command.js';
-import { arrangeHelp, HELP_LAYOUT } from './help.js';
+import { arrangeHelp, HELP_LAYOUT, HELP_TOPICS, type HelpTopic } from './help.js';
 import { addHubCommand, type HubRequest } from './hub/hub-command.js';
 import { addClientCommands } from './kv/client-commands.js';
 import type { ClientRequest } from './kv/client-request.js';
@@ -24,6 +24,7 @@ import type { FileSetting } from './server/config-file.js';
 import { addRepairCommand, type RepairRequest } from './server/repair-command.js';
 import { addServerCommand } from './server/server-command.js';
 import { addSettings } from './server/settings.js';
+import { addTestCommand, type TestRequest } from './test/test-command.js';
 import { usageError } from './usage-error.js';
 
 /** The implementations of the commands. Each loads its modules when it is called, since a replica must start fast. */
@@ -36,6 +37,8 @@ export interface Actions {
   hub(request: HubRequest): Promise<number>;
   /** Repairs a data directory. Returns the exit status. */
   repair(request: RepairRequest): Promise<number>;
+  /** Runs scripts as tests, and exits the process. */
+  test(request: TestRequest): Promise<void>;
   /** Runs simulations. Returns the exit status. */
   sim(request: SimRequest): Promise<number>;
   /** Checks a recorded history. Returns the exit status. */
@@ -67,7 +70,7 @@ export async function runProgram(typed: readonly string[], actions: Actions, scr
     .version(version(), '-V, --version', 'print the version')
     .helpOption('-h, --help', 'print this help')
     .commandsGroup('Other commands:')
-    .helpCommand('help [command]', 'print help for a command')
+    .helpCommand('help [command]', 'print help for a command or a topic')
     .configureHelp(HELP_LAYOUT)
     .showSuggestionAfterError()
     .exitOverride()
@@ -78,6 +81,7 @@ export async function runProgram(typed: readonly string[], actions: Actions, scr
       outputError: () => {},
     });
   const master = addMasterCommand(program, actions.master);
+  addTestCommand(program, actions.test);
   addServerCommand(program, actions.server);
   addClusterCommand(program, actions.cluster);
   addCertsCommand(program, actions.certs);
@@ -116,9 +120,10 @@ export async function runProgram(typed: readonly string[], actions: Actions, scr
   addOldOptions(program);
   arrangeHelp(program);
   addSettings(program, process.env, await fileReader(words), (text) => screen.out(text));
-  if (words.includes('master')) {
-    const { masterHelp } = await import('./lab/master-help.js');
-    master.addHelpText('after', masterHelp);
+  if (words[0] === 'help' && Object.hasOwn(HELP_TOPICS, words[1] ?? '')) {
+    const { topicHelp } = await import('./lab/script-help.js');
+    screen.out(topicHelp(words[1] as HelpTopic, master));
+    return 0;
   }
   const commandNamed = (word = ''): Command | undefined =>
     program.commands.find((known) => [known.name(), ...known.aliases()].includes(word));

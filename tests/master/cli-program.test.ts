@@ -63,6 +63,7 @@ describe('barista master', () => {
       {
         script: { kind: 'file', path: 'script.txt' },
         world: 'simulated',
+        given: expect.arrayContaining(['--tie-break', 'lower']),
         cluster: {
           tieBreak: 'lower',
           clock: 'hybrid',
@@ -97,18 +98,18 @@ describe('barista master', () => {
     expect(all.asked).toMatchObject([{ cluster: { guarantees: { length: 4 } } }]);
   });
 
-  it('explains every option with --help', async () => {
-    for (const words of [
-      ['master', '--help'],
-      ['help', 'master'],
-    ]) {
-      const { status, out } = await barista(...words);
-      expect(status).toBe(0);
-      for (const { name } of COMMANDS) expect(out).toContain(`\n  ${name}`);
-      for (const word of ['--world', 'Exit status', 'XDG_STATE_HOME', 'Examples']) expect(out).toContain(word);
-      for (const usage of [...SETTING_USAGES, ...ACTION_USAGES])
-        expect(out.replaceAll(/\n {4}(?! )/g, ' ')).toContain(`\n  ${usage}`);
-    }
+  it('has one screen of help, which names the topics that explain the rest', async () => {
+    const { status, out: screen } = await barista('master', '--help');
+    expect(status).toBe(0);
+    expect((await barista('help', 'master')).out).toBe(screen);
+    expect(screen.trimEnd().split('\n').length).toBeLessThanOrEqual(24);
+    let out = '';
+    for (const [, topic] of screen.matchAll(/barista help (\S+)/g)) out += (await barista('help', topic)).out;
+    for (const { name } of COMMANDS) expect(out).toContain(`\n  ${name}`);
+    for (const word of ['--world', '--record', 'Exit status', 'XDG_STATE_HOME', 'Examples'])
+      expect(out).toContain(word);
+    for (const usage of [...SETTING_USAGES, ...ACTION_USAGES])
+      expect(out.replaceAll(/\n {4}(?! )/g, ' ')).toContain(`\n  ${usage}`);
   });
 });
 

@@ -1,7 +1,9 @@
 import { PassThrough } from 'node:stream';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { complete } from '../../master/completion.js';
+import { openCluster } from '../../master/open-cluster.js';
 import { runPrompt } from '../../master/prompt.js';
+import { settingsOf } from '../../src/cli/lab/script-options.js';
 import { RecordingCluster } from './recording-cluster.js';
 
 function prompt(cluster = new RecordingCluster(), history: readonly string[] = []) {
@@ -81,6 +83,21 @@ describe('the prompt', () => {
     expect(cluster.events).toEqual(['get c last', 'get c first']);
   });
 
+  it.each(['processes', 'simulated'])('ends a sleep on Ctrl-C and continues, in the %s world', async (world) => {
+    const cluster = await openCluster(world, settingsOf(['--anti-entropy', '10ms'], {}).cluster, console);
+    onTestFinished(() => cluster.close());
+    // Only simulated replicas that sync make a sleep last.
+    if (world === 'simulated') await Promise.all(['a', 'b'].map((id) => cluster.joinServer(id)));
+    const { key, ended, shown } = prompt(cluster);
+    await key('sleep 2000000000\r');
+    await key(CTRL_C);
+    await key('printStore nobody\r');
+    await key(CTRL_D);
+    await ended;
+    expect(shown()).toContain('there is no server nobody');
+    expect(shown()).not.toContain('Ctrl-C again');
+  });
+
   it('completes with Tab', async () => {
     const { key, ended, cluster } = prompt();
     await key('printM\t');
@@ -131,6 +148,8 @@ describe('completion', () => {
         'printLog ',
         'printClock ',
         'printMembers ',
+        'printConflicts ',
+        'printSession ',
         'printProblems ',
         'printLeader ',
         'printCommitted ',
@@ -138,7 +157,7 @@ describe('completion', () => {
         'printAgreed ',
       ],
     ],
-    ['ex', ['exit ']],
+    ['ex', ['expect ', 'exit ']],
     [
       'help pri',
       [
@@ -146,6 +165,8 @@ describe('completion', () => {
         'printLog ',
         'printClock ',
         'printMembers ',
+        'printConflicts ',
+        'printSession ',
         'printProblems ',
         'printLeader ',
         'printCommitted ',

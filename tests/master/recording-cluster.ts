@@ -104,6 +104,9 @@ export class RecordingCluster implements Cluster {
   async sleep(ms: number): Promise<void> {
     this.#note(`sleep ${ms}`);
   }
+  wake(): boolean {
+    return false;
+  }
   simulation(): Simulation {
     return this.#simulation;
   }

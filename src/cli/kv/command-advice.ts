@@ -97,8 +97,6 @@ const BY_COMMAND: Readonly<Record<string, Readonly<Partial<Record<ErrorCode, str
       'the replica fetches the rest from its peers.',
   },
   master: {
-    ERR_DEP:
-      'Sync the replicas first with stabilize, or link the client to an up-to-date replica with createConnection.',
     ERR_CONN:
       'If a server is paused, resume it, or link the client to another with createConnection. The write may ' +
       'have been applied: check before you retry one that is not idempotent.',

@@ -13,8 +13,13 @@ export type ScriptOrigin =
 /** The request of `barista master`. */
 export interface MasterRequest {
   readonly script: ScriptOrigin;
+  /** The settings before the script's own options apply. */
   readonly world: WorldName;
   readonly cluster: ClusterOptions;
+  /** The script options on the command line, which override those of the script. */
+  readonly given: readonly string[];
+  /** True to report the script's mistakes instead of running it. */
+  readonly check?: true;
   /** The file for the history of a simulation; absent: none. */
   readonly historyFile?: string;
   /** Absent: the run is not drawn. */

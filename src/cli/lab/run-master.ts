@@ -1,45 +1,40 @@
 import { open } from 'node:fs/promises';
+import { dirname } from 'node:path';
+import type { Cluster, ClusterOptions } from '../../../master/cluster.js';
 import { openCluster } from '../../../master/open-cluster.js';
 import type { Picture } from '../../../master/picture/picture.js';
-import { type NewRunner, newRunner, runScript } from '../../../master/runner.js';
+import { type NewRunner, newRunner, type Report, runScript } from '../../../master/runner.js';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
 import { fileError } from '../../base/file-error.js';
 import { printable } from '../../base/printable.js';
 import { ScriptBytes } from '../../formats/script-bytes.js';
 import type { Plan } from '../../lab/sim/plan.js';
-import { describeFailure, PIPE_CLOSED_STATUS } from '../failure.js';
+import { describeCrash, describeFailure } from '../failure.js';
 import { resultsBeside } from '../file-argument.js';
 import { advisedAt } from '../kv/command-advice.js';
-import { ResultStream } from '../result-stream.js';
+import { openResults, type ResultStream } from '../result-stream.js';
 import { GracefulShutdown } from '../server/graceful-shutdown.js';
 import { checkerFor, recordingCheckerFor } from './checker-for.js';
 import type { MasterRequest, ScriptOrigin } from './master-request.js';
+import { type Header, readHeader } from './script-header.js';
+import { checkSettings, type RunSettings, settingsOf } from './script-options.js';
 
 /** Runs a script or a prompt against a temporary cluster, and exits the process. */
 export async function runMaster(request: MasterRequest): Promise<void> {
+  const { script, historyFile } = request;
   // Open the script first, since an unreadable one counts as an invalid option.
-  const chunks = request.script.kind === 'file' ? await openScript(request.script.path) : process.stdin;
+  const chunks = script.kind === 'file' ? await openScript(script.path) : process.stdin;
 
-  const picture = await openPicture(request);
-
-  const output = new ResultStream(resultsBeside(request.picture?.path, request.historyFile));
+  const output = openResults(resultsBeside(request.picture?.path, historyFile), (status) => void shutdown.exit(status));
   const printError = (text: string): void => {
     if (shutdown.begun) return;
     // A terminal interleaves both streams, so flush to keep their order.
     output.flush();
     process.stderr.write(text);
   };
-  const { world, cluster: options, historyFile } = request;
-  const checking = historyFile === undefined ? checkerFor : (plan: Plan) => recordingCheckerFor(plan, historyFile);
-  const opening = openCluster(
-    world,
-    { ...options, checkerFor: checking },
-    {
-      report: (error) => printError(describeFailure('barista: ', error)),
-      warn: (message) => printError(`barista: ${message}\n`),
-    },
-    picture?.tap,
-  );
+  const report = (line: number, error: BaristaError): void =>
+    printError(describeFailure(`${locationOf(script, line)}: `, advisedAt('master', error)));
+  let opening: Promise<Cluster> | null = null;
   // Null until the script starts, and after the picture is saved.
   let unsaved: Picture | null = null;
   const savePicture = (): void => {
@@ -54,30 +49,52 @@ export async function runMaster(request: MasterRequest): Promise<void> {
     } catch (thrown) {
       process.stderr.write(describeFailure('barista: ', toBaristaError(thrown)));
     }
-    await Promise.allSettled([output.end(), opening.then((cluster) => cluster.close())]);
+    await Promise.allSettled([output.end(), opening?.then((cluster) => cluster.close())]);
   });
   shutdown.onSignals();
   shutdown.onUncaught((thrown) => printError(describeCrash(thrown)));
-  process.stdout.on('error', () => void shutdown.exit(PIPE_CLOSED_STATUS));
   // The results still matter if standard error is closed.
   process.stderr.on('error', () => {});
 
-  try {
+  const run = async (): Promise<number> => {
+    const isTyped = script.kind === 'terminal' && process.stdin.isTTY && request.check !== true;
+    const folder = script.kind === 'file' ? dirname(script.path) : '.';
+    const header = isTyped ? null : await readHeader(new ScriptBytes(readable(chunks)), folder);
+    const { options = [], errors = [] } = header ?? {};
+    for (const { line, error } of errors) report(line, error);
+    const settings = options.length === 0 ? request : settingsOf([...options, ...request.given], request.cluster);
+    checkSettings(settings);
+    if (header !== null && request.check === true) return check(header, settings, report);
+    if (errors.length > 0) return 2;
+
+    const picture = await openPicture(request, settings.cluster, options);
+    const checking = historyFile === undefined ? checkerFor : (plan: Plan) => recordingCheckerFor(plan, historyFile);
+    opening = openCluster(
+      settings.world,
+      { ...settings.cluster, checkerFor: checking },
+      {
+        report: (error) => printError(describeFailure('barista: ', error)),
+        warn: (message) => printError(`barista: ${message}\n`),
+      },
+      picture?.tap,
+    );
     const cluster = await opening;
     unsaved = picture;
     let status = 0;
-    if (request.script.kind === 'terminal' && process.stdin.isTTY) {
+    if (header === null) {
       await prompt(cluster, output, printError, picture?.newRunner);
     } else {
-      const report = (line: number, error: BaristaError): void =>
-        printError(describeFailure(`${locationOf(request.script, line)}: `, advisedAt('master', error)));
-      const remark = (line: number, text: string): void => printError(`${locationOf(request.script, line)}: ${text}\n`);
-      const runner = (picture?.newRunner ?? newRunner)(cluster, output, report, remark);
-      status = await runScript(new ScriptBytes(readable(chunks)), runner, output);
+      const remark = (line: number, text: string): void => printError(`${locationOf(script, line)}: ${text}\n`);
+      status = await runScript(header.body, (picture?.newRunner ?? newRunner)(cluster, output, report, remark), output);
     }
     await picture?.finish();
     savePicture();
-    await shutdown.exit(status);
+    // The status must not say that all went well before the last result is written.
+    await output.end();
+    return status;
+  };
+  try {
+    await shutdown.exit(await run());
   } catch (thrown) {
     const expected = thrown instanceof BaristaError;
     printError(expected ? describeFailure('barista: ', thrown) : describeCrash(thrown));
@@ -85,14 +102,29 @@ export async function runMaster(request: MasterRequest): Promise<void> {
   }
 }
 
-async function openPicture({ picture, script, cluster }: MasterRequest): Promise<Picture | null> {
+/** Reports the mistakes of a script. Returns the exit status that they would cause. */
+async function check({ body, errors }: Header, { world, cluster }: RunSettings, report: Report): Promise<number> {
+  const { checkScript } = await import('../../../master/check-script.js');
+  let status = errors.length > 0 ? 2 : 0;
+  await checkScript(body, world, cluster, (line, error) => {
+    status = Math.max(status, error.code === 'ERR_UNKNOWN_COMMAND' ? 2 : 1);
+    report(line, error);
+  });
+  return status;
+}
+
+async function openPicture(
+  { picture, script }: MasterRequest,
+  cluster: ClusterOptions,
+  options: readonly string[],
+): Promise<Picture | null> {
   if (picture === undefined) return null;
   const { Picture } = await import('../../../master/picture/picture.js');
-  return new Picture(picture, script.kind === 'file' ? script.path : null, cluster);
+  return new Picture(picture, script.kind === 'file' ? script.path : null, cluster, options);
 }
 
 async function prompt(
-  cluster: Awaited<ReturnType<typeof openCluster>>,
+  cluster: Cluster,
   output: ResultStream,
   printError: (text: string) => void,
   newRunner: NewRunner | undefined,
@@ -139,9 +171,4 @@ async function* readable(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint
 
 function locationOf(script: ScriptOrigin, line: number): string {
   return script.kind === 'file' ? `${printable(script.path)}:${line}` : `line ${line}`;
-}
-
-function describeCrash(thrown: unknown): string {
-  const stack = thrown instanceof Error ? `${thrown.stack ?? ''}\n` : '';
-  return describeFailure('barista: ', toBaristaError(thrown)) + stack;
 }

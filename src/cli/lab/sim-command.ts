@@ -190,7 +190,7 @@ Prints one fact per line:
   hash HASH                     a hash of all events; identical runs have the
                                 same hash
   world ...                     for one seed: the chosen settings, explained by
-                                \`barista master --help\`
+                                \`barista help simulations\`
   time VIRTUAL in REAL, ...     the virtual time, including convergence, and the
                                 speed-up over real time
   operations COUNT, ...         client operations by outcome; for a search, also

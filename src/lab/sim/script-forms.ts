@@ -12,7 +12,7 @@ export interface Form<T> {
 /** Makes a syntax error. The message says how to write the words, so the advice only says where to read more. */
 export function syntaxError(message: string): BaristaError {
   return new BaristaError('ERR_SYNTAX', message, {
-    advice: '`barista master --help` lists all settings and actions of a simulation.',
+    advice: '`barista help simulations` lists all settings and actions of a simulation.',
   });
 }
 

@@ -32,6 +32,8 @@ export class Wire {
   cloggedUntil = 0;
   /** The time of the last arrival. Messages that keep the order do not arrive earlier. */
   lastArrival = 0;
+  /** Milliseconds that each message takes in addition to the delays of the network and of `pace`. */
+  latencyMs = 0;
   /** Null: unlimited bandwidth. */
   pace: Pace | null = null;
   readonly #scheduler: Scheduler;

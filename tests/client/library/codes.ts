@@ -14,6 +14,7 @@ const OF_OTHERS: Reasons = {
   ERR_UNKNOWN_COMMAND: 'said of scripts',
   ERR_SYNTAX: 'said of scripts',
   ERR_INVALID_LINK: 'said of scripts',
+  ERR_EXPECT: 'said of scripts',
   ERR_PAUSED: 'said of scripts',
   ERR_DIED: 'said by the master',
   ERR_NO_CONTENT: 'tested with attachments',

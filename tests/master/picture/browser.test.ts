@@ -4,10 +4,10 @@ import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { hasChromium, launchChromium } from '../../support/browser.js';
 import { isLong } from '../../support/length.js';
-import { draw, example, run, temporaryFolder } from './draw.js';
+import { draw, example, run } from './draw.js';
 
 /** The large scripts in the long run, and the others in the short run. */
-const SCRIPTS = ['examples', 'tests/scripts'].flatMap((folder) =>
+const SCRIPTS = ['examples', 'examples/bayou', 'tests/scripts'].flatMap((folder) =>
   readdirSync(folder)
     .filter((name) => name.endsWith('.txt') && /fifty|thousand/.test(name) === isLong)
     .map((name) => `${folder}/${name}`),
@@ -59,11 +59,9 @@ describe.skipIf(!hasChromium)('in Chromium', () => {
 
   test.each(SCRIPTS)('%s keeps its output, and its picture has no overlapping text', async (file) => {
     const script = readFileSync(file);
-    const options = /^# options: (.*)$/m.exec(script.toString())?.[1].trim().split(/\s+/) ?? [];
-    const words = options.map((word) => word.replace('{tmp}', temporaryFolder));
-    const plain = await run(script, words);
-    expect((await draw(script, words, 'html')).out).toBe(plain);
-    await open((await draw(script, words)).path);
+    const plain = await run(script);
+    expect((await draw(script, [], 'html')).out).toBe(plain);
+    await open((await draw(script)).path);
     expect(await page.evaluate(() => document.querySelector('parsererror')?.textContent)).toBeUndefined();
     expect(await page.evaluate(misplacedTexts)).toEqual([]);
   });
@@ -95,6 +93,18 @@ describe.skipIf(!hasChromium)('in Chromium', () => {
         expect([...shown, 'exit 0', ''].join('\n'), `line ${line}`).toBe(printed);
       }
     }
+  });
+
+  test('each step shows the sessions of the clients, and which writes are stable', async () => {
+    const script = ['options --stability', 'joinServers a b', 'joinClient c a all', 'put c k v', 'stabilize'];
+    await open((await draw(script.join('\n'), [], 'html')).path, '#L3');
+    const [guarantees, ...needs] = await listed('c', 'Session');
+    expect([guarantees.split(',').length, needs]).toEqual([4, []]);
+    await page.keyboard.press('ArrowRight');
+    expect(await listed('c', 'Session', '.new')).toEqual(['reads need a#1:1', 'writes need a#1:1']);
+    expect(await listed('a', 'Log')).toEqual(['tentative 1@a#1 c:1 put k:v']);
+    await page.keyboard.press('ArrowRight');
+    expect(await listed('a', 'Log')).toEqual(['stable 1@a#1 c:1 put k:v']);
   });
 
   test('keys, buttons, clicks and the address select a step, and new entries are marked', async () => {

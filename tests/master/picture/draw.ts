@@ -6,6 +6,8 @@ import { onTestFinished } from 'vitest';
 import { openCluster } from '../../../master/open-cluster.js';
 import { Picture } from '../../../master/picture/picture.js';
 import { newRunner, runScript } from '../../../master/runner.js';
+import { readHeader } from '../../../src/cli/lab/script-header.js';
+import { settingsOf } from '../../../src/cli/lab/script-options.js';
 import { runProgram } from '../../../src/cli/program.js';
 import { ScriptBytes } from '../../../src/formats/script-bytes.js';
 
@@ -23,15 +25,17 @@ export async function run(script, options = []) {
   const print = (line) => {
     out += `${line}\n`;
   };
-  const master = async ({ world, cluster: settings, picture: request }) => {
-    const picture = request && new Picture(request, null, settings);
+  const master = async ({ given, cluster: host, picture: request }) => {
+    const header = await readHeader(new ScriptBytes(Readable.from([Buffer.from(script)])), '.');
+    const { world, cluster: settings } = settingsOf([...header.options, ...given], host);
+    const picture = request && new Picture(request, null, settings, header.options);
     const cluster = await openCluster(world, settings, { report: print, warn: print }, picture?.tap);
     const output = { print, drained: () => undefined, flush: () => undefined };
     const report = (line, { code }) => print(`${line}: ${code}`);
     const runner = (picture?.newRunner ?? newRunner)(cluster, output, report, (line, text) =>
       print(`${line}: ${text}`),
     );
-    const status = await runScript(new ScriptBytes(Readable.from([Buffer.from(script)])), runner, output);
+    const status = await runScript(header.body, runner, output);
     await picture?.finish();
     picture?.save();
     await cluster.close();

@@ -1,20 +1,11 @@
-import { describeCommands, helpEntry } from '../../../master/commands.js';
+import { helpEntry } from '../../../master/commands.js';
 import type { Action, DiskFault } from '../../lab/sim/actions.js';
 import type { Plan } from '../../lab/sim/plan.js';
 import { ACTION_USAGES, FAULT_USAGES, SETTING_USAGES } from '../../lab/sim/script.js';
 
-/** Returns the text of `barista master --help` after the options. */
-export function masterHelp(): string {
-  return `
-Commands, and their results on standard output ("->"):
-${describeCommands()}
-
-Servers and clients share one namespace of IDs. TIME is the timestamp assigned
-by the replica that accepted a write. An incarnation distinguishes successive
-stores under one ID. A value that is not UTF-8 is printed as 0x and hexadecimal
-digits. Control characters are escaped, so each item is one line.
-
-Simulations (with --world simulated):
+/** Returns the text of `barista help simulations`. */
+export function simulationHelp(): string {
+  return `Simulations in a script (with --world simulated):
   simulate, at and check define a separate cluster, run it on virtual time, and
   check that no acknowledged write is lost, that replicas converge, and that
   session guarantees hold. \`barista sim\` writes such scripts for failed runs.
@@ -30,38 +21,6 @@ ${listed(ACTION_USAGES, ACTION_MEANINGS)}
 
 Disk faults (NTH counts disk calls from that time; 1 is the next call):
 ${listed(FAULT_USAGES, FAULT_MEANINGS)}
-
-Syntax:
-  One command per line. Blank lines are skipped, and a "#" at the start of a
-  word begins a comment. Arguments are separated by white space. An argument in
-  double quotes is a JSON string; one in single quotes is literal. The value of
-  put is the rest of the line, trimmed, including any "#" and quotes. If it is
-  exactly one quoted string, it is unquoted, so "" is the empty value and " x "
-  keeps its spaces. A line is at most 2 MiB. A script is UTF-8, or UTF-16 with a
-  byte-order mark, with LF, CRLF or CR line endings.
-
-  Commands run one at a time, in order; only joins run concurrently. A failed
-  command is reported on standard error with its line number, and the script
-  continues. Results are flushed before more input is read, so a program can
-  write a command and read its result before it writes the next.
-
-Exit status:
-  0      all commands ran; ERR_KEY, ERR_DEP and (for getNode) ERR_NO_MAJORITY
-         are results, not failures
-  1      a command failed: an unknown ID, a wrong number of arguments, an
-         unreachable replica (get: ERR_CONN), or a violation found by check
-  2      unknown command or option, or unreadable script
-  128+N  terminated by signal N: 129 hang-up, 130 Ctrl-C, 141 broken pipe, 143
-         SIGTERM
-
-Environment:
-  XDG_STATE_HOME  the prompt keeps its history in
-                  $XDG_STATE_HOME/barista/history (default: ~/.local/state)
-
-Examples:
-  barista master examples/roaming-client.txt
-  barista master --world simulated --tie-break lower script.txt
-  echo 'joinServer s1' | barista master
 `;
 }
 

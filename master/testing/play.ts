@@ -1,0 +1,139 @@
+import { Writable } from 'node:stream';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { BaristaError, toBaristaError } from '../../src/base/errors.js';
+import { formatCount } from '../../src/base/printable.js';
+import type { ScriptLine, ScriptSource } from '../../src/formats/script-source.js';
+import type { Cluster, ClusterOptions } from '../cluster.js';
+import type { Output } from '../command.js';
+import type { Checked } from '../expectations.js';
+import { openCluster, type WorldName } from '../open-cluster.js';
+import type { Drawing } from '../picture/drawing.js';
+import { newRunner, runScript } from '../runner.js';
+import { LOG_LINES_MAX, OUTPUT_CHARS_MAX } from './limits.js';
+
+/** The number of a line that a schedule has added. Its failures are ignored, as those of a background sync are. */
+export const ADDED_LINE = 0;
+
+/** A run on virtual time waits for nothing, so it yields to signals and timers after this many lines. */
+const LINES_PER_TURN = 4_096;
+
+export interface PlayOptions {
+  readonly world: WorldName;
+  readonly cluster: ClusterOptions;
+  readonly timeLimitMs: number;
+  /** Ends the run early. */
+  readonly stop: AbortSignal;
+  readonly drawing?: Drawing | undefined;
+}
+
+/** The results of one run of a script. */
+export interface Played {
+  readonly output: string[];
+  /** The script line that printed each line of `output`. */
+  readonly printedBy: number[];
+  /** The errors and remarks of commands, as the lines of an `.err` file. */
+  readonly problems: string[];
+  /** The commands that failed, or did not meet their expectations. */
+  readonly failed: Checked[];
+  /** The errors that belong to no command, such as a replica that died. */
+  readonly incidents: BaristaError[];
+  /** The last lines that the replicas logged. */
+  readonly log: string[];
+  /** The last command that has completed. */
+  lastLine: number;
+}
+
+/** Runs a script on a cluster of its own. Never rejects, and resolves only when all its replicas have exited. */
+export async function play(lines: readonly ScriptLine[], options: PlayOptions): Promise<Played> {
+  const { world, timeLimitMs, stop, drawing } = options;
+  const played: Played = { output: [], printedBy: [], problems: [], failed: [], incidents: [], log: [], lastLine: 0 };
+  let isOver = false;
+  const incident = (error: BaristaError): void => void (isOver || played.incidents.push(error));
+  let resolve = (): void => {};
+  const aborted = new Promise<void>((done) => {
+    resolve = done;
+  });
+  const abort = (error: BaristaError): void => {
+    incident(error);
+    isOver = true;
+    resolve();
+  };
+  const onStop = (): void => abort(new BaristaError('ERR_CLOSED', 'the run was interrupted'));
+  const timer = setTimeout(() => abort(timeLimitError(timeLimitMs, played.lastLine)), timeLimitMs);
+  if (stop.aborted) onStop();
+  stop.addEventListener('abort', onStop);
+
+  const output = collect(played.output, abort);
+  const log = lastLinesInto(played.log);
+  let cluster: Cluster | null = null;
+  try {
+    const warn = (message: string): void => void log.write(`${message}\n`);
+    cluster = await openCluster(world, options.cluster, { report: incident, warn, log }, drawing?.tap);
+    const problem = (line: number, text: string): void =>
+      void (line === ADDED_LINE || played.problems.push(`${line}: ${text}`));
+    const runner = (drawing?.newRunner ?? newRunner)(cluster, output, (line, { code }) => problem(line, code), problem);
+    runner.onChecked((checked) => {
+      while (played.printedBy.length < played.output.length) played.printedBy.push(checked.line);
+      if (isOver || checked.line === ADDED_LINE) return;
+      played.lastLine = checked.line;
+      if (checked.status > 0 || checked.unmet !== null) played.failed.push(checked);
+    });
+    const running = runScript(
+      sourceOf(lines, () => isOver),
+      runner,
+      output,
+    ).then(() => drawing?.finish());
+    await Promise.race([running, aborted]);
+  } catch (thrown) {
+    if (thrown instanceof Error && !(thrown instanceof BaristaError)) log.write(`${thrown.stack}\n`);
+    incident(toBaristaError(thrown));
+  }
+  isOver = true;
+  clearTimeout(timer);
+  stop.removeEventListener('abort', onStop);
+  await cluster?.close();
+  return played;
+}
+
+/** Serves lines from memory, until they end or `isOver`. */
+export function sourceOf(lines: readonly ScriptLine[], isOver: () => boolean): ScriptSource {
+  let [at, until] = [0, 0];
+  return {
+    take: () => (at < until && !isOver() ? (lines[at++] ?? null) : null),
+    async more() {
+      await nextTurn();
+      until = at + LINES_PER_TURN;
+      return at < lines.length && !isOver();
+    },
+  };
+}
+
+function collect(lines: string[], abort: (error: BaristaError) => void): Output {
+  let chars = 0;
+  const print = (line: string): void => {
+    chars += line.length + 1;
+    if (chars <= OUTPUT_CHARS_MAX) return void lines.push(line);
+    const advice = 'Print less, or run it with barista master.';
+    abort(
+      new BaristaError('ERR_OUTPUT', `the script prints more than ${formatCount(OUTPUT_CHARS_MAX)} characters`, {
+        advice,
+      }),
+    );
+  };
+  return { print, drained: () => undefined, flush: () => undefined };
+}
+
+function lastLinesInto(lines: string[]): Writable {
+  return new Writable({
+    write(chunk: Buffer, _encoding, done) {
+      lines.push(...chunk.toString().trimEnd().split('\n'));
+      lines.splice(0, lines.length - LOG_LINES_MAX);
+      done();
+    },
+  });
+}
+
+function timeLimitError(ms: number, lastLine: number): BaristaError {
+  const message = `the script did not end within ${formatCount(ms)} ms, in the command after line ${lastLine}`;
+  return new BaristaError('ERR_TIMEOUT', message, { advice: 'Shorten it, or raise --time-limit.' });
+}

@@ -1,0 +1,43 @@
+import { BaristaError } from '../../src/base/errors.js';
+import type { ScriptLine } from '../../src/formats/script-source.js';
+import { restAt } from '../commands.js';
+import { lexLine } from '../script.js';
+
+/** A script, with the results that it must have. */
+export interface TestScript {
+  readonly path: string;
+  /** Its lines, with an empty comment for each `options` line. */
+  readonly lines: readonly ScriptLine[];
+  /** The words of its `options` lines. */
+  readonly options: readonly string[];
+  /** The lines of its `.out` file; null if there is none, or if the script has `expect` lines. */
+  readonly out: readonly string[] | null;
+  /** The lines of its `.err` file, under the same conditions. */
+  readonly err: readonly string[] | null;
+}
+
+/** Returns the path of the file beside a script that has this extension. */
+export function besideScript(path: string, extension: '.out' | '.err'): string {
+  return path.replace(/(?<=[^/\\])\.[^./\\]*$/, '') + extension;
+}
+
+/** Returns the words of a line; null if it is invalid. */
+export function wordsIn(line: ScriptLine): readonly string[] | null {
+  try {
+    return line.kind === 'text' ? lexLine(line.text, restAt) : null;
+  } catch (thrown) {
+    if (thrown instanceof BaristaError) return null;
+    throw thrown;
+  }
+}
+
+/** Returns the lines that have this command. */
+export function linesWith(lines: readonly ScriptLine[], command: string): readonly ScriptLine[] {
+  return lines.filter((line) => line.kind === 'text' && line.text.includes(command) && wordsIn(line)?.[0] === command);
+}
+
+/** True if the script can fail in another way than by an error. A simulation's `check` is a check by itself. */
+export function hasChecks({ lines, out }: TestScript): boolean {
+  if (out !== null) return out.length > 0 || lines.some((line) => wordsIn(line)?.length !== 0);
+  return linesWith(lines, 'expect').length + linesWith(lines, 'check').length > 0;
+}

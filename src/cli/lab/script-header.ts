@@ -1,0 +1,41 @@
+import { lexLine } from '../../../master/script.js';
+import { BaristaError } from '../../base/errors.js';
+import type { ScriptLine, ScriptSource } from '../../formats/script-source.js';
+import { optionsOfLine } from './script-options.js';
+
+/** The lines that are searched for options. They are held in memory until the cluster is open. */
+const HEADER_LINES_MAX = 1_000;
+
+/** The `options` lines before the first command of a script. */
+export interface Header {
+  /** The words of the valid lines. */
+  readonly options: readonly string[];
+  readonly errors: readonly { readonly line: number; readonly error: BaristaError }[];
+  /** The whole script, with an empty comment for each of those lines. */
+  readonly body: ScriptSource;
+}
+
+/** Reads a script up to its first command. Its options name files relative to `folder`. */
+export async function readHeader(source: ScriptSource, folder: string): Promise<Header> {
+  const options: string[] = [];
+  const errors: Header['errors'][number][] = [];
+  const held: ScriptLine[] = [];
+  while (held.length < HEADER_LINES_MAX) {
+    const line = source.take();
+    if (line === null) {
+      if (await source.more()) continue;
+      break;
+    }
+    const isOptions = line.kind === 'text' && /^\s*options(?:\s|$)/.test(line.text);
+    held.push(isOptions ? { ...line, text: '#' } : line);
+    if (line.kind === 'refused' || /^\s*(?:#|$)/.test(line.text)) continue;
+    if (!isOptions) break;
+    try {
+      options.push(...optionsOfLine(lexLine(line.text, () => -1).slice(1), folder));
+    } catch (thrown) {
+      if (!(thrown instanceof BaristaError)) throw thrown;
+      errors.push({ line: line.number, error: thrown });
+    }
+  }
+  return { options, errors, body: { take: () => held.shift() ?? source.take(), more: () => source.more() } };
+}

@@ -1,0 +1,171 @@
+import { checkScript } from '../../../master/check-script.js';
+import { Drawing } from '../../../master/picture/drawing.js';
+import { type Counterexample, explore } from '../../../master/testing/explore.js';
+import { type Failure, failureOf, judge } from '../../../master/testing/judge.js';
+import { DIFF_LINES_MAX } from '../../../master/testing/limits.js';
+import { type Played, play, sourceOf } from '../../../master/testing/play.js';
+import { describeSchedule, replayOf } from '../../../master/testing/replay.js';
+import { optionsOf, Schedules, withSteps } from '../../../master/testing/schedule.js';
+import { besideScript, hasChecks, linesWith } from '../../../master/testing/test-script.js';
+import { toBaristaError } from '../../base/errors.js';
+import { formatCount } from '../../base/printable.js';
+import type { ScriptLine } from '../../formats/script-source.js';
+import { checkerFor } from '../lab/checker-for.js';
+import { checkSettings, type RunSettings, settingsOf, withPathsFrom } from '../lab/script-options.js';
+import { FailureFolder } from './failure-folder.js';
+import type { Verdict } from './reporters.js';
+import { exists, type LoadedScript, loadScript, updateScript } from './script-files.js';
+import type { TestRequest } from './test-command.js';
+
+/** Tests one script at a time, as the request says. */
+export class Tester {
+  readonly #request: TestRequest;
+  readonly #stop: AbortSignal;
+  readonly #folder: FailureFolder;
+
+  constructor(request: TestRequest, stop: AbortSignal) {
+    this.#request = request;
+    this.#stop = stop;
+    this.#folder = new FailureFolder(request.failures);
+  }
+
+  /** True if testing the script starts replica processes. */
+  startsProcesses(script: LoadedScript): boolean {
+    return this.#request.check !== true && this.#settingsOf(script, []).world === 'processes';
+  }
+
+  async test(script: LoadedScript): Promise<Verdict> {
+    const settings = this.#settingsOf(script, []);
+    checkSettings(settings);
+    const invalid = script.optionErrors.map(({ line, error }) => failureOf(line, error));
+    if (this.#request.check === true) return this.#check(script, settings, invalid);
+    if (invalid.length > 0) return { status: 'failed', failures: invalid, notes: [] };
+
+    // A second run on real replicas might not fail in the same way. A simulated one does, so it is drawn only if needed.
+    const drawing = settings.world === 'processes' ? this.#drawingOf(script, settings) : undefined;
+    const played = await this.#play(script.lines, settings, drawing);
+    // Without an `.out` file, the errors that an `.err` file lists would count as failures, and prevent its creation.
+    const failures = judge(
+      script.out === null && script.err !== null ? { ...script, out: played.output } : script,
+      played,
+    );
+    const isChecked = hasChecks(script);
+    const isDue = failures.length > 0 || (!isChecked && played.output.length > 0);
+    const isUpdatable = failures.every(({ isUpdatable }) => isUpdatable);
+    if (this.#request.update === true && isDue && isUpdatable) {
+      return { status: 'updated', failures, notes: updateScript(script, played).map((file) => `wrote ${file}`) };
+    }
+    if (failures.length > 0) {
+      const refusal = 'not updated: a failed command is accepted only by an expect line or an .err file that you write';
+      const notes = [...played.log.map((line) => `log: ${line}`), ...(this.#request.update === true ? [refusal] : [])];
+      return this.#failed(failures, notes, async () =>
+        this.#save(drawing ?? (await this.#redraw(script, settings)), this.#folder.nameFor(script.path, 'failed')),
+      );
+    }
+    if (!isChecked) {
+      const advice =
+        played.output.length > 0 ? 'add expect lines, or create its .out file with --update' : 'it prints nothing';
+      return { status: 'unchecked', failures: [], notes: [`nothing to check: ${advice}`] };
+    }
+    if (this.#request.explore !== undefined) return this.#explore(script, settings, played, this.#request.explore);
+    const out = besideScript(script.path, '.out');
+    const isIgnored = script.out === null && exists(out);
+    return {
+      status: 'passed',
+      failures: [],
+      notes: isIgnored ? [`${out} is ignored, because the script has expect lines`] : [],
+    };
+  }
+
+  async #check(
+    { lines, err }: LoadedScript,
+    { world, cluster }: RunSettings,
+    invalid: readonly Failure[],
+  ): Promise<Verdict> {
+    const failures = [...invalid];
+    const expected = new Set(err);
+    await checkScript(
+      sourceOf(lines, () => this.#stop.aborted),
+      world,
+      cluster,
+      (line, error) => {
+        if (!expected.has(`${line}: ${error.code}`)) failures.push(failureOf(line, error));
+      },
+    );
+    return { status: failures.length === 0 ? 'passed' : 'failed', failures, notes: [], isComplete: true };
+  }
+
+  async #explore(script: LoadedScript, settings: RunSettings, written: Played, count: number): Promise<Verdict> {
+    const failed = new Set(written.failed.map(({ line }) => line));
+    const found = await explore(script, new Schedules(script.lines, failed, settings.cluster), count, (schedule) =>
+      this.#play(withSteps(script.lines, schedule), this.#settingsOf(script, optionsOf(schedule))),
+    );
+    if (found === null) return { status: 'passed', failures: [], notes: [], schedules: count };
+    const added = describeSchedule(found);
+    const notes = [
+      `It passes as written, but fails under schedule ${found.seed} of ${formatCount(count)}, which adds:`,
+      ...[...added.slice(0, DIFF_LINES_MAX), ...(added.length > DIFF_LINES_MAX ? ['…'] : [])].map(
+        (line) => `  ${line}`,
+      ),
+    ];
+    return this.#failed(found.failures, notes, () => this.#saveReplay(script, found));
+  }
+
+  async #saveReplay(script: LoadedScript, found: Counterexample): Promise<readonly string[]> {
+    const options = [...script.options, ...withPathsFrom('.', this.#request.given), ...optionsOf(found.schedule)];
+    const { lines, err } = replayOf(script, found, options);
+    const name = this.#folder.nameFor(script.path, `schedule-${found.seed}`);
+    const write = (extension: string, content: readonly string[]): string =>
+      this.#folder.write(name + extension, content.map((line) => `${line}\n`).join(''));
+    if (script.out !== null) write('.out', script.out);
+    if (err !== null) write('.err', err);
+    const replay = await loadScript(write('.txt', lines));
+    const drawing = await this.#redraw(replay, settingsOf(replay.options, {}));
+    return [`replay: ${replay.path}`, ...this.#save(drawing, name)];
+  }
+
+  /** `save` writes the files of the failure, and returns notes on them. The failure is reported even if it cannot. */
+  async #failed(
+    failures: readonly Failure[],
+    notes: readonly string[],
+    save: () => Promise<readonly string[]>,
+  ): Promise<Verdict> {
+    try {
+      return { status: 'failed', failures, notes: [...notes, ...(this.#stop.aborted ? [] : await save())] };
+    } catch (thrown) {
+      return { status: 'failed', failures: [...failures, failureOf(null, toBaristaError(thrown))], notes };
+    }
+  }
+
+  #save(drawing: Drawing | undefined, name: string): readonly string[] {
+    return drawing === undefined ? [] : [`picture: ${this.#folder.write(`${name}.html`, drawing.render())}`];
+  }
+
+  async #redraw(script: LoadedScript, settings: RunSettings): Promise<Drawing | undefined> {
+    const drawing = this.#drawingOf(script, settings);
+    if (drawing !== undefined) await this.#play(script.lines, settings, drawing);
+    return drawing;
+  }
+
+  #drawingOf({ path, options }: LoadedScript, { cluster }: RunSettings): Drawing | undefined {
+    return this.#request.pictures
+      ? new Drawing('html', { title: `barista test ${path}`, options, range: null, cluster })
+      : undefined;
+  }
+
+  #play(lines: readonly ScriptLine[], { world, cluster }: RunSettings, drawing?: Drawing): Promise<Played> {
+    return play(lines, {
+      world,
+      cluster: { ...cluster, checkerFor },
+      timeLimitMs: this.#request.timeLimit,
+      stop: this.#stop,
+      drawing,
+    });
+  }
+
+  #settingsOf({ options, lines }: LoadedScript, added: readonly string[]): RunSettings {
+    return settingsOf([...options, ...this.#request.given, ...added], {
+      web: linesWith(lines, 'joinDevice').length > 0,
+    });
+  }
+}

@@ -31,6 +31,13 @@ test('the script prints what the README says', async () => {
   expect(await run('bash', ['-c', blocks[at].text], project())).toBe(blocks[at + 1].text);
 });
 
+test('the scripts of the tutorial pass as the README runs them', async () => {
+  const { text } = blocks.find(({ text }) => text.startsWith('npx barista test'));
+  // tests/master/golden.test.ts runs them on real replicas.
+  const simulated = text.split('\n').find((line) => line.includes('--world simulated'));
+  expect(await run('bash', ['-c', simulated], project())).toMatch(/^12 passed in/m);
+});
+
 test('the program prints what the README says, and ends', async () => {
   const { text } = blocks.find(({ language }) => language === 'js');
   const folder = project();

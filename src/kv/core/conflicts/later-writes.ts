@@ -110,9 +110,10 @@ export class LaterWrites<Op, Value> {
     return !machine.hasFieldLeft(write.operation, this.#successorsOf(write, hasSeenWinner), rival);
   }
 
-  /** The first later patch that sets a field of this patch to another value, and had not seen it. */
+  /** The first later patch that sets a field of this patch to another value, and had not seen it. None for other writes. */
   rivalOf(patch: Write<Op>, namers: readonly Write<Op>[]): Write<Op> | undefined {
-    const { order } = this.#rules;
+    const { machine, order } = this.#rules;
+    if (!machine.isPatch(patch.operation)) return undefined;
     let first: Write<Op> | undefined;
     for (const { run, hasDevices } of this.#patchesByOrigin.values()) {
       for (let at = run.length - 1; at >= Math.max(0, run.length - RIVALS_MAX); at--) {

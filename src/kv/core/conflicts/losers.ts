@@ -135,22 +135,9 @@ function losersOver<Op, Value>(
     }
     const isOverruled = overruled.has(at);
     const isIntact = overwriter === null || write.acceptTime <= intactUpTo;
-    const lose = (rule: LossRule, winner: WriteName | null): void => {
-      losers.push({ write, rule, winner, causes: deferred.map((it) => it.by) });
-    };
-    if (replaced.has(write) || write.replaced === true || machine.dismissed(operation) !== null) {
-      // It is no conflict.
-    } else if (isOverruled) {
-      if (namers.length === 0) lose(outcome.kind === 'overwritten' ? 'overwritten' : 'inapplicable', by);
-    } else if (outcome.kind === 'no-effect' && outcome.rule === 'inapplicable' && isIntact) {
-      if (by === null || !later.excuses(write, namers, by.stamp)) lose('inapplicable', by);
-    } else if (overwriter !== null && namers.length === 0) {
-      if (outcome.kind !== 'expired' && !later.excuses(write, namers, overwriter))
-        lose('overwritten', nameOf(overwriter));
-    } else if (machine.isPatch(operation)) {
-      const rival = later.rivalOf(write, namers);
-      if (rival !== undefined) lose('overwritten', nameOf(rival));
-    }
+    const canLose = !replaced.has(write) && write.replaced !== true && machine.dismissed(operation) === null;
+    const loss = canLose ? lossOf(write, { outcome, isOverruled, isIntact, namers, overwriter }, later) : null;
+    if (loss !== null) losers.push({ write, ...loss, causes: deferred.map((it) => it.by) });
     if (machine.isPatch(operation)) later.addPatch(write);
     if (isOverruled) {
       later.addBlind(write);
@@ -162,6 +149,33 @@ function losersOver<Op, Value>(
     }
   }
   return losers.reverse();
+}
+
+/** What the rest of a history says about one of its writes. */
+interface Position<Op> {
+  readonly outcome: Fate;
+  readonly isOverruled: boolean;
+  /** True if no replica can have pruned the value that the write read. */
+  readonly isIntact: boolean;
+  readonly namers: readonly Write<Op>[];
+  /** The next put or delete that takes effect. */
+  readonly overwriter: Write<Op> | null;
+}
+
+/** The rule and the winner of a write that is neither replaced nor a retry; null if it has not lost. */
+function lossOf<Op, Value>(
+  write: Write<Op>,
+  { outcome, isOverruled, isIntact, namers, overwriter }: Position<Op>,
+  later: LaterWrites<Op, Value>,
+): Pick<Loser<Op>, 'rule' | 'winner'> | null {
+  const by = 'by' in outcome ? outcome.by : null;
+  if (isOverruled) return namers.length > 0 ? null : { rule: by === null ? 'inapplicable' : 'overwritten', winner: by };
+  if (isIntact && outcome.kind === 'no-effect' && outcome.rule === 'inapplicable')
+    return by !== null && later.excuses(write, namers, by.stamp) ? null : { rule: 'inapplicable', winner: by };
+  const rival = later.rivalOf(write, namers);
+  if (rival !== undefined) return { rule: 'overwritten', winner: nameOf(rival) };
+  if (overwriter === null || namers.length > 0 || outcome.kind === 'expired') return null;
+  return later.excuses(write, namers, overwriter) ? null : { rule: 'overwritten', winner: nameOf(overwriter) };
 }
 
 /** The writes that a later put or delete replaces. The `redundant` ones replace nothing that a later write does not. */

@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Client, connect } from '../src/client/library.js';
 import { besideUploads } from './grow-attachments.js';
+import { conflictsAmong } from './grow-conflicts.js';
 import { besidePendingPatches, besidePendingWrites, besideProblems } from './grow-device.js';
 import { besideNodes, putBesideSessions, putBesideWatches } from './grow-group.js';
 import { KEY_BYTES } from './load.js';
@@ -17,6 +18,7 @@ import { linkBoth, type Server, startServer } from './servers.js';
 const DOCUMENT_BYTES = 100_000;
 const PUTS = 200;
 const HISTORY_WRITES = 5_000;
+const CONFLICT_KEYS = 100_000;
 const RING = 3;
 const RING_WRITES = 20;
 /** The total value bytes for each value length, and the maximum number of keys. */
@@ -185,6 +187,15 @@ for (const what of ['history', 'conflicts'] as const) {
   row(`${what} of a key with ${HISTORY_WRITES} and ${10 * HISTORY_WRITES} writes`, short[what].ms, long[what].ms, 'ms');
   row('  slowest hundredth of another client’s reads', short[what].slowMs, long[what].slowMs, 'ms');
 }
+
+const [few, many] = [await conflictsAmong(CONFLICT_KEYS), await conflictsAmong(10 * CONFLICT_KEYS)];
+row(
+  `a page of conflicts and their total, among ${CONFLICT_KEYS} and ${10 * CONFLICT_KEYS} keys`,
+  few.running,
+  many.running,
+  'ms',
+);
+row('  the same, first after a restart', few.restarted, many.restarted, 'ms');
 
 row(`replicated(k) in a ring of ${RING} and ${10 * RING}`, await replicated(RING), await replicated(10 * RING), 'ms');
 for (const valueBytes of [100, 1_000, 4_096, 10_000, 100_000]) {

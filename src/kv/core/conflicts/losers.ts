@@ -3,6 +3,7 @@ import type { Origin } from '../../../base/ids.js';
 import { stampsOf } from '../compaction/summary.js';
 import { needsReplay, replayOf, unfold } from '../compaction/trail.js';
 import { hasSeen, knows, sparedBy } from '../log/causality.js';
+import { mayBeOverruled } from '../log/effects.js';
 import { positionOf } from '../log/key-history.js';
 import type { KeyRules } from '../log/key-rules.js';
 import { isDecidedByBase, nameOf, outcomesOf } from '../log/outcomes.js';
@@ -109,14 +110,20 @@ function losersOver<Op, Value>(
     later.addBlind(write);
     if (!redundant.has(write)) intactUpTo = Math.min(intactUpTo, sparedBy(write, order));
   };
+  const addOverruled = (write: Write<Op>): void => {
+    later.addBlind(write);
+    spared = Math.min(spared, sparedBy(write, order));
+  };
   let at = kept.length;
-  for (const write of history.toReversed()) {
+  for (let position = history.length - 1; position >= 0; position--) {
+    const write = history[position] as Write<Op>;
     if (deferred.length > 0) {
       for (const it of deferred) if (order(write, it.by) < 0) add(it.write);
       deferred = deferred.filter(({ by }) => order(write, by) >= 0);
     }
     if (isPrunable(write)) {
-      add(write);
+      if (mayBeOverruled(history, position, rules)) addOverruled(write);
+      else add(write);
       continue;
     }
     const outcome = outcomes[--at] as Fate;
@@ -139,10 +146,8 @@ function losersOver<Op, Value>(
     const loss = canLose ? lossOf(write, { outcome, isOverruled, isIntact, namers, overwriter }, later) : null;
     if (loss !== null) losers.push({ write, ...loss, causes: deferred.map((it) => it.by) });
     if (machine.isPatch(operation)) later.addPatch(write);
-    if (isOverruled) {
-      later.addBlind(write);
-      spared = Math.min(spared, sparedBy(write, order));
-    } else if (isBlind) {
+    if (isOverruled) addOverruled(write);
+    else if (isBlind) {
       add(write);
       intactUpTo = Math.min(intactUpTo, spared);
       overwriter = write;

@@ -154,6 +154,7 @@ const HEAVY = [
   'tests/system/processes/data-directory.test.ts',
   'tests/system/processes/tools.test.ts',
   'tests/system/releases/clocks.test.ts',
+  'tests/system/releases/conflicts.test.ts',
   'tests/system/releases/devices.test.ts',
   'tests/system/releases/sessions.test.ts',
 ];

@@ -188,14 +188,14 @@ for (const what of ['history', 'conflicts'] as const) {
   row('  slowest hundredth of another client’s reads', short[what].slowMs, long[what].slowMs, 'ms');
 }
 
-const [few, many] = [await conflictsAmong(CONFLICT_KEYS), await conflictsAmong(10 * CONFLICT_KEYS)];
+const [fewKeys, manyKeys] = [await conflictsAmong(CONFLICT_KEYS), await conflictsAmong(10 * CONFLICT_KEYS)];
 row(
   `a page of conflicts and their total, among ${CONFLICT_KEYS} and ${10 * CONFLICT_KEYS} keys`,
-  few.running,
-  many.running,
+  fewKeys.running,
+  manyKeys.running,
   'ms',
 );
-row('  the same, first after a restart', few.restarted, many.restarted, 'ms');
+row('  the same, first after a restart', fewKeys.restarted, manyKeys.restarted, 'ms');
 
 row(`replicated(k) in a ring of ${RING} and ${10 * RING}`, await replicated(RING), await replicated(10 * RING), 'ms');
 for (const valueBytes of [100, 1_000, 4_096, 10_000, 100_000]) {

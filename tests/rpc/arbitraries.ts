@@ -272,7 +272,10 @@ export const historyReply = fc.oneof(
   missing,
 );
 
-const conflictCursor = fc.record({ told: vector, target: vector, after: orNull(stamp) });
+const conflictCursor = fc.record(
+  { told: vector, target: vector, after: orNull(stamp), afterKey: key },
+  { requiredKeys: ['told', 'target', 'after'] },
+);
 export const conflictsRequest = fc.record({
   prefix: fc.oneof(fc.constant(''), key),
   from: fc.oneof(
@@ -284,21 +287,29 @@ export const conflictsRequest = fc.record({
   needs: orNull(vector),
   conflictsMax: fc.integer({ min: 1, max: 65_536 }),
 });
-const conflict = fc.record({
-  key,
-  lost: writeName,
-  operation,
-  rule: fc.constantFrom('overwritten' as const, 'inapplicable' as const, 'late' as const),
-  winner: orNull(writeName),
-  concurrent: fc.constantFrom('yes' as const, 'no' as const, 'unknown' as const),
-});
+const conflict = fc.record(
+  {
+    key,
+    lost: writeName,
+    operation,
+    rule: fc.constantFrom('overwritten' as const, 'inapplicable' as const, 'late' as const),
+    winner: orNull(writeName),
+    concurrent: fc.constantFrom('yes' as const, 'no' as const, 'unknown' as const),
+    causes: fc.array(stamp, { maxLength: 2 }),
+  },
+  { requiredKeys: ['key', 'lost', 'operation', 'rule', 'winner', 'concurrent'] },
+);
 export const conflictsReply = fc.oneof(
-  fc.record({
-    kind: fc.constant('conflicts' as const),
-    conflicts: fc.array(conflict, { maxLength: 4 }),
-    cursor: conflictCursor,
-    more: fc.boolean(),
-  }),
+  fc.record(
+    {
+      kind: fc.constant('conflicts' as const),
+      conflicts: fc.array(conflict, { maxLength: 4 }),
+      cursor: conflictCursor,
+      more: fc.boolean(),
+      total: fc.nat(),
+    },
+    { requiredKeys: ['kind', 'conflicts', 'cursor', 'more'] },
+  ),
   missing,
 );
 

@@ -6,7 +6,7 @@ import { stampOrder, type Write } from '../../src/kv/core/write.js';
 import type { KvOperation } from '../../src/kv/machine/kv.js';
 import { FRAME_BYTES_MAX } from '../../src/net/limits.js';
 import { BinaryWriter } from '../../src/net/thrift.js';
-import { withPackedDates } from '../../src/rpc/kv/packed-knowledge.js';
+import { packSpared, withPackedDates, withPackedSpared } from '../../src/rpc/kv/packed-knowledge.js';
 import { readPackedWrites } from '../../src/rpc/kv/packed-reader.js';
 import { packWrites } from '../../src/rpc/kv/packed-writer.js';
 import { packedWrites } from '../../src/rpc/kv/packed-writes-codec.js';
@@ -202,6 +202,13 @@ test.each([
 ])('a packed date %s is checked', (_, bytes, expected) => {
   const write = { origin: 'a#1', acceptTime: 1, client: 'c', clientTime: 1, key: 'k', operation: { kind: 'delete' } };
   expect(verdictOf(() => withPackedDates([write], Uint8Array.from(bytes)))).toMatch(expected);
+});
+
+test('what a write spares comes back as it was, and must precede the write', () => {
+  const write = { origin: 'a#1', acceptTime: 9, client: 'c', clientTime: 1, key: 'k', operation: { kind: 'delete' } };
+  const writes = [write, { ...write, spares: 4 }];
+  expect(withPackedSpared([write, write], packSpared(writes))).toEqual(writes);
+  expect(verdictOf(() => withPackedSpared([write], Uint8Array.of(0, 9)))).toMatch(/^ERR_PROTOCOL/);
 });
 
 describe('invalid packed writes', () => {

@@ -71,7 +71,7 @@ export class Downloads {
       digestOf: digestOfValue,
       // No change announces a value that reappears when the server's clock is set right.
       includesHidden: true,
-      // A comparison omits the keys that are absent or equal on both sides, where a write may still have lost.
+      // A write may have lost on a key that no page names, because it is absent or equal on both sides.
       onNewer: (key) => this.#suspectIfWritten(key),
       wakePrefix: markPrefixOf(peer.writers.lastClient),
       onChange: () => this.send(),

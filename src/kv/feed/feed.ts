@@ -46,7 +46,10 @@ export interface FeedRequest {
    * string, and ends before the next.
    */
   readonly ranges?: readonly (readonly [from: string, digest: number])[] | undefined;
-  /** Called during a comparison of `ranges` for each key with writes that the cursor does not cover, reported or not. */
+  /**
+   * Called for the keys that may have writes which the cursor does not cover, and may not be reported: during a comparison of
+   * `ranges`, and for the absent keys of a fresh prefix.
+   */
   readonly onNewer?: (key: string) => void;
   /** A reserved prefix whose changes produce a state. Its keys are not reported. */
   readonly wakePrefix?: string;
@@ -187,7 +190,7 @@ export class Feed {
   }
 
   *#resume(): Generator<Extras, Extras> {
-    const { prefixes, cursor, fresh = [], walked, digestOf } = this.request;
+    const { prefixes, cursor, fresh = [], walked, digestOf, onNewer } = this.request;
     const state = this.#state;
     const since = walked === undefined ? state.seen.clone() : state.rebased(walked.since);
     let unchanged = 0;
@@ -200,6 +203,7 @@ export class Feed {
           const found = this.#read(key, entry);
           // An interrupted walk may have delivered keys beyond `upTo`, which were deleted since.
           if (found !== null || known !== undefined || walked !== undefined) this.#report(key, found);
+          else onNewer?.(key);
         } else if (digestOf !== undefined) unchanged = this.#withDigest(unchanged, key, entry);
       };
       for (const upTo of this.#eachKey(prefix, visit)) yield isWalked(upTo) ? {} : { walked: { upTo, since } };

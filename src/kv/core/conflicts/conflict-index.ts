@@ -211,7 +211,7 @@ export class ConflictIndex<Op, Value> {
     if (marked !== undefined) this.#changed.set(key, Math.min(marked, from));
     // A walk finds only new writes.
     else if (this.#changed.size < CHANGED_KEYS_MAX || from === 0 || from === NO_WRITE) this.#changed.set(key, from);
-    else this.#walked = this.#judged.clone();
+    else this.#walked ??= this.#judged.clone();
   }
 
   /** Marks the keys that had conflicts before a restart, and those whose writes may have been claimed. */

@@ -1,9 +1,18 @@
-import { deviceOfClient, MARK_KEYS } from '../../../base/device-id.js';
+import { deviceOfClient, isDeviceClient, MARK_KEYS } from '../../../base/device-id.js';
 import type { Archive } from '../compaction/archive.js';
-import { anchored, commutes, isIncluded, isRepeat, join, latestOf, summaryOf } from '../compaction/summary.js';
+import {
+  anchored,
+  commutes,
+  isIncluded,
+  isOneWrite,
+  isRepeat,
+  join,
+  latestOf,
+  summaryOf,
+} from '../compaction/summary.js';
 import { floorUnder, needsReplay, unfold } from '../compaction/trail.js';
 import type { CoreLimits } from '../limits.js';
-import { knows } from '../log/causality.js';
+import { knows, names } from '../log/causality.js';
 import { isExpired, startOf } from '../log/key-history.js';
 import type { KeyRules } from '../log/key-rules.js';
 import { nameOf } from '../log/outcomes.js';
@@ -237,7 +246,12 @@ export class Ledger<Op, Value> {
     }
     if (order(write, latestOf(base, order)) > 0) {
       // The write follows the base, which loses only to the first put or delete after it, and only if that had not seen it.
-      if (!isBlind || isKnown || knows(write, base) || machine.isDelete(base.operation)) return;
+      // A device may have had later operations of the base's origin without its put.
+      const hasSeenBase =
+        isOneWrite(base) && isDeviceClient(write.client)
+          ? names(write, base, true, order) || (write.over !== undefined && order(write.over, base) > 0)
+          : knows(write, base);
+      if (!isBlind || isKnown || hasSeenBase || machine.isDelete(base.operation)) return;
       if (isExpired(startOf(base, rules), dateOf(write))) return;
       const isBetween = (other: Write<Op>): boolean => order(base, other) < 0 && order(other, write) < 0;
       const overwrites = (other: Write<Op>): boolean =>

@@ -254,7 +254,11 @@ export function retractedBy<Op, Value>(
     const isReplaced = replacers.of(write).some((it) => it.spares !== undefined || !hasSeen(it, winner.stamp));
     const namers = later.namersOf(write).filter((it) => !hasSameStamp(it, winner.stamp));
     const isNamed = namers.length > 0 && rule === 'overwritten' && !machine.isPatch(operation);
-    if (isReplaced || isNamed || later.excuses(write, namers, winner.stamp)) retracted.add(conflict);
+    const won = history[positionOf(history, winner.stamp, order)];
+    const isRival =
+      rule === 'overwritten' && won !== undefined && hasSameStamp(won, winner.stamp) && machine.isPatch(won.operation);
+    if (isReplaced || isNamed || later.excuses(write, namers, winner.stamp, isRival ? won.operation : null))
+      retracted.add(conflict);
   }
   return retracted;
 }

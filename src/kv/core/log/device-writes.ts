@@ -60,7 +60,10 @@ function place<Op, Value>(log: WriteLog<Op, Value>, write: Write<Op>, knowledge:
     // It overwrites nothing, so it must spare the put that the value begins with, and the input of any operation.
     const isSpared = (it: Write<Op>): boolean => !isBlind(it.operation) || (it === last && it.client === client);
     const spares = Math.max(spared, entry.history.findLast(isSpared)?.acceptTime ?? 0);
-    return overruled(spares > 0 ? withCausality(write, { spares }) : write);
+    // Its own earlier write is no conflict if that is all that the device saw.
+    const { over } = placed;
+    const isOverOwn = over !== undefined && log.get({ ...over, key })?.client === client;
+    return overruled(withCausality(write, { ...(spares > 0 && { spares }), ...(isOverOwn && { over }) }));
   }
   const isDeleted = last !== null && last.client !== client && log.rules.machine.isDelete(last.operation);
   const isAbsent = log.read(key) === null;
@@ -137,6 +140,7 @@ function knownTo<Op, Value>(
     const hasSeenWinner = winner === null || seen.includes(winner.stamp);
     if (!hasSeenWinner && deviceOfClient(loser.client) === deviceOfClient(client)) continue;
     if (rule === 'inapplicable' || hasSeenWinner) spared = Math.max(spared, loser.stamp.acceptTime);
+    if (winner?.client === client) spared = Math.max(spared, winner.stamp.acceptTime);
     if (!hasSeenWinner) lost.add(nameStamp(loser.stamp));
   }
   for (const it of lost.size === 0 ? [] : earlier.toReversed())

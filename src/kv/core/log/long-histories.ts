@@ -29,6 +29,8 @@ interface HistoryIndex<Op, Value> {
   readonly names: Map<ClientId, Map<number, readonly Write<Op>[]>>;
   /** By client, the highest client time that it ever had here. */
   readonly highest: Map<ClientId, number>;
+  /** By client, its last write; null once its client times have not ascended with its stamps. */
+  readonly lasts: Map<ClientId, Write<Op> | null>;
   /** The number of blind writes. */
   blinds: number;
   writes: number;
@@ -196,7 +198,16 @@ export class LongHistories<Op, Value> {
     if (cached === undefined) {
       const history = this.#storage.history(key);
       if (history.length < this.#longMin || history.length * WRITE_BYTES > this.#limits.longBytesMax) return null;
-      cached = { names: new Map(), highest: new Map(), blinds: 0, writes: 0, marks: [], asked: null, bytes: 0 };
+      cached = {
+        names: new Map(),
+        highest: new Map(),
+        lasts: new Map(),
+        blinds: 0,
+        writes: 0,
+        marks: [],
+        asked: null,
+        bytes: 0,
+      };
       for (const write of history) this.#name(cached, write, true);
       this.#weigh(cached, history.length * WRITE_BYTES);
     } else {
@@ -223,6 +234,10 @@ export class LongHistories<Op, Value> {
     if (copies === undefined) times.set(clientTime, [write]);
     else times.set(clientTime, isLast ? [...copies, write] : this.#inOrder(write.key, [...copies, write]));
     cached.highest.set(client, Math.max(cached.highest.get(client) ?? 0, clientTime));
+    const last = cached.lasts.get(client);
+    const ascends =
+      last === undefined || (last !== null && last.clientTime < clientTime && this.#rules.order(last, write) < 0);
+    cached.lasts.set(client, ascends ? write : null);
     cached.writes += 1;
     if (this.#rules.machine.isBlind(write.operation)) cached.blinds += 1;
   }
@@ -287,7 +302,8 @@ export class LongHistories<Op, Value> {
     const { isBlind } = this.#rules.machine;
     if (isBlind(write.operation)) {
       const isLast = copies.length === 1 && write.clientTime >= (cached.highest.get(write.client) ?? 0);
-      if (isLast && !mayBeOverruled(history, position, this.#rules)) return true;
+      const yieldsToNone = isLast || cached.lasts.get(write.client) !== null;
+      if (yieldsToNone && !mayBeOverruled(history, position, this.#rules)) return true;
       return !isSuperseded(history, position, this.#rules);
     }
     if (copies.length === 1) return true;

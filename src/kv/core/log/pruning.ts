@@ -2,7 +2,7 @@ import type { ClientId } from '../../../base/ids.js';
 import { CORE_LIMITS } from '../limits.js';
 import type { ReplicaStorage } from '../ports.js';
 import type { VersionVector } from '../version-vector.js';
-import { type AcceptStamp, hasSameStamp, nameStamp, type StampOrder, type Write } from '../write.js';
+import { type AcceptStamp, hasSameStamp, type StampOrder, type Write } from '../write.js';
 import { namedOperationsOf, names, namesOf, reachOf, replaces, sparedBy } from './causality.js';
 import { setsValue } from './effects.js';
 import { positionOf } from './key-history.js';
@@ -37,14 +37,23 @@ export function isPruned<Op>(stamp: AcceptStamp, history: readonly Write<Op>[], 
  * write at a replica that lacks it. That write is then the only evidence that its predecessor was overwritten knowingly.
  */
 function standsInFor<Op>(later: Write<Op>, write: Write<Op>, history: readonly Write<Op>[], log: Holdings): boolean {
-  const { order } = log;
+  return (
+    covers(later, write, log.order) && namesLacking(later, write, log.order).every((it) => isPruned(it, history, log))
+  );
+}
+
+/** True if `later` replaces the write and all that it replaces, and has seen the same operations. */
+function covers<Op>(later: Write<Op>, write: Write<Op>, order: StampOrder): boolean {
   if (!replaces(later, write, order) || sparedBy(later, order) > sparedBy(write, order)) return false;
   const operations = namedOperationsOf(write, order);
-  if (operations.length > 0) {
-    const isSameStart = later.over && write.over ? hasSameStamp(later.over, write.over) : later.over === write.over;
-    if (!isSameStart || namedOperationsOf(later, order).length !== operations.length) return false;
-  }
-  return namesOf(write).every((stamp) => names(later, stamp, true, order) || isPruned(stamp, history, log));
+  if (operations.length === 0) return true;
+  const isSameStart = later.over && write.over ? hasSameStamp(later.over, write.over) : later.over === write.over;
+  return isSameStart && namedOperationsOf(later, order).length === operations.length;
+}
+
+/** The names of a write that `later` has not taken over. */
+function namesLacking<Op>(later: Write<Op>, write: Write<Op>, order: StampOrder): readonly AcceptStamp[] {
+  return namesOf(write).filter((stamp) => !names(later, stamp, true, order));
 }
 
 /**
@@ -60,7 +69,7 @@ export function replacedSince<Op, Value>(
   since = 0,
 ): { readonly positions: readonly number[]; readonly unclaimed: number | null } {
   if (readings !== undefined) return { positions: [], unclaimed: null };
-  const { seen } = log;
+  const { seen, order } = log;
   const [only] = history;
   if (only === undefined || history.length === 1) {
     const isNew = only !== undefined && only.acceptTime >= from && !seen.includes(only);
@@ -68,7 +77,7 @@ export function replacedSince<Op, Value>(
   }
   /** By client: its latest new write, its nearest write that stays, and the reach of its writes that are not new. */
   const reaches = new Map<ClientId, { readonly late: Write<Op>; nearest: Write<Op>; early: number }>();
-  const positions: number[] = [];
+  const covered: { readonly at: number; readonly by: Write<Op> }[] = [];
   let unclaimed: number | null = null;
   for (let at = history.length - 1; at >= 0; at--) {
     const write = history[at] as Write<Op>;
@@ -82,20 +91,32 @@ export function replacedSince<Op, Value>(
       continue;
     }
     const reach = reaches.get(write.client);
-    const isReplaced =
-      reach !== undefined &&
-      !machine.isTotal(write.operation) &&
-      (standsInFor(reach.late, write, history, log) || standsInFor(reach.nearest, write, history, log));
-    if (isReplaced && (write.part !== true || write.clientTime >= reach.early)) positions.push(at);
+    const successors = reach === undefined || machine.isTotal(write.operation) ? NOTHING : [reach.late, reach.nearest];
+    const by = successors.find((later) => covers(later, write, order));
+    if (by !== undefined && (write.part !== true || write.clientTime >= (reach?.early ?? 0))) covered.push({ at, by });
     if (!isClaimed()) continue;
     if (isLate && (reach === undefined || reachOf(write) > reachOf(reach.late))) {
       reaches.set(write.client, { late: write, nearest: write, early: 0 });
     } else if (reach !== undefined) {
-      if (!isReplaced) reach.nearest = write;
+      if (by === undefined) reach.nearest = write;
       if (!isLate) reach.early = Math.max(reach.early, reachOf(write));
     }
   }
-  return { positions, unclaimed };
+  // A name is not needed once its write is pruned, so the earliest writes are decided first.
+  const pruned = new Set<Write<Op>>();
+  const isGone = (stamp: AcceptStamp): boolean => {
+    const there = history[positionOf(history, stamp, order)];
+    return (there !== undefined && hasSameStamp(there, stamp) && pruned.has(there)) || isPruned(stamp, history, log);
+  };
+  const positions: number[] = [];
+  for (const { at, by } of covered.reverse()) {
+    const write = history[at] as Write<Op>;
+    if (!namesLacking(by, write, order).every(isGone)) continue;
+    positions.push(at);
+    // A part of a batch may have to stay with the others.
+    if (write.part !== true && seen.includes(write)) pruned.add(write);
+  }
+  return { positions: positions.reverse(), unclaimed };
 }
 
 /** A test of whether a later write of a history makes an earlier one unnecessary. */
@@ -190,25 +211,24 @@ export function overwrittenSince<Op, Value>(
   if (history.length <= LIGHT_MAX && !history.some(({ operation }) => machine.sizeOf(operation) > keptBytesMax))
     return NOTHING;
   const positions: number[] = [];
-  /** The names of the writes that the later writes meet the conditions for. */
-  const overwritten = new Set<string>();
+  /** The later puts and deletes that promise to follow an accept time. */
+  const later: Write<Op>[] = [];
   let light = 0;
   const least = Math.max(0, history.length - EXAMINED_MAX);
   for (let at = history.length - 1; at >= 0; at--) {
     const write = history[at] as Write<Op>;
-    const { origin, acceptTime, operation, part, after = 0 } = write;
+    const { origin, acceptTime, operation, part } = write;
     const isOld = acceptTime < from;
-    if (isOld && (write.replaced === true || light > LIGHT_MAX || at < least || overwritten.size === 0)) break;
+    if (isOld && (write.replaced === true || light > LIGHT_MAX || at < least || later.length === 0)) break;
     if (!seen.covers(origin, acceptTime)) continue;
     const isBlind = machine.isBlind(operation);
     const isHeavy = part !== true && setsValue(write, rules) && machine.sizeOf(operation) > keptBytesMax;
     light = isHeavy ? 0 : light + Number(isOld);
-    if (overwritten.delete(nameStamp(write)) && isHeavy && !machine.isTotal(operation)) positions.push(at);
+    const overwrites = (it: Write<Op>): boolean =>
+      acceptTime <= (it.after ?? 0) && names(it, write, true, order) && sparedBy(it, order) < acceptTime;
+    if (isHeavy && !machine.isTotal(operation) && later.findLast(overwrites) !== undefined) positions.push(at);
     // A resubmitted write may follow the write that overwrote it, so it does not count.
-    if (!isBlind || write.resubmitted === true) continue;
-    const spared = sparedBy(write, order);
-    for (const stamp of namesOf(write))
-      if (stamp.acceptTime > spared && stamp.acceptTime <= after) overwritten.add(nameStamp(stamp));
+    if (isBlind && write.after !== undefined && write.resubmitted !== true) later.push(write);
   }
   return positions;
 }

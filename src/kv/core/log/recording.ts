@@ -19,7 +19,13 @@ const LOSER_LOOKBACK = 64;
 /** The most names that a write takes over from the write that it replaces. */
 const INHERITED_MAX = 32;
 
-const NO_PREVIOUS = { previous: null, spares: 0 };
+/** The client's last put or delete if the new write replaces it, and the accept time up to which it spares writes. */
+interface Previous<Op> {
+  readonly previous: Write<Op> | null;
+  readonly spares: number;
+}
+
+const NO_PREVIOUS: Previous<never> = { previous: null, spares: 0 };
 
 /** What the writer of a new write knows of its key. */
 export interface Knowledge<Op> extends KeyEntry<Op> {
@@ -124,6 +130,8 @@ function recordsOf<Op, Value>(log: Log<Op, Value>, known: Knowledge<Op>, shown: 
     inherited = previous.overToo?.filter((stamp) => !operations.includes(stamp)) ?? [];
     spares = previous.spares ?? 0;
   } else if (previous !== null && namedOperationsOf(previous, order).length === 0) inherited = namesOf(previous);
+  // Nothing is pruned if operations may read other keys, so the previous write keeps its names itself.
+  if (log.rules.readings !== undefined) inherited = [];
   if (over !== undefined && !log.seen.includes(over)) inherited = [...namedByUnclaimed(log, known, over), ...inherited];
   if (inherited.length > 0) {
     inherited = inherited.filter(
@@ -145,23 +153,23 @@ function previousOf<Op, Value>(
   shown: Shown,
   client: ClientId,
   rules: KeyRules<Op, Value>,
-): { readonly previous: Write<Op> | null; readonly spares: number } {
+): Previous<Op> {
   const { history } = known;
+  const sparing = ({ acceptTime }: Write<Op>): Previous<Op> => ({ previous: null, spares: acceptTime });
   for (let at = history.length - 1; at >= 0; at--) {
     const write = history[at] as Write<Op>;
-    const sparing = { previous: null, spares: write.acceptTime };
     if (!rules.machine.isBlind(write.operation)) {
       // An operation that the new write names is spared without a record.
-      if (known.includes(write)) return at > shown.position ? NO_PREVIOUS : sparing;
-    } else if (shown.position - at >= LOOKBACK) return sparing;
+      if (known.includes(write)) return at > shown.position ? NO_PREVIOUS : sparing(write);
+    } else if (shown.position - at >= LOOKBACK) return sparing(write);
     else if (write.client !== client) continue;
     else if (at === shown.position || known.takesEffect(at)) {
       const hasLost = at < shown.position && !isNamed(known, at, rules);
-      if (hasLost || write.acceptTime <= known.spared || hasWon(known, at, rules)) return sparing;
+      if (hasLost || write.acceptTime <= known.spared || hasWon(known, at, rules)) return sparing(write);
       return { previous: write, spares: sparedBy(write, rules.order) };
     }
     // The names of a replaced write always count, but those of a retry must not.
-    else if (!isDeviceClient(client) && !isReplaced(history, at, rules)) return sparing;
+    else if (!isDeviceClient(client) && !isReplaced(history, at, rules)) return sparing(write);
   }
   return NO_PREVIOUS;
 }

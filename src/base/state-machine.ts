@@ -52,8 +52,6 @@ export interface StateMachine<Op, Value> {
    * the rival sets to another value.
    */
   hasFieldLeft(patch: Op, later: Iterable<Op>, rival: Op | null): boolean;
-  /** Converts a total that expires to a put with the time to live that `ttlMsOf` its expiry gives. Returns any other as it is. */
-  restorable(operation: Op, ttlMsOf: (expires: number) => number): Op;
   /** The stamp of the write whose conflict the operation dismisses; null if it is not a dismissal. */
   dismissed(operation: Op): string | null;
   /** A hash of the value, from 0 to 2^53 - 1, that is the same on every replica. */

@@ -4,6 +4,7 @@ import { promised } from '../base/outcome.js';
 import { decodeOperation } from '../client/session/arguments.js';
 import type { ValueCodec } from '../client/session/value-codec.js';
 import { dismissal, isPatch } from '../kv/machine/kv-conflicts.js';
+import { isWholeValue } from '../kv/machine/kv-restoring.js';
 import type { DeviceWrite, Problem } from './api.js';
 import { writeWire } from './calls.js';
 import type { DeviceCore } from './core/device-core.js';
@@ -18,7 +19,8 @@ export function restoring(operation: WireOperation): WireOperation {
   if (operation.kind === 'put' || operation.kind === 'putIfAbsent') return { ...operation, kind: 'put' };
   if (operation.kind !== 'merge') return operation;
   const { value, procedure } = operation;
-  return isPatch(fromWire(operation)) ? { kind: 'merge', value, procedure } : { kind: 'put', value };
+  if (isPatch(fromWire(operation))) return { kind: 'merge', value, procedure };
+  return isWholeValue(procedure, operation.expects !== undefined) ? { kind: 'put', value } : operation;
 }
 
 /** Dismisses a conflict at the servers, and removes it from the device's problems. */

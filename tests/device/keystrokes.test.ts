@@ -112,3 +112,21 @@ test('a device lists the conflicts of a prefix', async () => {
   await ana.sync();
   expect(await world.until(itemsOf(ana).conflicts({ prefix: '2' }))).toMatchObject([{ key: '20' }]);
 });
+
+test.each([false, true])(
+  'puts from before a device was reopened are no conflicts (the first is synced: %s)',
+  async (isSynced) => {
+    const { world, server, ana: first, ben } = await shop();
+    let ana = first;
+    for (const text of TEXTS.slice(0, 3)) {
+      await WRITES.puts(ana, text);
+      if (isSynced && ana === first) await ana.sync();
+      await ana.close();
+      ana = await world.device([server], { storage: ana.storage, net: { up: false } });
+    }
+    world.jump(DAY);
+    await WRITES.puts(ben, 'Soy drink');
+    for (const device of [ben, ana]) await device.sync();
+    expect([problemsOf(ana), server.losers().map(nameIn)]).toEqual([['Oat'], ['Oat']]);
+  },
+);

@@ -1,4 +1,4 @@
-import { readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { execa } from 'execa';
 import { expect, test } from 'vitest';
 import { CLI } from '../support/barista.js';
@@ -37,8 +37,29 @@ const REAL = SCRIPTS.filter(
 
 test('scripts pass on real replicas', () => expectToPass('processes', REAL, REAL.length));
 
-test.each(SCRIPTS)('under barista master, %s has the status of its "# exit:" comment, or else 0', async (path) => {
-  const script = readFileSync(path, 'utf8');
-  const [, status = 0] = /^# exit: (\d)$/m.exec(script) ?? [];
-  expect((await run(script)).split('\n').at(-2)).toBe(`exit ${status}`);
-});
+// `barista test` shows the log of the replicas only for a failure, and has its own exit status.
+const UNDER_MASTER = [
+  ...SCRIPTS.map((path) => [path, 'simulated']),
+  ...(isLong ? SCRIPTS : REAL.slice(0, 2)).map((path) => [path, 'processes']),
+];
+
+test.each(UNDER_MASTER)(
+  'under barista master, %s has its "# exit:" status and warns of nothing (%s)',
+  async (path, world) => {
+    const script = readFileSync(path, 'utf8');
+    const [, status = 0] = /^# exit: (\d)$/m.exec(script) ?? [];
+    const [out, err] = ['.out', '.err'].map((ending) => path.replace(/\.txt$/, ending));
+    if (world === 'processes') {
+      const { stderr, exitCode } = await execa(process.execPath, [CLI, 'master', '--world', world, path], {
+        reject: false,
+      });
+      expect(exitCode).toBe(Number(status));
+      if (!existsSync(err)) expect(stderr).toBe('');
+      return;
+    }
+    const printed = await run(script);
+    expect(printed.split('\n').at(-2)).toBe(`exit ${status}`);
+    // Warnings are among the results here.
+    if (existsSync(out) && !existsSync(err)) expect(printed).toBe(`${readFileSync(out, 'utf8')}exit ${status}\n`);
+  },
+);

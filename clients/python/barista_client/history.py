@@ -43,6 +43,8 @@ _CARRIED = {
 }
 
 _PATCHES = ("json-merge-patch@1", "json-merge-patch-existing@1")
+#: The procedures that choose among whole values. The value of any other merge is only the input of its procedure.
+_CHOOSING = ("first-wins@1", "keep-both@1", "highest@1", "lowest@1", "if-there@1", "unless-there@1")
 #: A dismissal is a merge that changes nothing. Its value is this prefix followed by the ID of the losing write.
 _DISMISSAL_PROCEDURE, _DISMISSAL = "first-wins@1", b"\0dismiss "
 
@@ -147,8 +149,8 @@ class Loser(NamedTuple):
     """A write that is to be restored or dismissed."""
 
     write: PastWrite
-    #: The procedure of a merge; None for other writes.
-    procedure: Optional[str]
+    #: None unless the write is a merge.
+    merge: Optional[ttypes.MergeOperation]
     is_late: bool
     #: The time to live of a put or put-if-absent; None if it has none.
     ttl_ms: Optional[int]
@@ -161,7 +163,7 @@ def read_loser(connection: Connection, request: ttypes.HistoryRequest) -> Option
     if not page.writes:
         return Loser(writes[0], None, False, _ttl_of(page.base.operation)) if writes else None
     given = page.writes[0]
-    return Loser(writes[-1], getattr(given.operation.merge, "procedure", None), bool(given.late), _ttl_of(given.operation))
+    return Loser(writes[-1], given.operation.merge, bool(given.late), _ttl_of(given.operation))
 
 
 def _ttl_of(operation: ttypes.Operation) -> Optional[int]:
@@ -175,12 +177,16 @@ def restoring(loser: Loser) -> Operation:
         raise BaristaError("ERR_OPTION", f"{write.stamp} is a dismissal, which has no value")
     if loser.is_late:
         raise BaristaError("ERR_OPTION", f"the {write.kind} {write.stamp} arrived late, but is still in effect")
-    if loser.procedure in _PATCHES:
-        return Operation.merge(write.operand, loser.procedure)
-    if _CARRIED[write.kind] == "value":
+    merge = loser.merge
+    if merge is not None and merge.procedure in _PATCHES:
+        return Operation.merge(write.operand, merge.procedure)
+    is_input = merge is not None and merge.procedure not in _CHOOSING and merge.expected is None and not merge.expectsAbsent
+    if _CARRIED[write.kind] == "value" and not is_input:
         return Operation.put(write.operand, ttl_ms=loser.ttl_ms)
     if write.kind != "remove" and write.fate.what not in ("overwritten", "expired", "met", "inapplicable"):
         raise BaristaError("ERR_OPTION", f"the {write.kind} {write.stamp} is still in effect and would be applied twice")
+    if merge is not None:
+        return Operation.merge(write.operand, merge.procedure, reads=merge.reads or ())
     return Operation(write.kind, write.operand)
 
 

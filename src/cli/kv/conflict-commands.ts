@@ -143,7 +143,7 @@ Examples:
   const dismiss = addWriteCommand(program, 'dismiss', 'nearest')
     .summary('remove conflicts from the list')
     .description('Removes conflicts from the output of "conflicts", at every replica. No value changes.')
-    .usage('[options] KEY TIME@ID#INCARNATION [KEY TIME@ID#INCARNATION]... | --prefix PREFIX')
+    .usage('[options] [KEY TIME@ID#INCARNATION]...')
     .argument('[KEY]', 'the key')
     .argument('[TIME@ID#INCARNATION]', 'the ID of the losing write', stamp)
     .argument('[MORE...]', 'further pairs of a key and a write ID')
@@ -152,9 +152,8 @@ Examples:
       'after',
       `
 A dismissal is a write on the key, and requires write permission. Once it is
-compacted, the losing write cannot be restored. If one conflict is given, and
-the replica no longer has its write, the command fails with ERR_GONE. If the
-command fails with several, some may be dismissed: run it again.
+compacted, the losing write cannot be restored. If the replica does not have a
+given conflict, the command dismisses the others, and fails with ERR_GONE.
 ${SILENT_HELP}
 Examples:
   barista dismiss table-4 3546816153600000@till-7#1 --at 127.0.0.1:7070
@@ -206,10 +205,11 @@ Examples:
       'after',
       `
 Restoring a write: a write that set a value becomes an unconditional put, with
-its time to live. A JSON merge patch is applied again. Any other operation is
-repeated, unless it is still in effect, as a "late" one is. If the write is
-neither in the log nor listed by "conflicts", the command fails with ERR_GONE.
-The conflict stays listed until "barista dismiss". Prints nothing.
+its time to live. A JSON merge patch is applied again. Any other operation, such
+as an increment or an add-to-list merge, is repeated, unless it is still in
+effect, as a "late" one is. If the write is neither in the log nor listed by
+"conflicts", the command fails with ERR_GONE. The conflict stays listed until
+"barista dismiss". Prints nothing, or a remark if the write has no effect.
 
 Restoring a backup: of a directory or of several files, the latest complete
 backup is used. The whole file is verified first. Afterwards, start a replica

@@ -1,3 +1,4 @@
+import { describeNoEffect } from '../../../master/format.js';
 import { BaristaError } from '../../base/errors.js';
 import {
   binary,
@@ -10,7 +11,7 @@ import {
 import { readStamp } from '../../client/session/stamp.js';
 import type { WriteReply } from '../../kv/core/messages/messages.js';
 import type { AcceptStamp } from '../../kv/core/write.js';
-import { nameStamp } from '../../kv/core/write.js';
+import { nameStamp, nameWrite } from '../../kv/core/write.js';
 import { showLines } from '../standard-streams.js';
 import type { ClientRequest } from './client-request.js';
 import { formatConflict, formatConflictJson, formatPastBase, formatPastWrite } from './conflict-format.js';
@@ -64,6 +65,12 @@ export async function resolve(request: ClientRequest, { kind, key, stamp }: Reso
   const session = resolvingSession(client, request);
   const write = await (kind === 'restore' ? session.restore(key, stamp) : session.dismiss(key, stamp));
   if (write.kind === 'missing') throw missingWritesError(write);
+  // The write is made, so a failure to learn its effect must not fail the command.
+  const effect = kind === 'restore' ? await write.effect().catch(() => null) : null;
+  if (effect?.kind === 'no-effect' && effect.rule === 'inapplicable')
+    process.stderr.write(
+      `barista: ${describeNoEffect(key, 'the restored write does not apply to the current value')}\n`,
+    );
   return write;
 }
 
@@ -95,7 +102,14 @@ export async function handleDismissAll(request: ClientRequest, { selection }: Di
   await using client = await libraryClient(request);
   const { count, last } = await resolvingSession(client, request).dismiss(selection);
   if ('prefix' in selection) await showLines([String(count)]);
-  return last === null ? 0 : accepted(request, { kind: 'accepted', stamp: last.stamp });
+  const status = last === null ? 0 : await accepted(request, { kind: 'accepted', stamp: last.stamp });
+  const given =
+    'prefix' in selection
+      ? count
+      : new Set(Array.from(selection, ({ key, lost }) => nameWrite({ key, ...lost.stamp }))).size;
+  if (count === given) return status;
+  const message = `dismissed ${count} of ${given} conflicts: the replica does not list the others`;
+  throw new BaristaError('ERR_GONE', message, { advice: 'Check the keys and write IDs with "barista conflicts".' });
 }
 
 export async function handleConflicts(request: ClientRequest, task: ConflictsTask): Promise<number> {

@@ -482,6 +482,7 @@ export type ConflictSelection = Iterable<LoserName> | { readonly prefix: string 
 
 /** The result of dismissing several conflicts. */
 export interface Dismissed {
+  /** It does not include the given conflicts that the replica did not list. */
   readonly count: number;
   /** The last write of the dismissals, to wait for their replication; null if there were none. */
   readonly last: (WriteProgress & { readonly stamp: Stamp }) | null;

@@ -58,6 +58,7 @@ import type {
   Found,
   History,
   HistoryOptions,
+  LoserName,
   Loss,
   MergeOptions,
   Missing,
@@ -116,7 +117,7 @@ import type { Session } from './session.js';
 import { SessionAttachments } from './session-attachments.js';
 import { type CollectionView, SessionCollection, SessionCounters, SessionSets, served } from './session-collection.js';
 import { type AskConflicts, pagesOf, SessionConflicts } from './session-conflicts.js';
-import { checkedLosers, checkedPrefix, dismissAll, dismissalOf, isSelection } from './session-dismissals.js';
+import { checkedLosers, checkedPrefix, dismissAll, dismissalOf, isSelection, listedOf } from './session-dismissals.js';
 import { dismissing, historyOf, historyRequestOf, restoring, writesReadIn } from './session-history.js';
 import { SessionScan } from './session-scan.js';
 import { SessionWatch } from './session-watch.js';
@@ -554,10 +555,12 @@ class ReplicaSession<V> implements Session<V> {
   /** The keys and the prefix of a selection are those that this view shows. */
   async #dismissAll(selection: ConflictSelection, options: CallOptions): Promise<Dismissed> {
     checkOptions(options, CALL_OPTIONS, 'dismiss');
+    const pagesUnder = (prefix: string) => pagesOf(this.#conflictPages(prefix, options), { kind: 'start' });
+    const inFull = ({ key, lost }: LoserName): LoserName => ({ key: this.#hidden + key, lost });
     const pages =
       Symbol.iterator in selection
-        ? [{ conflicts: checkedLosers(selection).map(({ key, lost }) => ({ key: this.#hidden + key, lost })) }]
-        : pagesOf(this.#conflictPages(this.#hidden + checkedPrefix(selection), options), { kind: 'start' });
+        ? listedOf(checkedLosers(selection).map(inFull), pagesUnder)
+        : pagesUnder(this.#hidden + checkedPrefix(selection));
     return dismissAll(pages, async (losers) => {
       // A dismissal must be ordered after the loser, or it would be compacted first.
       for (const { key, lost } of losers) this.#needs.found(key, lost.stamp, ADD_TO_NEEDS);

@@ -1,15 +1,15 @@
 import { BaristaError } from '../../base/errors.js';
 import { BATCH_PARTS_MAX } from '../../base/limits.js';
 import type { BatchPart } from '../../kv/core/messages/messages.js';
-import { nameStamp } from '../../kv/core/write.js';
+import { nameStamp, nameWrite } from '../../kv/core/write.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import { dismissal } from '../../kv/machine/kv-conflicts.js';
 import { checkOptions, checkPrefix, checkText } from './arguments.js';
 import type { ConflictSelection, Dismissed, LoserName, Stamp, WriteProgress } from './calls.js';
 import { checkedStamp } from './stamp.js';
 
-/** The most batches of dismissals that are in flight at once. */
-const BATCHES_MAX = 32;
+/** The most requests that are in flight at once. */
+const REQUESTS_MAX = 32;
 
 type Page = { readonly conflicts: readonly LoserName[] };
 /** Writes the dismissals of conflicts on different keys as one batch. */
@@ -48,14 +48,36 @@ export function dismissalOf({ key, lost }: LoserName): BatchPart<KvOperation> {
   return { key, operation: dismissal(nameStamp(lost.stamp)) };
 }
 
+/**
+ * Yields those of the conflicts that the replica lists, so that a wrong key or a repeated entry writes nothing, and is not counted.
+ * `pagesUnder` lists the conflicts of a prefix.
+ */
+export async function* listedOf(
+  conflicts: readonly LoserName[],
+  pagesUnder: (prefix: string) => AsyncIterable<Page>,
+): AsyncGenerator<Page, undefined> {
+  const nameOf = ({ key, lost }: LoserName): string => nameWrite({ key, ...lost.stamp });
+  const wanted = new Set(conflicts.map(nameOf));
+  const keys = [...new Set(conflicts.map(({ key }) => key))];
+  const listed: LoserName[] = [];
+  const search = async (key: string): Promise<void> => {
+    for await (const page of pagesUnder(key))
+      for (const { key, lost } of page.conflicts) if (wanted.delete(nameOf({ key, lost }))) listed.push({ key, lost });
+  };
+  for (let at = 0; at < keys.length && wanted.size > 0; at += REQUESTS_MAX)
+    await Promise.all(keys.slice(at, at + REQUESTS_MAX).map(search));
+  yield { conflicts: listed };
+  return undefined;
+}
+
 /** Dismisses the conflicts of each page in batches, before it takes the next page. */
 export async function dismissAll(pages: AsyncIterable<Page> | Iterable<Page>, submit: Submit): Promise<Dismissed> {
   let count = 0;
   let last: Dismissed['last'] = null;
   for await (const { conflicts } of pages) {
     const batches = batchesOf(conflicts);
-    for (let at = 0; at < batches.length; at += BATCHES_MAX) {
-      const written = await Promise.all(batches.slice(at, at + BATCHES_MAX).map(submit));
+    for (let at = 0; at < batches.length; at += REQUESTS_MAX) {
+      const written = await Promise.all(batches.slice(at, at + REQUESTS_MAX).map(submit));
       for (const write of written) if (write.stamp.acceptTime >= (last?.stamp.acceptTime ?? 0)) last = write;
     }
     count += conflicts.length;

@@ -8,8 +8,9 @@ import type {
 } from '../../kv/core/messages/history.js';
 import { VersionVector } from '../../kv/core/version-vector.js';
 import { nameStamp } from '../../kv/core/write.js';
-import { type KvOperation, kvMachine } from '../../kv/machine/kv.js';
+import { asSent, type KvOperation, kvMachine } from '../../kv/machine/kv.js';
 import { dismissal, dismissed, isPatch } from '../../kv/machine/kv-conflicts.js';
+import { isWholeValue } from '../../kv/machine/kv-restoring.js';
 import { decodeOperation, decodeValue, ttlOption } from './arguments.js';
 import type { Dismissal, History, HistoryOptions, PastBase, PastWrite, Stamp } from './calls.js';
 import type { Tolerate } from './invalid-values.js';
@@ -119,11 +120,12 @@ export function restoring(page: Page, key: string, stamp: Stamp): KvOperation {
     // A patch has only some fields of the document, so a put would remove the others.
     return { kind: 'merge', procedure: operation.procedure, value: operation.value, expects: null };
   }
+  if (operation.kind === 'merge' && isWholeValue(operation.procedure, operation.expects !== null))
+    return { kind: 'put', value: operation.value };
   switch (operation.kind) {
     case 'put':
     case 'putIfAbsent':
       return { kind: 'put', value: operation.value, ...ttlOption(operation.ttlMs) };
-    case 'merge':
     case 'total':
       return { kind: 'put', value: operation.value };
     case 'delete':
@@ -131,7 +133,7 @@ export function restoring(page: Page, key: string, stamp: Stamp): KvOperation {
     default: {
       const isLost =
         fate.kind === 'overwritten' || fate.kind === 'expired' || (fate.kind === 'no-effect' && LOST.has(fate.rule));
-      if (isLost) return operation;
+      if (isLost) return asSent(operation);
       const what = `the ${operation.kind} ${nameStamp(stamp)} was not lost (${fate.kind === 'no-effect' ? fate.rule : fate.kind})`;
       throw new BaristaError('ERR_OPTION', `${what}: restoring it would apply it twice`);
     }

@@ -176,7 +176,7 @@ export class Downloads {
     // The device may write keys that it may not read, and must not learn who else writes them.
     const { prefixes } = this.#feed.request;
     const conflicts = lost.map((it) => ({
-      ...toWireConflict(isUnder(prefixes, it.key) ? it : { ...it, winner: null }, host.feeds.core.reader),
+      ...toWireConflict(isUnder(prefixes, it.key) ? it : { ...it, winner: null }, host.feeds.core.terms.clock),
       writers: this.#writersOf(it),
     }));
     return [...lostPages(conflicts), { ...page, end }];

@@ -3,11 +3,12 @@ import { BaristaError } from '../../base/errors.js';
 import { succeed } from '../../base/outcome.js';
 import { isReservedKey } from '../../base/reserved-keys.js';
 import { type Task, until } from '../../base/task.js';
+import { acceptTimeSpan, type ClockKind } from '../../kv/core/clock.js';
 import type { Conflict, ConflictsFrom, ConflictsReply } from '../../kv/core/messages/conflict.js';
 import type { WriteState } from '../../kv/core/messages/read.js';
-import type { Reader } from '../../kv/core/reader.js';
 import { type AcceptStamp, nameStamp } from '../../kv/core/write.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
+import { restorable } from '../../kv/machine/kv-restoring.js';
 import { PROGRESS_WAIT_MS } from '../protocol/limits.js';
 import type { Answers, Request, WireConflict } from '../protocol/messages.js';
 import { isUnder, lengthOf, toWire } from '../protocol/values.js';
@@ -65,7 +66,7 @@ export class Requests {
       const reply: ConflictsReply<KvOperation> = yield* until((done) => host.conflicts(request, done));
       if (reply.kind === 'missing') throw new BaristaError('ERR_CONN', 'the replica reopened its data');
       for (const listed of reply.conflicts.filter(({ key }) => !isReservedKey(key))) {
-        const conflict = toWireConflict(listed, host.feeds.core.reader);
+        const conflict = toWireConflict(listed, host.feeds.core.terms.clock);
         if (room <= 0 || conflicts.length >= CONFLICTS_MAX) return { conflicts, more: true };
         conflicts.push(conflict);
         room -= bytesOfConflict(conflict);
@@ -79,13 +80,14 @@ export class Requests {
 
 export function toWireConflict(
   { key, lost, operation, rule, winner }: Conflict<KvOperation>,
-  reader: Pick<Reader<KvOperation, Uint8Array>, 'restorable'>,
+  clock: ClockKind,
 ): WireConflict {
+  const lasting = restorable(operation, lost.date ?? lost.stamp.acceptTime, acceptTimeSpan(clock, 1));
   const [lostBy, wonBy] = [userOfDevice(lost.client), userOfDevice(winner?.client ?? '')];
   return {
     key,
     stamp: nameStamp(lost.stamp),
-    operation: toWire(reader.restorable(operation, lost)),
+    operation: toWire(lasting),
     rule,
     lostBy,
     wonBy,

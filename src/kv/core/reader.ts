@@ -7,14 +7,13 @@ import { salvagedOf } from './anti-entropy/gaps.js';
 import type { Integration } from './anti-entropy/integration.js';
 import type { Collected } from './anti-entropy/surveyor.js';
 import { ClaimedState } from './claimed-state.js';
-import { acceptTimeSpan } from './clock.js';
 import { stampsOf } from './compaction/summary.js';
 import { Conflicts } from './conflicts/conflicts.js';
 import { historyPage } from './log/history-page.js';
 import { isExpired, missingProcedureMessage, type ValueUnder } from './log/key-history.js';
 import { LogWalk } from './log/log-walk.js';
 import type { ConflictsReply, ConflictsRequest } from './messages/conflict.js';
-import type { HistoryReply, HistoryRequest, PastBase, Stage, WriteName } from './messages/history.js';
+import type { HistoryReply, HistoryRequest, Stage, WriteName } from './messages/history.js';
 import type { ReadReply, ReadRequest } from './messages/messages.js';
 import type { MissingReply } from './messages/missing.js';
 import type {
@@ -278,15 +277,7 @@ export class Reader<Op, Value> {
     const unmet = this.unmet(request.needs);
     if (unmet !== null) return unmet;
     const { log, clock, skips } = this.#parts;
-    const stored = historyPage(log, request, (stamp) => this.#stageOf(stamp, heard), clock.timeOfDay(now));
-    const restorable = <Past extends PastBase<Op>>(it: Past): Past => ({
-      ...it,
-      operation: this.restorable(it.operation, it),
-    });
-    const shown =
-      request.only === null
-        ? stored
-        : { ...stored, base: stored.base && restorable(stored.base), writes: stored.writes.map(restorable) };
+    const shown = historyPage(log, request, (stamp) => this.#stageOf(stamp, heard), clock.timeOfDay(now));
     const basis = log.read(request.key) === null ? this.#absences.of(request.key, null) : null;
     const page = basis === null ? shown : { ...shown, basis };
     if (skips.last === null) return page;
@@ -295,12 +286,6 @@ export class Reader<Op, Value> {
       return this.#inUtc('by' in fate && fate.by ? { ...write, fate: { ...fate, by: this.#inUtc(fate.by) } } : write);
     });
     return { ...page, base: page.base && this.#inUtc(page.base), writes };
-  }
-
-  /** A total has an expiry, but no time to live. So that a restored one expires, it gets the time that its last write left it. */
-  restorable(operation: Op, { stamp, date = stamp.acceptTime }: WriteName): Op {
-    const { log, clock } = this.#parts;
-    return log.rules.machine.restorable(operation, (expires) => (expires - date) / acceptTimeSpan(clock.kind, 1));
   }
 
   /** Returns the next changes for a watch. */

@@ -173,7 +173,7 @@ export class Replica<Op, Value> {
       isWhole: terms.history === 'whole',
       uptime,
       areMembersCurrent: () => this.membership.areCurrent,
-      namesOverwritten: (of) => this.membership.isCurrent(of),
+      namesOverwritten: (of) => this.membership.isCurrent(of) || !this.membership.isMixed,
       prunes: () => !trust?.own(),
       mayBeOmitted: (of) => trust?.isRestricted(replicaIdOf(of)) === true,
       beforeChange: (key, write) => {

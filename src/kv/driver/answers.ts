@@ -2,12 +2,15 @@ import { BaristaError, toBaristaError } from '../../base/errors.js';
 import { compareIds, type ReplicaId } from '../../base/ids.js';
 import { type Done, fail, outcomeOf, succeed } from '../../base/outcome.js';
 import type { Answering } from '../core/calls.js';
+import { acceptTimeSpan } from '../core/clock.js';
 import { PAGE_BYTES_MAX, type StoreReply } from '../core/messages/admin.js';
+import type { PastBase } from '../core/messages/history.js';
 import type { FoundValue, HoldsReply } from '../core/messages/read.js';
 import type { Heard } from '../core/reader.js';
 import { type AcceptStamp, hasSameStamp, type Write, withDate } from '../core/write.js';
 import { Feeds } from '../feed/feeds.js';
 import { type KvOperation, kvMachine } from '../machine/kv.js';
+import { restorable } from '../machine/kv-restoring.js';
 import type { ReadContext } from './context.js';
 import { DigestHandler } from './digest-handler.js';
 import type { Link } from './link.js';
@@ -154,7 +157,15 @@ export class Answers {
 
   readonly history: Calls['history'] = (request, done) => {
     if (this.#refuses(done)) return;
-    const reply = this.#core.reader.history(request, this.#parts.heard(), this.#parts.clock.now());
+    let reply = this.#core.reader.history(request, this.#parts.heard(), this.#parts.clock.now());
+    // A single write is asked for in order to restore it.
+    if (reply.kind === 'history' && request.only !== null) {
+      const ticksPerMs = acceptTimeSpan(this.#core.terms.clock, 1);
+      const lasting = <Past extends PastBase<KvOperation>>(it: Past): Past => {
+        return { ...it, operation: restorable(it.operation, it.date ?? it.stamp.acceptTime, ticksPerMs) };
+      };
+      reply = { ...reply, base: reply.base && lasting(reply.base), writes: reply.writes.map(lasting) };
+    }
     const bytes = reply.kind === 'history' ? sizeOf(reply.base ? [reply.base, ...reply.writes] : reply.writes) : 0;
     // The reply says that each write is durable here, so it waits for every change.
     this.#parts.gate.answer(done, succeed(reply), 'anything', bytes);

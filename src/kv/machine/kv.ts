@@ -76,11 +76,6 @@ export function kvMachineWith(procedures: Procedures): StateMachine<KvOperation,
     },
     isPatch,
     hasFieldLeft,
-    restorable: (operation, ttlMsOf) => {
-      if (operation.kind !== 'total' || operation.expires === undefined) return operation;
-      const { value, expires } = operation;
-      return { kind: 'put', value, ttlMs: Math.min(Math.max(Math.ceil(ttlMsOf(expires)), 1), TTL_MS_MAX), expires };
-    },
     dismissed,
     digest: (value) => {
       const digest = new Digest();
@@ -114,7 +109,7 @@ function areSame(a: KvOperation, b: KvOperation): boolean {
 }
 
 /** The operation as the client sent it. A retry does not carry what the accepting replica added. */
-function asSent(operation: KvOperation): KvOperation {
+export function asSent(operation: KvOperation): KvOperation {
   if (operation.kind === 'merge' && operation.exact === true) {
     const { exact: _, ...sent } = operation;
     return sent;

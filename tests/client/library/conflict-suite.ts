@@ -206,6 +206,21 @@ export function runConflictSuite(make: () => LibraryWorld): void {
         expect(await sessions.conflicts({ prefix: 'stays/' }).toArray()).toMatchObject([{ lost: { stamp: lost } }]);
     });
 
+    test('restore a merge by its procedure, unless its value is a whole one', async () => {
+      const [ana, ben] = [a.sessions.session({ codec: json() }), b.sessions.session({ codec: json() })];
+      const added = await stampOf(ana.merge('merges/list', 'a', 'add-to-list@1'));
+      const chosen = await stampOf(ana.merge('merges/score', 5, 'highest@1'));
+      expect(await errorOf(ana.restore('merges/list', added))).toMatchObject({ code: 'ERR_OPTION' });
+      await nextMoment();
+      await ben.put('merges/list', ['b', 'c']);
+      await ben.put('merges/score', 7);
+      await exchange();
+      await ana.restore('merges/list', added);
+      await ana.restore('merges/score', chosen);
+      expect(await ana.get('merges/list')).toMatchObject({ value: ['b', 'c', 'a'] });
+      expect(await ana.get('merges/score')).toMatchObject({ value: 5 });
+    });
+
     test('are counted, and are dismissed by a list or by a prefix', async () => {
       const seats = a.sessions.session().collection('seat/');
       const keys = Array.from({ length: 150 }, (_, i) => `${i % 2 === 0 ? 'a' : 'b'}${i % 140}`);
@@ -216,7 +231,11 @@ export function runConflictSuite(make: () => LibraryWorld): void {
       const some = (await seats.conflicts({ prefix: 'a' }).toArray()).slice(0, 5);
       for (const wrong of [{}, { prefix: 1 }, { prefx: 'a' }, [...some, { key: 'a0' }], [null]])
         expect(await errorOf(seats.dismiss(wrong))).toMatchObject({ code: 'ERR_OPTION' });
-      expect(await seats.dismiss(some)).toMatchObject({ count: 5 });
+      // These have the whole keys, which mean nothing in the collection.
+      const whole = await a.sessions.conflicts({ prefix: 'seat/a1' }).toArray();
+      expect(await seats.dismiss(whole)).toEqual({ count: 0, last: null });
+      expect(await seats.dismiss([...some, ...some])).toMatchObject({ count: 5 });
+      expect(await seats.dismiss(some)).toMatchObject({ count: 0 });
       expect(await counts()).toEqual([145, 70]);
       expect(await seats.dismiss({ prefix: 'a' })).toMatchObject({ count: 70 });
       expect(await counts()).toEqual([75, 0]);

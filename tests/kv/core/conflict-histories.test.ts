@@ -100,3 +100,13 @@ test('a peer prunes the updates of clients that take turns as their own replica 
   }
   expect([a.logSize, log(b), conflictsOf(b)]).toEqual([12, log(a), []]);
 });
+
+test('a new replica knows that an overwritten write was concurrent, before it has met the replica of the winner', () => {
+  const [a, b] = clusterOf(['a', 'b']);
+  a.accept(put('ana', 1, 'k', 'ana'), 0);
+  b.accept(put('ben', 1, 'k', 'ben'), 0);
+  pull(a, b);
+  const [newcomer] = clusterOf(['c']);
+  pull(newcomer, a);
+  expect(conflictsOf(newcomer)).toMatchObject([{ concurrent: 'yes' }]);
+});

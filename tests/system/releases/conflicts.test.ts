@@ -68,6 +68,10 @@ test('the conflicts and the cursors of 0.3.0 survive the upgrade, and a kill', a
   for (const wrong of [[], ['a'], [...pairs, 'b'], [...pairs, 'b', 'c'], [...pairs, '--prefix', 'a']])
     expect(await run('dismiss', ...wrong)).toMatchObject({ status: 2 });
   expect(await run('dismiss', ...pairs)).toMatchObject({ status: 0, out: '' });
+  expect(await run('dismiss', ...pairs)).toMatchObject({
+    status: 1,
+    error: expect.stringContaining('dismissed 0 of 2'),
+  });
   expect(await run('conflicts', '--count', '--json')).toMatchObject({ out: '{"count":3}\n' });
   expect(await run('dismiss', '--prefix', '', '--replicated', '1')).toMatchObject({ status: 0, out: '3\n' });
   expect(await run('conflicts')).toMatchObject({ status: 0, out: '' });

@@ -1,12 +1,16 @@
-import { compareKeys } from '../../../base/ids.js';
-import { iterable } from '../compaction/archive.js';
+import { compareKeys, type Origin } from '../../../base/ids.js';
+import { type Archive, iterable } from '../compaction/archive.js';
 import { needsReplay, unfold } from '../compaction/trail.js';
+import type { CoreLimits } from '../limits.js';
 import { names, replaces } from '../log/causality.js';
 import { mayBeOverruled } from '../log/effects.js';
-import type { WriteLog } from '../log/write-log.js';
+import type { KeyRules } from '../log/key-rules.js';
+import type { WindowedLog } from '../log/key-window.js';
 import type { Conflict } from '../messages/conflict.js';
+import type { ReplicaStorage } from '../ports.js';
 import { VersionVector } from '../version-vector.js';
-import { type AcceptStamp, hasSameStamp, nameStamp, type StampOrder, type Write } from '../write.js';
+import { type AcceptStamp, hasSameStamp, nameStamp, type StampOrder, type Write, type WriteId } from '../write.js';
+import type { Ledger } from './ledger.js';
 import { conflictOf, losersOf, retractedBy, withInputs } from './losers.js';
 import { tailOf } from './tail.js';
 
@@ -19,6 +23,25 @@ const NO_WRITE = Number.POSITIVE_INFINITY;
 
 /** A conflict without its operation, which may be large. */
 export type Listed = Omit<Conflict<never>, 'operation'>;
+
+/** The part of the write log that the index uses. */
+interface IndexedLog<Op, Value> extends WindowedLog<Op, Value> {
+  readonly storage: Pick<ReplicaStorage<Op>, 'history' | 'base' | 'origins' | 'run' | 'size'>;
+  readonly order: StampOrder;
+  readonly limits: CoreLimits;
+  readonly archive: Archive<Op>;
+  readonly ledger: Ledger<Op, Value>;
+  readonly options: { readonly namesOverwritten: (origin: Origin) => boolean };
+  readonly seen: VersionVector;
+  readonly replaced: VersionVector;
+  readonly baseTime: number;
+  readonly claims: number;
+  get(id: WriteId): Write<Op> | undefined;
+  hasBeyond(vector: VersionVector): boolean;
+  readsOthers(key: string): boolean;
+  dependentsOf(key: string, write: AcceptStamp | null): readonly Write<Op>[];
+  rulesUnder(isThere: (write: Write<Op>) => boolean): KeyRules<Op, Value>;
+}
 
 /** The conflicts of one key. */
 interface KeyConflicts {
@@ -37,7 +60,7 @@ interface KeyConflicts {
  * Only two things are stored: the names of the keys with conflicts in the log, and the vector `judged`.
  */
 export class ConflictIndex<Op, Value> {
-  readonly #log: WriteLog<Op, Value>;
+  readonly #log: IndexedLog<Op, Value>;
   readonly #keys = new Map<string, KeyConflicts>();
   /** The keys to judge, each with the earliest accept time of its new writes; 0 if anything may have changed. */
   readonly #changed = new Map<string, number>();
@@ -59,7 +82,7 @@ export class ConflictIndex<Op, Value> {
   /** All open conflicts in the order of a listing; null after a change. */
   #sorted: readonly Listed[] | null = null;
 
-  constructor(log: WriteLog<Op, Value>, judged: VersionVector | undefined) {
+  constructor(log: IndexedLog<Op, Value>, judged: VersionVector | undefined) {
     this.#log = log;
     this.#judged = judged?.clone() ?? new VersionVector();
     this.#walked = log.storage.size === 0 ? null : this.#judged.clone();
@@ -99,7 +122,7 @@ export class ConflictIndex<Op, Value> {
   inserted(write: Write<Op>, position: number): void {
     const log = this.#log;
     this.#unsaved += 1;
-    if (log.dependencies !== null) for (const { key } of log.dependentsOf(write.key, write)) this.#mark(key, 0);
+    for (const { key } of log.dependentsOf(write.key, write)) this.#mark(key, 0);
     // Dropping a value replaces a claimed write by its name, and changes no conflict.
     if (this.#isUpdate(write, position) || (write.replaced === true && log.seen.includes(write))) return;
     if (this.#judged.includes(write)) this.rewritten(write.key);
@@ -294,6 +317,6 @@ export class ConflictIndex<Op, Value> {
 }
 
 /** The order of a listing. The parts of a batch share a stamp. */
-export function compareLosers(a: Listed, b: Listed, order: StampOrder): number {
+function compareLosers(a: Listed, b: Listed, order: StampOrder): number {
   return order(a.lost.stamp, b.lost.stamp) || compareKeys(a.key, b.key);
 }

@@ -2,7 +2,7 @@ import { isDeviceClient } from '../../../base/device-id.js';
 import type { Origin } from '../../../base/ids.js';
 import { stampsOf } from '../compaction/summary.js';
 import { needsReplay, replayOf, unfold } from '../compaction/trail.js';
-import { hasSeen, knows, sparedBy } from '../log/causality.js';
+import { hasSeen, knows, names, sparedBy } from '../log/causality.js';
 import { mayBeOverruled } from '../log/effects.js';
 import { positionOf } from '../log/key-history.js';
 import type { KeyRules } from '../log/key-rules.js';
@@ -136,7 +136,8 @@ function losersOver<Op, Value>(
       if (by === null || outcome.rule === 'anew') continue;
       if (isBlind) deferred.push({ write, by: by.stamp });
       // A writer that had only this copy of a retried write has seen the write.
-      const hadNoFirst = ({ over }: Write<Op>): boolean => isBlind || over === undefined || order(over, by.stamp) < 0;
+      const hadNoFirst = (it: Write<Op>): boolean =>
+        names(it, write, isBlind, order) && (isBlind || it.over === undefined || order(it.over, by.stamp) < 0);
       if (outcome.rule === 'repeat') for (const namer of namers.filter(hadNoFirst)) later.addName(by.stamp, namer);
       continue;
     }

@@ -1,7 +1,6 @@
 import { countBefore } from '../../../base/maps.js';
 import { knows } from '../log/causality.js';
-import { type KeyWindow, windowFrom } from '../log/key-window.js';
-import type { WriteLog } from '../log/write-log.js';
+import { type KeyWindow, type WindowedLog, windowFrom } from '../log/key-window.js';
 import { VersionVector } from '../version-vector.js';
 import type { Write } from '../write.js';
 import { SUCCESSORS_MAX } from './later-writes.js';
@@ -10,7 +9,7 @@ import { SUCCESSORS_MAX } from './later-writes.js';
  * The end of a key's history, if the new writes at or after the accept time `from` can change no conflict before it; else null.
  * So a busy counter, or a document that is being typed, is not replayed whole each time it is judged.
  */
-export function tailOf<Op, Value>(log: WriteLog<Op, Value>, key: string, from: number): KeyWindow<Op> | null {
+export function tailOf<Op, Value>(log: WindowedLog<Op, Value>, key: string, from: number): KeyWindow<Op> | null {
   const { isBlind, isPatch } = log.rules.machine;
   const history = log.storage.history(key);
   let start = countBefore(history.length, (at) => (history[at] as Write<Op>).acceptTime < from);

@@ -51,10 +51,17 @@ function place<Op, Value>(log: WriteLog<Op, Value>, write: Write<Op>, knowledge:
   const { isBlind, isPatch } = log.rules.machine;
   if (key.startsWith(MARK_KEYS) || !(isBlind(operation) || isPatch(operation))) return write;
   const entry = { base: log.storage.base(key) ?? log.archive.tombstone(key), history: log.storage.history(key) };
-  const placed = withCausality(write, causalityOf(log, knownTo(log, write, entry, knowledge), write, after));
+  let placed = withCausality(write, causalityOf(log, knownTo(log, write, entry, knowledge), write, after));
   if (!isBlind(operation)) return placed;
   const takesEffect = (position: number): boolean => log.histories.takesEffect(key, position);
   const spared = sparedBy(placed, log.order);
+  const isOwn = (it: Write<Op> | undefined): boolean =>
+    it !== undefined && (it.client === client || knowledge.isEarlier(it));
+  // A write replaces only those of its own writer. It names one from before the device was reopened, also if that was overruled.
+  const previous = entry.history.findLast(isOwn);
+  const isReopened = previous !== undefined && previous.client !== client && isBlind(previous.operation);
+  if (isReopened && previous.acceptTime > spared && (placed.over === undefined || log.order(placed.over, previous) < 0))
+    placed = withCausality(placed, { over: stampOf(previous) });
   const last = entry.history.findLast((it, at) => isBlind(it.operation) && takesEffect(at)) ?? entry.base;
   if (isOverruledNow(log, write, entry, knowledge.times.get(key) ?? 0)) {
     // It overwrites nothing, so it must spare the put that the value begins with, and the input of any operation.
@@ -62,7 +69,7 @@ function place<Op, Value>(log: WriteLog<Op, Value>, write: Write<Op>, knowledge:
     const spares = Math.max(spared, entry.history.findLast(isSpared)?.acceptTime ?? 0);
     // Its own earlier write is no conflict if that is all that the device saw.
     const { over } = placed;
-    const isOverOwn = over !== undefined && log.get({ ...over, key })?.client === client;
+    const isOverOwn = over !== undefined && isOwn(log.get({ ...over, key }));
     return overruled(withCausality(write, { ...(spares > 0 && { spares }), ...(isOverOwn && { over }) }));
   }
   const isDeleted = last !== null && last.client !== client && log.rules.machine.isDelete(last.operation);

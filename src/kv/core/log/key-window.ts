@@ -1,12 +1,21 @@
 import { needsReplay } from '../compaction/trail.js';
+import type { ReplicaStorage } from '../ports.js';
 import { marked, type Write } from '../write.js';
 import type { ValueUnder } from './key-history.js';
-import type { WriteLog } from './write-log.js';
+import type { KeyRules } from './key-rules.js';
+import type { LongHistories } from './long-histories.js';
 
 /** A history with fewer writes than this is always used whole. */
 const LONG_MIN = 512;
 /** How many writes before and after the requested ones are searched for the bounds of a window. */
 const BESIDE_MAX = 4_096;
+
+/** The part of the write log that windows are taken from. */
+export interface WindowedLog<Op, Value> {
+  readonly storage: Pick<ReplicaStorage<Op>, 'history' | 'base'>;
+  readonly rules: KeyRules<Op, Value>;
+  readonly histories: LongHistories<Op, Value>;
+}
 
 /** A part of a key's history that suffices to compute the outcomes of some writes in it. */
 export interface KeyWindow<Op> {
@@ -23,7 +32,7 @@ export interface KeyWindow<Op> {
  * The part of the history that decides the outcomes of the writes in `[from, to)`: between the surrounding blind writes
  * if possible, else all of it.
  */
-export function windowOf<Op, Value>(log: WriteLog<Op, Value>, key: string, from: number, to: number): KeyWindow<Op> {
+export function windowOf<Op, Value>(log: WindowedLog<Op, Value>, key: string, from: number, to: number): KeyWindow<Op> {
   const { storage, rules } = log;
   const history = storage.history(key);
   const whole = { base: storage.base(key), writes: history, start: 0, isSure: false };
@@ -54,7 +63,7 @@ export function windowOf<Op, Value>(log: WriteLog<Op, Value>, key: string, from:
 }
 
 /** The part of the history from `start` on, with the value before it; null if that does not decide its outcomes. */
-export function windowFrom<Op, Value>(log: WriteLog<Op, Value>, key: string, start: number): KeyWindow<Op> | null {
+export function windowFrom<Op, Value>(log: WindowedLog<Op, Value>, key: string, start: number): KeyWindow<Op> | null {
   const history = log.storage.history(key);
   const writes = history.slice(start);
   if (!isDivisible(log, log.storage.base(key), history) || !writes.every(log.histories.surelyTakesEffect(key)))
@@ -66,7 +75,7 @@ export function windowFrom<Op, Value>(log: WriteLog<Op, Value>, key: string, sta
 
 /** True if the history is long, and its writes apply in order to the base. */
 function isDivisible<Op, Value>(
-  { rules }: WriteLog<Op, Value>,
+  { rules }: WindowedLog<Op, Value>,
   base: Write<Op> | null,
   history: readonly Write<Op>[],
 ): boolean {
@@ -76,7 +85,7 @@ function isDivisible<Op, Value>(
 }
 
 /** Returns a write that sets the value; undefined if this replica cannot compute the value. */
-function baseOf<Op, Value>(log: WriteLog<Op, Value>, value: ValueUnder<Op, Value>): Write<Op> | null | undefined {
+function baseOf<Op, Value>(log: WindowedLog<Op, Value>, value: ValueUnder<Op, Value>): Write<Op> | null | undefined {
   if (value === null) return null;
   if (value.kind === 'unknown') return undefined;
   return marked({ ...value.last, operation: log.rules.machine.total(value.value, value.expires) }, false, false);

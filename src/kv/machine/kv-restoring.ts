@@ -1,0 +1,24 @@
+import { TTL_MS_MAX } from '../../base/limits.js';
+import type { KvOperation } from './kv-operation.js';
+
+/** The built-in procedures that choose among whole values. Running one again would make the same choice. */
+const CHOOSING = /^(first-wins|keep-both|highest|lowest|if-there|unless-there)@1$/;
+
+/**
+ * True if the value of a merge, other than a patch, is a whole value of its key, so that a put restores it. Otherwise it is the
+ * input of the procedure, such as one element of a list, and the merge must be repeated.
+ */
+export function isWholeValue(procedure: string, hasExpectation: boolean): boolean {
+  return hasExpectation || CHOOSING.test(procedure);
+}
+
+/**
+ * A total has an expiry, but no time to live. Returns it as a put with the time that it had left at `date`, so that it expires
+ * when it is restored. Dates count `ticksPerMs`. Any other operation is returned as it is.
+ */
+export function restorable(operation: KvOperation, date: number, ticksPerMs: number): KvOperation {
+  if (operation.kind !== 'total' || operation.expires === undefined) return operation;
+  const { value, expires } = operation;
+  const ttlMs = Math.min(Math.max(Math.ceil((expires - date) / ticksPerMs), 1), TTL_MS_MAX);
+  return { kind: 'put', value, ttlMs, expires };
+}

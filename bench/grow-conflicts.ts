@@ -8,7 +8,7 @@ const BATCH_PARTS = 100;
 /** The time to list 300 conflicts and count them, among this many keys in the log, in milliseconds. */
 export async function conflictsAmong(keys: number): Promise<{ readonly running: number; readonly restarted: number }> {
   const dataDir = freshPath('conflicts');
-  const first = await startServer({ id: 'a', dataDir });
+  const first = await startServer({ id: 'a', dataDir, antiEntropy: '1s' });
   const running = await timedAt(first, async (client) => {
     const session = client.session({ guarantees: [], timeoutMs: 60_000 });
     for (let at = 0; at < keys; at += BATCH_PARTS) {
@@ -21,7 +21,7 @@ export async function conflictsAmong(keys: number): Promise<{ readonly running: 
   // The index is stored after each compaction, which runs every 10 seconds.
   await new Promise((resolve) => setTimeout(resolve, 12_000));
   await first.kill();
-  const second = await startServer({ id: 'a', dataDir });
+  const second = await startServer({ id: 'a', dataDir, antiEntropy: '1s' });
   const restarted = await timedAt(second, async () => undefined);
   await second.kill();
   return { running, restarted };

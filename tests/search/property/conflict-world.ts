@@ -83,7 +83,7 @@ export class World {
   /** Covers the writes that a replica may have compacted. */
   #old = new VersionVector();
   #hasCompacted = false;
-  /** The keys on which a device has overwritten old operations unseen. If they are compacted, they lose as one total. */
+  /** The keys with old operations, on which a device has overwritten old writes unseen. If compacted, they lose as one total. */
   readonly #totalled = new Set();
 
   constructor(history: 'pruned' | 'whole') {
@@ -201,9 +201,9 @@ export class World {
         { key, operation },
         { key: MARK_KEYS + client, operation: { kind: 'put', value: new Uint8Array() } },
       ];
-      const isUnseen = (it) =>
-        it.key === key && this.#old.includes(it) && !seen.includes(it) && !kvMachine.isBlind(it.operation);
-      if (kvMachine.isBlind(operation) && [...this.#writes.values()].some(isUnseen)) this.#totalled.add(key);
+      const old = [...this.#writes.values()].filter((it) => it.key === key && this.#old.includes(it));
+      const hasUnseenTotal = old.some((it) => !seen.includes(it)) && old.some((it) => !kvMachine.isBlind(it.operation));
+      if (kvMachine.isBlind(operation) && hasUnseenTotal) this.#totalled.add(key);
       const knowledge = { times: new Map([[key, saw]]), seen, isEarlier: () => false };
       this.#accept(replica, {
         client,
@@ -251,31 +251,22 @@ export class World {
     const listed = new Set(conflicts.map(nameOf));
     const rules = { machine: kvMachine, order, retryWindow: 0, mayJump: true };
     const keys = this.#exactKeys;
-    // A loss against a base is recorded when its other write arrives, before that is claimed.
-    const early = new Set(
-      conflicts.filter(({ winner }) => winner !== null && !seen.includes(winner.stamp)).map(nameOf),
-    );
-    const whole = keys
-      .flatMap((key) =>
-        losersOf(
-          null,
-          writes.filter((it) => it.key === key),
-          rules,
-          false,
-        ),
-      )
-      .map(({ write }) => nameWrite(write))
-      .filter((name) => !dismissals.has(name) && !early.has(name));
-    expect(
-      conflicts
-        .filter(({ key }) => keys.includes(key))
-        .map(nameOf)
-        .filter((name) => !early.has(name))
-        .sort(),
-      `the conflicts at ${replica.id}, and those of the whole history`,
-    ).toEqual(whole.sort());
+    // A write is compared with the base of its key when it arrives, before it is claimed.
+    const isEarly = (key) =>
+      replica.base > 0 && [...replica.log(null)].some((it) => it.key === key && !seen.includes(it));
+    for (const key of keys.filter((it) => !isEarly(it))) {
+      const losers = losersOf(
+        null,
+        writes.filter((it) => it.key === key),
+        rules,
+        false,
+      );
+      const whole = losers.map(({ write }) => nameWrite(write)).filter((name) => !dismissals.has(name));
+      const own = conflicts.filter((it) => it.key === key).map(nameOf);
+      expect(own, `the conflicts at ${replica.id}, and those of the whole history`).toEqual(whole);
+    }
     for (const [name, vector] of this.#final) {
-      if (seen.dominates(vector) && !dismissals.has(name) && !this.#isReplacedByDevice(name, writes))
+      if (seen.dominates(vector) && !dismissals.has(name) && !this.#isReplacedByDevice(name))
         expect(listed, 'a stable conflict stays').toContain(name);
     }
     const isStable = (named) => named === null || replica.reader.stateOf(named.stamp, NOTHING_HEARD).stable;
@@ -289,10 +280,10 @@ export class World {
   }
 
   /** True if a device has a later write on the key of its own losing write. It may have made that before it saw the winner. */
-  #isReplacedByDevice(name, writes): boolean {
+  #isReplacedByDevice(name): boolean {
     const lost = this.#writes.get(name);
     const isLater = (it) => it.client === lost.client && it.key === lost.key && order(it, lost) > 0;
-    return !this.#known.has(name) && writes.some(isLater);
+    return !this.#known.has(name) && [...this.#writes.values()].some(isLater);
   }
 
   /** Judges a conflict by what the replicas really had, not by what the writes record. */

@@ -284,7 +284,7 @@ export class ConflictIndex<Op, Value> {
     if (isContested || this.#stored.has(key)) this.#unstored.add(key);
     if (before === undefined && !isContested && kept.length === 0) return;
     const dismissed = new Set(history.map(({ operation }) => rules.machine.dismissed(operation)));
-    const retracted = retractedBy(claimed, kept, rules);
+    const retracted = retractedBy({ base: log.storage.base(key), history: claimed }, kept, rules);
     const open = [
       ...kept.filter((conflict) => !retracted.has(conflict)),
       ...logged.filter(({ lost }) => ledger.find(key, lost.stamp) === undefined),

@@ -79,6 +79,11 @@ export class LaterWrites<Op, Value> {
     this.#patchesByOrigin.set(write.origin, own);
   }
 
+  /** Notes that the later patches apply to another value, because the earlier one has expired. */
+  forgetRivals(): void {
+    this.#patchesByOrigin.clear();
+  }
+
   /** The later puts and deletes that name the write. The caller asks once for each write that is not replaced. */
   namersOf(write: Write<Op>): readonly Write<Op>[] {
     const { machine, order } = this.#rules;

@@ -1,15 +1,6 @@
 import { deviceOfClient, isDeviceClient, MARK_KEYS } from '../../../base/device-id.js';
 import type { Archive } from '../compaction/archive.js';
-import {
-  anchored,
-  commutes,
-  isIncluded,
-  isOneWrite,
-  isRepeat,
-  join,
-  latestOf,
-  summaryOf,
-} from '../compaction/summary.js';
+import { anchored, commutes, isIncluded, isRepeat, join, latestOf, summaryOf } from '../compaction/summary.js';
 import { floorUnder, needsReplay, unfold } from '../compaction/trail.js';
 import type { CoreLimits } from '../limits.js';
 import { knows, names } from '../log/causality.js';
@@ -172,6 +163,8 @@ export class Ledger<Op, Value> {
   deleteBefore([first]: readonly Write<Op>[]): Write<Op> | null {
     const { archive, rules } = this.#log;
     const tombstone = first === undefined ? null : archive.tombstone(first.key);
+    // Operations without effect leave a tombstone too, on a key that was never written.
+    if (tombstone?.summary?.anchor === null) return null;
     return first && tombstone && rules.order(tombstone, first) < 0 ? marked(tombstone, false, false) : null;
   }
 
@@ -181,7 +174,7 @@ export class Ledger<Op, Value> {
     const { order } = rules;
     const { isBlind, isPatch, dismissed } = rules.machine;
     const last = history[count - 1] as Write<Op>;
-    for (const { key, lost } of retractedBy(history, this.on(last.key), rules))
+    for (const { key, lost } of retractedBy({ base: stored, history }, this.on(last.key), rules))
       this.#remove(nameWrite({ key, ...lost.stamp }));
     const isAlone = history.length === 1 && !needsReplay(stored, last, rules);
     if (isAlone && isBlind(last.operation) && !isOverruled(last, rules.machine)) return;
@@ -246,12 +239,7 @@ export class Ledger<Op, Value> {
     }
     if (order(write, latestOf(base, order)) > 0) {
       // The write follows the base, which loses only to the first put or delete after it, and only if that had not seen it.
-      // A device may have had later operations of the base's origin without its put.
-      const hasSeenBase =
-        isOneWrite(base) && isDeviceClient(write.client)
-          ? names(write, base, true, order) || (write.over !== undefined && order(write.over, base) > 0)
-          : knows(write, base);
-      if (!isBlind || isKnown || hasSeenBase || machine.isDelete(base.operation)) return;
+      if (!isBlind || isKnown || this.#hasSeenBase(write, base) || machine.isDelete(base.operation)) return;
       if (isExpired(startOf(base, rules), dateOf(write))) return;
       const isBetween = (other: Write<Op>): boolean => order(base, other) < 0 && order(other, write) < 0;
       const overwrites = (other: Write<Op>): boolean =>
@@ -277,6 +265,18 @@ export class Ledger<Op, Value> {
       // It is applied after the operations that it precedes, so the value may differ from that of the sorted log.
       this.#listMisplaced(write, base, machine.effectOf(write.operation) === 'seed' ? 'inapplicable' : 'late');
     }
+  }
+
+  /** True if the writer of a put or delete had the base. A device may have had its own later operations, but not the others. */
+  #hasSeenBase(write: Write<Op>, base: Write<Op>): boolean {
+    const { rules } = this.#log;
+    if (!isDeviceClient(write.client)) return knows(write, base);
+    const { anchor, shares } = summaryOf(base, rules);
+    const { over } = write;
+    const isPut = anchor !== null && anchor.written === undefined;
+    const hadPut =
+      !isPut || names(write, anchor, true, rules.order) || (over !== undefined && rules.order(over, anchor) > 0);
+    return hadPut && (shares.length === 0 || knows(write, base));
   }
 
   /** Records the conflicts between a base and the operations in another replica's trail. `held` are its own writes. */

@@ -95,7 +95,7 @@ function losersOver<Op, Value>(
   // Another replica may have pruned the replaced puts and deletes, so no outcome may depend on them.
   const isPrunable = (write: Write<Op>): boolean => replaced.has(write) && machine.isBlind(write.operation);
   const kept = replaced.size === 0 ? history : history.filter((write) => !isPrunable(write));
-  const { writes: outcomes, overruled } = outcomesOf(base, kept, rules, 0, isSure);
+  const { writes: outcomes, overruled, restarting } = outcomesOf(base, kept, rules, 0, isSure);
   const losers: Loser<Op>[] = [];
   const later = new LaterWrites(rules);
   /** The next put or delete that takes effect. */
@@ -147,6 +147,7 @@ function losersOver<Op, Value>(
     const loss = canLose ? lossOf(write, { outcome, isOverruled, isIntact, namers, overwriter }, later) : null;
     if (loss !== null) losers.push({ write, ...loss, causes: deferred.map((it) => it.by) });
     if (machine.isPatch(operation)) later.addPatch(write);
+    if (restarting.has(write)) later.forgetRivals();
     if (isOverruled) addOverruled(write);
     else if (isBlind) {
       add(write);
@@ -232,14 +233,18 @@ export function withInputs<Op, Value>(
  * it can show long after a loss that it had replaced the loser before it saw the winner.
  */
 export function retractedBy<Op, Value>(
-  history: readonly Write<Op>[],
+  { base, history: logged }: KeyEntry<Op>,
   conflicts: readonly Conflict<Op>[],
   rules: KeyRules<Op, Value>,
 ): ReadonlySet<Conflict<Op>> {
   const { machine, order } = rules;
   const retracted = new Set<Conflict<Op>>();
   const [replacers, later] = [new Replacers<Op>(order), new LaterWrites(rules)];
-  const writes = conflicts.length === 0 ? [] : [...history];
+  if (conflicts.length === 0) return retracted;
+  // A patch in the log may set the last of the loser's fields, after patches in the trail have set the others.
+  const hasPatch = logged.some(({ operation }) => machine.isPatch(operation));
+  const history = hasPatch ? replayOf(base, logged, rules).history : logged;
+  const writes = [...history];
   for (const conflict of conflicts.toSorted((a, b) => order(b.lost.stamp, a.lost.stamp))) {
     const { key, lost, operation, rule, winner } = conflict;
     for (let next = writes.at(-1); next !== undefined && order(next, lost.stamp) > 0; next = writes.at(-1)) {
@@ -251,15 +256,16 @@ export function retractedBy<Op, Value>(
     }
     if (winner === null || rule === 'late' || machine.isTotal(operation)) continue;
     const write = { ...lost.stamp, client: lost.client, clientTime: 0, key, operation };
-    // A write of an earlier release does not say what it spares.
-    const isReplaced = replacers.of(write).some((it) => it.spares !== undefined || !hasSeen(it, winner.stamp));
+    const there = history[positionOf(history, winner.stamp, order)];
+    const won = there !== undefined && hasSameStamp(there, winner.stamp) ? there : null;
+    // A write of an earlier release does not say what it spares. It must not retract a conflict that is compacted whole.
+    const isReplaced = replacers
+      .of(write)
+      .some((it) => won !== null || it.spares !== undefined || !hasSeen(it, winner.stamp));
     const namers = later.namersOf(write).filter((it) => !hasSameStamp(it, winner.stamp));
     const isNamed = namers.length > 0 && rule === 'overwritten' && !machine.isPatch(operation);
-    const won = history[positionOf(history, winner.stamp, order)];
-    const isRival =
-      rule === 'overwritten' && won !== undefined && hasSameStamp(won, winner.stamp) && machine.isPatch(won.operation);
-    if (isReplaced || isNamed || later.excuses(write, namers, winner.stamp, isRival ? won.operation : null))
-      retracted.add(conflict);
+    const rival = rule === 'overwritten' && won !== null && machine.isPatch(won.operation) ? won.operation : null;
+    if (isReplaced || isNamed || later.excuses(write, namers, winner.stamp, rival)) retracted.add(conflict);
   }
   return retracted;
 }

@@ -68,7 +68,12 @@ export class Effects<Op, Value> {
   overrules(write: Write<Op>): boolean {
     const { machine } = this.#rules;
     if (!isOverrulable(write, machine)) return false;
-    return isOverruled(write, machine) || (this.#newest !== null && overrules(this.#newest, write));
+    return isOverruled(write, machine) || this.overrulerOf(write) !== null;
+  }
+
+  /** The earlier write passed to `take` that overrules the write; null if there is none. */
+  overrulerOf(write: Write<Op>): Write<Op> | null {
+    return this.#newest !== null && overrules(this.#newest, write) ? this.#newest : null;
   }
 
   /** Like `take`, but considers only the writes of the same client. */

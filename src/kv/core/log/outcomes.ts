@@ -19,6 +19,8 @@ export interface KeyOutcomes {
   readonly writes: readonly Fate[];
   /** The positions of the overruled writes. They count as overwritten, although they never took effect. */
   readonly overruled: ReadonlySet<number>;
+  /** The writes that found the value expired, and began another. */
+  readonly restarting: ReadonlySet<Write<unknown>>;
 }
 
 /** Explains `foldHistory`: the outcome of each write on a key as of `asOf`. `isSure`: every write takes effect. */
@@ -37,6 +39,7 @@ export function outcomesOf<Op, Value>(
   return {
     base: all.writes[last] ?? all.base,
     writes: positions.map((at) => all.writes[at] as Fate),
+    restarting: all.restarting,
     overruled: new Set([...positions.keys()].filter((at) => all.overruled.has(positions[at] as number))),
   };
 }
@@ -62,6 +65,7 @@ function outcomesOver<Op, Value>(
   let ofBase = base === null ? null : EFFECTIVE;
   const outcomes: Fate[] = [];
   const overruled = new Set<number>();
+  const restarting = new Set<Write<unknown>>();
   let effectiveAt: number[] = [];
   const effective = new Map<ClientId, Write<Op>[]>();
   const leave = (outcome: Fate): void => {
@@ -87,7 +91,8 @@ function outcomesOver<Op, Value>(
       if (isOverruled) {
         overruled.add(position);
         // The winner may be a delete that has left the log.
-        outcomes.push(last === null ? INAPPLICABLE : { kind: 'overwritten', by: nameOf(last) });
+        const winner = effects.overrulerOf(write) ?? last;
+        outcomes.push(winner === null ? INAPPLICABLE : { kind: 'overwritten', by: nameOf(winner) });
         continue;
       }
     }
@@ -117,13 +122,18 @@ function outcomesOver<Op, Value>(
       [isGone, isOverwritten] = [write.replaced === true, true];
     }
     if (isGone) {
+      // A put without its value still has its expiry, and ends that of the value before it.
+      if (machine.isBlind(write.operation)) folding.apply(write.operation, date);
       last = write;
       effectiveAt.push(position);
       outcomes.push(EFFECTIVE);
       continue;
     }
     const hasChanged = folding.apply(write.operation, date, readingsOf(write, rules));
-    if (hasChanged && expires !== null && expires <= date) leave(EXPIRED);
+    if (hasChanged && expires !== null && expires <= date) {
+      leave(EXPIRED);
+      restarting.add(write);
+    }
     if (folding.lacks !== null) {
       outcomes.push({ kind: 'unknown', lacks: folding.lacks });
     } else if (hasChanged) {
@@ -136,7 +146,7 @@ function outcomesOver<Op, Value>(
     }
   }
   expireBy(asOf);
-  return { base: ofBase, writes: outcomes, overruled };
+  return { base: ofBase, writes: outcomes, overruled, restarting };
 }
 
 /** True if the base decides the outcome of the write: it includes it, or the write is a put or delete before it. */

@@ -211,9 +211,10 @@ function hasWon<Op, Value>(known: Knowledge<Op>, position: number, rules: KeyRul
   for (let at = position - 1; at >= Math.max(0, position - LOSER_LOOKBACK); at--) {
     const write = history[at] as Write<Op>;
     if (!known.includes(write) || isReplaced(history, at, rules)) continue;
-    if (!known.takesEffect(at)) continue;
+    // A device's write may be overruled here only by a write that other replicas have pruned.
+    if (!known.takesEffect(at) && !isOverrulable(write, machine)) continue;
     if (write.replaced !== true && !isNamed(known, at, rules)) return true;
-    if (machine.isBlind(write.operation)) return false;
+    if (machine.isBlind(write.operation) && known.takesEffect(at)) return false;
     if (at === position - LOSER_LOOKBACK) return true;
   }
   return false;

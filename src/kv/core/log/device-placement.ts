@@ -134,7 +134,10 @@ function keepingConflicts<Op, Value>(
   const lost = new Set<string>();
   let spared = 0;
   for (const { lost: loser, winner, rule } of log.conflicts.on(key)) {
-    const hasSeenWinner = winner === null || seen.includes(winner.stamp);
+    // The device may have had another copy of a winner that was retried.
+    const won = winner === null ? undefined : log.get({ key, ...winner.stamp });
+    const hasSeenCopy = won !== undefined && won.client !== client && known.includes(won);
+    const hasSeenWinner = winner === null || seen.includes(winner.stamp) || hasSeenCopy;
     if (!hasSeenWinner && deviceOfClient(loser.client) === deviceOfClient(client)) continue;
     if (rule === 'inapplicable' || hasSeenWinner) spared = Math.max(spared, loser.stamp.acceptTime);
     if (winner?.client === client) spared = Math.max(spared, winner.stamp.acceptTime);

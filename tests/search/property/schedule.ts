@@ -293,8 +293,12 @@ function checkHealed(
   return null;
 }
 
-function logOf(node: Node): string {
-  return [...node.replica.log(null)].map(name).join(' ');
+/** The log as `barista log` prints it. Which overwritten writes stay as evidence depends on the order of their arrival. */
+function logOf({ replica }: Node): string {
+  return [...replica.log(null)]
+    .filter((write) => !replica.isEvidence(write))
+    .map(name)
+    .join(' ');
 }
 
 function name({ origin, acceptTime }: AcceptStamp): string {

@@ -1,5 +1,17 @@
 import { describe, expect, test } from 'vitest';
-import { clusterOf, conflictsOf, exchange, fold, log, NO_WINDOW, pull, put, remove } from './replicas.js';
+import {
+  clusterOf,
+  conflictsOf,
+  exchange,
+  fold,
+  LIMITS,
+  log,
+  NO_WINDOW,
+  pull,
+  put,
+  remove,
+  serve,
+} from './replicas.js';
 
 /* Histories in which pruning removes a write that a verdict could depend on. */
 
@@ -109,4 +121,18 @@ test('a new replica knows that an overwritten write was concurrent, before it ha
   const [newcomer] = clusterOf(['c']);
   pull(newcomer, a);
   expect(conflictsOf(newcomer)).toMatchObject([{ concurrent: 'yes' }]);
+});
+
+test('a put is no conflict if its replacement is unclaimed, and another client has overwritten that', () => {
+  const [a, b] = clusterOf(['a', 'b']);
+  a.accept(put('ana', 1, 'k', 'first'), 0);
+  pull(b, a);
+  a.accept(put('ana', 2, 'k', 'second'), 0);
+  a.accept(put('ana', 3, 'other', ''), 0);
+  const request = b.nextPull(a.id, { ...LIMITS, writesMax: 1 });
+  b.integrate(a.id, request, serve(a, request), 0);
+  b.interrupted(a.id);
+  b.accept(put('ben', 1, 'k', '1'), 0);
+  b.accept(increment('ben', 2), 0);
+  expect(conflictsOf(b)).toEqual([]);
 });

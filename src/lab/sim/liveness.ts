@@ -53,7 +53,7 @@ export function converge(world: World, plan: Plan): number | null {
     const wrong = divergence(world);
     if (wrong === null && world.operatorActedAt < scheduler.now) {
       for (const machine of world.machines.values()) machine.keepPower();
-      settleDevices(world);
+      settleDevices(world, plan);
       for (const client of world.clients.values()) client.probe();
       // The retention of an interrupted transfer's writes starts when compaction claims them.
       if ([...world.machines.values()].some(hasUnclaimedWrites)) ageWrites(world, plan);
@@ -61,7 +61,7 @@ export function converge(world: World, plan: Plan): number | null {
       checkServed(world);
       // A device learns of a conflict on a key that it does not follow with its next state.
       for (const device of world.fleet?.devices.values() ?? []) device.heal();
-      settleDevices(world);
+      settleDevices(world, plan);
       return round;
     }
     const max = roundsMax(world, plan);
@@ -87,13 +87,15 @@ function hasUnclaimedWrites({ replica }: SimMachine): boolean {
 }
 
 /** Runs until the devices have sent their writes, and have the state on which the replicas agree. */
-function settleDevices(world: World): void {
+function settleDevices(world: World, plan: Plan): void {
   const { fleet, scheduler, recorder } = world;
   if (fleet === null) return;
   const deadline = scheduler.now + DEVICES_MS_MAX + 2 * (1 + fleet.devices.size) * transferMs(world);
   // A state may be on its way to a device, so all must be quiet for a while.
   for (let quietSince = scheduler.now; scheduler.now < quietSince + DEVICES_QUIET_MS; ) {
     scheduler.runUntil(scheduler.now + DEVICES_QUIET_MS / 4, 3_000_000);
+    // A device's write may be the first that a replica with a fast clock accepts.
+    if (typeof plan.maxDriftMs === 'number') world.liftDriftLimits();
     const wrong = fleet.unsettled ?? divergence(world);
     if (wrong === null) continue;
     if (scheduler.now > deadline) return recorder.failed(`devices do not settle: ${wrong}`);

@@ -262,7 +262,10 @@ export function retractedBy<Op, Value>(
     const isReplaced = replacers
       .of(write)
       .some((it) => won !== null || it.spares !== undefined || !hasSeen(it, winner.stamp));
-    const namers = later.namersOf(write).filter((it) => !hasSameStamp(it, winner.stamp));
+    // The puts that end the range of an inherited name may be compacted, so such a name stands only for itself.
+    const isInRange = (it: Write<Op>): boolean =>
+      it.over === undefined || order(it.over, write) < 0 || names(it, write, true, order);
+    const namers = later.namersOf(write).filter((it) => !hasSameStamp(it, winner.stamp) && isInRange(it));
     const isNamed = namers.length > 0 && rule === 'overwritten' && !machine.isPatch(operation);
     const rival = rule === 'overwritten' && won !== null && machine.isPatch(won.operation) ? won.operation : null;
     if (isReplaced || isNamed || later.excuses(write, namers, winner.stamp, rival)) retracted.add(conflict);

@@ -33,6 +33,8 @@ export class ExpiryCheck {
   readonly #told = new WeakMap<object, Told>();
   /** By replica id, the time up to which it may drop values, and the true time at which that was judged. */
   readonly #droppable = new Map<string, { readonly upTo: number; readonly at: number }>();
+  /** By replica id, what its process knows of the clocks. */
+  readonly #clocks = new Map<string, KnownClocks>();
   /** The largest error that any clock has had. */
   #worstMs = 0;
   /** The last error of each clock, and the sum of their steps ahead. Each step may pass for downtime, once. */
@@ -46,8 +48,14 @@ export class ExpiryCheck {
     this.#scheduler = scheduler;
   }
 
+  /** Notes that the clock of a replica's machine was moved. */
+  stepped(id: string, stepMs: number): void {
+    this.#clocks.get(id)?.stepped(stepMs);
+  }
+
   watch({ id, replica, storage, steady }: Watched): void {
     const clocks = new KnownClocks();
+    this.#clocks.set(id, clocks);
     /** How far the machine's clock and the true time were ahead of the monotonic clock at the last step. */
     let offsets: { readonly own: number; readonly world: number } | null = null;
     let isNewDisk = !storage.loadState()?.compaction?.clocks?.swept;

@@ -51,6 +51,11 @@ export class KnownClocks {
     }
   }
 
+  /** Notes a step at once. The replica may see it between two calls of `update`, to which a step back and ahead is none. */
+  stepped(stepMs: number): void {
+    if (stepMs > STEP_MS - MARGIN_MS) for (const reading of this.#readings) reading.isSure = false;
+  }
+
   get told(): Told {
     const votes = this.#votes(this.#readings);
     const hasMedian = this.#votes(this.#sure).length >= 3;

@@ -388,6 +388,7 @@ export class World {
         return this.#double(machine, action);
       case 'clock':
         recorder.fault('clock');
+        this.#expiries?.stepped(machine.host.name, action.skewMs - machine.host.skewMs);
         machine.host.skewMs = action.skewMs;
         return;
       case 'horizon':

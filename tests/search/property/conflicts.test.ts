@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { searchLength } from '../../support/length.js';
@@ -95,4 +96,28 @@ test('a cluster that prunes and compacts lists the same conflicts as one that do
     }
   };
   fc.assert(fc.property(mixes({ isCut: false }), compare), search);
+});
+
+const STORY_FIELDS = {
+  write: ['at', 'client', 'operation', 'isBatch'],
+  retry: ['at', 'back'],
+  pull: ['at', 'from', 'isCut'],
+  ask: ['at', 'who', 'most', 'taken'],
+  compact: ['at'],
+  edit: ['who', 'operation'],
+  push: ['who', 'at'],
+};
+const STORIES = readFileSync(new URL('conflict-stories.txt', import.meta.url), 'utf8')
+  .trim()
+  .split('\n')
+  .slice(1);
+
+test.each(STORIES)('%s', (story) => {
+  const parsed = (word) => (/^(\d+|true)$/.test(word) ? JSON.parse(word) : word);
+  const stepIn = ([kind, ...words]) => ({
+    kind,
+    key: 'k',
+    ...Object.fromEntries(words.map((word, i) => [STORY_FIELDS[kind][i], parsed(word)])),
+  });
+  play(story.split('; ').map((step) => stepIn(step.split(' '))));
 });

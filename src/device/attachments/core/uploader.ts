@@ -219,12 +219,14 @@ export class Uploader {
     const { id, key, hash, stage, size, isQueued, isEvicted, isReplicated, holders = [], problem } = entry;
     const isOld = this.#isOld(entry);
     if (stage === 'storing' || stage === 'stored') return isOld && !this.#recent.has(id) ? LOCAL : null;
-    if (stage === 'refused' || (isEvicted === true && isOld && problem === undefined)) return LOCAL;
+    const isKnown = this.#holders.size > 0 && [...this.#holders].every((holder) => holders.includes(holder));
+    // A step of the clock makes every record old, so the server is asked once more before one is dropped.
+    const isAsked = isKnown || this.#unasked.has(id);
+    if (stage === 'refused' || (isEvicted === true && isOld && isAsked && problem === undefined)) return LOCAL;
     if (this.#unasked.has(id)) {
       return isQueued && this.#parts.keys.reference(key, hash).problem === null ? CHECK : null;
     }
     if (isQueued) return 1 + Math.ceil(Math.log2(1 + size / 65_536));
-    const isKnown = this.#holders.size > 0 && [...this.#holders].every((holder) => holders.includes(holder));
     return isKnown && (isReplicated === true || isEvicted === true) ? null : CHECK;
   }
 

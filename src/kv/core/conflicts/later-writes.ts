@@ -71,8 +71,13 @@ export class LaterWrites<Op, Value> {
     else named.push({ origin, by });
   }
 
-  addPatch(write: Write<Op>): void {
+  /** Adds a patch that may replace the fields of an earlier one, but cannot win against it. */
+  addSuccessor(write: Write<Op>): void {
     this.#patches.push(write);
+  }
+
+  addPatch(write: Write<Op>): void {
+    this.addSuccessor(write);
     const own = this.#patchesByOrigin.get(write.origin) ?? { run: [], hasDevices: false };
     own.run.push(write);
     own.hasDevices ||= isDeviceClient(write.client);

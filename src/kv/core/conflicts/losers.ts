@@ -102,7 +102,7 @@ function losersOver<Op, Value>(
   let overwriter: Write<Op> | null = null;
   /** The operations after this accept time are concurrent with a later put or delete, which may have pruned their input. */
   let intactUpTo = Number.POSITIVE_INFINITY;
-  /** The puts and deletes that take no effect because of the earlier write `by`. They count only for writes before that. */
+  /** The puts, deletes and patches that take no effect because of the earlier write `by`. They count only for writes before that. */
   let deferred: { readonly write: Write<Op>; readonly by: AcceptStamp }[] = [];
   /** The least that a later overruled write spares. It counts only before the put or delete that overrules it. */
   let spared = Number.POSITIVE_INFINITY;
@@ -118,7 +118,10 @@ function losersOver<Op, Value>(
   for (let position = history.length - 1; position >= 0; position--) {
     const write = history[position] as Write<Op>;
     if (deferred.length > 0) {
-      for (const it of deferred) if (order(write, it.by) < 0) add(it.write);
+      for (const { write: retry } of deferred.filter(({ by }) => order(write, by) < 0)) {
+        if (machine.isBlind(retry.operation)) add(retry);
+        else later.addSuccessor(retry);
+      }
       deferred = deferred.filter(({ by }) => order(write, by) >= 0);
     }
     if (isPrunable(write)) {
@@ -134,7 +137,7 @@ function losersOver<Op, Value>(
     const by = 'by' in outcome ? outcome.by : null;
     if (outcome.kind === 'no-effect' && outcome.rule !== 'inapplicable' && outcome.rule !== 'met') {
       if (by === null || outcome.rule === 'anew') continue;
-      if (isBlind) deferred.push({ write, by: by.stamp });
+      if (isBlind || machine.isPatch(operation)) deferred.push({ write, by: by.stamp });
       // A writer that had only this copy of a retried write has seen the write.
       const hadNoFirst = (it: Write<Op>): boolean =>
         names(it, write, isBlind, order) && (isBlind || it.over === undefined || order(it.over, by.stamp) < 0);

@@ -250,6 +250,7 @@ function namedByUnclaimed<Op, Value>(
     const isLastClaimed = machine.isBlind(write.operation) && seen.includes(write) && clients.delete(write.client);
     if (isLastClaimed && isReplaced(history, at, rules)) named.unshift(stampOf(write));
   }
-  if (base !== null && clients.has(base.client) && base.summary === undefined) named.unshift(stampOf(base));
+  if (base !== null && base.summary === undefined && isReplaced([base, ...history.slice(first, end + 1)], 0, rules))
+    named.unshift(stampOf(base));
   return named.slice(0, INHERITED_MAX);
 }

@@ -270,9 +270,11 @@ export class Ledger<Op, Value> {
   /** True if the writer of a put or delete had the base. A device may have had its own later operations, but not the others. */
   #hasSeenBase(write: Write<Op>, base: Write<Op>): boolean {
     const { rules } = this.#log;
+    const { over } = write;
+    // The put that it names may have the accept time of the base.
+    if (over !== undefined && rules.order(over, base) > 0) return true;
     if (!isDeviceClient(write.client)) return knows(write, base);
     const { anchor, shares } = summaryOf(base, rules);
-    const { over } = write;
     const isPut = anchor !== null && anchor.written === undefined;
     const hadPut =
       !isPut || names(write, anchor, true, rules.order) || (over !== undefined && rules.order(over, anchor) > 0);

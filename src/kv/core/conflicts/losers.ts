@@ -4,7 +4,7 @@ import { stampsOf } from '../compaction/summary.js';
 import { needsReplay, replayOf, unfold } from '../compaction/trail.js';
 import { hasSeen, knows, names, sparedBy } from '../log/causality.js';
 import { mayBeOverruled } from '../log/effects.js';
-import { positionOf } from '../log/key-history.js';
+import { writeAt } from '../log/key-history.js';
 import type { KeyRules } from '../log/key-rules.js';
 import { isDecidedByBase, nameOf, outcomesOf } from '../log/outcomes.js';
 import type { Concurrent, Conflict, LossRule } from '../messages/conflict.js';
@@ -26,8 +26,7 @@ export function conflictOf<Op>(
   history: readonly Write<Op>[],
   evidence: Evidence,
 ): Conflict<Op> {
-  const there = winner === null ? undefined : history[positionOf(history, winner.stamp, evidence.order)];
-  const other = winner !== null && there !== undefined && hasSameStamp(there, winner.stamp) ? there : base;
+  const other = (winner && writeAt(history, winner.stamp, evidence.order)) ?? base;
   const concurrent = other === null ? 'unknown' : areConcurrent(write, other, rule, evidence);
   const conflict = { key: write.key, lost: nameOf(write), operation: write.operation, rule, winner, concurrent };
   return causes.length === 0 ? conflict : { ...conflict, causes };
@@ -242,8 +241,8 @@ export function retractedBy<Op, Value>(
 ): ReadonlySet<Conflict<Op>> {
   const { machine, order } = rules;
   const retracted = new Set<Conflict<Op>>();
-  const [replacers, later] = [new Replacers<Op>(order), new LaterWrites(rules)];
   if (conflicts.length === 0) return retracted;
+  const [replacers, later] = [new Replacers<Op>(order), new LaterWrites(rules)];
   // A patch in the log may set the last of the loser's fields, after patches in the trail have set the others.
   const hasPatch = logged.some(({ operation }) => machine.isPatch(operation));
   const history = hasPatch ? replayOf(base, logged, rules).history : logged;
@@ -259,8 +258,7 @@ export function retractedBy<Op, Value>(
     }
     if (winner === null || rule === 'late' || machine.isTotal(operation)) continue;
     const write = { ...lost.stamp, client: lost.client, clientTime: 0, key, operation };
-    const there = history[positionOf(history, winner.stamp, order)];
-    const won = there !== undefined && hasSameStamp(there, winner.stamp) ? there : null;
+    const won = writeAt(history, winner.stamp, order) ?? null;
     // A write of an earlier release does not say what it spares. It must not retract a conflict that is compacted whole.
     const isReplaced = replacers
       .of(write)

@@ -241,3 +241,13 @@ export function withInserted<Op>(
 export function isEmpty({ base, history }: KeyEntry<unknown>): boolean {
   return base === null && history.length === 0;
 }
+
+/** The write with this stamp in a key's history; undefined if there is none. */
+export function writeAt<Op>(
+  history: readonly Write<Op>[],
+  stamp: AcceptStamp,
+  order: StampOrder,
+): Write<Op> | undefined {
+  const write = history[positionOf(history, stamp, order)];
+  return write !== undefined && order(write, stamp) === 0 ? write : undefined;
+}

@@ -5,7 +5,7 @@ import type { VersionVector } from '../version-vector.js';
 import { type AcceptStamp, hasSameStamp, type StampOrder, type Write } from '../write.js';
 import { namedOperationsOf, names, namesOf, reachOf, replaces, sparedBy } from './causality.js';
 import { setsValue } from './effects.js';
-import { positionOf } from './key-history.js';
+import { positionOf, writeAt } from './key-history.js';
 import type { KeyRules } from './key-rules.js';
 
 const NOTHING: readonly never[] = [];
@@ -27,8 +27,7 @@ export interface Holdings {
 
 /** True if the log has pruned the write with this stamp. Whoever receives its claims then also receives the replacement. */
 export function isPruned<Op>(stamp: AcceptStamp, history: readonly Write<Op>[], log: Holdings): boolean {
-  const there = history[positionOf(history, stamp, log.order)];
-  if (there !== undefined && hasSameStamp(there, stamp)) return false;
+  if (writeAt(history, stamp, log.order) !== undefined) return false;
   return log.seen.includes(stamp) && !log.baseVector.includes(stamp);
 }
 
@@ -105,8 +104,8 @@ export function replacedSince<Op, Value>(
   // A name is not needed once its write is pruned, so the earliest writes are decided first.
   const pruned = new Set<Write<Op>>();
   const isGone = (stamp: AcceptStamp): boolean => {
-    const there = history[positionOf(history, stamp, order)];
-    return (there !== undefined && hasSameStamp(there, stamp) && pruned.has(there)) || isPruned(stamp, history, log);
+    const there = writeAt(history, stamp, order);
+    return there === undefined ? isPruned(stamp, history, log) : pruned.has(there);
   };
   const positions: number[] = [];
   for (const { at, by } of covered.reverse()) {

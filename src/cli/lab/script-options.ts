@@ -15,6 +15,7 @@ import {
   retryWindowOption,
   seed,
 } from '../option-values.js';
+import { clockOption, tieBreakOption } from '../order-options.js';
 import { usageError } from '../usage-error.js';
 
 /*
@@ -61,16 +62,8 @@ export function addScriptOptions(command: Command): readonly string[] {
         .argParser(oneOf(['processes', 'simulated']))
         .default('processes' satisfies WorldName),
     )
-    .addOption(
-      new Option('--tie-break <side>', 'which replica ID wins when timestamps are equal: higher or lower')
-        .argParser(oneOf(['higher', 'lower']))
-        .default('higher'),
-    )
-    .addOption(
-      new Option('--clock <clock>', 'the clock that orders writes: "hybrid" (wall clock) or "logical" (counter)')
-        .argParser(oneOf(['logical', 'hybrid']))
-        .default('logical'),
-    )
+    .addOption(tieBreakOption())
+    .addOption(clockOption('logical'))
     .addOption(
       new Option(
         '--anti-entropy <duration>',

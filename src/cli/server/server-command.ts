@@ -28,6 +28,7 @@ import {
   singleAddress,
 } from '../option-values.js';
 import { checkOrder, orderOption } from '../order-option.js';
+import { clockOption, tieBreakOption } from '../order-options.js';
 import { checkBaristaSql, checkPostgres, postgresCertificateOf } from '../postgres/postgres-options.js';
 import { type TlsFlags, tlsCaOption, tlsCertOption, tlsKeyOption, tlsOf } from '../tls-options.js';
 import { addWebOptions, webOf } from './web-options.js';
@@ -114,16 +115,8 @@ export function addServerCommand(program: Command, run: (options: ServerOptions)
           'the address that peers connect to, if it differs from the listening address',
         ).argParser(singleAddress),
       )
-      .addOption(
-        new Option('--tie-break <side>', 'which replica ID wins when timestamps are equal: higher or lower')
-          .argParser(oneOf(['higher', 'lower']))
-          .default('higher'),
-      )
-      .addOption(
-        new Option('--clock <clock>', 'the clock that orders writes: "hybrid" (wall clock) or "logical" (counter)')
-          .argParser(oneOf(['logical', 'hybrid']))
-          .default('hybrid'),
-      )
+      .addOption(tieBreakOption())
+      .addOption(clockOption('hybrid'))
       .addOption(
         new Option(
           '--anti-entropy <duration>',

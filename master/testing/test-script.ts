@@ -36,7 +36,7 @@ export function linesWith(lines: readonly ScriptLine[], command: string): readon
   return lines.filter((line) => line.kind === 'text' && line.text.includes(command) && wordsIn(line)?.[0] === command);
 }
 
-/** True if the script can fail in another way than by an error. A simulation's `check` is a check by itself. */
+/** True if the script asserts something about its results. The `check` command of a simulation counts as an assertion. */
 export function hasChecks({ lines, out }: TestScript): boolean {
   if (out !== null) return out.length > 0 || lines.some((line) => wordsIn(line)?.length !== 0);
   return linesWith(lines, 'expect').length + linesWith(lines, 'check').length > 0;

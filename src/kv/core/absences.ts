@@ -76,7 +76,7 @@ export class Absences<Op, Value> {
     return all === null || all.size === 0 ? null : gaps.salvaged(all);
   }
 
-  /** The basis of a value. A counter or a set that has started anew also depends on the compacted delete before it. */
+  /** The basis of a value. A counter or a set that was recreated also depends on the compacted delete before it. */
   ofValue(key: string, { last, basis }: Folded<Op, Value>): VersionVector | null {
     const { archive, storage, rules } = this.#parts.log;
     if (archive.tombstones === 0 || rules.machine.isBlind(last.operation) || storage.base(key) !== null) return basis;

@@ -9,7 +9,7 @@ import { CLI } from '../../support/barista.js';
 import { releaseWithSkips } from '../../system/releases/released.js';
 import { Servers } from '../host/servers.js';
 
-/* Real members with the real cache, of release 0.3.0 and of this one. */
+/* Real members with the real cache, running release 0.3.0 and the current version. */
 
 const IDS = ['a', 'b', 'c'];
 const SLOW = { timeout: 60_000 };

@@ -196,7 +196,7 @@ test('a delete that a restricted replica accepted is awaited from that replica',
   expect(get(session, b)).toBe('absent');
 });
 
-test('a counter that started anew does not include its deleted value again', () => {
+test('a recreated counter does not include its deleted value again', () => {
   const { a, away, compact } = shop();
   a.write('k', DELETE);
   compact();

@@ -41,6 +41,8 @@ export class LaterWrites<Op, Value> {
   readonly #rules: KeyRules<Op, Value>;
   /** By accept time, the stamps that later puts and deletes name. */
   readonly #named = new Map<number, { readonly origin: Origin; readonly by: Write<Op> }[]>();
+  /** By client time, the puts and deletes so far. Those of one client are copies of a retried write. */
+  readonly #copies = new Map<number, Write<Op>[]>();
   /** The puts and deletes whose named operations the scan has not passed yet. */
   #ranges: Write<Op>[] = [];
   /** By origin, a put or delete of edition 1, which names nothing. It had the earlier writes of its origin. */
@@ -71,6 +73,13 @@ export class LaterWrites<Op, Value> {
     else named.push({ origin, by });
   }
 
+  /** Notes that the scan has reached a put or delete, whether or not that is replaced or takes effect. */
+  addCopy(write: Write<Op>): void {
+    const copies = this.#copies.get(write.clientTime);
+    if (copies === undefined) this.#copies.set(write.clientTime, [write]);
+    else copies.push(write);
+  }
+
   /** Adds a patch that may replace the fields of an earlier one, but cannot win against it. */
   addSuccessor(write: Write<Op>): void {
     this.#patches.push(write);
@@ -93,8 +102,7 @@ export class LaterWrites<Op, Value> {
   namersOf(write: Write<Op>): readonly Write<Op>[] {
     const { machine, order } = this.#rules;
     const isBlind = machine.isBlind(write.operation);
-    const exact = this.#named.get(write.acceptTime)?.filter(({ origin }) => origin === write.origin) ?? [];
-    const namers = exact.map(({ by }) => by);
+    const namers = (isBlind ? this.#copiesOf(write) : [write]).flatMap((copy) => this.#namersOfStamp(copy));
     const inheritor = namers.find(({ over }) => over !== undefined && order(write, over) < 0);
     if (isBlind) this.#heirs.clear();
     else if (inheritor !== undefined) this.#heirs.set(write.origin, inheritor);
@@ -105,6 +113,20 @@ export class LaterWrites<Op, Value> {
     // A client's write is spared as the input of an operation, but its client has overwritten it all the same.
     const isOwn = (it: Write<Op>): boolean => it.client === write.client && (it.spares ?? 0) < write.acceptTime;
     return namers.concat(this.#ranges.filter((it) => isOwn(it) || names(it, write, isBlind, order)));
+  }
+
+  #namersOfStamp({ origin, acceptTime }: AcceptStamp): readonly Write<Op>[] {
+    return (this.#named.get(acceptTime) ?? []).filter((name) => name.origin === origin).map(({ by }) => by);
+  }
+
+  /**
+   * A put or delete and its later copies, since a writer that had only a copy has seen the write. A copy that spares the
+   * write is left out: it may be pruned while the write stays, and the conflict would then appear behind the cursors.
+   */
+  #copiesOf(write: Write<Op>): readonly Write<Op>[] {
+    const isCopy = (it: Write<Op>): boolean =>
+      it === write || (it.client === write.client && sparedBy(it, this.#rules.order) < write.acceptTime);
+    return this.#copies.get(write.clientTime)?.filter(isCopy) ?? [write];
   }
 
   /**

@@ -123,6 +123,9 @@ function losersOver<Op, Value>(
       }
       deferred = deferred.filter(({ by }) => order(write, by) >= 0);
     }
+    const { operation } = write;
+    const isBlind = machine.isBlind(operation);
+    if (isBlind) later.addCopy(write);
     if (isPrunable(write)) {
       if (mayBeOverruled(history, position, rules)) addOverruled(write);
       else add(write);
@@ -130,17 +133,16 @@ function losersOver<Op, Value>(
     }
     const outcome = outcomes[--at] as Fate;
     if (base !== null && isDecidedByBase(base, write, rules)) continue;
-    const { operation } = write;
-    const isBlind = machine.isBlind(operation);
     const namers = later.namersOf(write);
     const by = 'by' in outcome ? outcome.by : null;
     if (outcome.kind === 'no-effect' && outcome.rule !== 'inapplicable' && outcome.rule !== 'met') {
       if (by === null || outcome.rule === 'anew') continue;
       if (isBlind || machine.isPatch(operation)) deferred.push({ write, by: by.stamp });
-      // A writer that had only this copy of a retried write has seen the write.
+      // A writer that had only this copy of a retried operation has seen the operation.
       const hadNoFirst = (it: Write<Op>): boolean =>
-        names(it, write, isBlind, order) && (isBlind || it.over === undefined || order(it.over, by.stamp) < 0);
-      if (outcome.rule === 'repeat') for (const namer of namers.filter(hadNoFirst)) later.addName(by.stamp, namer);
+        names(it, write, false, order) && (it.over === undefined || order(it.over, by.stamp) < 0);
+      if (outcome.rule === 'repeat' && !isBlind)
+        for (const namer of namers.filter(hadNoFirst)) later.addName(by.stamp, namer);
       continue;
     }
     const isOverruled = overruled.has(at);

@@ -1,18 +1,20 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 import { resolve } from 'node:path';
 import { type Address, parseAddress } from '../base/address.js';
+import { checkId } from '../base/checks.js';
 import { BaristaError } from '../base/errors.js';
-import { type Origin, replicaIdOf } from '../base/ids.js';
+import { type Origin, type ReplicaId, replicaIdOf } from '../base/ids.js';
 import { RETRY_WINDOW_MS_DEFAULT } from '../base/limits.js';
 import { type Log, SILENT_LOG } from '../base/log.js';
-import { promised } from '../base/outcome.js';
+import { type Done, promised } from '../base/outcome.js';
 import type { Bundles } from '../client/bundle/library.js';
 import { RoutedStore } from '../client/bundle/routed-store.js';
 import type { Group } from '../client/group/group.js';
 import type { LocalSession, LocalSessions } from '../client/query/local-session.js';
 import { Queries } from '../client/query/queries.js';
-import { checkOptions, kindName, type OptionNames } from '../client/session/arguments.js';
+import { checkOptions, Deadline, kindName, type OptionNames } from '../client/session/arguments.js';
 import type { SessionOptions } from '../client/session/calls.js';
+import { TIMEOUT_MS } from '../client/session/limits.js';
 import { LocalRoute } from '../client/session/local-route.js';
 import { type AnyProcedure, type ProcedureRegistry, ProgramProcedures } from '../client/session/procedures.js';
 import { ORDER_NAMES } from '../group/raft/election-policy.js';
@@ -178,6 +180,17 @@ export interface EmbeddedReplica extends LocalSessions, Bundles, AsyncDisposable
    * upgrades. Rejects with ERR_OPTION for an invalid option.
    */
   serveDevices(server: HttpServer, options?: ServeDevicesOptions): Promise<DeviceServer>;
+  /**
+   * Links the replica `id` at `address` (`host:port`) in both directions, or changes the address of its link, like
+   * `barista link`. The link is stored in the data directory. If nothing responds there yet, syncing starts when the
+   * peer does. Requires `listen`. Rejects with ERR_IDENTITY or ERR_CLUSTER_MISMATCH if another replica is at the address.
+   */
+  link(id: string, address: string): Promise<void>;
+  /**
+   * Stops syncing with the replica `id` in both directions, like `barista unlink`. The peer cannot restore the link
+   * itself. A missing link is not an error.
+   */
+  unlink(id: string): Promise<void>;
   /** Returns the replica's identity, replication progress and links. */
   status(): Promise<Status>;
   /**
@@ -281,6 +294,25 @@ class Embedded extends RoutedStore<LocalRoute> implements EmbeddedReplica {
     return super.session(options) as LocalSession<V>;
   }
 
+  async link(id: string, address: string): Promise<void> {
+    const request = { peer: peerIdOf(id), address: addressOf('the address', `${address}`, 1), incarnation: null };
+    if (this.address === null) {
+      throw new BaristaError('ERR_OPTION', 'link requires listen: peers connect to this replica to pull its writes');
+    }
+    return this.#changeLinks('link', (done) => this.#replica.service.link({ ...request, by: 'operator' }, done));
+  }
+
+  async unlink(id: string): Promise<void> {
+    const peer = peerIdOf(id);
+    return this.#changeLinks('unlink', (done) => this.#replica.service.unlink({ peer }, done));
+  }
+
+  /** It counts as a write, so that `close` waits for it. A link that was made afterwards would never be closed. */
+  #changeLinks(what: string, change: (done: Done<void>) => void): Promise<void> {
+    const deadline = new Deadline(TIMEOUT_MS, undefined);
+    return this.route.ask<void>((_connection, _ms, done) => change(done), { what, deadline, isWrite: true });
+  }
+
   async status(): Promise<Status> {
     if (this.#closed !== null) throw new BaristaError('ERR_CLOSED', `replica ${replicaIdOf(this.origin)} was closed`);
     return promised((done) => this.#replica.status(done));
@@ -354,6 +386,12 @@ function listenAddressOf(what: string, listen: number | string): Address {
   // A port from an environment variable is a string.
   const isPort = typeof listen === 'number' || /^\d+$/.test(listen);
   return isPort ? { host: '127.0.0.1', port: portOf(Number(listen), 0) } : addressOf(what, `${listen}`, 0);
+}
+
+function peerIdOf(id: string): ReplicaId {
+  const wrong = checkId(id);
+  if (wrong !== null) throw wrong;
+  return id as ReplicaId;
 }
 
 function addressOf(what: string, text: string, portMin: number): Address {

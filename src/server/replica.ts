@@ -24,7 +24,7 @@ import { Replica } from '../kv/core/replica.js';
 import { Driver } from '../kv/driver/driver.js';
 import { LinkKeeper, type Peer } from '../kv/driver/link-keeper.js';
 import { StallWatch } from '../kv/driver/loop/flush-gate.js';
-import { served } from '../kv/driver/served.js';
+import { linkCalls, served } from '../kv/driver/served.js';
 import { DEFAULT_SETTINGS } from '../kv/driver/settings.js';
 import { type KvOperation, kvMachineWith } from '../kv/machine/kv.js';
 import type { Procedures } from '../kv/machine/procedures.js';
@@ -323,7 +323,9 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
     }
     done(succeed(undefined));
   };
-  const local = withoutReserved(withAnswers<KvOperation, Uint8Array>(driver, attachments.calls));
+  const local = withoutReserved(
+    withAnswers<KvOperation, Uint8Array>(driver, { ...attachments.calls, ...linkCalls(driver, () => keeper) }),
+  );
   let isClosed = false;
   const openWeb = async (): Promise<Web> => {
     const { Web } = await import('./web/web.js');

@@ -30,9 +30,19 @@ export function served(
       if (refusal === null) driver.write(request, done);
       else done(fail(refusal));
     },
+    ...linkCalls(driver, keeper),
+  });
+}
+
+/** The calls that change links. The keeper, if the replica has one, stores the changes. */
+export function linkCalls(
+  driver: Driver,
+  keeper: () => LinkKeeper | null,
+): Pick<Answering<KvOperation, Uint8Array>, 'link' | 'unlink'> {
+  return {
     link: (request, done) => (keeper() ?? driver).link(request, done),
     unlink: (request, done) => (keeper() ?? driver).unlink(request, done),
-  });
+  };
 }
 
 /** The error if the caller is not the replica `from`; null if it is, or if authentication is off. */

@@ -182,6 +182,52 @@ describe('a replica with peers', () => {
   });
 });
 
+describe('link and unlink', () => {
+  const peersOf = async (replica: EmbeddedReplica) => (await replica.status()).links.map(({ peer }) => peer);
+
+  test('start and stop the sync in both directions, and outlast a restart', async () => {
+    const options = { id: 'till', listen: 0, dataDir: folder };
+    const hub = await open({ id: 'hub', listen: 0 });
+    const linked = await open(options);
+    await linked.link('hub', nameOf(hub));
+    await (await hub.session().put('price', '2.40')).replicated(2);
+    await linked.close();
+
+    const restarted = await open(options);
+    await (await restarted.session().put('sold', '1')).replicated(2);
+    await restarted.unlink('hub');
+    await restarted.unlink('nobody');
+    const writes = [await restarted.session().put('sold', '2'), await hub.session().put('price', '2.60')];
+    const waits = writes.map((write) => errorOf(write.replicated(2, { timeoutMs: 300 })));
+    expect(await Promise.all(waits)).toMatchObject([{ code: 'ERR_TIMEOUT' }, { code: 'ERR_TIMEOUT' }]);
+    await restarted.close();
+
+    const till = await open(options);
+    expect([await peersOf(till), await valueAt(till, 'price')]).toEqual([[], '2.40']);
+    await till.link('hub', nameOf(hub));
+    await eventually('the till has the price', async () => (await valueAt(till, 'price')) === '2.60');
+    await eventually('the hub has the sale', async () => (await valueAt(hub, 'sold')) === '2');
+  });
+
+  test('refuse invalid arguments, another replica, and a closed one', async () => {
+    const [hub, till] = [await open({ id: 'hub', listen: 0 }), await open({ id: 'till', listen: 0 })];
+    const [other, deaf] = [await open({ id: 'x', listen: 0, cluster: 'other' }), await open({ id: 'deaf' })];
+    for (const [call, code] of [
+      [() => till.link('depot', nameOf(hub)), 'ERR_IDENTITY'],
+      [() => till.link('till', nameOf(till)), 'ERR_IDENTITY'],
+      [() => till.link('x', nameOf(other)), 'ERR_CLUSTER_MISMATCH'],
+      [() => till.link('hub', 'nowhere'), 'ERR_OPTION'],
+      [() => till.link('', nameOf(hub)), 'ERR_INVALID_ID'],
+      [() => till.unlink(hub as never), 'ERR_INVALID_ID'],
+      [() => deaf.link('hub', nameOf(hub)), 'ERR_OPTION'],
+    ] as const)
+      await expect(call()).rejects.toMatchObject({ code });
+    expect(await peersOf(till)).toEqual([]);
+    await Promise.all([till.link('hub', nameOf(hub)), till.close()]);
+    await expect(till.unlink('hub')).rejects.toMatchObject({ code: 'ERR_CLOSED' });
+  });
+});
+
 test('is reachable by clients at its listen address', async () => {
   const replica = await open({ id: 'hub', listen: 0 });
   await using client = await connect({ endpoints: [nameOf(replica)] });

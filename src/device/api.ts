@@ -3,9 +3,10 @@ import type { AttachmentSource } from '../attachments/hashing.js';
 import type { AttachmentReference } from '../attachments/reference.js';
 import type { BaristaError } from '../base/errors.js';
 import type { Queryable } from '../client/query/api.js';
-import type { BatchPart, MergeOptions, Operation } from '../client/session/calls.js';
-import type { CollectionParts, CounterParts, FieldsOf, SetParts } from '../client/session/collection.js';
+import type { BatchPart, Operation } from '../client/session/calls.js';
+import type { ChangeOf, CollectionParts, CounterParts, FieldsOf, SetParts } from '../client/session/collection.js';
 import type { AnyProcedure } from '../client/session/procedures.js';
+import type { LocalStore, StoreMergeOptions } from '../client/session/store.js';
 import type { ValueCodec } from '../client/session/value-codec.js';
 import type { DownloadProgress } from './core/download.js';
 import type { DeviceStorage } from './core/storage.js';
@@ -43,7 +44,7 @@ export interface WaitOptions {
  * A local copy of some key prefixes, with a durable outbox. It shows one state of a server, with its own pending writes
  * applied to it. No call needs the network, unless it says so.
  */
-export interface Device {
+export interface Device extends LocalStore {
   readonly user: string;
   /** The same object until something changes. */
   readonly status: DeviceStatus;
@@ -54,7 +55,7 @@ export interface Device {
   /** Returns the keys that start with `prefix`, such as `order/`, as a collection of strings. */
   collection(prefix: string): DeviceCollection<string>;
   /** Returns a collection with its own codec: `device.collection('order/', json<Order>())`. */
-  collection<V>(prefix: string, codec: ValueCodec<V>): DeviceCollection<V>;
+  collection<V, Input = never>(prefix: string, codec: ValueCodec<V, Input>): DeviceCollection<V, undefined, Input>;
   counters(prefix: string): DeviceCounters;
   sets(prefix: string): DeviceSets;
   /** Returns the keys that start with `prefix` as files of up to 1 GiB, which never delay other writes. */
@@ -198,28 +199,34 @@ export interface DeviceScan<V> extends AsyncIterable<DeviceEntry<V>> {
   toArray(): Promise<DeviceEntry<V>[]>;
 }
 
-export type DeviceMergeOptions<V> = Pick<MergeOptions<V>, 'create' | 'expects' | 'expectsAbsent' | 'reads'>;
+export type DeviceMergeOptions<V> = StoreMergeOptions<V>;
 
 /**
  * The keys with one prefix. Its methods take and return keys without the prefix, and work like those of a session's
  * collection. A write shows at once, and resolves once it is in the durable outbox. A read waits for the first download of its prefix
  * while a server may be reachable, and otherwise rejects with ERR_NOT_LOADED.
  */
-export interface DeviceCollection<V, Absent = undefined> extends Queryable<V, Absent> {
+export interface DeviceCollection<V, Absent = undefined, Input = never> extends Queryable<V, Absent> {
   readonly prefix: string;
   /** Builds parts for `device.batch`. */
-  readonly part: CollectionParts<V>;
+  readonly part: CollectionParts<V, Input>;
   get(key: string, options?: DeviceGetOptions): Promise<V | undefined>;
   /** Reads keys from one state. The map omits keys that do not exist. */
   getMany(keys: readonly string[], options?: DeviceReadOptions): Promise<ReadonlyMap<string, V>>;
   scan(options?: DeviceScanOptions): DeviceScan<V>;
   /** Sets the value. Of two puts that did not see each other, the one that was made later wins. */
-  put(key: string, value: V, options?: { readonly ttlMs?: number }): Promise<DeviceWrite>;
-  putIfAbsent(key: string, value: V, options?: { readonly ttlMs?: number }): Promise<DeviceWrite>;
+  put(key: string, value: V | Input, options?: { readonly ttlMs?: number }): Promise<DeviceWrite>;
+  putIfAbsent(key: string, value: V | Input, options?: { readonly ttlMs?: number }): Promise<DeviceWrite>;
   delete(key: string): Promise<DeviceWrite>;
-  /** Updates the given fields of a JSON value, or runs another merge procedure. The server's result is final. */
-  merge(key: string, value: V | FieldsOf<V>, procedure?: string, options?: DeviceMergeOptions<V>): Promise<DeviceWrite>;
-  merge(key: string, value: V | FieldsOf<V>, options: DeviceMergeOptions<V>): Promise<DeviceWrite>;
+  /** Runs a merge procedure. The server's result is final. */
+  merge(
+    key: string,
+    value: V | Input | FieldsOf<V>,
+    procedure: string | undefined,
+    options?: DeviceMergeOptions<V>,
+  ): Promise<DeviceWrite>;
+  /** Updates the given fields of a JSON value, and removes those set to null. */
+  merge(key: string, patch: ChangeOf<V | Input>, options?: DeviceMergeOptions<V>): Promise<DeviceWrite>;
   /** Asks a server for up to 1,000 conflicts of the collection, or of its keys that start with `prefix`, whoever lost them. It needs the network. */
   conflicts(options?: DeviceReadOptions & { readonly prefix?: string }): Promise<readonly DeviceConflict<V>[]>;
 }

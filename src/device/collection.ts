@@ -13,7 +13,7 @@ import {
   utf8,
 } from '../client/session/arguments.js';
 import type { BatchPart } from '../client/session/calls.js';
-import type { CollectionParts, CounterParts, FieldsOf, SetParts } from '../client/session/collection.js';
+import type { ChangeOf, CollectionParts, CounterParts, FieldsOf, SetParts } from '../client/session/collection.js';
 import type { ValueCodec } from '../client/session/value-codec.js';
 import type {
   DeviceCollection,
@@ -108,7 +108,7 @@ export class Collection<V, Parts extends CollectionParts<V> = CollectionParts<V>
 
   merge(
     key: string,
-    value: V | FieldsOf<V>,
+    value: V | FieldsOf<V> | ChangeOf<V>,
     procedure?: string | DeviceMergeOptions<V>,
     options?: DeviceMergeOptions<V>,
   ): Promise<DeviceWrite> {

@@ -5,12 +5,12 @@ import type { ValueCodec } from '../session/value-codec.js';
 import type { Queryable } from './api.js';
 
 /** A collection of an embedded replica. */
-export interface LocalCollection<V> extends Collection<V>, Queryable<V> {}
+export interface LocalCollection<V, Input = never> extends Collection<V, Input>, Queryable<V> {}
 
 /** A session of an embedded replica. Its collections also have indexes and queries, which read that replica's state. */
-export interface LocalSession<V = string> extends Session<V> {
-  collection(prefix: string): LocalCollection<V>;
-  collection<W>(prefix: string, codec: ValueCodec<W>): LocalCollection<W>;
+export interface LocalSession<V = string, Input = never> extends Session<V, Input> {
+  collection(prefix: string): LocalCollection<V, Input>;
+  collection<W, WInput = never>(prefix: string, codec: ValueCodec<W, WInput>): LocalCollection<W, WInput>;
   counters(prefix: string): Counters & Queryable<number, number>;
   sets(prefix: string): Sets & Queryable<readonly string[], readonly string[]>;
 }
@@ -20,5 +20,7 @@ export interface LocalSessions extends Sessions {
   /** Opens a session, or resumes one from a token. Values are strings. */
   session(options?: SessionOptions): LocalSession;
   /** The same, with values converted by `codec`. */
-  session<V>(options: SessionOptions<V> & { readonly codec: ValueCodec<V> }): LocalSession<V>;
+  session<V, Input = never>(
+    options: SessionOptions<V> & { readonly codec: ValueCodec<V, Input> },
+  ): LocalSession<V, Input>;
 }

@@ -23,16 +23,16 @@ import type {
  * A session's view of the keys with one prefix, whose values all have one type. Its methods take and return keys
  * without the prefix. They have the same names and guarantees as the session's, but return plain values: where a
  * session would return `missing`, they reject with ERR_DEP. Methods that read several values skip those that the codec
- * cannot read, and report them according to `onInvalid`.
+ * cannot read, and report them according to `onInvalid`. Writes also accept `Input`, the input type of a schema.
  */
-export interface Collection<V> {
+export interface Collection<V, Input = never> {
   /** The prefix of its keys in the store. */
   readonly prefix: string;
   /**
    * Builds parts for `session.batch`, which writes to several collections atomically. These methods write nothing
    * themselves.
    */
-  readonly part: CollectionParts<V>;
+  readonly part: CollectionParts<V, Input>;
   /** Resolves to the value, or to `undefined` if there is none. */
   get(key: string, options?: CallOptions): Promise<V | undefined>;
   /** Reads up to 1,024 keys from one snapshot. The map omits keys that do not exist. */
@@ -40,22 +40,29 @@ export interface Collection<V> {
   /** Iterates over the entries in key order: all of them, or the range that the options select. */
   scan(options?: ScanOptions): Scan<V>;
   /** Sets the value. With `ttlMs` it expires after that many milliseconds. */
-  put(key: string, value: V, options?: PutOptions): Promise<AcceptedWrite>;
+  put(key: string, value: V | Input, options?: PutOptions): Promise<AcceptedWrite>;
   /**
    * Sets the value if there is none. If replicas accept several such writes, the first in the global write order takes
    * effect.
    */
-  putIfAbsent(key: string, value: V, options?: PutOptions): Promise<AcceptedWrite>;
+  putIfAbsent(key: string, value: V | Input, options?: PutOptions): Promise<AcceptedWrite>;
   /** Deletes the key. */
   delete(key: string, options?: CallOptions): Promise<AcceptedWrite>;
   /**
-   * Updates the given fields of a JSON value, and removes those set to null. Concurrent changes to other fields are
-   * preserved. If another merge `procedure` is named, it computes the new value from the current one and `value`.
-   * `reads` takes full keys, including their prefix.
+   * Runs a merge `procedure`, which computes the new value from the current one and `value`. `reads` takes full keys,
+   * including their prefix.
    */
-  merge(key: string, value: V | FieldsOf<V>, procedure?: string, options?: MergeOptions<V>): Promise<AcceptedWrite>;
-  /** Updates the given fields of a JSON value. With `{ create: false }` a deleted value stays deleted. */
-  merge(key: string, value: V | FieldsOf<V>, options: MergeOptions<V>): Promise<AcceptedWrite>;
+  merge(
+    key: string,
+    value: V | Input | FieldsOf<V>,
+    procedure: string | undefined,
+    options?: MergeOptions<V>,
+  ): Promise<AcceptedWrite>;
+  /**
+   * Updates the given fields of a JSON value, and removes those set to null. Concurrent changes to other fields are
+   * preserved. With `{ create: false }` a deleted value stays deleted.
+   */
+  merge(key: string, patch: ChangeOf<V | Input>, options?: MergeOptions<V>): Promise<AcceptedWrite>;
   /**
    * Reports changes to the collection as they arrive, optionally only to keys that start with `prefix`. With `from:
    * 'start'` it first reports every existing value.
@@ -74,31 +81,37 @@ export interface Collection<V> {
 }
 
 /**
- * A merge patch for a `V`: any of its fields, each with a new value or null. This applies recursively to objects, but
- * not to arrays.
+ * A merge patch for a `V`: any of its fields, each with a new value, or with null to remove it. This applies recursively
+ * to objects, but not to arrays. A patch cannot store null, so a required field that may be null does not take it.
  */
-export type FieldsOf<V> = { readonly [Field in keyof V]?: ChangeOf<V[Field]> | null };
+export type FieldsOf<V> = {
+  readonly [Field in keyof V]?: null extends V[Field]
+    ? Record<never, never> extends Pick<V, Field>
+      ? ChangeOf<V[Field]>
+      : ChangeOf<Exclude<V[Field], null>>
+    : ChangeOf<V[Field]> | null;
+};
 
-/** A new `T`, or a merge patch for it if it is an object other than an array. */
-export type ChangeOf<T> = T extends readonly unknown[] ? T : T extends object ? T | FieldsOf<T> : T;
+/** A merge patch for a `T` if it is an object other than an array, and otherwise a new `T`. */
+export type ChangeOf<T> = T extends readonly unknown[] ? T : T extends object ? FieldsOf<T> : T;
 
 /** Builds the parts of a batch. The methods are named after the collection's. */
-export interface CollectionParts<V> {
+export interface CollectionParts<V, Input = never> {
   /** Builds a part that sets a value. */
-  put(key: string, value: V, options?: Pick<Lasting, 'ttlMs'>): BatchPart<never>;
+  put(key: string, value: V | Input, options?: Pick<Lasting, 'ttlMs'>): BatchPart<never>;
   /** Builds a part that sets a value if there is none. */
-  putIfAbsent(key: string, value: V, options?: Pick<Lasting, 'ttlMs'>): BatchPart<never>;
+  putIfAbsent(key: string, value: V | Input, options?: Pick<Lasting, 'ttlMs'>): BatchPart<never>;
   /** Builds a part that deletes a key. */
   delete(key: string): BatchPart<never>;
-  /** Builds a part that updates fields of a JSON value, or runs another merge procedure. */
+  /** Builds a part that runs a merge procedure. */
   merge(
     key: string,
-    value: V | FieldsOf<V>,
-    procedure?: string,
+    value: V | Input | FieldsOf<V>,
+    procedure: string | undefined,
     options?: Omit<MergeOptions<V>, keyof CallOptions>,
   ): BatchPart<never>;
   /** Builds a part that updates fields of a JSON value, with options such as `{ create: false }`. */
-  merge(key: string, value: V | FieldsOf<V>, options: Omit<MergeOptions<V>, keyof CallOptions>): BatchPart<never>;
+  merge(key: string, patch: ChangeOf<V | Input>, options?: Omit<MergeOptions<V>, keyof CallOptions>): BatchPart<never>;
 }
 
 /** A collection of integers. Each increment is applied exactly once, whichever replica accepts it. */

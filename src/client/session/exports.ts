@@ -112,7 +112,8 @@ export type {
 } from './collection.js';
 export { type JsonOptions, type JsonValue, json } from './json-codec.js';
 export type { AnyProcedure, Conflict, MergeProcedure, ProcedureRegistry } from './procedures.js';
-export type { Schema, SchemaIssue, SchemaResult } from './schema.js';
+export type { Schema, SchemaIssue, SchemaResult, SchemaWithInput } from './schema.js';
 export type { Session, Sessions } from './session.js';
 export { dateOf, millisecondsOf } from './stamp.js';
+export type * from './store.js';
 export type { ValueCodec } from './value-codec.js';

@@ -1,6 +1,6 @@
 import { BaristaError } from '../../base/errors.js';
 import { checkOptions, classOf, PATCH_CODECS, utf8 } from './arguments.js';
-import { checkPatch, outputOf, type Schema } from './schema.js';
+import { checkPatch, outputOf, type Schema, type SchemaWithInput } from './schema.js';
 import type { ValueCodec } from './value-codec.js';
 
 /** A value that JSON can represent. */
@@ -29,7 +29,13 @@ export interface JsonOptions {
  * object with `toJSON` is stored as that method's result. A Date is therefore read back as a string, so declare it as
  * one.
  */
-export function json<V = JsonValue>(
+export function json<V = JsonValue, Input = never>(
+  validator?: SchemaWithInput<V, Input> | ((value: unknown) => value is V) | undefined,
+  options?: JsonOptions,
+): ValueCodec<V, Input>;
+/** With an explicit type argument, as in `json<Order>(schema)`, writes take only that type. */
+export function json<V>(validator: Schema<V>, options?: JsonOptions): ValueCodec<V>;
+export function json<V>(
   validator?: Schema<V> | ((value: unknown) => value is V) | undefined,
   options: JsonOptions = {},
 ): ValueCodec<V> {

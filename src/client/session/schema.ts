@@ -6,6 +6,14 @@ export interface Schema<Output = unknown> {
   };
 }
 
+/** A schema that may also declare the type of its input. */
+export interface SchemaWithInput<Output, Input> {
+  readonly '~standard': {
+    readonly validate: Schema<Output>['~standard']['validate'];
+    readonly types?: { readonly input?: Input; readonly output: Output } | undefined;
+  };
+}
+
 export type SchemaResult<Output> =
   | { readonly value: Output; readonly issues?: undefined }
   | { readonly issues: readonly SchemaIssue[] };

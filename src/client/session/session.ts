@@ -36,15 +36,15 @@ import type { ValueCodec } from './value-codec.js';
  * Concurrent calls may take effect in any order. Expected outcomes, such as an absent key, are returned as values.
  * Everything else rejects with a `BaristaError`.
  */
-export interface Session<V = string> {
+export interface Session<V = string, Input = never> {
   readonly guarantees: readonly Guarantee[];
   /**
    * Returns the keys that start with `prefix`, such as `order/`, as a typed collection. All collections of a session
    * share its guarantees.
    */
-  collection(prefix: string): Collection<V>;
+  collection(prefix: string): Collection<V, Input>;
   /** Returns a collection with its own codec: `session.collection('order/', json<Order>())`. */
-  collection<W>(prefix: string, codec: ValueCodec<W>): Collection<W>;
+  collection<W, WInput = never>(prefix: string, codec: ValueCodec<W, WInput>): Collection<W, WInput>;
   /** Returns the keys that start with `prefix` as integer counters. */
   counters(prefix: string): Counters;
   /** Returns the keys that start with `prefix` as sets of strings. */
@@ -64,7 +64,7 @@ export interface Session<V = string> {
    */
   scan(options?: ScanOptions): Promise<Scan<V> | Missing>;
   /** Sets the key to a value. With `ttlMs` it expires after that many milliseconds. */
-  put(key: string, value: V, options?: PutOptions): Promise<Write>;
+  put(key: string, value: V | Input, options?: PutOptions): Promise<Write>;
   /** Deletes the key. */
   delete(key: string, options?: CallOptions): Promise<Write>;
   /**
@@ -82,7 +82,7 @@ export interface Session<V = string> {
    * Sets the key if it is absent or has expired. If several replicas each accept such a write, the first in the global
    * write order takes effect. To learn the winner, read the key once the write is stable.
    */
-  putIfAbsent(key: string, value: V, options?: PutOptions): Promise<Write>;
+  putIfAbsent(key: string, value: V | Input, options?: PutOptions): Promise<Write>;
   /**
    * Sets the key if it matches the expectation in `options`. Otherwise a merge procedure computes a new value from
    * both, with the same result at every replica: `first-wins@1`, `keep-both@1`, `highest@1`, `lowest@1`,
@@ -98,7 +98,7 @@ export interface Session<V = string> {
    * Any other batch fails with ERR_BATCH. At every replica, `getMany` and `scan` see all of it or none. If a collection
    * built one of the parts, the call rejects with ERR_DEP instead of returning `missing`.
    */
-  batch(parts: readonly BatchPart<V>[], options?: CallOptions): Promise<Batch>;
+  batch(parts: readonly BatchPart<V | Input>[], options?: CallOptions): Promise<Batch>;
   /**
    * Reports changes to keys that start with `prefix`, from now on or as `from` specifies. The session records them as
    * read.
@@ -146,7 +146,7 @@ export interface Sessions {
   /** Opens a session, or resumes one from a token. Values are strings. */
   session(options?: SessionOptions): Session;
   /** The same, with values converted by `codec`. */
-  session<V>(options: SessionOptions<V> & { readonly codec: ValueCodec<V> }): Session<V>;
+  session<V, Input = never>(options: SessionOptions<V> & { readonly codec: ValueCodec<V, Input> }): Session<V, Input>;
   /** Reports changes to keys that start with `prefix`, in a session of its own. Values are strings. */
   watch(prefix: string, options?: WatchOptions): Watch<string>;
   /** The same, with values converted by `codec`. */

@@ -4,9 +4,30 @@ import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 import { folderInPackage } from '../../support/package-folder.js';
 
+const writesTo = (store) => `{
+  const items = ${store}.collection('i/', json(Item));
+  await (await items.put('1', tea)).replicated(2);
+  await ${store}.batch([items.part.putIfAbsent('1', tea), ${store}.counters('n/').part.increment('tea')]);
+  const item = (await items.scan({ limit: 1 }).toArray())[0].value;
+  await items.put(item.count.toFixed(), item);
+  await items.merge('1', { owner: 'ana', size: null, table: null }, { create: false });
+  await items.merge('1', { at: new Date() });
+  await items.merge('1', item, 'first-wins@1');
+  // @ts-expect-error
+  await items.put('1', { owner: null });
+  // @ts-expect-error
+  await items.merge('1', { owner: null });
+  // @ts-expect-error
+  await items.merge('1', tea);
+  // @ts-expect-error
+  items.part.merge('1', { size: { w: 1, h: null } });
+}`;
+
 const APPLICATION = `
   import { type } from 'arktype';
-  import { type Device, json, openDevice } from 'barista/device';
+  import type { EmbeddedReplica, Collection, Schema, Session, Store, ValueCodec } from 'barista';
+  import type { Store as ClientStore } from 'barista/client';
+  import { type Device, type LocalStore, json, openDevice } from 'barista/device';
   import { useAttachmentUrl, useCount, useDevice, useField, useKey, useQuery } from 'barista/react';
   import type { InputHTMLAttributes } from 'react';
   import type { Readable } from 'svelte/store';
@@ -41,6 +62,43 @@ const APPLICATION = `
   const opened = useDevice(() => openDevice({ name: 'a', servers: [] }));
   const url: string | undefined = useAttachmentUrl(opened.device?.attachments('g/'), '1').data;
   const sum = (useCount(orders, {}).data ?? 0) + (useQuery(orders, {}).data?.[0].value.cents ?? 0);
+
+  declare const replica: EmbeddedReplica;
+  declare const remote: Session;
+  const stores: (Store & ClientStore)[] = [device, replica.session(), remote];
+  const locals: LocalStore[] = [device, replica.session()];
+  // @ts-expect-error
+  locals.push(remote);
+  const Item = z.object({
+    name: z.string(),
+    count: z.number().default(1),
+    at: z.coerce.date<string>().optional(),
+    owner: z.string().nullable(),
+    table: z.number().nullable().default(null),
+    size: z.object({ w: z.number(), h: z.number().nullable() }).optional(),
+  });
+  const tea = { name: 'tea', owner: null, at: '2026-04-01' };
+  ${['device', 'remote', 'replica.session()', 'stores[0]', 'locals[0]'].map(writesTo).join('')}
+  await replica.session({ codec: json(Item) }).put('1', tea);
+  await device.collection('i/', json(v.object({ n: v.optional(v.number(), 1) }))).put('1', {});
+  await device.collection('i/', json(type({ n: 'number = 1' }))).put('1', {});
+  useKey(locals[0].collection('i/', json(Item)), '1').data?.count.toFixed();
+
+  // Programs that name only the output type.
+  type Item = z.output<typeof Item>;
+  const named: Collection<Item>[] = [remote.collection('i/', json(Item)), remote.collection('i/', json<Item>(Item))];
+  const codec: ValueCodec<Item> = json(Item);
+  const schema: Schema<Item> = Item;
+  // @ts-expect-error
+  await remote.collection('i/', json(schema)).put('1', 7);
+  const first = <V>(collection: Collection<V>) => collection.get('1');
+  (await first(remote.collection('i/', json(Item))))?.count.toFixed();
+  const own = remote.collection('o/', { name: 'own', encode: (n: number) => Uint8Array.of(n), decode: (bytes) => bytes[0] });
+  (await own.get('1'))?.toFixed();
+  // @ts-expect-error
+  await own.put('1', '1');
+  await device.collection('j/', json()).merge('1', { a: null, b: { c: [null], d: null } });
+  await remote.collection('j/', json<{ items: Record<string, string> }>()).merge('1', { items: { a: null } });
 `;
 
 test('schemas, hooks, stores and problems have types that a strict application can use', async () => {

@@ -105,6 +105,13 @@ export class World {
     return this.#replicas.map((it) => conflictsOf(it).map((one) => `${nameOf(one)} ${one.rule}`));
   }
 
+  /** Makes a replica read its clock and store its state, which a change of the horizon does. */
+  storeClocks(at): void {
+    const { replica } = this.#homes[at];
+    replica.read({ key: 'k', needs: null }, this.#now);
+    replica.setHorizon(replica.horizon.ms + 1, this.#now);
+  }
+
   step(step): void {
     const home = this.#homes[step.at];
     this[step.kind](step, home?.replica, home);

@@ -90,6 +90,9 @@ test('a cluster that prunes and compacts lists the same conflicts as one that do
   const compare = (steps) => {
     const [pruned, whole] = [new World('pruned'), new World('whole')];
     for (const step of steps.map(withOperation)) {
+      // Compaction reads and stores the clocks, which decide the stamps after a restart. Both clusters must have the same.
+      if (step.kind === 'compact' || step.kind === 'restart')
+        for (const world of [pruned, whole]) world.storeClocks(step.at);
       pruned.step(step);
       if (step.kind !== 'compact') whole.step(step);
       expect(pruned.lists()).toEqual(whole.lists());
@@ -114,10 +117,10 @@ const STORIES = readFileSync(new URL('conflict-stories.txt', import.meta.url), '
 
 test.each(STORIES)('%s', (story) => {
   const parsed = (word) => (/^(\d+|true)$/.test(word) ? JSON.parse(word) : word);
-  const stepIn = ([kind, ...words]) => ({
-    kind,
-    key: 'k',
-    ...Object.fromEntries(words.map((word, i) => [STORY_FIELDS[kind][i], parsed(word)])),
-  });
+  // A step is on the key k, unless it names another, as in `write:l`.
+  const stepIn = ([name, ...words]) => {
+    const [kind, key = 'k'] = name.split(':');
+    return { kind, key, ...Object.fromEntries(words.map((word, i) => [STORY_FIELDS[kind][i], parsed(word)])) };
+  };
   play(story.split('; ').map((step) => stepIn(step.split(' '))));
 });

@@ -52,6 +52,8 @@ export class LaterWrites<Op, Value> {
   /** The patches, the latest first. */
   readonly #patches: Write<Op>[] = [];
   readonly #patchesByOrigin = new Map<Origin, { readonly run: Write<Op>[]; hasDevices: boolean }>();
+  /** The nearest operation that is not idempotent. */
+  #folding: Write<Op> | null = null;
 
   constructor(rules: KeyRules<Op, Value>) {
     this.#rules = rules;
@@ -91,6 +93,14 @@ export class LaterWrites<Op, Value> {
     own.run.push(write);
     own.hasDevices ||= isDeviceClient(write.client);
     this.#patchesByOrigin.set(write.origin, own);
+  }
+
+  /**
+   * Notes an operation that is not idempotent. Compaction folds it into the value with all patches before it, and does not
+   * wait for devices. So that every replica lists the same, no later patch of a device wins against those patches.
+   */
+  addFolding(write: Write<Op>): void {
+    this.#folding = write;
   }
 
   /** Notes that the later patches apply to another value, because the earlier one has expired. */
@@ -139,7 +149,10 @@ export class LaterWrites<Op, Value> {
     if (!machine.isPatch(write.operation)) return false;
     const hasSeenWinner = (later: Write<Op>): boolean =>
       hasSameStamp(later, winner) || (order(later, winner) > 0 && knows(later, winner));
-    return !machine.hasFieldLeft(write.operation, this.#successorsOf(write, hasSeenWinner), rival);
+    // A patch before the rival takes the field over even unknowingly. It either wins it, or sets the same value and meets
+    // the rival itself. So the verdict needs no retry of that patch, which a trail would have dropped.
+    const isBetween = (later: Write<Op>): boolean => rival !== null && order(later, winner) < 0;
+    return !machine.hasFieldLeft(write.operation, this.#successorsOf(write, hasSeenWinner, isBetween), rival);
   }
 
   /** The first later patch that sets a field of this patch to another value, and had not seen it. None for other writes. */
@@ -154,15 +167,20 @@ export class LaterWrites<Op, Value> {
         const isKnown = other.after === undefined || knows(other, patch);
         // The later patches of an origin know the patch too, unless they come from devices.
         if (isKnown && !hasDevices) break;
-        if (isKnown || other.client === patch.client) continue;
+        const isFolded = this.#folding !== null && order(this.#folding, other) < 0 && isDeviceClient(other.client);
+        if (isKnown || isFolded || other.client === patch.client) continue;
         if (!this.excuses(patch, namers, other, other.operation)) first = other;
       }
     }
     return first;
   }
 
-  /** The later patches that had seen a patch, but neither its winner nor a later put or delete. */
-  *#successorsOf(patch: Write<Op>, hasSeenWinner: (later: Write<Op>) => boolean): Generator<Op> {
+  /** The later patches that had seen a patch or are between it and its winner, but had seen neither that nor a later put or delete. */
+  *#successorsOf(
+    patch: Write<Op>,
+    hasSeenWinner: (later: Write<Op>) => boolean,
+    isBetween: (later: Write<Op>) => boolean,
+  ): Generator<Op> {
     const patches = this.#patches;
     for (let at = patches.length - 1; at >= Math.max(0, patches.length - SUCCESSORS_MAX); at--) {
       const later = patches[at] as Write<Op>;
@@ -171,7 +189,7 @@ export class LaterWrites<Op, Value> {
       const isOtherDevice =
         isDeviceClient(later.client) && deviceOfClient(later.client) !== deviceOfClient(patch.client);
       const isOwn = later.client === patch.client && later.clientTime > patch.clientTime;
-      if (isOwn || (!isOtherDevice && knows(later, patch))) yield later.operation;
+      if (isOwn || isBetween(later) || (!isOtherDevice && knows(later, patch))) yield later.operation;
     }
   }
 }

@@ -227,7 +227,7 @@ export class Ledger<Op, Value> {
 
   /** Records the conflicts between an arriving write and the base of its key. */
   arrived(write: Write<Op>, compacted: Write<Op>, { isClaimed, isKnown }: Arrival): void {
-    const { rules, storage } = this.#log;
+    const { rules } = this.#log;
     const { machine, order } = rules;
     // The replay shows the conflicts with the operations of a trail.
     const base = needsReplay(compacted, write, rules) ? floorUnder(compacted, write, rules) : compacted;
@@ -241,11 +241,7 @@ export class Ledger<Op, Value> {
       // The write follows the base, which loses only to the first put or delete after it, and only if that had not seen it.
       if (!isBlind || isKnown || this.#hasSeenBase(write, base) || machine.isDelete(base.operation)) return;
       if (isExpired(startOf(base, rules), dateOf(write))) return;
-      const isBetween = (other: Write<Op>): boolean => order(base, other) < 0 && order(other, write) < 0;
-      const overwrites = (other: Write<Op>): boolean =>
-        machine.isBlind(other.operation) && !isOverruled(other, machine);
-      const isFirst = !storage.history(write.key).some((other) => isBetween(other) && overwrites(other));
-      if (isFirst) this.overwritten(base, write);
+      if (this.#isFirstAfter(base, write)) this.overwritten(base, write);
       return;
     }
     if (write.replaced === true || machine.dismissed(write.operation) !== null) return;
@@ -265,6 +261,19 @@ export class Ledger<Op, Value> {
       // It is applied after the operations that it precedes, so the value may differ from that of the sorted log.
       this.#listMisplaced(write, base, machine.effectOf(write.operation) === 'seed' ? 'inapplicable' : 'late');
     }
+  }
+
+  /** True if no put or delete lies between the base and the write. */
+  #isFirstAfter(base: Write<Op>, write: Write<Op>): boolean {
+    const { rules, storage, baseTime } = this.#log;
+    const { machine, order } = rules;
+    const isBetween = (other: AcceptStamp): boolean => order(base, other) < 0 && order(other, write) < 0;
+    // A put whose value was dropped leaves no base when it is compacted. Only the write that overwrote it names it.
+    const namesDropped = ({ over }: Write<Op>): boolean =>
+      over !== undefined && over.acceptTime <= baseTime && isBetween(over);
+    const overwrites = (other: Write<Op>): boolean =>
+      isBetween(other) && machine.isBlind(other.operation) && !isOverruled(other, machine);
+    return !storage.history(write.key).some((other) => overwrites(other) || namesDropped(other));
   }
 
   /** True if the writer of a put or delete had the base. A device may have had its own later operations, but not the others. */

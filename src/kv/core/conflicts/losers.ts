@@ -151,6 +151,8 @@ function losersOver<Op, Value>(
     const loss = canLose ? lossOf(write, { outcome, isOverruled, isIntact, namers, overwriter }, later) : null;
     if (loss !== null) losers.push({ write, ...loss, causes: deferred.map((it) => it.by) });
     if (machine.isPatch(operation)) later.addPatch(write);
+    else if (!isBlind && !machine.isIdempotent(operation) && machine.dismissed(operation) === null)
+      later.addFolding(write);
     if (restarting.has(write)) later.forgetRivals();
     if (isOverruled) addOverruled(write);
     else if (isBlind) {

@@ -6,9 +6,17 @@ import { replayOf } from '../compaction/trail.js';
 import type { DeviceKnowledge } from '../messages/messages.js';
 import type { KeyEntry } from '../ports.js';
 import type { VersionVector } from '../version-vector.js';
-import { hasSameStamp, nameOperation, nameStamp, stampOf, type Write, withCausality } from '../write.js';
+import {
+  type AcceptStamp,
+  hasSameStamp,
+  nameOperation,
+  nameStamp,
+  stampOf,
+  type Write,
+  withCausality,
+} from '../write.js';
 import { sparedBy } from './causality.js';
-import { positionOf } from './key-history.js';
+import { positionOf, writeAt } from './key-history.js';
 import { overruled, overrules } from './overruling.js';
 import { causalityOf, type Knowledge } from './recording.js';
 import type { WriteLog } from './write-log.js';
@@ -132,6 +140,8 @@ function keepingConflicts<Op, Value>(
 ): Knowledge<Op> {
   const { isBlind } = log.rules.machine;
   const lost = new Set<string>();
+  /** For each inapplicable operation, the write that left the value on which it failed. */
+  const failedOn = new Map<string, AcceptStamp>();
   let spared = 0;
   for (const { lost: loser, winner, rule } of log.conflicts.on(key)) {
     // The device may have had another copy of a winner that was retried.
@@ -142,6 +152,7 @@ function keepingConflicts<Op, Value>(
     if (rule === 'inapplicable' || hasSeenWinner) spared = Math.max(spared, loser.stamp.acceptTime);
     if (winner?.client === client) spared = Math.max(spared, winner.stamp.acceptTime);
     if (!hasSeenWinner) lost.add(nameStamp(loser.stamp));
+    else if (rule === 'inapplicable' && winner !== null) failedOn.set(nameStamp(loser.stamp), winner.stamp);
   }
   spared = Math.min(spared, acceptTime - 1);
   if (lost.size === 0) return { ...known, spared };
@@ -155,9 +166,15 @@ function keepingConflicts<Op, Value>(
   for (const { origin } of isShownLost ? (base?.summary?.shares ?? []) : []) closed.add(origin);
   // Naming a retry names its first copy.
   const operations = new Set(history.filter((it) => lost.has(nameStamp(it))).map(nameOperation));
+  const isUnnamed = (stamp: AcceptStamp): boolean => {
+    const write = writeAt(history, stamp, log.order);
+    return write === undefined ? isShownLost : unnamed.has(write);
+  };
   for (const it of history.slice(shown + 1)) {
     if (isBlind(it.operation)) continue;
-    if (operations.has(nameOperation(it))) closed.add(it.origin);
+    // A write that names a failed operation, but not its input, would seem to have seen it succeed.
+    const input = failedOn.get(nameStamp(it));
+    if (operations.has(nameOperation(it)) || (input !== undefined && isUnnamed(input))) closed.add(it.origin);
     if (closed.has(it.origin)) unnamed.add(it);
   }
   return {

@@ -155,15 +155,19 @@ export class LaterWrites<Op, Value> {
     return !machine.hasFieldLeft(write.operation, this.#successorsOf(write, hasSeenWinner, isBetween), rival);
   }
 
-  /** The first later patch that sets a field of this patch to another value, and had not seen it. None for other writes. */
-  rivalOf(patch: Write<Op>, namers: readonly Write<Op>[]): Write<Op> | undefined {
+  /**
+   * The first later patch that sets a field of this patch to another value, and had not seen it. None for other writes. It
+   * precedes the `overwriter`, after which the field is gone anyway.
+   */
+  rivalOf(patch: Write<Op>, namers: readonly Write<Op>[], overwriter: Write<Op> | null): Write<Op> | undefined {
     const { machine, order } = this.#rules;
     if (!machine.isPatch(patch.operation)) return undefined;
     let first: Write<Op> | undefined;
     for (const { run, hasDevices } of this.#patchesByOrigin.values()) {
       for (let at = run.length - 1; at >= Math.max(0, run.length - RIVALS_MAX); at--) {
         const other = run[at] as Write<Op>;
-        if (first !== undefined && order(first, other) < 0) break;
+        const end = first ?? overwriter;
+        if (end !== null && order(end, other) < 0) break;
         const isKnown = other.after === undefined || knows(other, patch);
         // The later patches of an origin know the patch too, unless they come from devices.
         if (isKnown && !hasDevices) break;

@@ -7,6 +7,7 @@ import { mayBeOverruled } from '../log/effects.js';
 import { writeAt } from '../log/key-history.js';
 import type { KeyRules } from '../log/key-rules.js';
 import { isDecidedByBase, nameOf, outcomesOf } from '../log/outcomes.js';
+import { isOverruled as recordsOverruling } from '../log/overruling.js';
 import type { Concurrent, Conflict, LossRule } from '../messages/conflict.js';
 import type { Fate, WriteName } from '../messages/history.js';
 import type { KeyEntry } from '../ports.js';
@@ -185,7 +186,7 @@ function lossOf<Op, Value>(
   if (isOverruled) return namers.length > 0 ? null : { rule: by === null ? 'inapplicable' : 'overwritten', winner: by };
   if (isIntact && outcome.kind === 'no-effect' && outcome.rule === 'inapplicable')
     return by !== null && later.excuses(write, namers, by.stamp) ? null : { rule: 'inapplicable', winner: by };
-  const rival = later.rivalOf(write, namers);
+  const rival = later.rivalOf(write, namers, overwriter);
   if (rival !== undefined) return { rule: 'overwritten', winner: nameOf(rival) };
   if (overwriter === null || namers.length > 0 || outcome.kind === 'expired') return null;
   return later.excuses(write, namers, overwriter) ? null : { rule: 'overwritten', winner: nameOf(overwriter) };
@@ -251,6 +252,8 @@ export function retractedBy<Op, Value>(
   const hasPatch = logged.some(({ operation }) => machine.isPatch(operation));
   const history = hasPatch ? replayOf(base, logged, rules).history : logged;
   const writes = [...history];
+  /** The next put or delete after the loser. */
+  let overwriter: Write<Op> | null = null;
   for (const conflict of conflicts.toSorted((a, b) => order(b.lost.stamp, a.lost.stamp))) {
     const { key, lost, operation, rule, winner } = conflict;
     for (let next = writes.at(-1); next !== undefined && order(next, lost.stamp) > 0; next = writes.at(-1)) {
@@ -259,6 +262,7 @@ export function retractedBy<Op, Value>(
       if (!machine.isBlind(next.operation)) continue;
       replacers.add(next);
       later.addBlind(next);
+      if (!recordsOverruling(next, machine)) overwriter = next;
     }
     if (winner === null || rule === 'late' || machine.isTotal(operation)) continue;
     const write = { ...lost.stamp, client: lost.client, clientTime: 0, key, operation };
@@ -273,7 +277,11 @@ export function retractedBy<Op, Value>(
     const namers = later.namersOf(write).filter((it) => !hasSameStamp(it, winner.stamp) && isInRange(it));
     const isNamed = namers.length > 0 && rule === 'overwritten' && !machine.isPatch(operation);
     const rival = rule === 'overwritten' && won !== null && machine.isPatch(won.operation) ? won.operation : null;
-    if (isReplaced || isNamed || later.excuses(write, namers, winner.stamp, rival)) retracted.add(conflict);
+    // A patch that no longer loses to its rival may still lose to a later put.
+    const losesToPut =
+      rival !== null && overwriter !== null && namers.length === 0 && !later.excuses(write, [], overwriter);
+    if (isReplaced || isNamed || (!losesToPut && later.excuses(write, namers, winner.stamp, rival)))
+      retracted.add(conflict);
   }
   return retracted;
 }

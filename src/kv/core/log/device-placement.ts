@@ -151,7 +151,9 @@ function keepingConflicts<Op, Value>(
     if (!hasSeenWinner && deviceOfClient(loser.client) === deviceOfClient(client)) continue;
     if (rule === 'inapplicable' || hasSeenWinner) spared = Math.max(spared, loser.stamp.acceptTime);
     if (winner?.client === client) spared = Math.max(spared, winner.stamp.acceptTime);
-    if (!hasSeenWinner) lost.add(nameStamp(loser.stamp));
+    // A winner that the device saw may have been overruled since, and then no longer hides the loser.
+    const isOverwritten = rule === 'overwritten' && won !== undefined && isBlind(won.operation);
+    if (!hasSeenWinner || isOverwritten) lost.add(nameStamp(loser.stamp));
     else if (rule === 'inapplicable' && winner !== null) failedOn.set(nameStamp(loser.stamp), winner.stamp);
   }
   spared = Math.min(spared, acceptTime - 1);

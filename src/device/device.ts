@@ -102,6 +102,14 @@ export class OpenDevice implements Device {
     return this.#joined[2] as readonly Problem[];
   }
 
+  /** True if `synced` would not wait. */
+  get isSynced(): boolean {
+    const { core } = this;
+    const { follow, loaded, denied } = core.meta;
+    const isComplete = follow.every((prefix) => isUnder(loaded, prefix) || denied.includes(prefix));
+    return isComplete && core.linkState.caughtUp && core.pending.count === 0 && !core.isWriting;
+  }
+
   /** Null without the option `attachments`. */
   get content(): AttachmentModule | null {
     return this.#attachments;
@@ -189,12 +197,7 @@ export class OpenDevice implements Device {
   }
 
   synced(options: WaitOptions = {}): Promise<void> {
-    const { core } = this;
-    return waitFor(core, 'synced', options, () => {
-      const { follow, loaded, denied } = core.meta;
-      const isComplete = follow.every((prefix) => isUnder(loaded, prefix) || denied.includes(prefix));
-      return isComplete && core.linkState.caughtUp && core.pending.count === 0 && !core.isWriting;
-    });
+    return waitFor(this.core, 'synced', options, () => this.isSynced);
   }
 
   async logout(options: { readonly keep?: boolean; readonly discard?: boolean } = {}): Promise<void> {

@@ -8,8 +8,8 @@ import { Procedures } from '../kv/machine/procedures.js';
 import type { Device, DeviceOptions } from './api.js';
 import { Budget } from './attachments/core/budget.js';
 import type { BlobPort } from './attachments/core/records.js';
-import type { AttachmentStarter } from './attachments/module.js';
-import { DeviceCore } from './core/device-core.js';
+import type { AttachmentStarter, ContentFetch } from './attachments/module.js';
+import { type CoreOptions, DeviceCore } from './core/device-core.js';
 import type { BlobStorage, DeviceStorage, StoragePort } from './core/storage.js';
 import { Credentials } from './credentials.js';
 import { OpenDevice } from './device.js';
@@ -24,6 +24,14 @@ export interface Platform {
   openStorage(name: string, user: string, options: DeviceOptions): Promise<DeviceStorage>;
   /** Makes the device sync, or elects the tab that does. It releases its resources on the core's event `closed`. */
   start(device: OpenDevice, name: string, options: DeviceOptions): void;
+  /** Absent: those of the machine. */
+  readonly environment?: Environment;
+}
+
+/** The time, randomness and HTTP client of a device. `barista/testing` supplies its own. */
+export interface Environment extends Pick<CoreOptions, 'clock' | 'steady' | 'timers' | 'random'> {
+  /** Carries the content of attachments. Absent: the platform's `fetch`. */
+  readonly fetch?: ContentFetch;
 }
 
 const OPTIONS: OptionNames<DeviceOptions> = {
@@ -68,6 +76,15 @@ function strongRandom(): Random {
   };
 }
 
+function machineEnvironment(): Environment {
+  return {
+    clock: { now: () => Date.now() },
+    ...(typeof performance !== 'undefined' && { steady: () => performance.now() }),
+    timers: TIMERS,
+    random: strongRandom(),
+  };
+}
+
 /** Opens a device on a platform. It needs no network. */
 export async function openOn(platform: Platform, options: DeviceOptions): Promise<Device> {
   checkOptions(options, OPTIONS, 'openDevice');
@@ -91,25 +108,22 @@ export async function openOn(platform: Platform, options: DeviceOptions): Promis
   for (const procedure of own) registry.register(procedure);
   const storage = options.storage ?? (await platform.openStorage(name, user, options));
   const credentials = new Credentials(token);
-  const [clock, random, blobs] = [{ now: () => Date.now() }, strongRandom(), blobPortOf(storage.blobs)];
-  const budget = new Budget(blobs, clock, TIMERS);
+  const [environment, blobs] = [platform.environment ?? machineEnvironment(), blobPortOf(storage.blobs)];
+  const budget = new Budget(blobs, environment.clock, environment.timers);
   const core = new DeviceCore({
+    ...environment,
     user,
     servers,
     token: (done) => settle(async () => (await credentials.renew()).token, done, noToken),
     procedures,
     storage: storage.blobs === undefined ? portOf(storage) : budget.guard(portOf(storage)),
     dial: platform.dial,
-    clock,
-    ...(typeof performance !== 'undefined' && { steady: () => performance.now() }),
-    timers: TIMERS,
-    random,
   });
   const device = new OpenDevice(core, storage, user);
   try {
     await promised((done) => core.follow('open', follow, done));
     queriesOf(core, storage.blobs);
-    const parts = { core, device, servers, credentials, blobs, budget, clock, timers: TIMERS, random };
+    const parts = { ...environment, core, device, servers, credentials, blobs, budget };
     if (attachments !== undefined) await device.startAttachments((changed) => attachments.start({ ...parts, changed }));
     platform.start(device, name, options);
   } catch (thrown) {

@@ -73,7 +73,7 @@ export async function openData(options: DataOptions, log: Log, metrics?: Metrics
     : dataOnDisk(options, options.dataDir, incarnation, log, metrics);
 }
 
-function dataInMemory(given: ReplicaId, first: number): Data {
+export function dataInMemory(given: ReplicaId, first: number): Data {
   let [id, incarnation] = [given, first];
   return {
     storage: new MemoryStorage<KvOperation>(kvOperationCodec),

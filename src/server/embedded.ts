@@ -25,7 +25,7 @@ import type { TieBreak } from '../kv/core/write.js';
 import { Procedures } from '../kv/machine/procedures.js';
 import { TLS_OPTIONS, type TlsOptions } from '../net/tls/options.js';
 import { ReplicaSource } from './query-source.js';
-import { type RunningReplica, startReplica } from './replica.js';
+import { type ReplicaOptions, type RunningReplica, startReplica } from './replica.js';
 import type { DeviceServer, HttpServer, ServeDevicesOptions, WebOptions } from './web/api.js';
 import type { WebPortOptions } from './web/options.js';
 
@@ -204,7 +204,24 @@ export interface EmbeddedReplica extends LocalSessions, Bundles, AsyncDisposable
  * Opens a replica in this process. Rejects with ERR_LOCKED if another process uses its directory, ERR_COPIED if that is
  * a copy, ERR_CORRUPT if it is corrupt, ERR_PORT_IN_USE, or ERR_OPTION for an invalid option.
  */
-export async function openReplica(options: OpenOptions): Promise<EmbeddedReplica> {
+export function openReplica(options: OpenOptions): Promise<EmbeddedReplica> {
+  return embed(options, async (checked) => {
+    const replica = await startReplica(checked);
+    return { replica, queries: new Queries(new ReplicaSource(replica.driver.feeds)) };
+  });
+}
+
+/** A running replica, with its indexes and live queries. */
+export interface Started {
+  readonly replica: RunningReplica;
+  readonly queries: Queries;
+}
+
+/** Checks the options of `openReplica`, and returns the public API of the replica that `start` makes from them. */
+export async function embed(
+  options: OpenOptions,
+  start: (checked: ReplicaOptions) => Promise<Started>,
+): Promise<EmbeddedReplica> {
   checkOptions(options, OPEN_OPTIONS, 'openReplica');
   checkTypes(options);
   if (options.tls !== undefined) checkOptions(options.tls, TLS_OPTIONS, 'the option tls');
@@ -221,7 +238,7 @@ export async function openReplica(options: OpenOptions): Promise<EmbeddedReplica
   const procedures = new Procedures();
   const registry = new ProgramProcedures(procedures, log);
   for (const procedure of options.procedures ?? []) registry.register(procedure);
-  const replica = await startReplica({
+  const started = await start({
     id: options.id,
     cluster,
     tieBreak: oneOf('tieBreak', options.tieBreak ?? 'higher', ['higher', 'lower']),
@@ -256,7 +273,7 @@ export async function openReplica(options: OpenOptions): Promise<EmbeddedReplica
     // `close` never rejects.
     onShutdown: () => void opened?.close(),
   });
-  opened = new Embedded(replica, cluster, registry);
+  opened = new Embedded(started, cluster, registry);
   return opened;
 }
 
@@ -265,10 +282,8 @@ class Embedded extends RoutedStore<LocalRoute> implements EmbeddedReplica {
   readonly procedures: ProcedureRegistry;
   #closed: Promise<void> | null = null;
 
-  constructor(replica: RunningReplica, cluster: string, procedures: ProcedureRegistry) {
-    super(
-      new LocalRoute(cluster, replica.service, replica.group, new Queries(new ReplicaSource(replica.driver.feeds))),
-    );
+  constructor({ replica, queries }: Started, cluster: string, procedures: ProcedureRegistry) {
+    super(new LocalRoute(cluster, replica.service, replica.group, queries));
     this.#replica = replica;
     this.procedures = procedures;
   }

@@ -1,8 +1,9 @@
+import { setImmediate as yieldTurn } from 'node:timers/promises';
 import { BaristaError } from '../base/errors.js';
 import { compareKeys } from '../base/ids.js';
 import { isRefused, promised } from '../base/outcome.js';
 import { isReservedKey } from '../base/reserved-keys.js';
-import type { Cancel } from '../base/time.js';
+import type { Cancel, Clock } from '../base/time.js';
 import type { Source, State, Stored } from '../client/query/source.js';
 import { millisecondsOf } from '../client/session/stamp.js';
 import type { KeyEntry } from '../kv/core/ports.js';
@@ -10,6 +11,7 @@ import { STEP_MS } from '../kv/core/time-of-day.js';
 import type { Feed } from '../kv/feed/feed.js';
 import type { Feeds } from '../kv/feed/feeds.js';
 import type { KvOperation } from '../kv/machine/kv.js';
+import { systemClock } from '../net/system.js';
 
 /** How often the time of day is compared with that of the last reads. */
 const TIME_CHECK_MS = 1_000;
@@ -24,13 +26,15 @@ interface Watcher {
 /** A replica's claimed state, which has whole batches only, as the source of its indexes and live queries. */
 export class ReplicaSource implements Source {
   readonly #feeds: Feeds;
+  readonly #clock: Clock;
   readonly #watchers = new Set<Watcher>();
   /** The latest time by which a read has hidden expired values. */
   #hiddenUpTo = 0;
   #timer: NodeJS.Timeout | undefined;
 
-  constructor(feeds: Feeds) {
+  constructor(feeds: Feeds, clock: Clock = systemClock) {
     this.#feeds = feeds;
+    this.#clock = clock;
   }
 
   watch(prefix: string, changed: Watcher['changed']): Cancel {
@@ -48,11 +52,11 @@ export class ReplicaSource implements Source {
 
   async read(read: (state: State) => void): Promise<void> {
     // The replica keeps serving between the steps that build an index, and between queries in a loop.
-    await new Promise((resolve) => setImmediate(resolve));
+    await yieldTurn();
     for (const watcher of this.#watchers) this.#drain(watcher);
     if (!this.#feeds.core.reader.claimed.isReadable) return;
     const unclaimed: string[] = [];
-    const now = Date.now();
+    const now = this.#clock.now();
     this.#hiddenUpTo = Math.max(this.#checkTime(now), this.#hiddenUpTo);
     read(this.#stateAt(now, unclaimed));
     for (const { prefix, feed } of unclaimed.length === 0 ? [] : this.#watchers) {
@@ -67,7 +71,7 @@ export class ReplicaSource implements Source {
   }
 
   /** Returns the time of day. If it has gone back, hidden values may have reappeared, and no feed reports that. */
-  #checkTime(now = Date.now()): number {
+  #checkTime(now = this.#clock.now()): number {
     const time = millisecondsOf(this.#feeds.core.timeOfDay(now));
     if (time >= this.#hiddenUpTo - STEP_MS) return time;
     this.#hiddenUpTo = time;

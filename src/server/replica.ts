@@ -1,4 +1,3 @@
-import { randomInt } from 'node:crypto';
 import type { Address } from '../base/address.js';
 import { checkId } from '../base/checks.js';
 import { BaristaError, toBaristaError } from '../base/errors.js';
@@ -29,20 +28,20 @@ import { DEFAULT_SETTINGS } from '../kv/driver/settings.js';
 import { type KvOperation, kvMachineWith } from '../kv/machine/kv.js';
 import type { Procedures } from '../kv/machine/procedures.js';
 import type { CallListener } from '../net/call-listener.js';
-import { machineClock, monotonicMs, systemClock, systemTimers } from '../net/system.js';
+import { machineClock } from '../net/system.js';
 import type { TlsOptions } from '../net/tls/options.js';
 import { ReplicaConnection } from '../rpc/client.js';
 import type { RecordBackup } from '../rpc/record-backup.js';
-import { type Listener, listen } from '../rpc/server.js';
+import type { Listener } from '../rpc/server.js';
 import { withoutReserved } from './access/reserved.js';
 import { AccessControl } from './access-control.js';
 import { ContentStore } from './attachments/content-store.js';
-import { DiskFiles, MemoryFiles } from './attachments/files.js';
 import { GRACE_MS_DEFAULT } from './attachments/limits.js';
 import { AttachmentService } from './attachments/service.js';
 import { LastBackup } from './backup/last-backup.js';
 import { CertificateWatch, ownCertificates } from './certificates.js';
-import { type DataOptions, openData } from './data.js';
+import type { DataOptions } from './data.js';
+import { type Environment, SYSTEM } from './environment.js';
 import { FileGroupDisk } from './group-disk.js';
 import type { DiskWatch } from './metrics/disk-watch.js';
 import { reachedFrom } from './reached-from.js';
@@ -160,17 +159,21 @@ export interface RunningReplica {
 }
 
 /** Opens a replica's data, and listens if `listen` is set. If it rejects, everything it had opened is closed again. */
-export async function startReplica(options: ReplicaOptions): Promise<RunningReplica> {
+export async function startReplica(
+  options: ReplicaOptions,
+  environment: Environment = SYSTEM,
+): Promise<RunningReplica> {
   for (const id of [options.id, options.cluster, options.group ?? options.cluster]) {
     const wrong = checkId(id);
     if (wrong !== null) throw wrong;
   }
   const { log, metrics, cluster, tieBreak, clock, retryWindowMs, history, maxDriftMs, antiEntropyMs } = options;
+  const { clock: wallClock, steady, timers, random } = environment;
   const certified = options.hasMaster ? null : cluster;
   const certificates = options.tls == null ? null : ownCertificates(options.tls, options.id, certified, log);
-  const data = await openData(options, log, metrics);
+  const data = await environment.openData(options, log, metrics);
   const { storage } = data;
-  const files = options.dataDir === null ? new MemoryFiles() : new DiskFiles(options.dataDir);
+  const files = environment.openFiles(options);
   const contents = await ContentStore.open(files, log).catch(async (thrown: unknown) => {
     await new Promise<void>((resolve) => data.close(resolve));
     throw thrown;
@@ -180,13 +183,13 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
   const origin = (): Origin => originOf(data.id(), data.incarnation());
   const leavesCopies = !options.hasMaster;
   const machine = kvMachineWith(options.procedures);
-  const life = data.beginRun(systemClock.now());
+  const life = data.beginRun(wallClock.now());
   const reincarnate = (done: Done<void>, latest: number, id: ReplicaId): void => {
     const after = Math.max(latest, data.incarnation()) + 1;
-    const now = systemClock.now();
+    const now = wallClock.now();
     // If the clock is behind, another copy of the same data may also take a new incarnation. A random step avoids a
     // collision.
-    const jitter = options.hasMaster || now > after ? 0 : Math.floor(Math.random() * INCARNATION_JITTER);
+    const jitter = options.hasMaster || now > after ? 0 : random.below(INCARNATION_JITTER);
     const next = options.hasMaster ? after : Math.max(now, after + jitter);
     try {
       data.renew(next, id);
@@ -195,11 +198,11 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
     }
     done(succeed(undefined));
   };
-  const parts = { cluster, self: () => data.id(), storage, clock: systemClock, log };
+  const parts = { cluster, self: () => data.id(), storage, clock: wallClock, log };
   const control = certificates === null ? null : new AccessControl(certificates, parts);
   // Every connection to another replica uses this dialer, so none reaches a revoked one.
   const secure = control?.dialer;
-  const config = { life, terms, machine, storage, maxDriftMs, steady: monotonicMs, earliestMs: EARLIEST_CLOCK_MS };
+  const config = { life, terms, machine, storage, maxDriftMs, steady, earliestMs: EARLIEST_CLOCK_MS };
   let { horizonMs } = options;
   const { updateNotices = true } = options;
   const driver = new Driver({
@@ -209,18 +212,18 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
         trust: control?.trust(),
         origin: origin(),
         peers,
-        runId: randomInt(2 ** 47),
+        runId: random.below(2 ** 47),
       });
-      if (horizonMs !== undefined) core.setHorizon(horizonMs, systemClock.now());
+      if (horizonMs !== undefined) core.setHorizon(horizonMs, wallClock.now());
       // A new incarnation must not undo a setting that another replica has made since the start.
       horizonMs = undefined;
       return core;
     },
     reincarnate,
     storage,
-    dialer: { dial: (peer, address) => new ReplicaConnection({ address, secure, expects: peer, isBudgeted: true }) },
-    clock: systemClock,
-    timers: systemTimers,
+    dialer: { dial: (peer, address) => environment.connect({ address, secure, expects: peer, isBudgeted: true }) },
+    clock: wallClock,
+    timers,
     log,
     metrics,
     settings: {
@@ -240,7 +243,9 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
     storage,
     driver,
     graceMs: options.attachmentGraceMs ?? GRACE_MS_DEFAULT,
-    reach: ({ id, address }) => new ReplicaConnection({ address, secure, expects: id, isBudgeted: true }),
+    reach: ({ id, address }) => environment.connect({ address, secure, expects: id, isBudgeted: true }),
+    steady,
+    timers,
     log,
   });
   let listener: Listener | null = null;
@@ -278,9 +283,9 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
           isRevoked: (replica) => control?.isRevoked(replica) === true,
           locate: options.hasMaster ? undefined : locate,
           order: options.order,
-          clock: { now: monotonicMs },
-          timers: systemTimers,
-          random: { below: (limit) => randomInt(limit) },
+          clock: { now: steady },
+          timers,
+          random,
           log,
           postgres: () => postgres?.state() ?? null,
           controlPostgres: options.postgres === undefined ? undefined : controlPostgres,
@@ -317,7 +322,7 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
     const refusal = control?.refusalToRecordBackup(principal) ?? null;
     if (refusal !== null) return done(fail(refusal));
     try {
-      lastBackup.record(ageMs, systemClock.now());
+      lastBackup.record(ageMs, wallClock.now());
     } catch (thrown) {
       return done(fail(toBaristaError(thrown, 'ERR_STORAGE')));
     }
@@ -330,7 +335,8 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
   const openWeb = async (): Promise<Web> => {
     const { Web } = await import('./web/web.js');
     if (isClosed) throw new BaristaError('ERR_CLOSED', `replica ${options.id} was closed`);
-    web ??= new Web({ driver, service: local, attachments, hasCertificates: certificates !== null, log });
+    const hasCertificates = certificates !== null;
+    web ??= new Web({ driver, service: local, attachments, hasCertificates, clock: wallClock, timers, log });
     return web;
   };
   const close = (done: () => void): void => {
@@ -357,14 +363,14 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
   try {
     if (options.listen !== null) {
       const { host, port } = options.listen;
-      const stallWatch = new StallWatch({ clock: machineClock, timers: systemTimers }, retryWindowMs);
+      const stallWatch = new StallWatch({ clock: machineClock, timers }, retryWindowMs);
       stalls = stallWatch;
       const open = withoutReserved({ ...served(driver, stallWatch, () => keeper), ...attachments.calls, status });
       const service = { ...(control?.guard(open) ?? open), arriving: () => driver.arriving() };
       if (group !== null) await promised<void>((done) => group.open(done));
       const answers = group === null ? NO_GROUP : (control?.guardGroup(group) ?? group);
       const serving = { host, port, service, group: answers, recordBackup, tls: certificates, log, metrics };
-      const listening = await promised<Listener>((done) => listen(serving, done));
+      const listening = await promised<Listener>((done) => environment.listen(serving, done));
       listener = listening;
       if (group !== null && options.metadrPort !== undefined) {
         const { listenToMetadr } = await import('../gateways/metadr/listener.js');
@@ -414,14 +420,14 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
           driver,
           cluster,
           origin,
-          reach: (at) => new ReplicaConnection({ address: at, secure, isBudgeted: true }),
+          reach: (at) => environment.connect({ address: at, secure, isBudgeted: true }),
           reachedFrom: (peer, done) =>
             advertised === null ? reachedFrom(peer, listening.address, done) : done(succeed(advertised)),
           store: data.links,
           // A peer configured without an id must be probed for it.
           probes: antiEntropyMs !== null || peers.some(({ id }) => id === null),
-          clock: systemClock,
-          timers: systemTimers,
+          clock: { now: steady },
+          timers,
           log,
         });
       }
@@ -453,7 +459,7 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
     origin,
     status,
     access,
-    backupAgeMs: () => lastBackup.ageMs(systemClock.now()),
+    backupAgeMs: () => lastBackup.ageMs(wallClock.now()),
     reloadCertificates: () => {
       certificates?.reload();
       postgres?.reloadCertificate();

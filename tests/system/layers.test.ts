@@ -99,6 +99,17 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     'kv/storage',
     ...GROUP,
   ],
+  testing: [
+    'client',
+    'device',
+    'device/core',
+    'device/protocol',
+    'device/service',
+    'lab',
+    'server',
+    ...KV,
+    'kv/driver',
+  ],
   cli: [
     'attachments',
     'console',

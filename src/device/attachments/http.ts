@@ -5,6 +5,7 @@ import { type Credential, type Credentials, fetchWithCookies } from '../credenti
 import { fromWireError } from '../protocol/values.js';
 import type { Held } from './core/records.js';
 import type { Receipt } from './core/uploader.js';
+import type { ContentFetch } from './module.js';
 
 /** How long a request may take by default. A piece is sized to take a quarter of a second. */
 export const REQUEST_MS = 30_000;
@@ -35,13 +36,14 @@ export class ContentHttp {
   readonly #down = new Pace();
   readonly #credentials: Credentials;
   readonly #user: string;
+  readonly #fetch: ContentFetch;
   readonly #closing = new AbortController();
   #renewed: { readonly credential: Credential; readonly at: number } | null = null;
   /** The last request for content that a server did not have. */
   #lastPoll: Promise<unknown> = Promise.resolve();
 
-  constructor(credentials: Credentials, user: string) {
-    [this.#credentials, this.#user] = [credentials, user];
+  constructor(credentials: Credentials, user: string, fetch = fetchWithCookies as ContentFetch) {
+    [this.#credentials, this.#user, this.#fetch] = [credentials, user, fetch];
   }
 
   /** Sends as much of `bytes` as suits the link. Without bytes, it asks how much the server has. */
@@ -109,7 +111,7 @@ export class ContentHttp {
     const request = async ({ token }: Credential): Promise<Reply> => {
       const authorization = token === undefined ? {} : { authorization: `Bearer ${token}` };
       const headers = { ...piece.headers, ...authorization, 'barista-user': encodeURIComponent(this.#user) };
-      const response = await fetchWithCookies(url, { ...piece, headers, signal } as RequestInit);
+      const response = await this.#fetch(url, { ...piece, headers, signal });
       const body = new Uint8Array(await response.arrayBuffer());
       return { status: response.status, holder: response.headers.get('barista-holder'), body };
     };

@@ -10,6 +10,22 @@ import type { BlobPort } from './core/records.js';
 
 /* With the budget, all that a device knows of attachments. The rest is bundled only with `withAttachments`. */
 
+/** The part of `fetch` that the transfers of content use. */
+export type ContentFetch = (url: string, request: ContentRequest) => Promise<ContentResponse>;
+
+export interface ContentRequest {
+  readonly method: string;
+  readonly headers: Readonly<Record<string, string>>;
+  readonly body?: Uint8Array;
+  readonly signal: AbortSignal;
+}
+
+export interface ContentResponse {
+  readonly status: number;
+  readonly headers: { get(name: string): string | null };
+  arrayBuffer(): Promise<ArrayBuffer>;
+}
+
 export interface AttachmentParts {
   readonly core: DeviceCore;
   readonly device: Pick<Device, 'collection' | 'user'>;
@@ -20,6 +36,7 @@ export interface AttachmentParts {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly random: Random;
+  readonly fetch?: ContentFetch;
   /** Called when `uploads` or `problems` may have changed. */
   readonly changed: () => void;
 }

@@ -73,7 +73,7 @@ class Transfers implements AttachmentModule {
 
   constructor(parts: AttachmentParts, cacheBytes: number) {
     const { core, servers, credentials, device, changed } = parts;
-    const [keys, http] = [new CoreKeys(core, servers), new ContentHttp(credentials, device.user)];
+    const [keys, http] = [new CoreKeys(core, servers), new ContentHttp(credentials, device.user, parts.fetch)];
     const contents = new Contents({
       ...parts,
       keys,

@@ -6,8 +6,9 @@ import type { ReplicaId } from '../../base/ids.js';
 import type { Log } from '../../base/log.js';
 import { promised } from '../../base/outcome.js';
 import { isUnreachable } from '../../base/retry/failures.js';
+import type { Cancel, Timers } from '../../base/time.js';
 import type * as messages from '../../kv/core/messages/attachment.js';
-import type { ReplicaConnection } from '../../rpc/client.js';
+import type { StoreConnection } from '../environment.js';
 import { type ContentStore, claimOf } from './content-store.js';
 import { ASK_MS, CALL_MS, MISSING_PAGE, RETRY_MS_MAX, RETRY_MS_MIN, TURN_MS, WANTED_MAX } from './limits.js';
 
@@ -25,7 +26,10 @@ export interface ReplicatorParts {
   readonly store: ContentStore;
   readonly peers: () => readonly ReachablePeer[];
   /** Opens a connection that carries nothing but content. */
-  readonly reach: (peer: ReachablePeer) => ReplicaConnection;
+  readonly reach: (peer: ReachablePeer) => StoreConnection;
+  /** A monotonic clock, in milliseconds. */
+  readonly steady: () => number;
+  readonly timers: Timers;
   readonly log: Log;
 }
 
@@ -34,8 +38,8 @@ class Retry {
   dueAt = 0;
   #pauseMs = RETRY_MS_MIN;
 
-  later(): void {
-    this.dueAt = performance.now() + this.#pauseMs;
+  later(now: number): void {
+    this.dueAt = now + this.#pauseMs;
     this.#pauseMs = Math.min(1.5 * this.#pauseMs, RETRY_MS_MAX);
   }
 
@@ -51,7 +55,7 @@ interface Wanted {
 
 interface Peer {
   readonly id: ReplicaId;
-  readonly connection: ReplicaConnection;
+  readonly connection: StoreConnection;
   readonly pace: Pace;
   /** When to ask it what it is missing. */
   readonly push: Retry;
@@ -71,7 +75,7 @@ export class Replicator {
   readonly #urgent = new Set<string>();
   /** By ID and address. */
   readonly #peers = new Map<string, Peer>();
-  #timer: NodeJS.Timeout | null = null;
+  #cancelTimer: Cancel | null = null;
   #round: Promise<void> | null = null;
   #isClosed = false;
 
@@ -84,8 +88,8 @@ export class Replicator {
   }
 
   /** Returns a page of the missing attachments. */
-  list(skip: number): readonly Name[] {
-    return [...this.#wanted.values()].slice(skip, skip + MISSING_PAGE).map(({ name }) => name);
+  list(skip: number, limit = MISSING_PAGE): readonly Name[] {
+    return [...this.#wanted.values()].slice(skip, skip + limit).map(({ name }) => name);
   }
 
   /** Notes a reference: its content is fetched if it is missing here, and offered to peers otherwise. */
@@ -136,37 +140,41 @@ export class Replicator {
 
   async close(): Promise<void> {
     this.#isClosed = true;
-    if (this.#timer !== null) clearTimeout(this.#timer);
+    this.#cancelTimer?.();
     for (const { connection } of this.#peers.values()) connection.close();
     await this.#round;
   }
 
+  get #now(): number {
+    return this.#parts.steady();
+  }
+
   /** Rounds begin with the first attachment. They send nothing unless something is due. */
   #schedule(delayMs: number): void {
-    if (this.#isClosed || this.#round !== null || (this.#timer !== null && delayMs > 0)) return;
-    if (this.#timer !== null) clearTimeout(this.#timer);
-    this.#timer = setTimeout(() => {
-      this.#timer = null;
+    if (this.#isClosed || this.#round !== null || (this.#cancelTimer !== null && delayMs > 0)) return;
+    this.#cancelTimer?.();
+    this.#cancelTimer = this.#parts.timers.after(delayMs, () => {
+      this.#cancelTimer = null;
       this.#round = this.#run().then((isBusy) => {
         this.#round = null;
         this.#schedule(isBusy ? 0 : this.#wanted.size > 0 ? RETRY_MS_MIN : 5 * RETRY_MS_MIN);
       });
-    }, delayMs).unref();
+    });
   }
 
   /** Fetches for one turn, and pushes for one turn to each peer. Returns true if more is due. */
   async #run(): Promise<boolean> {
     this.#updatePeers();
     let isBusy = false;
-    const until = performance.now() + TURN_MS;
+    const until = this.#now + TURN_MS;
     for (const claim of this.#peers.size === 0 ? [] : this.#turns()) {
-      isBusy = performance.now() >= until;
+      isBusy = this.#now >= until;
       if (isBusy || this.#isClosed) break;
       await this.#fetch(claim, until);
     }
     for (const peer of this.#peers.values()) {
-      if (!peer.needsPushes || peer.push.dueAt > performance.now() || this.#parts.store.count === 0) continue;
-      peer.push.later();
+      if (!peer.needsPushes || peer.push.dueAt > this.#now || this.#parts.store.count === 0) continue;
+      peer.push.later(this.#now);
       if (await this.#attempt(peer, () => this.#push(peer))) peer.push.reset();
     }
     return isBusy;
@@ -174,7 +182,7 @@ export class Replicator {
 
   /** Yields the claims that are due, and urgent ones as soon as they become so. */
   *#turns(): Generator<string> {
-    const now = performance.now();
+    const now = this.#now;
     for (const [claim, { retry }] of this.#wanted) {
       if (retry.dueAt > now) continue;
       for (const urgent of [...this.#urgent]) if (this.#urgent.delete(urgent) && urgent !== claim) yield urgent;
@@ -215,12 +223,12 @@ export class Replicator {
     if (this.#parts.store.has(wanted.name)) return this.stored(wanted.name);
     let hasMoved = false;
     for (const peer of this.#peers.values()) {
-      if (peer.fetch.dueAt > performance.now()) continue;
+      if (peer.fetch.dueAt > this.#now) continue;
       hasMoved = await this.#attempt(peer, () => this.#fetchFrom(peer, wanted.name, until));
       if (hasMoved) break;
     }
     if (hasMoved) wanted.retry.reset();
-    else wanted.retry.later();
+    else wanted.retry.later(this.#now);
     if (this.#wanted.delete(claim)) this.#wanted.set(claim, wanted);
   }
 
@@ -228,7 +236,7 @@ export class Replicator {
   async #fetchFrom({ connection, pace }: Peer, name: Name, until: number): Promise<boolean> {
     const { store } = this.#parts;
     let offset = Math.min(await store.received(name), name.size);
-    for (let isFirst = true; !store.has(name) && (isFirst || performance.now() < until); isFirst = false) {
+    for (let isFirst = true; !store.has(name) && (isFirst || this.#now < until); isFirst = false) {
       const bytes = await pace.run(async (bytesMax) => {
         const request = { name, offset, bytesMax, replicates: true };
         const reply = await promised<messages.ReadAttachmentReply>((done) =>
@@ -255,7 +263,7 @@ export class Replicator {
       held.push(...missing.filter((name) => store.has(name)));
       if (missing.length < MISSING_PAGE) break;
     }
-    const until = performance.now() + TURN_MS;
+    const until = this.#now + TURN_MS;
     // The smallest go first, so that a video does not hold up the photos.
     for (const name of held.sort((a, b) => a.size - b.size)) {
       const isComplete = await upload({
@@ -270,7 +278,7 @@ export class Replicator {
           );
           return (await reply).received;
         },
-        onProgress: () => performance.now() < until,
+        onProgress: () => this.#now < until,
       });
       if (!isComplete) break;
     }
@@ -287,7 +295,7 @@ export class Replicator {
       const { code, message } = toBaristaError(thrown);
       // The link reports a peer that is down, and the peer of an earlier release has no content.
       const isAbsent = isUnreachable(code) || code === 'ERR_UNKNOWN_METHOD' || code === 'ERR_CLOSED';
-      if (isAbsent) peer.fetch.later();
+      if (isAbsent) peer.fetch.later(this.#now);
       else if (code !== peer.warned) {
         peer.warned = code;
         this.#parts.log.warn(

@@ -22,7 +22,7 @@ import { type ReachablePeer, Replicator, type ReplicatorParts } from './replicat
 const CHECK_BYTES = 64 * 1024 * 1024;
 const CHECK_MS = 1_000;
 
-interface AttachmentParts extends Pick<ReplicatorParts, 'store' | 'reach' | 'log'> {
+interface AttachmentParts extends Pick<ReplicatorParts, 'store' | 'reach' | 'steady' | 'timers' | 'log'> {
   readonly files: Files;
   readonly storage: FlushedStorage<KvOperation>;
   readonly driver: Driver;
@@ -99,6 +99,11 @@ export class AttachmentService {
   counts(): AttachmentCounts {
     const { count, bytes, corrupt } = this.store;
     return { count, bytes, corrupt, missing: this.#replicator.missing, collected: this.#collector.collected };
+  }
+
+  /** The attachments whose content the replica is waiting for. */
+  get wanted(): readonly messages.AttachmentName[] {
+    return this.#replicator.list(0, Number.POSITIVE_INFINITY);
   }
 
   /** True if the key's value, a write in the log or a conflict refers to the content. */

@@ -1,5 +1,6 @@
 import { BaristaError, messageOf } from '../../base/errors.js';
 import type { Log } from '../../base/log.js';
+import type { Clock } from '../../base/time.js';
 import { isUserName, outermost } from '../../device/protocol/values.js';
 import type { Credentials, DevicePermissions, WebAccessOptions } from './api.js';
 import { withinTime } from './hooks.js';
@@ -12,10 +13,10 @@ export type Authenticate = (credentials: Credentials) => Promise<WebGrant>;
 const EVERYTHING = [''];
 const NO_CLAIMS = Object.freeze({});
 
-export async function authenticatorOf(options: WebAccessOptions, log: Log): Promise<Authenticate> {
+export async function authenticatorOf(options: WebAccessOptions, log: Log, clock: Clock): Promise<Authenticate> {
   const { jwt, authorize, hookTimeoutMs = HOOK_MS_DEFAULT } = options;
   if (jwt !== undefined) {
-    const verify = (await import('./jwt.js')).tokenVerifier(jwt, log);
+    const verify = (await import('./jwt.js')).tokenVerifier(jwt, log, clock);
     return ({ token }) => verify(token);
   }
   const late = (): Error => new Error(`it took longer than ${hookTimeoutMs} ms`);
@@ -32,7 +33,9 @@ export async function authenticatorOf(options: WebAccessOptions, log: Log): Prom
     try {
       const permissions = await withinTime(authorize(credentials), hookTimeoutMs, late);
       if (!permissions) throw new BaristaError('ERR_DENIED', 'the server refused the credentials');
-      return grantOf(permissions);
+      const grant = grantOf(permissions);
+      if (grant.expiresAt === null || grant.expiresAt > clock.now()) return grant;
+      throw new BaristaError('ERR_DENIED', 'the token has expired');
     } catch (thrown) {
       if (thrown instanceof BaristaError && thrown.code === 'ERR_DENIED') throw thrown;
       // The program's error may hold details that an unauthenticated client must not see.
@@ -48,6 +51,5 @@ function grantOf({ user, read = [], write = [], expiresAt = null, claims = NO_CL
     throw new TypeError('read and write must be arrays of key prefixes');
   }
   if (expiresAt !== null && !Number.isFinite(expiresAt)) throw new TypeError('expiresAt must be a number');
-  if (expiresAt !== null && expiresAt <= Date.now()) throw new BaristaError('ERR_DENIED', 'the token has expired');
   return { user, read: outermost([...read, ...write]), write: outermost(write), expiresAt, claims };
 }

@@ -3,19 +3,19 @@ import type { Duplex } from 'node:stream';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
 import type { Log } from '../../base/log.js';
 import { quoted } from '../../base/printable.js';
+import type { Clock, Timers } from '../../base/time.js';
 import { LocalRoute } from '../../client/session/local-route.js';
 import type { DeviceCounts } from '../../device/service/ports.js';
 import { DeviceService } from '../../device/service/service.js';
 import type { Answering } from '../../kv/core/calls.js';
 import type { Driver } from '../../kv/driver/driver.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
-import { systemClock, systemTimers } from '../../net/system.js';
 import { offersWebSocket } from '../../net/upgrade.js';
 import type { AttachmentService } from '../attachments/service.js';
 import type { ServeDevicesOptions } from './api.js';
 import { attachmentsRoute } from './attachments.js';
 import { type Authenticate, authenticatorOf } from './authentication.js';
-import { Connections } from './connections.js';
+import { Connection, Connections, type Transport } from './connections.js';
 import { HttpError, sendError, statusOf, type WebGrant, type WebRoute } from './http.js';
 import { keysRoute } from './keys.js';
 import { DEVICES_MAX_DEFAULT, HOOK_MS_DEFAULT, PENDING_MAX, REFUSAL_LOG_MS } from './limits.js';
@@ -34,6 +34,8 @@ export interface WebHost {
   readonly service: Answering<KvOperation, Uint8Array>;
   /** True if the replica authenticates its other clients. */
   readonly hasCertificates: boolean;
+  readonly clock: Clock;
+  readonly timers: Timers;
   readonly log: Log;
 }
 
@@ -53,29 +55,31 @@ const EXPOSED_HEADERS =
 export class WebEndpoint {
   /** True if anyone may read and write. */
   readonly isOpen: boolean;
-  readonly #prefix: string;
+  /** The beginning of its paths, with a final slash. */
+  readonly prefix: string;
   readonly #policy: OriginPolicy;
   readonly #connections: Connections;
   readonly #routes: ReadonlyMap<string, WebRoute>;
   readonly #log: Log;
-  readonly #recent = new RecentGrants();
+  readonly #recent: RecentGrants;
   /** The requests that are being authenticated. */
   #authenticating = 0;
   #quietUntil = 0;
 
   private constructor(host: WebHost, options: ServeDevicesOptions, authenticate: Authenticate) {
-    const { log } = host;
+    const { clock, timers, log } = host;
     const { hookTimeoutMs = HOOK_MS_DEFAULT } = options;
-    const validate = options.validate && validatorOf(options.validate, hookTimeoutMs, host.driver.feeds, log);
+    const validate = options.validate && validatorOf(options.validate, hookTimeoutMs, host.driver.feeds, clock, log);
     const { origins = [], hosts = [], resend, devicesMax = DEVICES_MAX_DEFAULT } = options;
-    this.#prefix = `${options.path?.replace(/\/$/, '') ?? ''}/`;
+    this.prefix = `${options.path?.replace(/\/$/, '') ?? ''}/`;
     this.#policy = new OriginPolicy(origins, hosts, !hasAccessRule(options));
     this.isOpen = options.open === true;
     this.#log = log;
+    this.#recent = new RecentGrants(clock);
     const service = new DeviceService<WebGrant>({
       host: host.driver,
-      clock: systemClock,
-      timers: systemTimers,
+      clock,
+      timers,
       log,
       resend,
       validate,
@@ -92,7 +96,7 @@ export class WebEndpoint {
 
   /** Rejects with ERR_OPTION for an invalid option. */
   static async open(host: WebHost, options: ServeDevicesOptions): Promise<WebEndpoint> {
-    return new WebEndpoint(host, options, await authenticatorOf(options, host.log));
+    return new WebEndpoint(host, options, await authenticatorOf(options, host.log, host.clock));
   }
 
   get load(): { readonly connected: number; readonly pending: number; readonly heldBytes: number } {
@@ -134,6 +138,11 @@ export class WebEndpoint {
     return true;
   }
 
+  /** Accepts the connection of a device in this process. */
+  accept(transport: Transport): Connection {
+    return new Connection(this.#connections, transport, {});
+  }
+
   /** True if the request opens the WebSocket of a device. */
   upgrades(request: IncomingMessage): boolean {
     return this.#targetOf(request)?.name === 'device' && offersWebSocket(request);
@@ -159,9 +168,9 @@ export class WebEndpoint {
   }
 
   #targetOf({ url = '' }: IncomingMessage): Target | null {
-    if (!url.startsWith(this.#prefix)) return null;
+    if (!url.startsWith(this.prefix)) return null;
     // The URL class would resolve `.` and `..`, which are ordinary parts of a key.
-    const [, name = '', path = '', query = ''] = /^([^/?]*)([^?]*)(.*)$/s.exec(url.slice(this.#prefix.length)) ?? [];
+    const [, name = '', path = '', query = ''] = /^([^/?]*)([^?]*)(.*)$/s.exec(url.slice(this.prefix.length)) ?? [];
     const route = this.#routes.get(name);
     return route === undefined ? null : { name, route, path, query };
   }

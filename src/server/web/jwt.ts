@@ -10,7 +10,9 @@ import {
 } from 'jose';
 import { BaristaError, messageOf } from '../../base/errors.js';
 import type { Log } from '../../base/log.js';
+import type { Clock } from '../../base/time.js';
 import { isUserName, outermost } from '../../device/protocol/values.js';
+import { systemClock } from '../../net/system.js';
 import type { JwtOptions } from './api.js';
 import type { WebGrant } from './http.js';
 import { readKeyText } from './key-files.js';
@@ -40,7 +42,11 @@ interface Keys {
  * Returns the function that verifies a token. It rejects with ERR_DENIED, or with ERR_CONN if the keys cannot be fetched.
  * Throws ERR_OPTION for invalid options.
  */
-export function tokenVerifier(options: JwtOptions, log: Log): (token: string | undefined) => Promise<WebGrant> {
+export function tokenVerifier(
+  options: JwtOptions,
+  log: Log,
+  clock: Clock = systemClock,
+): (token: string | undefined) => Promise<WebGrant> {
   const { issuer, audience, clockToleranceMs = CLOCK_TOLERANCE_MS_DEFAULT } = options;
   const [read = [], write = []] = [options.read, options.write].map((templates) => templates?.map(parseTemplate));
   if (read.length + write.length === 0) {
@@ -58,7 +64,7 @@ export function tokenVerifier(options: JwtOptions, log: Log): (token: string | u
     if (token === undefined) throw denied('the server requires a token');
     let claims: JWTPayload;
     try {
-      claims = (await jwtVerify(token, keyFor, checks)).payload;
+      claims = (await jwtVerify(token, keyFor, { ...checks, currentDate: new Date(clock.now()) })).payload;
     } catch (thrown) {
       throw thrown instanceof BaristaError ? thrown : denied(reasonOf(thrown, algorithms));
     }

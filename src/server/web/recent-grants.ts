@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
 import { BaristaError } from '../../base/errors.js';
+import type { Clock } from '../../base/time.js';
 import { isUserName } from '../../device/protocol/values.js';
 import type { RequestHeaders } from './api.js';
 import type { WebGrant } from './http.js';
@@ -19,18 +20,24 @@ interface Recent {
 export class RecentGrants {
   /** By the digest of all other headers, oldest first. */
   readonly #recent = new Map<string, Recent>();
+  readonly #clock: Clock;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
 
   /** `authenticate` receives the user that the header `Barista-User` names. */
   grantOf(headers: RequestHeaders, authenticate: (user: string) => Promise<WebGrant>): Promise<WebGrant> {
     const name = digestOf(headers);
+    const now = this.#clock.now();
     const known = this.#recent.get(name);
-    if (known !== undefined && Date.now() < known.until) return known.grant;
+    if (known !== undefined && now < known.until) return known.grant;
     const user = userOf(headers);
-    const recent = { user, grant: authenticate(user), until: Date.now() + GRANT_MS };
+    const recent = { user, grant: authenticate(user), until: now + GRANT_MS };
     this.#recent.delete(name);
     this.#recent.set(name, recent);
     for (const [oldest, { until }] of this.#recent) {
-      if (this.#recent.size <= GRANTS_MAX && Date.now() < until) break;
+      if (this.#recent.size <= GRANTS_MAX && now < until) break;
       this.#recent.delete(oldest);
     }
     recent.grant.then(

@@ -5,6 +5,7 @@ import { BaristaError, messageOf } from '../../base/errors.js';
 import type { Log } from '../../base/log.js';
 import { type Done, fail, isRefused, succeed } from '../../base/outcome.js';
 import { isReservedKey } from '../../base/reserved-keys.js';
+import type { Clock } from '../../base/time.js';
 import type { BatchPart } from '../../kv/core/messages/messages.js';
 import type { Feeds } from '../../kv/feed/feeds.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
@@ -17,11 +18,11 @@ import type { WebGrant } from './http.js';
 export type Validator = (parts: readonly BatchPart<KvOperation>[], grant: WebGrant, done: Done<void>) => void;
 
 /** Adapts a program's hook. One that returns no promise completes at once, so no other write comes between. */
-export function validatorOf(hook: ValidateWrite, timeoutMs: number, feeds: Feeds, log: Log): Validator {
+export function validatorOf(hook: ValidateWrite, timeoutMs: number, feeds: Feeds, clock: Clock, log: Log): Validator {
   const get = (key: string): DecodedValue | undefined => {
     const state = feeds.core.reader.claimed;
     if (!state.isReadable) throw new Delay('the replica is catching up');
-    const found = isReservedKey(key) ? null : state.read(key, state.entryOf(key), Date.now());
+    const found = isReservedKey(key) ? null : state.read(key, state.entryOf(key), clock.now());
     if (found !== null && isRefused(found)) throw new Delay('the replica lacks a merge procedure');
     return found === null ? undefined : decoded(found.value);
   };

@@ -22,6 +22,7 @@ export interface WebCounts extends Readonly<DeviceCounts> {
 export class Web {
   readonly #host: WebHost;
   #port: WebPort | null = null;
+  #url: string | null = null;
   /** Each open endpoint, with the function that detaches it from its server. */
   readonly #endpoints = new Map<WebEndpoint, () => void>();
   /** The totals of the closed endpoints. */
@@ -34,12 +35,17 @@ export class Web {
 
   /** The address of the replica's own web port, such as `http://127.0.0.1:7080`; null if it has none. */
   get url(): string | null {
-    return this.#port?.url ?? null;
+    return this.#url;
+  }
+
+  /** The open endpoints, oldest first. */
+  get endpoints(): readonly WebEndpoint[] {
+    return [...this.#endpoints.keys()];
   }
 
   /** True if an endpoint lets anyone read and write. */
   get isOpen(): boolean {
-    return [...this.#endpoints.keys()].some(({ isOpen }) => isOpen);
+    return this.endpoints.some(({ isOpen }) => isOpen);
   }
 
   counts(): WebCounts {
@@ -58,6 +64,7 @@ export class Web {
     this.#endpoints.set(endpoint, () => port.close());
     await port.listen();
     this.#port = port;
+    this.#url = port.url;
     // Only the bound address shows what a host name stands for. Until here, the endpoint has refused other machines.
     if (port.isLocal) return;
     if (!hasAccessRule(options))
@@ -87,13 +94,20 @@ export class Web {
     };
   }
 
+  /** Opens an endpoint without a server, for devices in this process. It stands for the replica's own port at `url`. */
+  async serveInProcess(options: ServeDevicesOptions, url: string): Promise<void> {
+    checkServeOptions(options);
+    this.#endpoints.set(await this.#open(options), () => undefined);
+    this.#url = url;
+  }
+
   reloadCertificate(): void {
     this.#port?.reloadCertificate();
   }
 
   close(): void {
     this.#isClosed = true;
-    for (const endpoint of [...this.#endpoints.keys()]) this.#close(endpoint);
+    for (const endpoint of this.endpoints) this.#close(endpoint);
   }
 
   async #open(options: ServeDevicesOptions): Promise<WebEndpoint> {

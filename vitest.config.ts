@@ -66,6 +66,7 @@ const SLOW = [
   'tests/system/processes/orphans.test.ts',
   'tests/system/processes/replica-process.test.ts',
   'tests/system/runbooks/procedures.test.ts',
+  'tests/testing/environments.test.ts',
 ];
 
 /**
@@ -99,6 +100,8 @@ const HEAVY = [
   'tests/device/following.test.ts',
   'tests/device/writers.test.ts',
   'tests/disk/node-lock-fallbacks.test.ts',
+  'tests/docs/examples/bookings.test.ts',
+  'tests/docs/examples/tickets.test.ts',
   'tests/docs/guide/guide.test.ts',
   'tests/gateways/barista-sql/calls.test.ts',
   'tests/gateways/metadr/server.test.ts',

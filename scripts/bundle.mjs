@@ -41,6 +41,7 @@ if (isDue) {
       library: 'src/server/library.ts',
       client: 'src/client/library.ts',
       device: 'src/device/node/library.ts',
+      testing: 'src/testing/library.ts',
       kysely: 'src/client/orm/kysely.ts',
       drizzle: 'src/client/orm/drizzle.ts',
     },

@@ -7,9 +7,11 @@ import { json, openDevice } from 'barista/device';
  *
  * Every edit merges only its own fields, so the edits of two offline waiters are both kept. No total is stored: the
  * takings are the sum of `paid`, so an item counts once, even if two waiters record its payment.
+ *
+ * A test passes its own `open`.
  */
-export async function openCafe(waiter) {
-  const device = await openDevice({
+export async function openCafe(waiter, open = openDevice) {
+  const device = await open({
     name: 'order-pad',
     user: waiter,
     servers: [location.origin],

@@ -1,0 +1,262 @@
+import { setTimeout as sleep, setImmediate as yieldTurn } from 'node:timers/promises';
+import { formatAddress } from '../base/address.js';
+import { checkId } from '../base/checks.js';
+import { BaristaError } from '../base/errors.js';
+import type { ReplicaId } from '../base/ids.js';
+import { TTL_MS_MAX } from '../base/limits.js';
+import { type Random, seededRandom } from '../base/random.js';
+import { checkOptions, kindName } from '../client/session/arguments.js';
+import type { Device } from '../device/api.js';
+import { PING_SLOT_MS } from '../device/protocol/limits.js';
+import type { EmbeddedReplica } from '../server/embedded.js';
+import type { ClusterOptions, TestCluster, TestDeviceOptions, TestNode, TestReplicaOptions } from './api.js';
+import { lagsOf } from './convergence.js';
+import { DeviceNode } from './device-node.js';
+import { Machine } from './machine.js';
+import { Network } from './network.js';
+import { ReplicaNode } from './replica-node.js';
+import { SimulatedTime } from './time.js';
+
+const SEEDS = 2 ** 32;
+/** The longest `advance`: twice the longest time to live. */
+const ADVANCE_MS_MAX = 2 * TTL_MS_MAX;
+/** A longer `advance` runs the timers of its first and last minute, and skips the time between. */
+const TIMED_MS = 60_000;
+/** The limit of `converge`, in simulated time. */
+const CONVERGE_MS = 30_000;
+/** The simulated time that `converge` lets pass for each real millisecond. The program's hooks run in real time. */
+const CONVERGE_STEP_MS = 25;
+/** The turns of the event loop after which live queries have delivered their results. */
+const QUERY_TURNS = 3;
+
+type Node = ReplicaNode | DeviceNode;
+
+/** Creates an empty cluster in this process. It uses no port and no file, and does not keep the process alive. */
+export function createCluster(options: ClusterOptions = {}): TestCluster {
+  checkOptions(options, { seed: true, now: true }, 'createCluster');
+  const { seed, now } = options;
+  if (seed !== undefined && !(Number.isInteger(seed) && seed >= 0 && seed < SEEDS))
+    throw wrong(`seed must be an integer from 0 to ${SEEDS - 1}, not ${describe(seed)}`);
+  // Devices ping at multiples of `PING_SLOT_MS` on their clocks, so only then does a seed replay at any time of day.
+  const current = seed === undefined ? Date.now() : Math.floor(Date.now() / PING_SLOT_MS) * PING_SLOT_MS;
+  return new Cluster(seed, now === undefined ? current : timeOf(now, 'now'));
+}
+
+/** The methods are arrow functions, so that a test can pass `cluster.openDevice` to the application. */
+class Cluster implements TestCluster {
+  readonly #time: SimulatedTime;
+  readonly #network: Network;
+  /** Draws the seeds of the network and of the machines. The test has its own sequence, which they do not disturb. */
+  readonly #seeds: Random;
+  readonly #testRandom: Random;
+  readonly #replicas: ReplicaNode[] = [];
+  #replicasAdded = 0;
+  readonly #devices = new Map<string, DeviceNode>();
+  /** The node of each object that the cluster has returned. */
+  readonly #nodeOf = new WeakMap<TestNode, Node>();
+  #closed: Promise<void> | null = null;
+
+  constructor(seed: number | undefined, startMs: number) {
+    this.#time = new SimulatedTime(startMs);
+    this.#seeds = seededRandom(seed ?? 0);
+    this.#testRandom = this.#newRandom();
+    this.#network = new Network(this.#time, seed === undefined ? null : this.#newRandom());
+  }
+
+  get now(): number {
+    return this.#time.now;
+  }
+
+  readonly openReplica = async (options: TestReplicaOptions): Promise<EmbeddedReplica> => {
+    this.#checkOpen();
+    const invalid = checkId(options?.id);
+    if (invalid !== null) throw invalid;
+    const known = this.#replicas.find(({ id }) => id === options.id);
+    const defaults = known === undefined ? [...this.#replicas] : [];
+    const peers = options.peers === undefined ? defaults : this.#replicasNamed(options.peers, 'peers');
+    const node = known ?? this.#addReplica(options.id as ReplicaId);
+    const replica = await this.#opened(node, node.open(options)).catch((thrown: unknown) => {
+      if (known === undefined) this.#replicas.splice(this.#replicas.indexOf(node), 1);
+      throw thrown;
+    });
+    for (const peer of peers.filter((other) => other !== node)) {
+      node.link(peer);
+      peer.link(node);
+    }
+    return replica;
+  };
+
+  readonly openDevice = async (given: TestDeviceOptions = {}): Promise<Device> => {
+    this.#checkOpen();
+    if (typeof given !== 'object' || given === null) throw wrong(`openDevice takes options, not ${kindName(given)}`);
+    const { name = 'app', user = 'anonymous', id = user, servers: named, storage: _storage, ...rest } = given;
+    if (named === undefined && this.#replicas.length === 0)
+      throw wrong('the cluster has no replica yet: open one first, or pass servers: []');
+    const servers = named === undefined ? [...this.#replicas] : this.#replicasNamed(named, 'servers');
+    const setup = { options: { ...rest, name, user }, servers };
+    const key = JSON.stringify([id, name, user]);
+    const node = this.#devices.get(key) ?? new DeviceNode(this.#newMachine(`device ${id}`), this.#network, setup);
+    this.#devices.set(key, node);
+    return this.#opened(node, node.open(setup));
+  };
+
+  readonly partition: TestCluster['partition'] = (...given) => {
+    this.#checkOpen();
+    const sides = given.map((side) => [side].flat().map((node) => this.#find(node, 'partition').machine));
+    const named = sides.flat();
+    if (named.length > new Set(named).size) throw wrong('partition names a node twice');
+    // A test that meant to separate these nodes would otherwise pass without a partition.
+    const isWhole = named.length > 1 && sides.some(({ length }) => length === this.#nodes.length);
+    if (named.length === 0 || isWhole)
+      throw wrong('this partition separates nothing: pass each side as one argument, as in partition([a, b], c)');
+    this.#network.partition(sides);
+    this.#reconnect();
+  };
+
+  readonly heal = (): void => {
+    this.#checkOpen();
+    this.#network.partition([]);
+    this.#reconnect();
+  };
+
+  readonly restart: TestCluster['restart'] = async (stopped, options = {}) => {
+    this.#checkOpen();
+    checkOptions(options, { erase: true }, 'restart');
+    const node = this.#find(stopped, 'restart');
+    await node.close();
+    if (options.erase === true) node.erase();
+    this.#checkOpen();
+    return (await this.#opened<TestNode>(node, node.open())) as typeof stopped;
+  };
+
+  readonly setClock: TestCluster['setClock'] = (target, time) => {
+    this.#checkOpen();
+    const node = this.#find(target, 'setClock');
+    node.machine.setClock(timeOf(time, 'the time'));
+    node.refreshQueries();
+  };
+
+  readonly advance = async (ms: number): Promise<void> => {
+    this.#checkOpen();
+    if (!(typeof ms === 'number' && ms >= 0 && ms <= ADVANCE_MS_MAX))
+      throw wrong(`advance takes from 0 to ${ADVANCE_MS_MAX} milliseconds, not ${describe(ms)}`);
+    const skippedMs = Math.max(ms - 2 * TIMED_MS, 0);
+    if (skippedMs > 0) {
+      await this.#time.run(TIMED_MS);
+      this.#time.skip(skippedMs);
+    }
+    await this.#time.run(skippedMs > 0 ? TIMED_MS : ms);
+    await this.#refreshQueries();
+  };
+
+  readonly converge = async (): Promise<void> => {
+    this.#checkOpen();
+    this.#reconnect();
+    const until = this.#time.elapsedMs + CONVERGE_MS;
+    for (let round = 0; ; round++) {
+      await this.#time.idle();
+      // A live query of the program may write in turn.
+      await this.#refreshQueries();
+      await this.#time.idle();
+      const lags = lagsOf(this.#replicas, [...this.#devices.values()], this.#network);
+      if (lags.length === 0) return;
+      if (this.#time.elapsedMs >= until) {
+        const message = `the cluster did not converge: ${lags.map((lag) => lag.message).join('; ')}`;
+        const advice = 'If the test expects that, call cluster.advance() instead.';
+        throw new BaristaError('ERR_TIMEOUT', message, { advice });
+      }
+      for (const { hurry } of lags) hurry?.();
+      if (round > 0) await Promise.all([this.#time.run(CONVERGE_STEP_MS), sleep(1)]);
+    }
+  };
+
+  readonly random = (): number => this.#testRandom.below(SEEDS) / SEEDS;
+
+  readonly close = (): Promise<void> => {
+    this.#closed ??= Promise.all(this.#nodes.map((node) => node.close())).then(() => this.#time.close());
+    return this.#closed;
+  };
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  get #nodes(): readonly Node[] {
+    return [...this.#replicas, ...this.#devices.values()];
+  }
+
+  #newRandom(): Random {
+    return seededRandom(this.#seeds.below(SEEDS));
+  }
+
+  #newMachine(name: string): Machine {
+    return new Machine(name, this.#time, this.#newRandom());
+  }
+
+  #addReplica(id: ReplicaId): ReplicaNode {
+    const node = new ReplicaNode({
+      id,
+      number: this.#replicasAdded++,
+      machine: this.#newMachine(`replica ${id}`),
+      network: this.#network,
+      find: (address) => this.#replicas.find((other) => formatAddress(other.address) === formatAddress(address)),
+    });
+    this.#replicas.push(node);
+    return node;
+  }
+
+  async #opened<T extends TestNode>(node: Node, opening: Promise<T>): Promise<T> {
+    const opened = await opening;
+    this.#nodeOf.set(opened, node);
+    if (node instanceof ReplicaNode) this.#reconnect();
+    return opened;
+  }
+
+  #find(given: TestNode, call: string): Node {
+    const node = this.#nodeOf.get(given);
+    if (node !== undefined) return node;
+    throw wrong(`${call} takes a replica or device that this cluster has opened, not ${describe(given)}`);
+  }
+
+  #replicasNamed(names: readonly string[], option: string): readonly ReplicaNode[] {
+    if (!Array.isArray(names)) throw wrong(`${option} must be an array, not ${kindName(names)}`);
+    return names.map((name) => {
+      const found = this.#replicas.find(({ id, url, address }) => [id, url, formatAddress(address)].includes(name));
+      if (found !== undefined) return found;
+      const ids = this.#replicas.map(({ id }) => id).join(', ') || 'none';
+      throw wrong(`${option} names ${describe(name)}, which is no replica of the cluster; it has ${ids}`);
+    });
+  }
+
+  /** Ends all backoffs, once the broken connections have been reported. Time would otherwise have to pass for them. */
+  #reconnect(): void {
+    this.#time.skip(0);
+    this.#time.promptly(0, () => {
+      for (const node of this.#nodes) node.reconnect();
+    });
+  }
+
+  async #refreshQueries(): Promise<void> {
+    for (const node of this.#nodes) node.refreshQueries();
+    for (let turn = 0; turn < QUERY_TURNS; turn++) await yieldTurn();
+  }
+
+  #checkOpen(): void {
+    if (this.#closed !== null) throw new BaristaError('ERR_CLOSED', 'the cluster was closed');
+  }
+}
+
+function timeOf(time: Date | number, what: string): number {
+  // A test framework may have replaced the class `Date`.
+  const ms = typeof time === 'object' ? time?.getTime?.() : time;
+  if (typeof ms === 'number' && ms >= 0 && Number.isSafeInteger(Math.floor(ms))) return Math.floor(ms);
+  throw wrong(`${what} must be a Date or milliseconds since 1970, not ${describe(time)}`);
+}
+
+function describe(value: unknown): string {
+  return typeof value === 'number' || typeof value === 'string' ? JSON.stringify(`${value}`) : kindName(value);
+}
+
+function wrong(message: string): BaristaError {
+  return new BaristaError('ERR_OPTION', message);
+}

@@ -1,0 +1,117 @@
+import { clearInterval, setImmediate, setInterval } from 'node:timers';
+import type { Cancel } from '../base/time.js';
+import { Scheduler } from '../lab/sim/scheduler.js';
+
+/** A timer up to this long is part of some exchange, and runs without being waited for. */
+export const PROMPT_MS_MAX = 64;
+/** The real interval at which simulated time follows real time, and the number of intervals before it begins to. */
+const FOLLOW_MS = 10;
+const QUIET_INTERVALS = 5;
+
+/**
+ * The simulated time of a cluster. It stands still, so that a test is repeatable, with two exceptions:
+ *
+ * - Messages and short timers are *prompt*. They run in the background, one in each turn of the event loop, so that the
+ *   program's promises settle between any two of them.
+ * - While the test does nothing, it presumably waits for something that needs a longer timer. Time then follows real time.
+ *
+ * It takes its timers from `node:timers`, so the fake timers of a test framework do not stop it.
+ */
+export class SimulatedTime {
+  readonly #scheduler = new Scheduler();
+  readonly #startMs: number;
+  readonly #follower = setInterval(() => this.#follow(), FOLLOW_MS).unref();
+  /** The milliseconds that have passed for all clocks, but for no timer. */
+  #skippedMs = 0;
+  /** The number of prompt events that have yet to run. */
+  #prompt = 0;
+  #isPumping = false;
+  /** Called once no prompt event is left. */
+  #onIdle: (() => void)[] = [];
+  /** The real intervals since the test last acted. Unlike a duration, a stall of the process counts only once. */
+  #quiet = 0;
+
+  constructor(startMs: number) {
+    this.#startMs = startMs;
+  }
+
+  get elapsedMs(): number {
+    return this.#scheduler.now + this.#skippedMs;
+  }
+
+  get now(): number {
+    return this.#startMs + Math.floor(this.elapsedMs);
+  }
+
+  /** The time as timers count it. */
+  get timerMs(): number {
+    return this.#scheduler.now;
+  }
+
+  after(delayMs: number, run: () => void): Cancel {
+    return delayMs <= PROMPT_MS_MAX ? this.promptly(delayMs, run) : this.#scheduler.after(delayMs, run);
+  }
+
+  /** Schedules a prompt event. All earlier timers run before it. */
+  promptly(delayMs: number, run: () => void): Cancel {
+    let isPending = true;
+    const settle = (): void => {
+      if (isPending) this.#prompt -= 1;
+      isPending = false;
+    };
+    const cancel = this.#scheduler.after(delayMs, () => {
+      settle();
+      run();
+    });
+    this.#prompt += 1;
+    this.#pump();
+    return () => {
+      settle();
+      cancel();
+    };
+  }
+
+  /** Runs all timers of the next milliseconds. */
+  run(ms: number): Promise<void> {
+    this.#quiet = 0;
+    return new Promise((resolve) => this.promptly(ms, resolve));
+  }
+
+  /** Moves all clocks ahead, without running timers. */
+  skip(ms: number): void {
+    this.#quiet = 0;
+    this.#skippedMs += ms;
+  }
+
+  /** Resolves once no prompt event is left. */
+  idle(): Promise<void> {
+    this.#quiet = 0;
+    this.#pump();
+    return new Promise((resolve) => this.#onIdle.push(resolve));
+  }
+
+  close(): void {
+    clearInterval(this.#follower);
+  }
+
+  #pump(): void {
+    if (this.#isPumping) return;
+    this.#isPumping = true;
+    setImmediate(() => {
+      this.#isPumping = false;
+      if (this.#prompt === 0) {
+        for (const resolve of this.#onIdle.splice(0)) resolve();
+        return;
+      }
+      // The next turn is scheduled first, because the event may throw. It also finds what the event's promises schedule.
+      this.#pump();
+      this.#scheduler.step();
+    });
+  }
+
+  #follow(): void {
+    if (this.#prompt > 0) return;
+    this.#quiet += 1;
+    if (this.#quiet > QUIET_INTERVALS) this.promptly(FOLLOW_MS, () => undefined);
+  }
+}

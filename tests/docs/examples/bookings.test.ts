@@ -1,0 +1,136 @@
+import { json, utf8 } from 'barista';
+import { createCluster } from 'barista/testing';
+import { expect, test } from 'vitest';
+import { becomePrimary, decideRequests, request, stateOf } from '../../../examples/bookings/bookings.js';
+import { below, disturb, pick, RECIPE_SEEDS } from './disturb.js';
+
+const SEATS = ['A1', 'A2', 'A3', 'A4', 'A5', 'A6'];
+
+const storeOf = (node) => node.session?.() ?? node;
+const rowsOf = (node, prefix, codec = json()) => storeOf(node).collection(prefix, codec).query({ partial: true });
+
+/** Every replica runs two deciders, as a careless program might. Only those of the primary act. */
+function serve(replica, errors) {
+  for (const _ of [1, 2]) decideRequests(replica, (error) => errors.push(error));
+  return replica;
+}
+
+/** Checks the decisions that a node shows, also against those that any node has shown before. */
+async function check(node, shown) {
+  const decisions = await rowsOf(node, 'booking/');
+  const taken = decisions.filter(({ value }) => value.isAccepted).flatMap(({ value }) => value.seats);
+  expect(taken, 'no seat is booked twice').toEqual([...new Set(taken)]);
+  for (const { key, value } of decisions) {
+    expect(value, `the decision on ${key} is final`).toEqual(shown.get(key) ?? value);
+    shown.set(key, value);
+  }
+  return decisions;
+}
+
+async function play(seed) {
+  const cluster = createCluster({ seed });
+  const errors = [];
+  const nodes = [];
+  for (const id of ['office', 'till-1', 'till-2']) nodes.push(serve(await cluster.openReplica({ id }), errors));
+  await becomePrimary(nodes[0]);
+  for (const user of ['ana', 'bo']) {
+    const servers = user === 'ana' ? ['till-1', 'office'] : ['till-2', 'till-1'];
+    nodes.push(await cluster.openDevice({ user, servers, follow: ['request/', 'booking/'] }));
+  }
+  const shown = new Map();
+  /** The requests that must be decided in the end. */
+  let ids = [];
+  let lastId = 0;
+  const book = (node) => {
+    ids.push(`${++lastId}`);
+    const seats = Array.from({ length: 1 + below(cluster, 2) }, () => pick(cluster, SEATS));
+    return request(storeOf(node), ids.at(-1), { seats, guest: 'Kim' });
+  };
+  const steps = async (count) => {
+    for (let step = 0; step < count; step++) {
+      const [at, kind] = [below(cluster, nodes.length), below(cluster, 10)];
+      if (kind < 3) await book(nodes[at]);
+      else if (kind < 4) nodes[at] = await cluster.restart(nodes[at]);
+      else await disturb(cluster, nodes);
+      if (kind === 3 && at < 3) serve(nodes[at], errors);
+      await check(pick(cluster, nodes), shown);
+    }
+  };
+  await steps(30);
+
+  if (seed % 4 === 0) {
+    // The primary loses its disk. What it had not replicated is lost with it, and only that may be decided again.
+    nodes[0] = serve(await cluster.restart(nodes[0], { erase: true }), errors);
+    // This device may have seen such decisions. It would keep its state until the cluster gives up on the old disk.
+    nodes[3] = await cluster.restart(nodes[3], { erase: true });
+    const survivors = (await Promise.all([1, 2].map((at) => rowsOf(nodes[at], 'booking/')))).flat();
+    for (const id of [...shown.keys()]) if (!survivors.some(({ key }) => key === id)) shown.delete(id);
+    ids = [];
+    cluster.heal();
+    const takeover = becomePrimary(nodes[1 + below(cluster, 2)]);
+    await cluster.advance(2_000);
+    await takeover;
+    await steps(10);
+  }
+
+  cluster.heal();
+  await cluster.converge();
+  const decisions = await check(nodes[0], shown);
+  expect(decisions.length, 'no decision is lost').toBe(shown.size);
+  const owners = new Map((await rowsOf(nodes[0], 'seat/', utf8)).map(({ key, value }) => [key, value]));
+  for (const { key, value } of decisions) {
+    if (value.isAccepted) expect(value.seats.map((seat) => owners.get(seat))).toEqual(value.seats.map(() => key));
+    else
+      expect(
+        value.seats.some((seat) => owners.has(seat)),
+        `${key} is refused for a reason`,
+      ).toBe(true);
+  }
+  for (const node of nodes) {
+    expect(await rowsOf(node, 'booking/')).toEqual(decisions);
+    expect([...(await rowsOf(node, 'request/'))]).toEqual([]);
+  }
+  for (const id of ids) expect(await stateOf(nodes[4], id)).toMatch(/accepted|refused/);
+  expect(errors).toEqual([]);
+  await cluster.close();
+}
+
+test.each(RECIPE_SEEDS)('decisions are final, and no seat is booked twice: seed %i', play);
+
+test('a malformed request is refused, and blocks no other', async () => {
+  const cluster = createCluster();
+  const office = await cluster.openReplica({ id: 'office' });
+  const session = office.session();
+  await becomePrimary(office);
+  decideRequests(office);
+  await session.put('request/1', 'a table');
+  await request(session, '2', { seats: Array.from({ length: 200 }, (_, i) => `B${i}`), guest: 'Kim' });
+  await request(session, '3', { seats: ['A1', 'A1'], guest: 'Kim' });
+  await cluster.converge();
+  const states = await Promise.all(['1', '2', '3', '4'].map((id) => stateOf(session, id)));
+  expect(states).toEqual(['refused', 'refused', 'accepted', undefined]);
+  await cluster.close();
+});
+
+test('no replica takes over while a member that may have decisions is away', async () => {
+  const cluster = createCluster();
+  const [office, near, far] = await Promise.all(['office', 'near', 'far'].map((id) => cluster.openReplica({ id })));
+  await becomePrimary(office);
+  for (const replica of [office, near]) decideRequests(replica);
+  cluster.partition(near);
+  await request(far.session(), 'first', { seats: ['A1'], guest: 'Kim' });
+  await request(near.session(), 'second', { seats: ['A1'], guest: 'Lee' });
+  await cluster.converge();
+
+  await cluster.restart(office, { erase: true });
+  cluster.partition(far);
+  await expect(becomePrimary(near, { timeoutMs: 100 })).rejects.toMatchObject({ code: 'ERR_TIMEOUT' });
+  cluster.heal();
+  await becomePrimary(near);
+  await cluster.converge();
+  expect([await stateOf(far.session(), 'first'), await stateOf(far.session(), 'second')]).toEqual([
+    'accepted',
+    'refused',
+  ]);
+  await cluster.close();
+});

@@ -1,0 +1,73 @@
+import { json } from 'barista';
+import { createCluster } from 'barista/testing';
+import { expect, test } from 'vitest';
+import { openTill } from '../../../examples/tickets/tickets.js';
+import { below, disturb, pick, RECIPE_SEEDS } from './disturb.js';
+
+const IDS = ['door', 'bar', 'kiosk'];
+const TICKETS = 12;
+
+const sum = (counts) => counts.reduce((total, count) => total + count, 0);
+
+async function play(seed) {
+  const cluster = createCluster({ seed });
+  const replicas = await Promise.all(IDS.map((id) => cluster.openReplica({ id })));
+  const tills = await Promise.all(replicas.map(openTill));
+  await tills[0].issue('gala', TICKETS);
+  /** The tickets that guests were given. */
+  let sold = 0;
+  let lastId = 0;
+  const sell = async (till, count) => {
+    const isSold = await till.sell('gala', `${++lastId}`, count);
+    if (isSold) sold += count;
+    expect(sold, 'no ticket is sold twice').toBeLessThanOrEqual(TICKETS);
+    return isSold;
+  };
+  // A quarter of the runs also lose disks.
+  const erases = seed % 4 === 0;
+
+  for (let step = 0; step < 60; step++) {
+    const [at, kind] = [below(cluster, IDS.length), below(cluster, 10)];
+    const act = (till) =>
+      cluster.random() < 0.3
+        ? sell(till, 1 + below(cluster, 2))
+        : till.give('gala', pick(cluster, IDS), 1 + below(cluster, 3));
+    // Two clerks use one till at the same time.
+    if (kind < 4) await Promise.all([tills[at], await openTill(replicas[at])].map(act));
+    else if (kind < 5) {
+      replicas[at] = await cluster.restart(replicas[at], { erase: erases && cluster.random() < 0.3 });
+      tills[at] = await openTill(replicas[at]);
+    } else await disturb(cluster, replicas);
+  }
+
+  // Each till sells all that it can, first on its own, and then with all the quota that was on its way.
+  for (const till of tills) while (await sell(till, 1));
+  cluster.heal();
+  await cluster.converge();
+  for (const till of tills) while (await sell(till, 1));
+  await cluster.converge();
+  for (const replica of replicas) {
+    const session = replica.session();
+    const quotas = (await session.counters('quota/gala/').query()).map(({ value }) => value);
+    const sales = (await session.collection('sale/gala/', json()).query()).map(({ value }) => value.count);
+    expect(Math.min(0, ...quotas), 'no quota is overdrawn').toBe(0);
+    expect(sum(quotas) + sum(sales), 'no ticket appears or vanishes').toBe(
+      await session.counters('event/').get('gala'),
+    );
+    if (!erases) expect([sold, sum(sales)], 'every ticket can be sold').toEqual([TICKETS, TICKETS]);
+  }
+  await cluster.close();
+}
+
+test.each(RECIPE_SEEDS)('no ticket is sold twice: seed %i', play);
+
+test('repeated and invalid calls change nothing', async () => {
+  const cluster = createCluster();
+  const till = await openTill(await cluster.openReplica({ id: 'door' }));
+  expect(await Promise.all([till.issue('gala', 3), till.issue('gala', 3)])).toEqual([true, false]);
+  expect(await Promise.all([till.sell('gala', 'x', 2), till.sell('gala', 'x', 2)])).toEqual([true, true]);
+  expect([await till.give('gala', 'door', 1), await till.give('gala', 'nobody', 1)]).toEqual([false, false]);
+  await expect(till.sell('gala', 'y', -1)).rejects.toThrow(RangeError);
+  expect(await till.left('gala')).toBe(1);
+  await cluster.close();
+});

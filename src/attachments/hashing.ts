@@ -1,4 +1,4 @@
-import { concatBytes } from '../base/byte-codec.js';
+import { concatBytes, isBytes } from '../base/byte-codec.js';
 import { BaristaError } from '../base/errors.js';
 import { ATTACHMENT_BYTES_MAX, type Content } from './reference.js';
 import { sha256 } from './sha256.js';
@@ -45,7 +45,7 @@ export async function* blocksOf(source: AttachmentSource): AsyncGenerator<Uint8A
   let block = new Uint8Array(BLOCK_BYTES);
   let size = 0;
   for await (const piece of piecesOf(source)) {
-    if (!(piece instanceof Uint8Array)) throw notBytes();
+    if (!isBytes(piece)) throw notBytes();
     checkSize(size + piece.length);
     for (let at = 0; at < piece.length; ) {
       const part = piece.subarray(at, at + BLOCK_BYTES - (size % BLOCK_BYTES));
@@ -61,7 +61,7 @@ export async function* blocksOf(source: AttachmentSource): AsyncGenerator<Uint8A
 }
 
 async function* piecesOf(source: AttachmentSource): AsyncGenerator<unknown> {
-  if (source instanceof Uint8Array) yield source;
+  if (isBytes(source)) yield source;
   else if (source instanceof ArrayBuffer) yield new Uint8Array(source);
   else if (source instanceof Blob) {
     checkSize(source.size);

@@ -234,7 +234,7 @@ describe('the application runs unchanged', () => {
       cluster.openDevice({ user, servers: [server], follow: [''], attachments: withAttachments() });
     const [ana, bo] = [await open('ana', 'a'), await open('bo', 'b')];
     cluster.partition(ana);
-    await ana.attachments('photo/').put('1', new Uint8Array(100_000).fill(7));
+    await ana.attachments('photo/').put('1', Buffer.alloc(100_000, 7));
     await cluster.converge();
     expect(ana.status.uploads).toBe(1);
     cluster.heal();

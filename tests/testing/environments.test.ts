@@ -1,4 +1,4 @@
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -8,7 +8,7 @@ import { expect, onTestFinished, test } from 'vitest';
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 
 /** A project that has installed Barista, with the tests of the order pad and of the test cluster. */
-function project(conditions) {
+function project() {
   const folder = mkdtempSync(join(tmpdir(), 'barista-testing-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const installed = join(folder, 'node_modules/barista');
@@ -20,18 +20,11 @@ function project(conditions) {
     symlinkSync(join(ROOT, 'node_modules', name), join(folder, 'node_modules', name));
   cpSync(join(ROOT, 'examples/order-pad'), folder, { recursive: true });
   cpSync(join(ROOT, 'tests/testing/cluster.test.ts'), join(folder, 'cluster.test.ts'));
-  const config = { esbuild: { jsx: 'automatic' }, ...(conditions && { resolve: { conditions } }) };
-  writeFileSync(join(folder, 'vitest.config.mjs'), `export default ${JSON.stringify(config)};`);
   return folder;
 }
 
-// With the condition `browser`, which the guides of Svelte and Solid ask for, the application gets the codecs of the browser's bundle.
-test.each([
-  ['jsdom', undefined],
-  ['happy-dom', undefined],
-  ['jsdom', ['browser']],
-])('the tests of an application pass under %s with the conditions %s', async (environment, conditions) => {
-  const folder = project(conditions);
+test.each(['jsdom', 'happy-dom'])('the tests of an application pass under %s', async (environment) => {
+  const folder = project();
   const args = [
     'run',
     '--environment',

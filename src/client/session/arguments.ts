@@ -1,4 +1,4 @@
-import { isWellFormed } from '../../base/byte-codec.js';
+import { isBytes, isWellFormed } from '../../base/byte-codec.js';
 import { checkKey } from '../../base/checks.js';
 import { BaristaError, messageOf, toBaristaError } from '../../base/errors.js';
 import { compareKeys } from '../../base/ids.js';
@@ -506,10 +506,6 @@ export function binaryCodec(copy: (bytes: Uint8Array) => Uint8Array): ValueCodec
     throw new TypeError(`expected a Uint8Array, not ${given}${BYTES_HINTS[given] ?? ''}`);
   };
   return { name: 'binary', concatenates: true, encode, decode: copy };
-}
-
-function isBytes(value: unknown): value is Uint8Array {
-  return ArrayBuffer.isView(value) && (value as Uint8Array)[Symbol.toStringTag] === 'Uint8Array';
 }
 
 const UNDEFINED_ADVICE = 'Pass a value that the codec accepts, or delete the key.';

@@ -5,6 +5,7 @@ import { type AttachmentSource, blocksOf, Hasher } from '../../attachments/hashi
 import { Pace } from '../../attachments/pace.js';
 import { type AttachmentReference, type Content, checkedType, isContent } from '../../attachments/reference.js';
 import { upload } from '../../attachments/upload.js';
+import { isBytes } from '../../base/byte-codec.js';
 import { BaristaError } from '../../base/errors.js';
 import { classifyFailure } from '../../base/retry/failures.js';
 import type * as messages from '../../kv/core/messages/attachment.js';
@@ -106,7 +107,7 @@ export class SessionAttachments implements Attachments {
     const type = checkedType(options.type ?? (source instanceof Blob ? source.type : undefined));
     checkProgress(options);
     const whole = source instanceof ArrayBuffer ? new Uint8Array(source) : source;
-    const isWhole = whole instanceof Blob || whole instanceof Uint8Array;
+    const isWhole = whole instanceof Blob || isBytes(whole);
     return { ...(await (isWhole ? this.#sendWhole(sending, whole) : this.#sendStream(sending, whole))), type };
   }
 

@@ -1,4 +1,4 @@
-import { bytesOf, type Slab, textOf } from '../../base/byte-codec.js';
+import { bytesOf, isBytes, type Slab, textOf } from '../../base/byte-codec.js';
 import { checkReads } from '../../base/checks.js';
 import { DEFAULT_LIMITS, TIME_MAX, TTL_MS_MAX } from '../../base/limits.js';
 import { exactUnder, nameOfExact } from './exact-procedures.js';
@@ -240,7 +240,7 @@ const EXPECTS_VALUE = 2;
 function bodyOfMerge(merge: Extract<KvOperation, { kind: 'merge' }>): Uint8Array {
   const { expects, value, reads } = merge;
   const name = bytesOf(merge.exact === true ? nameOfExact(merge.procedure) : merge.procedure);
-  const expected = expects instanceof Uint8Array ? expects : null;
+  const expected = isBytes(expects) ? expects : null;
   const start = reads === undefined ? NOTHING : keysBytes(reads);
   const valueAt = start.length + 2 + name.length + (expected === null ? 0 : 4 + expected.length);
   const body = new Uint8Array(valueAt + value.length);

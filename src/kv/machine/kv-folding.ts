@@ -1,4 +1,4 @@
-import { bytesOf, sameBytes, textOf, utf8Length } from '../../base/byte-codec.js';
+import { bytesOf, isBytes, sameBytes, textOf, utf8Length } from '../../base/byte-codec.js';
 import { compareKeys } from '../../base/ids.js';
 import { DEFAULT_LIMITS } from '../../base/limits.js';
 import type { Folding, Reading } from '../../base/state-machine.js';
@@ -185,7 +185,7 @@ export class KvFolding implements Folding<KvOperation, Uint8Array> {
     readings: readonly Reading<Uint8Array>[],
   ): boolean {
     const current = this.value();
-    const expected = expects instanceof Uint8Array ? expects : undefined;
+    const expected = isBytes(expects) ? expects : undefined;
     if (expects !== null && sameBytes(current, expected)) return this.#become({ kind: 'bytes', value });
     const merge = this.#procedures.find(procedure, exact === true);
     if (merge === undefined) return this.#become({ kind: 'unknown', lacks: procedure });

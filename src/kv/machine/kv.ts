@@ -1,4 +1,4 @@
-import { sameBytes, utf8Length } from '../../base/byte-codec.js';
+import { isBytes, sameBytes, utf8Length } from '../../base/byte-codec.js';
 import { checkReads, checkValue, formatInteger, TOO_LONG } from '../../base/checks.js';
 import { BaristaError } from '../../base/errors.js';
 import { Digest } from '../../base/hash.js';
@@ -147,7 +147,7 @@ function sizeOf(operation: KvOperation): number {
 /** The size of the merge on disk, in bytes. */
 function mergeBytes({ procedure, expects, value, reads = [] }: Extract<KvOperation, { kind: 'merge' }>): number {
   const keys = reads.reduce((bytes, key) => bytes + READ_BYTES + utf8Length(key), 0);
-  return MERGE_BYTES + procedure.length + value.length + (expects instanceof Uint8Array ? expects.length : 0) + keys;
+  return MERGE_BYTES + procedure.length + value.length + (isBytes(expects) ? expects.length : 0) + keys;
 }
 
 /** Validates an operation from a client. Returns the error, or null. */

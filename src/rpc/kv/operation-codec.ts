@@ -1,3 +1,4 @@
+import { isBytes } from '../../base/byte-codec.js';
 import { checkOperation, type KvOperation } from '../../kv/machine/kv.js';
 import { FieldError } from '../../net/field-error.js';
 import { bool, type Codec, list, structOf, unionOf } from '../codec.js';
@@ -36,7 +37,7 @@ const putIfAbsentOperation = structOf<Of<'putIfAbsent'>>('PutIfAbsentOperation')
 const mergeOperation = structOf<Of<'merge'>>('MergeOperation')
   .required(1, 'procedure', procedureName, (operation) => operation.procedure)
   .required(2, 'value', value, (operation) => operation.value)
-  .optional(3, 'expected', value, ({ expects }) => (expects instanceof Uint8Array ? expects : null))
+  .optional(3, 'expected', value, ({ expects }) => (isBytes(expects) ? expects : null))
   .optional(4, 'expectsAbsent', bool, ({ expects }) => (expects === 'absent' ? true : null))
   .optional(5, 'reads', list(key), ({ reads }) => reads ?? null)
   .build((procedure, value, expected, expectsAbsent, reads) => {

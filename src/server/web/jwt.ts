@@ -1,4 +1,4 @@
-import { createPublicKey, createSecretKey, type KeyObject } from 'node:crypto';
+import { createPublicKey, type KeyObject } from 'node:crypto';
 import {
   createLocalJWKSet,
   createRemoteJWKSet,
@@ -107,7 +107,8 @@ function keysOf({ secret, publicKey, jwksUrl }: JwtOptions, log: Log): Keys {
   if (bytes.length < SECRET_BYTES_MIN) {
     throw wrong(`the secret for tokens has ${bytes.length} bytes, and needs at least ${SECRET_BYTES_MIN}`);
   }
-  const key = createSecretKey(bytes);
+  // Under jsdom, the library does not take a `Buffer` for a `Uint8Array`.
+  const key = new Uint8Array(bytes);
   return { algorithms: SYMMETRIC, keyFor: () => key };
 }
 

@@ -1,4 +1,5 @@
 import type { Address } from '../../base/address.js';
+import { isBytes } from '../../base/byte-codec.js';
 import { BaristaError } from '../../base/errors.js';
 import { checkOptions, kindName, type OptionNames } from '../../client/session/arguments.js';
 import type { JwtOptions, ServeDevicesOptions, WebAccessOptions, WebOptions } from './api.js';
@@ -40,7 +41,7 @@ const ACCESS: Rules<WebAccessOptions> = {
 };
 
 const JWT: Rules<JwtOptions> = {
-  secret: [(value) => typeof value === 'string' || value instanceof Uint8Array, 'a string or bytes'],
+  secret: [(value) => typeof value === 'string' || isBytes(value), 'a string or bytes'],
   publicKey: TEXT,
   jwksUrl: TEXT,
   issuer: TEXT,

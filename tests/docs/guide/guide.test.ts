@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process';
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { copyFileSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -19,6 +19,8 @@ let folder: string;
 beforeAll(() => {
   folder = mkdtempSync(join(tmpdir(), 'barista-guide-'));
   mkdirSync(PROGRAMS, { recursive: true });
+  for (const recipe of ['bookings', 'tickets'])
+    copyFileSync(join(ROOT, 'examples', recipe, `${recipe}.js`), join(PROGRAMS, `${recipe}.js`));
   for (const { name, program } of PAGES) writeFileSync(join(PROGRAMS, `${name}.ts`), program);
 });
 

@@ -66,6 +66,8 @@ export class World {
   readonly #writes = new Map();
   /** By write, what its replica claimed, and the stamp of the value that it showed. */
   readonly #known = new Map();
+  /** By write of a device, the state that the device had when it made it. */
+  readonly #madeWith = new Map();
   /** The requests that may still be retried. */
   #requests = [];
   readonly #retried = new Set();
@@ -241,7 +243,8 @@ export class World {
     for (const write of replica.log(null)) {
       if (order(write, reply.stamp) !== 0 || this.#writes.has(nameWrite(write))) continue;
       this.#writes.set(nameWrite(write), write);
-      if (request.saw === undefined)
+      if (request.saw !== undefined) this.#madeWith.set(nameWrite(write), request.saw.seen);
+      else
         this.#known.set(nameWrite(write), {
           claimed,
           shown: shown.get(write.key),
@@ -269,28 +272,35 @@ export class World {
         false,
       );
       const whole = losers.map(({ write }) => nameWrite(write)).filter((name) => !dismissals.has(name));
-      const own = conflicts.filter((it) => it.key === key).map(nameOf);
+      // A compacted patch stays listed if its device replaces only the fields that its compacted patches had left.
+      const isKept = (it) =>
+        replica.base > 0 &&
+        kvMachine.isPatch(it.operation) &&
+        !whole.includes(nameOf(it)) &&
+        this.#isReplacedByDevice(it);
+      const own = conflicts.filter((it) => it.key === key && !isKept(it)).map(nameOf);
       expect(own, `the conflicts at ${replica.id}, and those of the whole history`).toEqual(whole);
     }
-    for (const [name, vector] of this.#final) {
-      if (seen.dominates(vector) && !dismissals.has(name) && !this.#isReplacedByDevice(name))
+    for (const [name, [conflict, vector]] of this.#final) {
+      if (seen.dominates(vector) && !dismissals.has(name) && !this.#isReplacedByDevice(conflict))
         expect(listed, 'a stable conflict stays').toContain(name);
     }
     const isStable = (named) => named === null || replica.reader.stateOf(named.stamp, NOTHING_HEARD).stable;
     for (const conflict of conflicts.filter(({ key }) => keys.includes(key))) {
       if (isStable(conflict.lost) && isStable(conflict.winner) && !this.#final.has(nameOf(conflict)))
-        this.#final.set(nameOf(conflict), seen);
+        this.#final.set(nameOf(conflict), [conflict, seen]);
       this.#checkConflict(conflict, writes);
     }
     for (const write of writes)
       if (!listed.has(nameWrite(write)) && !dismissals.has(nameWrite(write))) this.#checkKept(write, writes);
   }
 
-  /** True if a device has a later write on the key of its own losing write. It may have made that before it saw the winner. */
-  #isReplacedByDevice(name): boolean {
-    const lost = this.#writes.get(name);
+  /** True if the loser is a device's, and that wrote the key again before it had seen the winner. */
+  #isReplacedByDevice(conflict): boolean {
+    const lost = this.#writes.get(nameOf(conflict));
     const isLater = (it) => it.client === lost.client && it.key === lost.key && order(it, lost) > 0;
-    return !this.#known.has(name) && [...this.#writes.values()].some(isLater);
+    const lacksWinner = (it) => !conflict.winner || !this.#madeWith.get(nameWrite(it)).includes(conflict.winner.stamp);
+    return this.#madeWith.has(nameOf(conflict)) && [...this.#writes.values()].filter(isLater).some(lacksWinner);
   }
 
   /** Judges a conflict by what the replicas really had, not by what the writes record. */

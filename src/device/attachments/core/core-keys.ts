@@ -1,4 +1,5 @@
 import { referenceIn } from '../../../attachments/reference.js';
+import { isBytes } from '../../../base/byte-codec.js';
 import type { BaristaError } from '../../../base/errors.js';
 import { type Task, until } from '../../../base/task.js';
 import type { DeviceCore } from '../../core/device-core.js';
@@ -135,5 +136,5 @@ export class CoreKeys implements Keys {
 function referencedHash(value: Data | Uint8Array): string | undefined {
   // Most values are no references, and need not be decoded.
   if (typeof value === 'string' && !value.startsWith('{"$attachment"')) return undefined;
-  return referenceIn(value instanceof Uint8Array ? value : fromData(value))?.hash;
+  return referenceIn(isBytes(value) ? value : fromData(value))?.hash;
 }

@@ -13,6 +13,7 @@ const BENCHES = [
   'files',
   'hot',
   'tokens',
+  'testing',
   'catchup',
   'slow',
   'resync',

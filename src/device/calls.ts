@@ -3,11 +3,17 @@ import { type Done, promised } from '../base/outcome.js';
 import { isReservedKey } from '../base/reserved-keys.js';
 import type { Cancel } from '../base/time.js';
 import { onAbort } from '../client/on-abort.js';
-import { checkedMs, checkOptions, type OptionNames } from '../client/session/arguments.js';
+import {
+  checkedMs,
+  checkOptions,
+  checkPatched,
+  type OptionNames,
+  PATCH_VALIDATORS,
+} from '../client/session/arguments.js';
 import type { BatchPart } from '../kv/core/messages/messages.js';
 import type { KvOperation } from '../kv/machine/kv-operation.js';
 import type { DeviceWrite, WaitOptions } from './api.js';
-import type { DeviceCore, Parts } from './core/device-core.js';
+import type { DeviceCore, PartCheck, Parts } from './core/device-core.js';
 import { isRefused, settledOf } from './core/meta.js';
 import type { View } from './core/view.js';
 import type { Answers, Request } from './protocol/messages.js';
@@ -111,22 +117,37 @@ export function ask<R extends Request>(
   return limited('the request', options, READ_MS, (done) => core.ask(request, done));
 }
 
-/** Stores validated operations in the outbox. */
-export function writeParts(core: DeviceCore, parts: readonly BatchPart<KvOperation>[]): Promise<DeviceWrite> {
+/** Stores validated operations in the outbox, unless a patch would make a value invalid. */
+export function writeParts(
+  core: DeviceCore,
+  parts: readonly BatchPart<KvOperation>[],
+  settles = false,
+): Promise<DeviceWrite> {
   if (parts.some(({ key }) => isReservedKey(key))) throw new BaristaError('ERR_INVALID_KEY', 'the key is reserved');
   return writeWire(
     core,
     parts.map(({ key, operation }) => [key, toWire(operation)]),
+    settles,
+    (view, at, number) => {
+      const { key, operation } = parts[at] as BatchPart<KvOperation>;
+      const codec = PATCH_VALIDATORS.get(operation);
+      if (codec) checkPatched(codec, key, view.valueBefore(key, number + 1), () => view.valueBefore(key, number));
+    },
   );
 }
 
 /** A write that `settles` a problem is stored even if the device has too many problems. */
-export async function writeWire(core: DeviceCore, parts: Parts, settles = false): Promise<DeviceWrite> {
+export async function writeWire(
+  core: DeviceCore,
+  parts: Parts,
+  settles = false,
+  check?: PartCheck,
+): Promise<DeviceWrite> {
   if (!settles && core.problems.size >= PROBLEMS_MAX) {
     const advice = 'Retry or dismiss the entries of device.problems.';
     throw new BaristaError('ERR_OVERLOADED', `the device has ${PROBLEMS_MAX} problems`, { advice });
   }
-  const stored = promised<number>((done) => core.write(parts, done));
+  const stored = promised<number>((done) => core.write(parts, done, check));
   // A bound text field loses its caret unless it has the new value before the input event ends.
   queriesOf(core).flush();
   return new OutboxWrite(core, await stored);

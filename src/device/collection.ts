@@ -11,6 +11,7 @@ import {
   kindName,
   type OptionNames,
   utf8,
+  withValidator,
 } from '../client/session/arguments.js';
 import type { BatchPart } from '../client/session/calls.js';
 import type { ChangeOf, CollectionParts, CounterParts, FieldsOf, SetParts } from '../client/session/collection.js';
@@ -28,7 +29,7 @@ import type {
   DeviceSets,
   DeviceWrite,
 } from './api.js';
-import { ask, readView, WAIT_OPTIONS, writeParts, writeWire } from './calls.js';
+import { ask, readView, WAIT_OPTIONS, writeParts } from './calls.js';
 import type { DeviceCore } from './core/device-core.js';
 import type { Shown } from './core/view.js';
 import { dismissConflict, restoring } from './problems.js';
@@ -127,7 +128,8 @@ export class Collection<V, Parts extends CollectionParts<V> = CollectionParts<V>
       const dismiss = (): Promise<DeviceWrite> => dismissConflict(core, key, stamp);
       const restore = async (): Promise<DeviceWrite> => {
         if (rule === 'late') throw new BaristaError('ERR_OPTION', 'the write arrived late, and is in effect already');
-        const write = await writeWire(core, [[key, restoring(operation)]], true);
+        const again = withValidator(this.#codec, fromWire(restoring(operation)));
+        const write = await writeParts(core, [{ key, operation: again }], true);
         await dismiss();
         return write;
       };

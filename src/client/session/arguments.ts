@@ -308,7 +308,52 @@ export function encodeOperation<V>(codec: ValueCodec<V>, operation: Operation<V>
   const encoded = encode(codec, operation);
   const wrong = checkOperation(encoded);
   if (wrong !== null) throw wrong;
-  return encoded;
+  return withValidator(codec, encoded);
+}
+
+/** The codecs of `json` that have a schema or a type guard. */
+export const VALIDATING_CODECS = new WeakSet<object>();
+
+/** Maps an encoded merge patch to the codec that must be able to read its result. */
+export const PATCH_VALIDATORS = new WeakMap<KvOperation, ValueCodec<unknown>>();
+
+/** Returns the operation. If it is a merge patch and the codec validates, the writer will check its result. */
+export function withValidator<V>(codec: ValueCodec<V>, operation: KvOperation): KvOperation {
+  if (operation.kind === 'merge' && isPatchProcedure(operation.procedure) && VALIDATING_CODECS.has(codec))
+    PATCH_VALIDATORS.set(operation, codec);
+  return operation;
+}
+
+const PATCH_ADVICE = 'Include the missing fields, or use put. Null removes a field.';
+
+/**
+ * Throws ERR_INVALID_VALUE if the codec cannot read the value `after` a patch. A value that was invalid `before` may be
+ * patched, so that it can be repaired one field at a time.
+ */
+export function checkPatched<V>(
+  codec: ValueCodec<V>,
+  key: string,
+  after: Uint8Array | undefined,
+  before: () => Uint8Array | undefined,
+): void {
+  try {
+    if (after) codec.decode(after);
+  } catch (thrown) {
+    const bytes = before();
+    if (bytes && !isReadable(codec, bytes)) return;
+    const message = `the merge would make ${JSON.stringify(key)} invalid: ${messageOf(thrown)}`;
+    throw invalidValue(message, thrown, PATCH_ADVICE);
+  }
+}
+
+/** True if the codec can read the bytes. */
+export function isReadable<V>(codec: ValueCodec<V>, bytes: Uint8Array): boolean {
+  try {
+    codec.decode(bytes);
+    return true;
+  } catch {
+    return false;
+  }
 }
 
 const ALREADY_STARTED = 'a part of the batch is a write that has already started';
@@ -323,7 +368,7 @@ export function encodeParts<V>(codec: ValueCodec<V>, parts: readonly BatchPart<V
   }
   // One extra part is enough for `checkParts` to reject the batch.
   const encoded = parts.slice(0, BATCH_PARTS_MAX + 1).map((part: BatchPart<V>) => encodePart(codec, part));
-  const wrong = checkParts(encoded);
+  const wrong = checkParts(encoded, parts.length);
   if (wrong !== null) throw wrong;
   return encoded;
 }

@@ -60,7 +60,8 @@ export interface Collection<V, Input = never> {
   ): Promise<AcceptedWrite>;
   /**
    * Updates the given fields of a JSON value, and removes those set to null. Concurrent changes to other fields are
-   * preserved. With `{ create: false }` a deleted value stays deleted.
+   * preserved. With `{ create: false }` a deleted value stays deleted. If the codec validates, the call first reads the
+   * key, and rejects with ERR_INVALID_VALUE if the patch would make the value invalid.
    */
   merge(key: string, patch: ChangeOf<V | Input>, options?: MergeOptions<V>): Promise<AcceptedWrite>;
   /**

@@ -2,7 +2,6 @@ import { BaristaError } from '../../base/errors.js';
 import { kindName } from './arguments.js';
 import type { OnInvalid, Stamp } from './calls.js';
 import { WARNING_WINDOW_MS, WARNINGS_MAX } from './limits.js';
-import type { ValueCodec } from './value-codec.js';
 
 /** Returns the result of `decode`, or null if the codec rejects the value and the read skips it. */
 export type Tolerate = <T extends object>(key: string, stamp: Stamp, decode: () => T) => T | null;
@@ -27,16 +26,6 @@ export function tolerating(onInvalid: OnInvalid, hidden: string): Tolerate {
       return null;
     }
   };
-}
-
-/** True if the codec can read the bytes. */
-export function isReadable<V>(codec: ValueCodec<V>, bytes: Uint8Array): boolean {
-  try {
-    codec.decode(bytes);
-    return true;
-  } catch {
-    return false;
-  }
 }
 
 /** The keys that this process has warned about since `windowStart`. */

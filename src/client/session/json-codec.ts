@@ -1,5 +1,5 @@
 import { BaristaError } from '../../base/errors.js';
-import { checkOptions, classOf, PATCH_CODECS, utf8 } from './arguments.js';
+import { checkOptions, classOf, PATCH_CODECS, utf8, VALIDATING_CODECS } from './arguments.js';
 import { checkPatch, outputOf, type Schema, type SchemaWithInput } from './schema.js';
 import type { ValueCodec } from './value-codec.js';
 
@@ -78,6 +78,7 @@ export function json<V>(
     codec,
     codecOf(writePatch, (patch) => patch),
   );
+  if (validator) VALIDATING_CODECS.add(codec);
   return codec;
 }
 

@@ -1,12 +1,12 @@
 import { randomBytes } from 'node:crypto';
 import { REFERENCES } from '../../attachments/reference.js';
-import { BaristaError, toBaristaError } from '../../base/errors.js';
+import { BaristaError, type ErrorCode, toBaristaError } from '../../base/errors.js';
 import type { ClientId } from '../../base/ids.js';
 import { fail, succeed } from '../../base/outcome.js';
 import { partsOf, type Submission } from '../../kv/core/calls.js';
 import type { Conflict as CoreConflict } from '../../kv/core/messages/conflict.js';
 import type { Fate, HistoryReply } from '../../kv/core/messages/history.js';
-import type { ReadReply, WriteReply } from '../../kv/core/messages/messages.js';
+import type { BatchPart as CorePart, ReadReply, WriteReply } from '../../kv/core/messages/messages.js';
 import type { MissingReply } from '../../kv/core/messages/missing.js';
 import {
   type FoundValue,
@@ -37,6 +37,7 @@ import {
   encodeParts,
   isJson,
   isOfCollection,
+  isReadable,
   MERGE_PATCH,
   type OptionNames,
   operationOf,
@@ -44,6 +45,7 @@ import {
   set,
   ttlOption,
   utf8,
+  withValidator,
 } from './arguments.js';
 import type { Attachments } from './attachments.js';
 import type {
@@ -86,7 +88,7 @@ import type { Collection, Counters, Sets } from './collection.js';
 import { SessionCounterParts, SessionParts, SessionSetParts } from './collection-parts.js';
 import { conflictsFrom } from './conflict-cursor.js';
 import { FirstReplica } from './first-replica.js';
-import { isReadable, type Tolerate, tolerating } from './invalid-values.js';
+import { type Tolerate, tolerating } from './invalid-values.js';
 import {
   CONFLICTS_PAGE,
   GRACE_MS,
@@ -111,6 +113,7 @@ import {
   SESSION_OPTIONS,
   WATCH_OPTIONS,
 } from './option-names.js';
+import { PatchQueue, type Seen } from './patch-queue.js';
 import type { Ask, AskOptions, Pin, Route } from './route.js';
 import { isInRange, positionOf } from './scan-range.js';
 import type { Session } from './session.js';
@@ -132,6 +135,9 @@ const ON_MISSING: readonly OnMissing[] = ['wait', 'try-another', 'report'];
  * Passed as a key's previous needs, so that the write that was read is added to its needs instead of replacing them.
  */
 const ADD_TO_NEEDS = new VersionVector();
+
+/** The errors of a read after which a write of the key may still succeed. */
+const UNREADABLE: ReadonlySet<ErrorCode> = new Set(['ERR_BEHIND', 'ERR_DENIED', 'ERR_PROCEDURE']);
 
 const NOTHING = new VersionVector();
 
@@ -156,6 +162,7 @@ export function openSession<V>(route: Route, options: SessionOptions<V>): Sessio
     codec,
     hidden: '',
     onInvalid: 'fail',
+    patches: new PatchQueue(),
   });
 }
 
@@ -187,6 +194,8 @@ interface View<V> {
   readonly hidden: string;
   /** The default for calls that do not set it. */
   readonly onInvalid: OnInvalid;
+  /** Shared by all views of a session. */
+  readonly patches: PatchQueue;
 }
 
 /** Sends a session's requests over a route. `#needs`, the protocol's session, tracks what it has read and written. */
@@ -197,14 +206,21 @@ class ReplicaSession<V> implements Session<V> {
   readonly #defaults: Defaults;
   readonly #hidden: string;
   readonly #onInvalid: OnInvalid;
+  readonly #patches: PatchQueue;
 
-  constructor(route: Route, needs: Needs<KvOperation>, defaults: Defaults, { codec, hidden, onInvalid }: View<V>) {
+  constructor(
+    route: Route,
+    needs: Needs<KvOperation>,
+    defaults: Defaults,
+    { codec, hidden, onInvalid, patches }: View<V>,
+  ) {
     this.#route = route;
     this.#needs = needs;
     this.#defaults = defaults;
     this.#codec = codec;
     this.#hidden = hidden;
     this.#onInvalid = onInvalid;
+    this.#patches = patches;
   }
 
   collection(prefix: string): Collection<V>;
@@ -224,7 +240,7 @@ class ReplicaSession<V> implements Session<V> {
   }
 
   attachments(prefix: string): Attachments {
-    const view = { codec: REFERENCES, hidden: '', onInvalid: this.#onInvalid };
+    const view = { codec: REFERENCES, hidden: '', onInvalid: this.#onInvalid, patches: this.#patches };
     return new SessionAttachments({
       route: this.#route,
       timeoutMs: this.#defaults.timeoutMs,
@@ -235,7 +251,7 @@ class ReplicaSession<V> implements Session<V> {
   /** Returns a view of this session that uses a collection's codec and strips its prefix from keys. */
   #viewOf<W>(prefix: string, codec: ValueCodec<W>): CollectionView<W> {
     checkCollectionPrefix(prefix);
-    const view: View<W> = { codec, hidden: prefix, onInvalid: 'warn' };
+    const view: View<W> = { codec, hidden: prefix, onInvalid: 'warn', patches: this.#patches };
     const session = new ReplicaSession(this.#route, this.#needs, this.#defaults, view);
     return { session, codec, queries: this.#route.queries };
   }
@@ -391,8 +407,8 @@ class ReplicaSession<V> implements Session<V> {
   }
 
   async #write(key: string, encoded: KvOperation, options: CallOptions): Promise<Write> {
-    this.#needs.heard(this.#route.heard);
-    const submitted = await this.#submit(encoded.kind, this.#needs.write(key, encoded), options);
+    const request = () => this.#needs.write(key, encoded);
+    const submitted = await this.#submitInTurn(encoded.kind, [{ key, operation: encoded }], request, options);
     if (submitted.kind === 'missing') return { key, ...submitted };
     return { key, effect: (limits) => this.#effectOf(key, submitted.stamp, limits), ...submitted };
   }
@@ -419,9 +435,36 @@ class ReplicaSession<V> implements Session<V> {
     const encoded = encodeParts(this.#codec, parts);
     // A program that writes through collections does not check the result for a refusal.
     const throws = parts.some(isOfCollection);
-    this.#needs.heard(this.#route.heard);
-    const submitted = await this.#submit('batch', this.#needs.batch(encoded), options);
+    const submitted = await this.#submitInTurn('batch', encoded, () => this.#needs.batch(encoded), options);
     return { keys: encoded.map(({ key }) => key), ...(throws ? served(submitted) : submitted) };
+  }
+
+  /** Submits a write once its patches, and the earlier ones on its keys, have been validated. */
+  #submitInTurn(
+    what: string,
+    parts: readonly CorePart<KvOperation>[],
+    request: () => Submission<KvOperation>,
+    options: CallOptions,
+  ) {
+    const submit = (limits: CallOptions) => {
+      this.#needs.heard(this.#route.heard);
+      return this.#submit(what, request(), limits);
+    };
+    if (!this.#patches.delays(parts)) return submit(options);
+    const deadline = new Deadline(options.timeoutMs ?? this.#defaults.timeoutMs, options.signal);
+    let limits = options;
+    // The session does not record this read. The program never sees the value, so it must not count as overwritten knowingly.
+    const read = async (key: string): Promise<Seen> => {
+      const asked = this.#needs.read(key);
+      const ask: Ask<ReadReply<Uint8Array>> = (connection, timeoutMs, done) => connection.read(asked, timeoutMs, done);
+      const reply = await this.#serve(what, { ...options, timeoutMs: deadline.leftMs }, ask).catch((thrown) => {
+        if (UNREADABLE.has(toBaristaError(thrown).code)) return null;
+        throw thrown;
+      });
+      if (reply?.kind === 'missing') limits = { ...options, waitMs: 0 };
+      return reply?.kind === 'found' ? reply.value : reply?.kind === 'absent' ? undefined : null;
+    };
+    return this.#patches.inTurn(what, parts, deadline, read, () => submit({ ...limits, timeoutMs: deadline.leftMs }));
   }
 
   async #submit(what: string, request: Submission<KvOperation>, options: CallOptions) {
@@ -590,7 +633,7 @@ class ReplicaSession<V> implements Session<V> {
     const known = fate !== undefined && 'by' in fate && fate.by !== null ? [only, fate.by.stamp] : [only];
     for (const shown of known) this.#needs.found(key, shown, ADD_TO_NEEDS);
     deadline.check(call);
-    return this.#write(key, operation, { ...options, timeoutMs: deadline.leftMs });
+    return this.#write(key, withValidator(this.#codec, operation), { ...options, timeoutMs: deadline.leftMs });
   }
 
   conflicts(options: ConflictsOptions = {}): Conflicts<V> {

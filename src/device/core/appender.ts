@@ -29,15 +29,18 @@ export class Appender {
     this.#random = random;
   }
 
-  /** Stores a write that the view shows, and returns its number. `offset` corrects the device's clock. */
-  append(write: UnstoredWrite, offset: number, done: Done<number>): void {
+  /**
+   * Stores a write that the view shows, and returns its number. `offset` corrects the device's clock. `check` runs
+   * within a read, after those of the earlier writes, and throws to refuse the write.
+   */
+  append(write: UnstoredWrite, offset: number, check: () => void, done: Done<number>): void {
     this.count += 1;
     const finish: Done<number> = (outcome) => {
       this.count -= 1;
       if (!outcome.ok) this.#store.withdraw(write);
       done(outcome);
     };
-    this.#queue.add(this.#start(write, offset, finish), (outcome) => outcome.ok || finish(outcome));
+    this.#queue.add(this.#start(write, offset, check, finish), (outcome) => outcome.ok || finish(outcome));
   }
 
   /** Calls `done` once the writes so far have been passed to the storage. */
@@ -49,8 +52,9 @@ export class Appender {
   }
 
   /** Starts the append. The next write need not wait for its end. */
-  *#start(write: UnstoredWrite, offset: number, done: Done<number>): Task<void> {
+  *#start(write: UnstoredWrite, offset: number, check: () => void, done: Done<number>): Task<void> {
     const [store, inFlight] = [this.#store, this.#inFlight];
+    yield* store.read(check);
     if (store.meta.format !== FORMAT) yield* store.update(() => ({ meta: {} }));
     const writer = this.#hasWriter ? undefined : randomHex(this.#random, WRITER_DIGITS);
     const record = { ...(yield* store.read(() => this.#recordOf(write, offset))), writer };

@@ -21,6 +21,8 @@ import { View } from './view.js';
 
 export type { Parts };
 
+export type PartCheck = (view: View, at: number, number: number) => void;
+
 export interface CoreOptions {
   readonly user: string;
   readonly servers: readonly string[];
@@ -227,21 +229,24 @@ export class DeviceCore {
 
   /** Reads one consistent view. `read` may be called several times, and must have no effects before its last read. */
   read<T>(read: (view: View) => T, done: Done<T>): void {
-    const { procedures, clock } = this.#options;
     this.#run(
-      this.#store.read(() => read(new View(this.#store, procedures, clock.now(), this.#serverClock.offset))),
+      this.#store.read(() => read(this.#view())),
       done,
     );
   }
 
   /**
    * Stores a write or batch of valid operations durably, and returns its number. Calls keep their order. The view shows
-   * the write at once, and drops it if it cannot be stored.
+   * the write at once, and drops it if it cannot be stored, or if `check` throws for one of its parts. That receives the
+   * part's position, and the number under which the view shows it.
    */
-  write(parts: Parts, done: Done<number>): void {
+  write(parts: Parts, done: Done<number>, check?: PartCheck): void {
     if (this.#closed !== null) return done(fail(this.#closed));
     const write = this.#store.show(parts, Math.floor(this.#options.clock.now()));
-    this.#appender.append(write, this.#serverClock.offset, done);
+    const checkAll = (): void => {
+      if (check) for (const [at, [, { number }]] of write.parts.entries()) check(this.#view(), at, number);
+    };
+    this.#appender.append(write, this.#serverClock.offset, checkAll, done);
     this.#emit({ kind: 'data', keys: new Set(parts.map(([key]) => key)) });
   }
 
@@ -288,6 +293,11 @@ export class DeviceCore {
     this.#emit({ kind: 'closed' });
     for (const listener of this.#commitListeners) listener();
     this.#listeners.clear();
+  }
+
+  #view(): View {
+    const { procedures, clock } = this.#options;
+    return new View(this.#store, procedures, clock.now(), this.#serverClock.offset);
   }
 
   #timeJumped(isGuess: boolean): void {

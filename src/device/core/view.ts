@@ -57,12 +57,15 @@ export class View {
    * or delete decides.
    */
   getMany(keys: readonly string[], isPartial = false): Shown[] {
-    const { pages, outbox } = this.#store;
-    for (const key of isPartial ? [] : keys) {
-      if (!this.isLoaded(key) && outbox.pendingOn.get(key)?.some(isDeciding) !== true) this.#checkLoaded(key);
-    }
+    const { pages } = this;
+    for (const key of isPartial ? [] : keys) if (!this.#knows(key)) this.#checkLoaded(key);
     pages.need(keys);
     return keys.flatMap((key) => this.#show(key, pages.get(key)) ?? []);
+  }
+
+  /** The value of a key without the pending writes from the number `before` on; undefined if it is absent or unknown. */
+  valueBefore(key: string, before: number): Uint8Array | undefined {
+    return this.#knows(key) ? this.#show(key, this.pages.get(key), before)?.value : undefined;
   }
 
   /** The keys of a range within `prefix`. Unless `isPartial`, it throws ERR_NOT_LOADED. */
@@ -79,6 +82,10 @@ export class View {
       }
       if (shown.length >= limit || (covered.from === range.from && covered.before === range.before)) return shown;
     }
+  }
+
+  #knows(key: string): boolean {
+    return this.isLoaded(key) || this.#store.outbox.pendingOn.get(key)?.some(isDeciding) === true;
   }
 
   #checkLoaded(key: string): void {

@@ -5,15 +5,19 @@ import { BATCH_BYTES_MAX, BATCH_PARTS_MAX } from '../../base/limits.js';
 import { bodyOf } from './kv-codec.js';
 import type { KvOperation } from './kv-operation.js';
 
-/** Checks that individually valid operations can form a batch. Returns the error, or null. */
+/**
+ * Checks that individually valid operations can form a batch. Returns the error, or null.
+ * `count` is the size of a batch that was cut short.
+ */
 export function checkParts(
   parts: readonly { readonly key: string; readonly operation: KvOperation }[],
+  count = parts.length,
 ): BaristaError | null {
   if (parts.length < 1 || parts.length > BATCH_PARTS_MAX) {
     return parts.length === 0
       ? wrong('the batch is empty', `Add 1 to ${BATCH_PARTS_MAX} operations.`)
       : wrong(
-          `the batch has ${formatInteger(parts.length)} writes`,
+          `the batch has ${formatInteger(count)} writes`,
           `Split it: a batch has at most ${BATCH_PARTS_MAX} writes.`,
         );
   }

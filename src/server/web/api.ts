@@ -143,6 +143,9 @@ export interface DeviceServer {
   readonly connected: number;
   /** Ends the connections of a user's devices, which then authenticate again. Call it when permissions change. */
   disconnect(user: string): void;
-  /** Ends all connections, and leaves the HTTP server to the program. Closing the replica does so too. */
+  /**
+   * Ends all connections, and leaves the HTTP server to the program. Closing the replica does so too. Closing the HTTP
+   * server also ends the connections.
+   */
   close(): void;
 }

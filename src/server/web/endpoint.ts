@@ -161,7 +161,17 @@ export class WebEndpoint {
     }
   }
 
-  close(): void {
+  /** Disconnects the devices, and refuses new ones until `resume`. Other requests in flight complete. */
+  suspend(): void {
+    this.#connections.isSuspended = true;
+    this.disconnectAll();
+  }
+
+  resume(): void {
+    this.#connections.isSuspended = false;
+  }
+
+  disconnectAll(): void {
     const { service, pending, admitted } = this.#connections;
     service.close();
     for (const connection of [...pending.connections(), ...admitted.connections()]) connection.evict();
@@ -193,6 +203,8 @@ export class WebEndpoint {
   ): Promise<void> {
     const { headers } = request;
     for (const [header, value] of Object.entries(SECURITY_HEADERS)) response.setHeader(header, value);
+    // A device that keeps using its connection would keep the server from closing.
+    if (this.#connections.isSuspended) response.setHeader('connection', 'close');
     // A page cannot see why its WebSocket was refused. It can read the refusal of its first poll, which holds no data.
     if (name === 'device') response.setHeader('access-control-allow-origin', '*');
     this.#checkOrigin(request);

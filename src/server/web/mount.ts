@@ -5,7 +5,8 @@ import type { WebEndpoint } from './endpoint.js';
 
 /**
  * Routes an endpoint's requests to it, and hides them from the server's listeners, including those added later. A
- * framework would otherwise answer 404, and another WebSocket server would close the socket. Returns the undo function.
+ * framework would otherwise answer 404, and another WebSocket server would close the socket. Closing the server
+ * disconnects the devices. Returns the undo function.
  */
 export function mount(server: Server, endpoint: WebEndpoint): () => void {
   const emit = server.emit as (event: string, ...args: unknown[]) => boolean;
@@ -41,10 +42,34 @@ export function mount(server: Server, endpoint: WebEndpoint): () => void {
   );
   server.emit = intercept as Server['emit'];
   server.on('upgrade', decline);
+  // Node.js emits nothing when a server begins to close. It waits for WebSockets and polls, which never end by themselves.
+  const undoHooks = [
+    hookInto(server, 'close', () => endpoint.suspend()),
+    hookInto(server, 'closeAllConnections', () => endpoint.disconnectAll()),
+  ];
+  const resume = (): void => endpoint.resume();
+  server.on('listening', resume);
   return () => {
+    for (const undo of undoHooks) undo();
+    server.off('listening', resume);
     isMounted = false;
     unlimit();
     server.off('upgrade', decline);
     if (server.emit === intercept) server.emit = emit as Server['emit'];
+  };
+}
+
+/** Runs `hook` before each call of a server's method. Returns the undo function, which keeps later wrappers working. */
+function hookInto(server: Server, name: 'close' | 'closeAllConnections', hook: () => void): () => void {
+  const method = server[name] as (...args: unknown[]) => Server;
+  let isHooked = true;
+  const hooked = (...args: unknown[]): Server => {
+    if (isHooked) hook();
+    return method.apply(server, args);
+  };
+  server[name] = hooked;
+  return () => {
+    isHooked = false;
+    if (server[name] === hooked) server[name] = method;
   };
 }

@@ -1,6 +1,8 @@
 import { once } from 'node:events';
-import { expect, test } from 'vitest';
+import { Agent } from 'node:http';
+import { describe, expect, test } from 'vitest';
 import { WebSocket, WebSocketServer } from 'ws';
+import { dialWith } from '../../../src/device/transport.js';
 import { call, deviceAt, eventually, hello, httpServer, socketTo, webReplica } from './site.js';
 
 const authorize = ({ token }) => token === 'good' && { user: 'ana', write: ['ana/'] };
@@ -69,4 +71,58 @@ test('invalid arguments are rejected', async () => {
   await expect(webReplica({ listen: server.address().port })).rejects.toMatchObject({ code: 'ERR_PORT_IN_USE' });
   await replica.close();
   await expect(replica.serveDevices(server)).rejects.toMatchObject({ code: 'ERR_CLOSED' });
+});
+
+describe('a closing server', () => {
+  class Blocked {
+    constructor() {
+      throw new Error('blocked');
+    }
+  }
+  const closed = (server) => new Promise((resolve) => server.close(resolve));
+
+  test.each([
+    ['a WebSocket', undefined],
+    ['polls', dialWith(Blocked, fetch)],
+  ])('ends %s, and serves the device again once it listens', async (_, dial) => {
+    const [replica, server] = [await webReplica(null), await httpServer()];
+    const { port } = server.address();
+    const mounts = [await replica.serveDevices(server), await replica.serveDevices(server, { path: '/other' })];
+    const devices = [await deviceAt(server.url, { dial }), await deviceAt(`${server.url}/other`, { dial })];
+    for (const device of devices) await device.synced();
+    await closed(server);
+    expect(mounts.map(({ connected }) => connected)).toEqual([0, 0]);
+    const write = await devices[0].collection('').put('k', 'v');
+    await once(server.listen(port, '127.0.0.1'), 'listening');
+    await write.accepted();
+    await replica.close();
+    await closed(server);
+  });
+
+  test('refuses a device on a connection that was busy, and closes that', async () => {
+    const [replica, held] = [await webReplica(null), []];
+    const server = await httpServer((_, response) => held.push(response));
+    await replica.serveDevices(server);
+    const agent = new Agent({ keepAlive: true, maxSockets: 1 });
+    const page = call(server.url, '/page', { agent });
+    await eventually(() => expect(held).toHaveLength(1));
+    const closing = closed(server);
+    const opening = call(server.url, '/device/open', { method: 'POST', agent });
+    held[0].end('whole');
+    expect((await page).text).toBe('whole');
+    expect(await opening).toMatchObject({ status: 503, headers: { connection: 'close' } });
+    await closing;
+  });
+
+  test('ends sockets that have sent no hello, also in closeAllConnections', async () => {
+    const [replica, server] = [await webReplica(null), await httpServer()];
+    const methods = [server.close, server.closeAllConnections];
+    const devices = await replica.serveDevices(server);
+    for (const end of [() => server.closeAllConnections(), () => server[Symbol.asyncDispose]()]) {
+      const socket = await socketTo(server.url);
+      await Promise.all([end(), socket.closed]);
+    }
+    devices.close();
+    expect([server.close, server.closeAllConnections]).toEqual(methods);
+  });
 });

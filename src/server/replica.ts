@@ -335,8 +335,8 @@ export async function startReplica(
   const openWeb = async (): Promise<Web> => {
     const { Web } = await import('./web/web.js');
     if (isClosed) throw new BaristaError('ERR_CLOSED', `replica ${options.id} was closed`);
-    const hasCertificates = certificates !== null;
-    web ??= new Web({ driver, service: local, attachments, hasCertificates, clock: wallClock, timers, log });
+    const [hasCertificates, isInMemory] = [certificates !== null, options.dataDir === null];
+    web ??= new Web({ driver, service: local, attachments, hasCertificates, isInMemory, clock: wallClock, timers, log });
     return web;
   };
   const close = (done: () => void): void => {

@@ -162,7 +162,7 @@ test('every option of a replica and of a cluster can be a setting', async () => 
       'resqlite',
       'sql',
       'web',
-      ...'host allow-origin allow-host read write open validate hook-timeout refuse-resend devices-max tls-cert tls-key jwt-secret-file jwt-key jwt-jwks jwt-issuer jwt-audience jwt-leeway'
+      ...'host allow-origin allow-host read write open validate hook-timeout refuse-resend rewind devices-max tls-cert tls-key jwt-secret-file jwt-key jwt-jwks jwt-issuer jwt-audience jwt-leeway'
         .split(' ')
         .map((name) => `web-${name}`),
     ].sort(),

@@ -25,6 +25,7 @@ interface WebFlags {
   readonly webValidate?: string;
   readonly webHookTimeout?: number;
   readonly webRefuseResend?: true;
+  readonly webRewind?: true;
   readonly webDevicesMax?: number;
   readonly webTlsCert?: string;
   readonly webTlsKey?: string;
@@ -61,6 +62,7 @@ export function addWebOptions(command: Command): Command {
     .option('--web-hook-timeout <duration>', 'the time limit of that check (default: 5s)', duration)
     .option('--web-jwt-leeway <duration>', "how far the issuer's clock may differ (default: 30s)", duration)
     .option('--web-refuse-resend', 'refuse the writes that devices send again after a restore')
+    .option('--web-rewind', 'do not let devices wait for writes that no replica has')
     .option('--web-devices-max <count>', 'the most connected devices (default: 20000)', count(1_000_000))
     .option('--web-tls-cert <file>', 'serve HTTPS with this certificate chain, which names the host')
     .option('--web-tls-key <file>', 'the key of that certificate');
@@ -95,6 +97,7 @@ export function webOf(command: Command): WebPortOptions | undefined {
     validateFile: flags.webValidate,
     hookTimeoutMs: flags.webHookTimeout,
     resend: flags.webRefuseResend !== true,
+    rewind: flags.webRewind,
     devicesMax: flags.webDevicesMax,
   };
 }

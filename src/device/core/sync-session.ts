@@ -381,7 +381,8 @@ export class SyncSession implements Session {
 }
 
 export function behindError(server: string): BaristaError {
-  const advice = 'The device syncs once the server has caught up. If the replica with those writes is gone, retire it.';
+  const advice =
+    'The device syncs once the server has caught up. If its data is gone, start it with --web-rewind or the web option rewind: true. If another replica is gone, run barista retire ID.';
   return new BaristaError('ERR_BEHIND', `${server} lacks writes that the device has seen`, { advice });
 }
 

@@ -2,6 +2,7 @@ import { BaristaError, toBaristaError } from '../../base/errors.js';
 import { type Done, succeed } from '../../base/outcome.js';
 import { runTask, type Task, until } from '../../base/task.js';
 import type { Cancel } from '../../base/time.js';
+import type { Rewind } from '../../kv/core/claimed-state.js';
 import { STEP_MS } from '../../kv/core/time-of-day.js';
 import type { VersionVector } from '../../kv/core/version-vector.js';
 import { REQUESTS_MAX } from '../protocol/limits.js';
@@ -51,6 +52,7 @@ export class DeviceConnection<G extends Grant> {
   readonly #context: ConnectionContext<G>;
   readonly #channel: Channel;
   readonly #authorize: Authorize<G>;
+  readonly #rewind: Rewind;
   readonly #onClose: () => void;
   #hasHello = false;
   #admitted: Admitted<G> | null = null;
@@ -65,10 +67,17 @@ export class DeviceConnection<G extends Grant> {
   #cancelCheck: Cancel | null = null;
   #isClosed = false;
 
-  constructor(context: ConnectionContext<G>, channel: Channel, authorize: Authorize<G>, onClose: () => void) {
+  constructor(
+    context: ConnectionContext<G>,
+    channel: Channel,
+    authorize: Authorize<G>,
+    rewind: Rewind,
+    onClose: () => void,
+  ) {
     this.#context = context;
     this.#channel = channel;
     this.#authorize = authorize;
+    this.#rewind = rewind;
     this.#onClose = onClose;
     this.#heardAt = context.clock.now();
   }
@@ -195,7 +204,7 @@ export class DeviceConnection<G extends Grant> {
     const cursor = vectorOf(sync?.cursor ?? null);
     for (let isFirst = true; !this.#isClosed; isFirst = false) {
       const { core } = context.host.feeds;
-      const coverage = core.reader.claimed.isReadable ? core.reader.claimed.coverageOf(cursor) : 'behind';
+      const coverage = core.reader.claimed.isReadable ? core.reader.claimed.coverageOf(cursor, this.#rewind) : 'behind';
       uploads.isBehind = coverage === 'behind';
       if (isFirst || coverage !== 'behind') {
         const { cluster } = core.terms;

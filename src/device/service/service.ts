@@ -1,5 +1,6 @@
 import { BaristaError } from '../../base/errors.js';
 import type { Cancel } from '../../base/time.js';
+import type { Rewind } from '../../kv/core/claimed-state.js';
 import type { VersionVector } from '../../kv/core/version-vector.js';
 import { PROGRESS_WAIT_MS } from '../protocol/limits.js';
 import type { Channel } from '../protocol/messages.js';
@@ -26,8 +27,8 @@ export class DeviceService<G extends Grant = Grant> {
   }
 
   /** Starts a connection. The transport passes it each message, and closes it when the channel ends. */
-  connect(channel: Channel, authorize: Authorize<G>): DeviceConnection<G> {
-    const connection: DeviceConnection<G> = new DeviceConnection(this.#context, channel, authorize, () => {
+  connect(channel: Channel, authorize: Authorize<G>, rewind: Rewind = 'after-wait'): DeviceConnection<G> {
+    const connection: DeviceConnection<G> = new DeviceConnection(this.#context, channel, authorize, rewind, () => {
       this.#connections.delete(connection);
       if (this.#connections.size > 0) return;
       this.#cancelCheck?.();

@@ -41,6 +41,14 @@ export interface ClaimedValue<Value> {
  */
 export type Coverage = 'covered' | 'behind' | 'rewound';
 
+/**
+ * When the writes of a cursor that no member has count as lost:
+ * - `after-wait`: once they have been awaited, since an operator may yet bring them back.
+ * - `if-emptied`: at once if every replica of the cursor has restarted without its data, and otherwise after the wait.
+ * - `at-once`: as soon as every member has reported.
+ */
+export type Rewind = 'after-wait' | 'if-emptied' | 'at-once';
+
 /** Reads the state that the claimed writes produce. It has whole batches only, and `seen` identifies it. */
 export class ClaimedState<Op, Value> {
   readonly #parts: CoreParts<Op, Value> & { readonly integration: Integration<Op, Value> };
@@ -81,21 +89,29 @@ export class ClaimedState<Op, Value> {
     return this.#parts.log.countMissing(cursor);
   }
 
-  coverageOf(cursor: VersionVector): Coverage {
+  coverageOf(cursor: VersionVector, rewind: Rewind): Coverage {
     const missing = this.#parts.log.missing(cursor);
     if (missing === null) return 'covered';
+    const waits = rewind === 'after-wait' || (rewind === 'if-emptied' && !this.#isEmptiedSince(cursor));
     // Each origin is examined, so that all waits run at the same time.
-    const awaited = [...missing.entries()].filter(([origin, time]) => !this.#isLost(origin, time));
+    const awaited = [...missing.entries()].filter(([origin, time]) => !this.#isLost(origin, time, waits));
     return awaited.length === 0 ? 'rewound' : 'behind';
   }
 
+  /** True if each origin of the cursor is superseded by an incarnation that never heard of it. */
+  #isEmptiedSince(cursor: VersionVector): boolean {
+    const { log, members } = this.#parts;
+    return [...cursor.entries()].every(([origin]) => members.hasEnded(origin) && !log.seen.has(origin));
+  }
+
   /** True if no member has the missing writes of `origin` up to `time`, and no member will get them. */
-  #isLost(origin: Origin, time: number): boolean {
+  #isLost(origin: Origin, time: number, waits: boolean): boolean {
     const { self, log, members, clock } = this.#parts;
     // A replica that was restored to before its first write has no time yet.
     const stable = members.stable(Math.max(clock.latest, 1));
     if (stable === 0) return false;
     if (members.isRetired(origin) || (log.seen.has(origin) && !members.isMember(origin))) return true;
+    if (!waits && !members.isMember(origin)) return true;
     // A replica that was started without its data by mistake looks like one that lost it, until an operator notices.
     if (members.hasEnded(origin)) return this.#awaitedMs(origin) >= SUPERSEDED_MS;
     // This replica ran without its data, or its disk went back. Only it can tell that the other run is over. A peer may

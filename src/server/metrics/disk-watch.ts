@@ -40,7 +40,7 @@ export class DiskWatch {
     const refused = await access(join(this.#dataDir, LOG_FOLDER)).catch((thrown: unknown) => thrown);
     if (this.#closed) return;
     if (systemCodeOf(refused) === 'ENOENT') {
-      const message = `the data directory ${this.#dataDir} was removed or moved while the replica was running, so it now rejects writes`;
+      const message = `the data directory ${this.#dataDir} was removed or moved while the replica was running, so it rejects writes until it is restarted`;
       const advice = 'Save its unreplicated writes with `barista backup FILE`, then restart it.';
       this.#notice = `${message}. ${advice}`;
       return this.#onGone(new BaristaError('ERR_STORAGE', message, { advice }));

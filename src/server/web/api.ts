@@ -113,6 +113,11 @@ export interface WebAccessOptions {
   readonly hosts?: readonly string[] | undefined;
   /** False to refuse the writes that devices send again after the cluster was restored. Default: true. */
   readonly resend?: boolean | undefined;
+  /**
+   * True if a device that has seen writes which no replica has takes the server's state at once; false if it waits for
+   * them first. Default: at once only in development, after all replicas have restarted empty.
+   */
+  readonly rewind?: boolean | undefined;
   /** The most connected devices. Default: 20,000. */
   readonly devicesMax?: number | undefined;
 }

@@ -1,8 +1,10 @@
+import type { IncomingMessage } from 'node:http';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
 import { type Done, fail, succeed } from '../../base/outcome.js';
 import type { Channel } from '../../device/protocol/messages.js';
 import type { DeviceConnection } from '../../device/service/connection.js';
 import type { DeviceService } from '../../device/service/service.js';
+import type { Rewind } from '../../kv/core/claimed-state.js';
 import { ConnectionTable, type TableEntry } from '../../net/connection-table.js';
 import type { RequestHeaders } from './api.js';
 import type { Authenticate } from './authentication.js';
@@ -22,6 +24,7 @@ export interface Transport extends Channel {
 export class Connections {
   readonly service: DeviceService<WebGrant>;
   readonly authenticate: Authenticate;
+  readonly rewindFor: (request: IncomingMessage) => Rewind;
   readonly pending = new ConnectionTable<Connection>({
     connectionsMax: PENDING_MAX,
     heldBytesMax: PENDING_BYTES_MAX,
@@ -34,7 +37,13 @@ export class Connections {
   /** The admitted connections of each user, oldest first. */
   readonly #byUser = new Map<string, Set<Connection>>();
 
-  constructor(service: DeviceService<WebGrant>, authenticate: Authenticate, devicesMax: number) {
+  constructor(
+    service: DeviceService<WebGrant>,
+    authenticate: Authenticate,
+    devicesMax: number,
+    rewindFor: Connections['rewindFor'],
+  ) {
+    this.rewindFor = rewindFor;
     this.service = service;
     this.authenticate = authenticate;
     this.#devicesMax = devicesMax;
@@ -86,13 +95,17 @@ export class Connection implements TableEntry {
   /** The hello stays in memory while it is authenticated. */
   #helloLength = 0;
 
-  constructor(all: Connections, transport: Transport, headers: RequestHeaders) {
+  constructor(all: Connections, transport: Transport, request: IncomingMessage) {
     this.#all = all;
     this.#transport = transport;
-    this.#headers = headers;
+    this.#headers = request.headers;
     this.#table = all.pending;
     all.pending.add(this);
-    this.#device = all.service.connect(transport, (user, token, done) => this.#authorize(user, token, done));
+    this.#device = all.service.connect(
+      transport,
+      (user, token, done) => this.#authorize(user, token, done),
+      all.rewindFor(request),
+    );
   }
 
   /** Only connections that are not authenticated may be evicted. */

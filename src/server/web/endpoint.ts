@@ -20,7 +20,7 @@ import { HttpError, sendError, statusOf, type WebGrant, type WebRoute } from './
 import { keysRoute } from './keys.js';
 import { DEVICES_MAX_DEFAULT, HOOK_MS_DEFAULT, PENDING_MAX, REFUSAL_LOG_MS } from './limits.js';
 import { hasAccessRule } from './options.js';
-import { OriginPolicy } from './origins.js';
+import { isLocalRequest, OriginPolicy } from './origins.js';
 import { pollRoute } from './polls.js';
 import { RecentGrants } from './recent-grants.js';
 import { acceptSocket } from './sockets.js';
@@ -36,6 +36,8 @@ export interface WebHost {
   readonly hasCertificates: boolean;
   readonly clock: Clock;
   readonly timers: Timers;
+  /** True if the replica has no data directory. */
+  readonly isInMemory: boolean;
   readonly log: Log;
 }
 
@@ -84,7 +86,11 @@ export class WebEndpoint {
       resend,
       validate,
     });
-    this.#connections = new Connections(service, authenticate, devicesMax);
+    this.#connections = new Connections(service, authenticate, devicesMax, (request) => {
+      if (options.rewind !== undefined) return options.rewind ? 'at-once' : 'after-wait';
+      // In development, nobody is about to bring the data back.
+      return host.isInMemory || isLocalRequest(request) ? 'if-emptied' : 'after-wait';
+    });
     const route = new LocalRoute(host.driver.feeds.core.terms.cluster, host.service);
     // Each route serves the paths that begin with its name.
     this.#routes = new Map<string, WebRoute>([

@@ -37,6 +37,7 @@ const ACCESS: Rules<WebAccessOptions> = {
   origins: TEXTS,
   hosts: TEXTS,
   resend: FLAG,
+  rewind: FLAG,
   devicesMax: integer(1, 1_000_000),
 };
 

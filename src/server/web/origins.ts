@@ -28,11 +28,9 @@ export class OriginPolicy {
   }
 
   /** Returns why the request is refused, or null. */
-  refusalOf({ headers, socket }: IncomingMessage): string | null {
-    if (
-      this.#isLocalOnly &&
-      (!isLoopback(socket.remoteAddress) || Object.keys(headers).some((name) => PROXY_HEADER.test(name)))
-    ) {
+  refusalOf(request: IncomingMessage): string | null {
+    const { headers, socket } = request;
+    if (this.#isLocalOnly && !isDirect(request)) {
       return 'the server has no authentication configured, so it serves only direct connections from its own machine';
     }
     const host = headers.host?.toLowerCase() ?? '';
@@ -58,8 +56,23 @@ export class OriginPolicy {
 
   #allows(origin: string): boolean {
     if (this.#origins !== null) return this.#origins.some((pattern) => matches(pattern, origin));
-    return LOCAL_NAME.test(HOST.exec(/^[a-z]+:\/\/(.*)$/.exec(origin)?.[1] ?? '')?.[1] ?? '');
+    return isLocalOrigin(origin);
   }
+}
+
+/** True for a request of a program on this machine, or of a page on localhost, that names localhost. */
+export function isLocalRequest(request: IncomingMessage): boolean {
+  const { host, origin = 'http://localhost' } = request.headers;
+  return isDirect(request) && [`http://${host}`, origin].every((it) => isLocalOrigin(it.toLowerCase()));
+}
+
+/** True for a connection from this machine that no known proxy has forwarded. */
+function isDirect({ headers, socket }: IncomingMessage): boolean {
+  return isLoopback(socket.remoteAddress) && !Object.keys(headers).some((name) => PROXY_HEADER.test(name));
+}
+
+function isLocalOrigin(origin: string): boolean {
+  return LOCAL_NAME.test(HOST.exec(/^[a-z]+:\/\/(.*)$/.exec(origin)?.[1] ?? '')?.[1] ?? '');
 }
 
 function matches(pattern: string, text: string): boolean {

@@ -63,9 +63,9 @@ class PollChannel implements Transport {
   #timer: NodeJS.Timeout | undefined;
   #state: 'open' | 'closing' | 'ended' = 'open';
 
-  constructor(all: Connections, { headers }: IncomingMessage, forget: () => void) {
+  constructor(all: Connections, request: IncomingMessage, forget: () => void) {
     this.#forget = forget;
-    this.#connection = new Connection(all, this, headers);
+    this.#connection = new Connection(all, this, request);
     this.#after(POLL_GAP_MS, () => this.destroy());
   }
 

@@ -3,7 +3,6 @@ import type { Duplex } from 'node:stream';
 import { type WebSocket, WebSocketServer } from 'ws';
 import { MESSAGE_BYTES_MAX } from '../../device/protocol/limits.js';
 import { malformed } from '../../device/service/parse.js';
-import type { RequestHeaders } from './api.js';
 import { Connection, type Connections, type Transport } from './connections.js';
 import { LINGER_MS } from './limits.js';
 
@@ -17,7 +16,7 @@ const UPGRADER = new WebSocketServer({
 
 /** Completes the WebSocket handshake of a device. */
 export function acceptSocket(all: Connections, request: IncomingMessage, raw: Duplex, head: Buffer): void {
-  UPGRADER.handleUpgrade(request, raw, head, (socket) => new SocketTransport(all, socket, raw, request.headers));
+  UPGRADER.handleUpgrade(request, raw, head, (socket) => new SocketTransport(all, socket, raw, request));
 }
 
 class SocketTransport implements Transport {
@@ -28,9 +27,9 @@ class SocketTransport implements Transport {
   #isFirst = true;
   #linger: NodeJS.Timeout | undefined;
 
-  constructor(all: Connections, socket: WebSocket, raw: Duplex, headers: RequestHeaders) {
+  constructor(all: Connections, socket: WebSocket, raw: Duplex, request: IncomingMessage) {
     this.#socket = socket;
-    const connection = new Connection(all, this, headers);
+    const connection = new Connection(all, this, request);
     this.#connection = connection;
     raw.prependListener('data', (chunk: Buffer) => {
       this.#incoming += chunk.length;

@@ -85,7 +85,10 @@ describe('a closing server', () => {
     ['a WebSocket', undefined],
     ['polls', dialWith(Blocked, fetch)],
   ])('ends %s, and serves the device again once it listens', async (_, dial) => {
-    const [replica, server] = [await webReplica(null), await httpServer()];
+    const [replica, server] = [
+      await webReplica(null),
+      await httpServer((_, response) => response.writeHead(404).end()),
+    ];
     const { port } = server.address();
     const mounts = [await replica.serveDevices(server), await replica.serveDevices(server, { path: '/other' })];
     const devices = [await deviceAt(server.url, { dial }), await deviceAt(`${server.url}/other`, { dial })];

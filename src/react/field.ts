@@ -9,68 +9,145 @@ export interface Writable<V> extends Queryable<V, unknown> {
   merge(key: string, value: never, options: { readonly create: boolean }): Promise<unknown>;
 }
 
+type NamesOf<V, T> = { [Name in keyof V & string]: V[Name] extends T ? Name : never }[keyof V & string];
+
 export interface FieldOptions<V> extends KeyOptions {
-  /** The property of a JSON object that holds the text. Without it, the text is the whole value. */
-  readonly field:
-    | { [Name in keyof V & string]: NonNullable<V[Name]> extends string ? Name : never }[keyof V & string]
-    | (string extends V ? string : never);
+  /** The property of a JSON object that holds the text or number. Without it, that is the whole value. */
+  readonly field: NamesOf<V, Maybe<string>> | NamesOf<V, number> | (string extends V ? string : never);
 }
 
-/** A text that is bound to a key. */
+/** The options for a number that may be absent, so that the stored value does not show its type. */
+export interface NumberFieldOptions<V> extends KeyOptions {
+  readonly field: NamesOf<V, Maybe<number>> | (string extends V ? string : never);
+  readonly type: 'number';
+}
+
+/** A text or number that is bound to a key. */
 export interface Field {
   /** The properties of an `input`, `textarea` or `select`. It is read-only while the stored text is unknown. */
   readonly props: {
     readonly value: string;
     readonly readOnly: boolean;
-    readonly onChange: (event: string | { readonly target: { readonly value: string } }) => void;
+    readonly onChange: (
+      event:
+        | string
+        | number
+        | { readonly target: { readonly value: string; readonly validity?: { readonly badInput: boolean } } },
+    ) => void;
+    readonly onBlur: () => void;
+    readonly onCompositionStart: () => void;
+    readonly onCompositionEnd: () => void;
   };
   readonly loading: boolean;
   /** Why the text could not be read, or why the last edit was not stored. The field then keeps that edit. */
   readonly error: BaristaError | null;
 }
 
-/** The user's last edit, until the live query shows it. */
-interface Draft {
-  readonly binding: object;
-  readonly text: string;
-  readonly error?: BaristaError;
+/** What the hook knows about the input for one set of arguments. */
+interface Binding {
+  /** The type of the last value that an edit replaced. */
+  type?: string;
+  isEditing?: boolean;
+  isComposing?: boolean;
 }
 
-/** Binds a text field to a key, or to one property of its value. Each edit is written at once. */
+/** The user's last edit. It stays after it is stored, since the stored text may differ: a schema trims, and "1." is 1. */
+interface Draft {
+  readonly binding: Binding;
+  readonly text: string;
+  readonly error?: BaristaError;
+  /** True once the live query has delivered the write. */
+  readonly isStored?: boolean;
+  /** The stored text at that time. Any other text is a later write. */
+  readonly result?: string;
+}
+
+/** Binds an input to a key, or to one property of its value. Each edit is written at once. */
 export function useField(collection: Maybe<Writable<string>>, key: Maybe<string>, options?: KeyOptions): Field;
-export function useField<V>(collection: Maybe<Writable<V>>, key: Maybe<string>, options: FieldOptions<V>): Field;
+export function useField<V>(
+  collection: Maybe<Writable<V>>,
+  key: Maybe<string>,
+  options: FieldOptions<V> | NumberFieldOptions<V>,
+): Field;
+export function useField(
+  collection: Maybe<Writable<number> & Queryable<number, number>>,
+  key: Maybe<string>,
+  options?: KeyOptions,
+): Field;
+export function useField(
+  collection: Maybe<Writable<number>>,
+  key: Maybe<string>,
+  options: KeyOptions & { readonly type: 'number' },
+): Field;
 export function useField(
   collection: Maybe<Writable<unknown>>,
   key: Maybe<string>,
-  { field, partial }: KeyOptions & { readonly field?: string } = {},
+  { field, partial, type }: KeyOptions & { readonly field?: string; readonly type?: string } = {},
 ): Field {
   const { data, loading, error } = useKey(collection, key, { partial });
   // biome-ignore lint/correctness/useExhaustiveDependencies: a draft belongs to these arguments
-  const binding = useMemo(() => ({}), [identityOf(collection), key, field]);
+  const binding = useMemo((): Binding => ({}), [identityOf(collection), key, field]);
   const [last, setDraft] = useState<Draft | null>(null);
   const draft = last?.binding === binding ? last : null;
   const stored = field === undefined ? data : (data as Maybe<Record<string, unknown>>)?.[field];
-  const readOnly = loading || error !== null || key == null;
+  const storedText = String(stored ?? '');
+  // A device shows a patch until it has refused it. The next keystrokes must not be dropped meanwhile.
+  const readOnly = draft === null && (loading || error !== null || key == null);
+  if (draft?.isStored && error === null && !binding.isComposing) {
+    if (!binding.isEditing || storedText !== (draft.result ?? storedText)) setDraft(null);
+    else if (draft.result === undefined) setDraft({ ...draft, result: storedText });
+  }
 
   const onChange: Field['props']['onChange'] = (event) => {
-    if (readOnly || collection == null) return;
-    const edit = { binding, text: typeof event === 'string' ? event : event.target.value };
-    const end = (next: Draft | null): void => setDraft((current) => (current === edit ? next : current));
+    if (readOnly || collection == null || key == null) return;
+    const target = typeof event === 'object' ? event.target : { value: String(event) };
+    const edit = { binding, text: target.value };
+    const end = (more: Partial<Draft>): void =>
+      setDraft((current) => (current === edit ? { ...edit, ...more } : current));
     // React restores the previous text, and moves the caret, unless the state changes within the event.
     setDraft(edit);
+    binding.isEditing = true;
+    if (stored != null) binding.type = typeof stored;
     // An edit must not recreate a part of a document that someone else has deleted.
-    const create = data === undefined;
-    const write =
-      field === undefined
-        ? collection.put(key, edit.text)
-        : collection.merge(key, { [field]: edit.text } as never, { create });
+    const create = data === undefined && error === null;
+    const write = (value: unknown): Promise<unknown> =>
+      field === undefined ? collection.put(key, value) : collection.merge(key, { [field]: value } as never, { create });
+    // Input methods produce full-width digits. An input of type number reports a text such as "-" as empty.
+    const digits = edit.text.normalize('NFKC').trim();
+    const number = digits ? Number(digits) : field === undefined || target.validity?.badInput ? Number.NaN : null;
+    const writeNumber = (): Promise<unknown> =>
+      write(number).catch((thrown: BaristaError) => {
+        throw Number.isNaN(number) ? thrown.told('the text is not a number') : thrown;
+      });
+    const known = type ?? binding.type;
+    const written =
+      known === 'number'
+        ? writeNumber()
+        : write(edit.text).catch((thrown: BaristaError) => {
+            // Without a stored value, only the schema knows the type.
+            if (known || !Number.isFinite(number) || thrown.code !== 'ERR_INVALID_VALUE') throw thrown;
+            return write(number).catch(() => Promise.reject(thrown));
+          });
     // Live queries have delivered the write once a later query has resolved.
     const shown = (): Promise<unknown> => collection.query({ limit: 0, partial: true }).catch(() => undefined);
-    write.then(shown).then(
-      () => end(null),
-      (thrown) => end({ ...edit, error: thrown }),
+    written.then(shown).then(
+      () => end({ isStored: true }),
+      (thrown) => end({ error: thrown }),
     );
   };
-  const value = draft?.text ?? String(stored ?? '');
-  return { props: { value, readOnly, onChange }, loading, error: draft?.error ?? error };
+  const [, render] = useState<object>();
+  const noting = (change: Binding) => (): void => {
+    Object.assign(binding, change);
+    // The render drops a draft that is no longer needed.
+    render({});
+  };
+  const props = {
+    value: draft?.text ?? storedText,
+    readOnly,
+    onChange,
+    onBlur: noting({ isEditing: false, isComposing: false }),
+    onCompositionStart: noting({ isComposing: true }),
+    onCompositionEnd: noting({ isComposing: false }),
+  };
+  return { props, loading, error: draft?.error ?? error };
 }

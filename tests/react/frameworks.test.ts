@@ -134,6 +134,32 @@ describe.skipIf(!hasChromium)('in a page', () => {
     await eventually(async () => [(await orders.get('a')).note, await page.textContent('p')]).toEqual(['okay', '']);
   });
 
+  test('useField keeps spaces that the schema trims, and the unfinished texts of a number input', async () => {
+    const { page, orders } = await show(`${REACT}
+      import { json } from 'barista/device';
+      import { useField } from 'barista/react';
+      import * as v from 'valibot';
+      import { openShop } from './shop.js';
+      const { device } = await openShop('ana');
+      const orders = device.collection('order/', json(v.object({ note: v.pipe(v.string(), v.trim()), table: v.number() })));
+      function Order() {
+        const [note, table] = [useField(orders, 'a', { field: 'note' }), useField(orders, 'a', { field: 'table' })];
+        return <><input id="note" {...note.props} /><input id="table" type="number" {...table.props} /></>;
+      }
+      render(<Order />);`);
+    await eventually(() => page.inputValue('#table')).toBe('4');
+    for (const [input, text] of [
+      ['#note', 'oat milk '],
+      ['#table', '-1.05e2'],
+    ]) {
+      await page.locator(input).selectText();
+      await page.keyboard.type(text, { delay: 100 });
+      expect(await page.inputValue(input)).toBe(text);
+    }
+    await eventually(() => orders.get('a')).toEqual({ table: -105, note: 'oat milk ' });
+    expect(await page.inputValue('#note')).toBe('oat milk');
+  });
+
   test('useDevice closes its device for another user, and when it unmounts', async () => {
     const { page, devices } = await show(APP);
     const databases = () => page.evaluate(async () => (await indexedDB.databases()).map(({ name }) => name).sort());

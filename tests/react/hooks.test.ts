@@ -2,8 +2,9 @@ import { Fragment, createElement as h, StrictMode, useLayoutEffect } from 'react
 import { createRoot } from 'react-dom/client';
 import { renderToString } from 'react-dom/server';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { z } from 'zod';
 import { json } from '../../src/client/session/json-codec.js';
-import { useKey, useProblems, useQuery, useScan, useStatus } from '../../src/react/library.js';
+import { useField, useKey, useProblems, useQuery, useScan, useStatus } from '../../src/react/library.js';
 import { keysOf, STORES } from '../client/query/stores.js';
 import { World } from '../device/world.js';
 
@@ -96,6 +97,110 @@ describe.each(Object.entries(STORES))('on %s', (_, open) => {
     await shows('a,b');
     await store.close();
     await shows('ERR_CLOSED');
+  });
+});
+
+describe.each(Object.entries(STORES))('useField on %s', (_, open) => {
+  /** Binds the property `it`, or with `isWhole` the value, and returns the actions of a user. */
+  async function bound(schema, value, { isWhole = false, ...options } = {}) {
+    const store = await open();
+    const items = store.collection('item/', json(isWhole || !schema ? schema : z.object({ it: schema })));
+    if (!isWhole || value !== undefined) await items.put('1', isWhole ? value : { it: value });
+    const { commits } = mount(() => useField(items, '1', { ...options, field: isWhole ? undefined : 'it' }));
+    const field = () => commits.at(-1);
+    await until(() => expect(field()?.loading).toBe(false));
+    const stored = async () => (isWhole ? await items.get('1') : (await items.get('1')).it);
+    const settle = async () => {
+      // A put of another key takes as long as the field's write.
+      for (let i = 0; i < 2; i++) await store.collection('other/').put('1', '');
+      await items.count();
+      for (let i = 0; i < 3; i++) await new Promise((resolve) => setImmediate(resolve));
+    };
+    const enter = async (event) => {
+      field().props.onChange(event);
+      await settle();
+    };
+    const type = async (text) => {
+      for (const character of text) await enter(field().props.value + character);
+    };
+    const shows = (text) => until(() => expect(field().props.value).toBe(text));
+    return { items, field, stored, settle, enter, type, shows };
+  }
+
+  test.each([
+    ['trims', z.string().trim(), 'tea', ' oat milk ', 'oat milk'],
+    ['lowercases', z.string().toLowerCase(), 'tea', 'Oat', 'oat'],
+    ['needs a length', z.string().trim().min(4), 'milk', 'a b c', 'a b c'],
+    ['transforms', z.string().transform((it) => it.replaceAll(' ', '-')), 'tea', 'a b', 'a-b'],
+    ['falls back', z.string().min(3).catch('none'), 'tea', 'oat', 'oat'],
+    ['takes numbers', z.number(), 1, '-1.50', -1.5],
+    ['takes exponents', z.int().min(10), 10, '1e3', 1000],
+    ['takes full-width digits', z.number(), 1, '１２', 12],
+    ['coerces', z.coerce.number(), 1, '0.05', 0.05],
+  ])('typing loses nothing if the schema %s', async (_, schema, first, typed, result) => {
+    const { field, stored, enter, type, shows } = await bound(schema, first);
+    await enter('');
+    await type(typed);
+    expect([field().props.value, field().error, await stored()]).toEqual([typed, null, result]);
+    field().props.onBlur();
+    await shows(`${result}`);
+  });
+
+  test.each([
+    ['a whole text', z.string().trim(), 'tea', { isWhole: true }, 'a b', 'a b'],
+    ['a whole number', z.number(), undefined, { isWhole: true }, '-2.5', -2.5],
+    ['an absent number', z.number().optional(), undefined, {}, '-2.5', -2.5],
+    ['an absent number without a schema', undefined, undefined, { type: 'number' }, '2.5', 2.5],
+    ['an absent text of digits', z.string().optional(), undefined, {}, '007', '007'],
+  ])('%s can be typed', async (_, schema, first, options, typed, result) => {
+    const { field, stored, enter, type } = await bound(schema, first, options);
+    await enter('');
+    await type(typed);
+    expect([field().props.value, field().error, await stored()]).toEqual([typed, null, result]);
+  });
+
+  test('a text that is not a number is kept with an error, and an empty one removes the number', async () => {
+    const { field, stored, enter, settle } = await bound(undefined, 7);
+    for (const event of ['-', '1e', '1,5', { target: { value: '', validity: { badInput: true } } }]) {
+      await enter(event);
+      field().props.onBlur();
+      await settle();
+      const expected = [event.target?.value ?? event, 'the text is not a number', 7];
+      expect([field().props.value, field().error?.message, await stored()]).toEqual(expected);
+    }
+    await enter('');
+    expect([field().error, await stored()]).toEqual([null, undefined]);
+    await enter('3');
+    expect(await stored()).toBe(3);
+  });
+
+  test('a write of another user replaces a stored text, but not a refused one or a composition', async () => {
+    const { items, field, enter, settle, shows } = await bound(z.string().trim().min(2), 'tea');
+    const keeps = async (text, other) => {
+      await items.merge('1', { it: other });
+      await settle();
+      expect(field().props.value).toBe(text);
+    };
+    await enter('oat ');
+    await items.merge('1', { it: 'rice' });
+    await shows('rice');
+    await enter('x');
+    await keeps('x', 'soy');
+    field().props.onCompositionStart();
+    await enter('にほ');
+    await keeps('にほ', 'milk');
+    await enter('日本');
+    field().props.onCompositionEnd();
+    await keeps('日本', '日本');
+    await items.merge('1', { it: 'last' });
+    await shows('last');
+  });
+
+  test('an asynchronous schema keeps the text, and says why it is not stored', async () => {
+    const schema = z.string().refine(async () => true);
+    const { field, type } = await bound(schema, undefined, { isWhole: true });
+    await type('tea');
+    expect([field().props.value, field().error.message]).toEqual(['tea', expect.stringContaining('asynchronous')]);
   });
 });
 

@@ -55,8 +55,17 @@ const APPLICATION = `
     useField(device.collection('e/'), '1').props,
     useField(device.collection('f/', json()), '1', { field: 'note' }).props,
   ];
-  // @ts-expect-error
   useField(orders, '1', { field: 'cents' });
+  useField(device.counters('n/'), '1');
+  useField(device.collection('n/', json<number>()), '1', { type: 'number' });
+  const tabs = device.collection('t/', json<{ tip?: number; paid: boolean }>());
+  useField(tabs, '1', { field: 'tip', type: 'number' });
+  // @ts-expect-error
+  useField(tabs, '1', { field: 'tip' });
+  // @ts-expect-error
+  useField(tabs, '1', { field: 'paid' });
+  // @ts-expect-error
+  useField(orders, '1', { field: 'note', type: 'number' });
   // @ts-expect-error
   useField(orders, '1');
   const opened = useDevice(() => openDevice({ name: 'a', servers: [] }));
@@ -82,6 +91,7 @@ const APPLICATION = `
   await replica.session({ codec: json(Item) }).put('1', tea);
   await device.collection('i/', json(v.object({ n: v.optional(v.number(), 1) }))).put('1', {});
   await device.collection('i/', json(type({ n: 'number = 1' }))).put('1', {});
+  useField(locals[0].collection('i/', json(Item)), '1', { field: 'owner' });
   useKey(locals[0].collection('i/', json(Item)), '1').data?.count.toFixed();
 
   // Programs that name only the output type.

@@ -87,7 +87,7 @@ describe('a closing server', () => {
   ])('ends %s, and serves the device again once it listens', async (_, dial) => {
     const [replica, server] = [
       await webReplica(null),
-      await httpServer((_, response) => response.writeHead(404).end()),
+      await httpServer((_, response) => response.writeHead(404, { connection: 'close' }).end()),
     ];
     const { port } = server.address();
     const mounts = [await replica.serveDevices(server), await replica.serveDevices(server, { path: '/other' })];

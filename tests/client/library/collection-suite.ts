@@ -108,7 +108,7 @@ export function runCollectionSuite(make: () => LibraryWorld): void {
     test('skip and report invalid values in calls that read several', async () => {
       const session = a.sessions.session();
       const orders = session.collection('mixed/', json(isWhole));
-      const { stamp } = await orders.merge('1', { shots: 1 });
+      const { stamp } = await session.collection('mixed/', json()).merge('1', { shots: 1 });
       await session.put('mixed/3', '{');
       for (const key of ['2', '4', '5']) await orders.put(key, doppio);
       const invalid: InvalidValue[] = [];

@@ -336,7 +336,16 @@ export async function startReplica(
     const { Web } = await import('./web/web.js');
     if (isClosed) throw new BaristaError('ERR_CLOSED', `replica ${options.id} was closed`);
     const [hasCertificates, isInMemory] = [certificates !== null, options.dataDir === null];
-    web ??= new Web({ driver, service: local, attachments, hasCertificates, isInMemory, clock: wallClock, timers, log });
+    web ??= new Web({
+      driver,
+      service: local,
+      attachments,
+      hasCertificates,
+      isInMemory,
+      clock: wallClock,
+      timers,
+      log,
+    });
     return web;
   };
   const close = (done: () => void): void => {

@@ -24,7 +24,7 @@ export interface Transport extends Channel {
 export class Connections {
   readonly service: DeviceService<WebGrant>;
   readonly authenticate: Authenticate;
-  readonly rewindFor: (request: IncomingMessage) => Rewind;
+  readonly rewindFor: (request: IncomingMessage | null) => Rewind;
   readonly pending = new ConnectionTable<Connection>({
     connectionsMax: PENDING_MAX,
     heldBytesMax: PENDING_BYTES_MAX,
@@ -95,10 +95,11 @@ export class Connection implements TableEntry {
   /** The hello stays in memory while it is authenticated. */
   #helloLength = 0;
 
-  constructor(all: Connections, transport: Transport, request: IncomingMessage) {
+  /** `request` is null for a device in this process. */
+  constructor(all: Connections, transport: Transport, request: IncomingMessage | null) {
     this.#all = all;
     this.#transport = transport;
-    this.#headers = request.headers;
+    this.#headers = request?.headers ?? {};
     this.#table = all.pending;
     all.pending.add(this);
     this.#device = all.service.connect(

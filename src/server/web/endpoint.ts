@@ -89,7 +89,7 @@ export class WebEndpoint {
     this.#connections = new Connections(service, authenticate, devicesMax, (request) => {
       if (options.rewind !== undefined) return options.rewind ? 'at-once' : 'after-wait';
       // In development, nobody is about to bring the data back.
-      return host.isInMemory || isLocalRequest(request) ? 'if-emptied' : 'after-wait';
+      return host.isInMemory || request === null || isLocalRequest(request) ? 'if-emptied' : 'after-wait';
     });
     const route = new LocalRoute(host.driver.feeds.core.terms.cluster, host.service);
     // Each route serves the paths that begin with its name.
@@ -146,7 +146,7 @@ export class WebEndpoint {
 
   /** Accepts the connection of a device in this process. */
   accept(transport: Transport): Connection {
-    return new Connection(this.#connections, transport, {});
+    return new Connection(this.#connections, transport, null);
   }
 
   /** True if the request opens the WebSocket of a device. */

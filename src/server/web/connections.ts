@@ -32,7 +32,7 @@ export class Connections {
   });
   readonly admitted: ConnectionTable<Connection>;
   /** True while the server is closing or closed. */
-  isSuspended = false;
+  isClosed = false;
   readonly #devicesMax: number;
   /** The admitted connections of each user, oldest first. */
   readonly #byUser = new Map<string, Set<Connection>>();
@@ -50,9 +50,9 @@ export class Connections {
     this.admitted = new ConnectionTable({ connectionsMax: devicesMax, heldBytesMax: DEVICES_BYTES_MAX, idleMsMin: 0 });
   }
 
-  /** Throws ERR_OVERLOADED if there is no room for another connection, and ERR_CLOSED while suspended. */
+  /** Throws ERR_OVERLOADED if there is no room for another connection, and ERR_CLOSED if the endpoint is closed. */
   makeRoom(): void {
-    if (this.isSuspended) throw new BaristaError('ERR_CLOSED', 'the server is stopping');
+    if (this.isClosed) throw new BaristaError('ERR_CLOSED', 'the server is stopping');
     const refusal = this.pending.makeRoom();
     if (refusal !== null) throw new BaristaError('ERR_OVERLOADED', `the server is busy: ${refusal}`);
   }

@@ -167,14 +167,14 @@ export class WebEndpoint {
     }
   }
 
-  /** Disconnects the devices, and refuses new ones until `resume`. Other requests in flight complete. */
-  suspend(): void {
-    this.#connections.isSuspended = true;
+  /** Disconnects the devices, and refuses new ones until `reopen`. Other requests in flight complete. */
+  close(): void {
+    this.#connections.isClosed = true;
     this.disconnectAll();
   }
 
-  resume(): void {
-    this.#connections.isSuspended = false;
+  reopen(): void {
+    this.#connections.isClosed = false;
   }
 
   disconnectAll(): void {
@@ -210,7 +210,7 @@ export class WebEndpoint {
     const { headers } = request;
     for (const [header, value] of Object.entries(SECURITY_HEADERS)) response.setHeader(header, value);
     // A device that keeps using its connection would keep the server from closing.
-    if (this.#connections.isSuspended) response.setHeader('connection', 'close');
+    if (this.#connections.isClosed) response.setHeader('connection', 'close');
     // A page cannot see why its WebSocket was refused. It can read the refusal of its first poll, which holds no data.
     if (name === 'device') response.setHeader('access-control-allow-origin', '*');
     this.#checkOrigin(request);

@@ -44,14 +44,14 @@ export function mount(server: Server, endpoint: WebEndpoint): () => void {
   server.on('upgrade', decline);
   // Node.js emits nothing when a server begins to close. It waits for WebSockets and polls, which never end by themselves.
   const undoHooks = [
-    hookInto(server, 'close', () => endpoint.suspend()),
+    hookInto(server, 'close', () => endpoint.close()),
     hookInto(server, 'closeAllConnections', () => endpoint.disconnectAll()),
   ];
-  const resume = (): void => endpoint.resume();
-  server.on('listening', resume);
+  const reopen = (): void => endpoint.reopen();
+  server.on('listening', reopen);
   return () => {
     for (const undo of undoHooks) undo();
-    server.off('listening', resume);
+    server.off('listening', reopen);
     isMounted = false;
     unlimit();
     server.off('upgrade', decline);

@@ -124,7 +124,7 @@ export class Web {
     if (detach === undefined) return;
     this.#endpoints.delete(endpoint);
     addTo(this.#past, endpoint.counts);
-    endpoint.suspend();
+    endpoint.close();
     detach();
   }
 }

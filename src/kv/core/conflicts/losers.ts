@@ -268,9 +268,11 @@ export function retractedBy<Op, Value>(
     const write = { ...lost.stamp, client: lost.client, clientTime: 0, key, operation };
     const won = writeAt(history, winner.stamp, order) ?? null;
     // A write of an earlier release does not say what it spares. It must not retract a conflict that is compacted whole.
+    // A winner after the base is not compacted, even if it was pruned.
+    const isWhole = won === null && (base === null || order(winner.stamp, base) <= 0);
     const isReplaced = replacers
       .of(write)
-      .some((it) => won !== null || it.spares !== undefined || !hasSeen(it, winner.stamp));
+      .some((it) => !isWhole || it.spares !== undefined || !hasSeen(it, winner.stamp));
     // The puts that end the range of an inherited name may be compacted, so such a name stands only for itself.
     const isInRange = (it: Write<Op>): boolean =>
       it.over === undefined || order(it.over, write) < 0 || names(it, write, true, order);

@@ -4,7 +4,7 @@ import type { AttachmentReference } from '../attachments/reference.js';
 import type { BaristaError } from '../base/errors.js';
 import type { Queryable } from '../client/query/api.js';
 import type { BatchPart, Operation } from '../client/session/calls.js';
-import type { ChangeOf, CollectionParts, CounterParts, FieldsOf, SetParts } from '../client/session/collection.js';
+import type { CollectionParts, CounterParts, FieldsOf, PatchOf, SetParts } from '../client/session/collection.js';
 import type { AnyProcedure } from '../client/session/procedures.js';
 import type { LocalStore, StoreMergeOptions } from '../client/session/store.js';
 import type { ValueCodec } from '../client/session/value-codec.js';
@@ -226,7 +226,7 @@ export interface DeviceCollection<V, Absent = undefined, Input = never> extends 
     options?: DeviceMergeOptions<V>,
   ): Promise<DeviceWrite>;
   /** Updates the given fields of a JSON value, and removes those set to null. */
-  merge(key: string, patch: ChangeOf<V | Input>, options?: DeviceMergeOptions<V>): Promise<DeviceWrite>;
+  merge(key: string, patch: PatchOf<V, Input>, options?: DeviceMergeOptions<V>): Promise<DeviceWrite>;
   /** Asks a server for up to 1,000 conflicts of the collection, or of its keys that start with `prefix`, whoever lost them. It needs the network. */
   conflicts(options?: DeviceReadOptions & { readonly prefix?: string }): Promise<readonly DeviceConflict<V>[]>;
 }

@@ -14,7 +14,7 @@ import {
   withValidator,
 } from '../client/session/arguments.js';
 import type { BatchPart } from '../client/session/calls.js';
-import type { ChangeOf, CollectionParts, CounterParts, FieldsOf, SetParts } from '../client/session/collection.js';
+import type { CollectionParts, CounterParts, FieldsOf, SetParts } from '../client/session/collection.js';
 import type { ValueCodec } from '../client/session/value-codec.js';
 import type {
   DeviceCollection,
@@ -109,7 +109,7 @@ export class Collection<V, Parts extends CollectionParts<V> = CollectionParts<V>
 
   merge(
     key: string,
-    value: V | FieldsOf<V> | ChangeOf<V>,
+    value: V | FieldsOf<V>,
     procedure?: string | DeviceMergeOptions<V>,
     options?: DeviceMergeOptions<V>,
   ): Promise<DeviceWrite> {

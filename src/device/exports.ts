@@ -8,7 +8,14 @@ export { BaristaError, type ErrorCode } from '../base/errors.js';
 export type * from '../client/query/api.js';
 export { utf8 } from '../client/session/arguments.js';
 export type { BatchPart, Operation } from '../client/session/calls.js';
-export type { ChangeOf, CollectionParts, CounterParts, FieldsOf, SetParts } from '../client/session/collection.js';
+export type {
+  ChangeOf,
+  CollectionParts,
+  CounterParts,
+  FieldsOf,
+  PatchOf,
+  SetParts,
+} from '../client/session/collection.js';
 export { type JsonOptions, type JsonValue, json } from '../client/session/json-codec.js';
 export type { AnyProcedure, MergeProcedure } from '../client/session/procedures.js';
 export type { Schema, SchemaIssue, SchemaResult, SchemaWithInput } from '../client/session/schema.js';

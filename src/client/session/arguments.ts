@@ -311,15 +311,12 @@ export function encodeOperation<V>(codec: ValueCodec<V>, operation: Operation<V>
   return withValidator(codec, encoded);
 }
 
-/** The codecs of `json` that have a schema or a type guard. */
-export const VALIDATING_CODECS = new WeakSet<object>();
-
 /** Maps an encoded merge patch to the codec that must be able to read its result. */
 export const PATCH_VALIDATORS = new WeakMap<KvOperation, ValueCodec<unknown>>();
 
 /** Returns the operation. If it is a merge patch and the codec validates, the writer will check its result. */
 export function withValidator<V>(codec: ValueCodec<V>, operation: KvOperation): KvOperation {
-  if (operation.kind === 'merge' && isPatchProcedure(operation.procedure) && VALIDATING_CODECS.has(codec))
+  if (operation.kind === 'merge' && isPatchProcedure(operation.procedure) && traitsOf(codec)?.validates)
     PATCH_VALIDATORS.set(operation, codec);
   return operation;
 }
@@ -569,7 +566,9 @@ export function checkedCodec<V>(codec: ValueCodec<V>): ValueCodec<V> {
 const DECODE_ADVICE =
   'Another codec wrote it, or a merge left it incomplete. Read it through its own collection or with binary; to repair it, put a valid value.';
 
-const CODEC = Symbol('codec');
+// Under Jest with jsdom, codecs and parts come from the browser's bundle, and devices from `barista/testing`.
+const CODEC = Symbol.for('barista.codec');
+export const JSON_TRAITS = Symbol.for('barista.json');
 
 /** Marks a part of a batch to be encoded by this codec instead of the session's. */
 export function withPartCodec<V, T extends object>(codec: ValueCodec<V>, part: T): T {
@@ -623,17 +622,26 @@ function invalidValue(message: string, thrown: unknown, advice: string): Barista
   return new BaristaError('ERR_INVALID_VALUE', message, { cause: thrown, advice });
 }
 
-/** Maps each codec created by `json` to the codec of its merge patches. */
-export const PATCH_CODECS = new WeakMap<object, object>();
+/** What a codec of `json` has under `JSON_TRAITS`. */
+export interface JsonTraits<V> {
+  /** The codec of its merge patches. */
+  readonly patches: ValueCodec<V>;
+  /** True if it has a schema or a type guard. */
+  readonly validates: boolean;
+}
+
+function traitsOf<V>(codec: ValueCodec<V>): JsonTraits<V> | undefined {
+  return (codec as { readonly [JSON_TRAITS]?: JsonTraits<V> })?.[JSON_TRAITS];
+}
 
 /** True if the codec stores JSON. */
 export function isJson<V>(codec: ValueCodec<V>): boolean {
-  return PATCH_CODECS.has(codec);
+  return traitsOf(codec) !== undefined;
 }
 
 /** Returns the codec for a partial value. It skips the checks that only a whole value would pass. */
 function codecOfFields<V>(codec: ValueCodec<V>): ValueCodec<V> {
-  return (PATCH_CODECS.get(codec) as ValueCodec<V> | undefined) ?? codec;
+  return traitsOf(codec)?.patches ?? codec;
 }
 
 /*

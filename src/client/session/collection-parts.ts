@@ -1,6 +1,6 @@
 import { checkOptions, fullKey, ttlOption, withPartCodec } from './arguments.js';
 import type { BatchPart, CallOptions, Lasting, MergeOptions, Operation } from './calls.js';
-import type { ChangeOf, CollectionParts, CounterParts, FieldsOf, SetParts } from './collection.js';
+import type { CollectionParts, CounterParts, FieldsOf, SetParts } from './collection.js';
 import type { ValueCodec } from './value-codec.js';
 
 /** True if a merge was given its options in place of a procedure. */
@@ -43,7 +43,7 @@ export class SessionParts<V> implements CollectionParts<V> {
 
   merge(
     key: string,
-    value: V | FieldsOf<V> | ChangeOf<V>,
+    value: V | FieldsOf<V>,
     procedure: string | MergePartOptions<V> = this.#procedure,
     options?: MergePartOptions<V>,
   ): BatchPart<never> {

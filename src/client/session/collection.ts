@@ -63,7 +63,7 @@ export interface Collection<V, Input = never> {
    * preserved. With `{ create: false }` a deleted value stays deleted. If the codec validates, the call first reads the
    * key, and rejects with ERR_INVALID_VALUE if the patch would make the value invalid.
    */
-  merge(key: string, patch: ChangeOf<V | Input>, options?: MergeOptions<V>): Promise<AcceptedWrite>;
+  merge(key: string, patch: PatchOf<V, Input>, options?: MergeOptions<V>): Promise<AcceptedWrite>;
   /**
    * Reports changes to the collection as they arrive, optionally only to keys that start with `prefix`. With `from:
    * 'start'` it first reports every existing value.
@@ -93,6 +93,9 @@ export type FieldsOf<V> = {
     : ChangeOf<V[Field]> | null;
 };
 
+/** What `merge` takes without a procedure: a whole value, or a patch for the output or the input of a schema. */
+export type PatchOf<V, Input = never> = V | FieldsOf<V> | ChangeOf<Input>;
+
 /** A merge patch for a `T` if it is an object other than an array, and otherwise a new `T`. */
 export type ChangeOf<T> = T extends readonly unknown[] ? T : T extends object ? FieldsOf<T> : T;
 
@@ -112,7 +115,7 @@ export interface CollectionParts<V, Input = never> {
     options?: Omit<MergeOptions<V>, keyof CallOptions>,
   ): BatchPart<never>;
   /** Builds a part that updates fields of a JSON value, with options such as `{ create: false }`. */
-  merge(key: string, patch: ChangeOf<V | Input>, options?: Omit<MergeOptions<V>, keyof CallOptions>): BatchPart<never>;
+  merge(key: string, patch: PatchOf<V, Input>, options?: Omit<MergeOptions<V>, keyof CallOptions>): BatchPart<never>;
 }
 
 /** A collection of integers. Each increment is applied exactly once, whichever replica accepts it. */

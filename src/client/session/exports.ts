@@ -107,6 +107,7 @@ export type {
   CounterParts,
   Counters,
   FieldsOf,
+  PatchOf,
   SetParts,
   Sets,
 } from './collection.js';

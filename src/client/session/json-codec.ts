@@ -1,5 +1,5 @@
 import { BaristaError } from '../../base/errors.js';
-import { checkOptions, classOf, PATCH_CODECS, utf8, VALIDATING_CODECS } from './arguments.js';
+import { checkOptions, classOf, JSON_TRAITS, type JsonTraits, utf8 } from './arguments.js';
 import { checkPatch, outputOf, type Schema, type SchemaWithInput } from './schema.js';
 import type { ValueCodec } from './value-codec.js';
 
@@ -74,12 +74,9 @@ export function json<V>(
     return text;
   };
   const codec = codecOf(writeWhole, checked);
-  PATCH_CODECS.set(
-    codec,
-    codecOf(writePatch, (patch) => patch),
-  );
-  if (validator) VALIDATING_CODECS.add(codec);
-  return codec;
+  const traits: JsonTraits<V> = { patches: codecOf(writePatch, (patch) => patch), validates: Boolean(validator) };
+  // It is not enumerable, because a codec that is derived from this one may store something else.
+  return Object.defineProperty(codec, JSON_TRAITS, { value: traits });
 }
 
 /** Reports a value that JSON would lose, and the object or array that contains it. */

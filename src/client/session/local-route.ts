@@ -41,6 +41,8 @@ export class LocalRoute implements Route {
   readonly #connection: Connection;
   readonly #pending = new Set<(error: BaristaError) => void>();
   readonly #writes = new Set<(error: BaristaError) => void>();
+  /** The writes that first read their keys. They never reject. */
+  readonly #prepared = new Set<Promise<unknown>>();
   heard = 0;
   #closed = false;
   /** The number of calls in flight, excluding watches. */
@@ -63,6 +65,11 @@ export class LocalRoute implements Route {
     this.heard = Math.max(this.heard, acceptTime);
   }
 
+  prepares(write: Promise<unknown>): void {
+    const ended: Promise<unknown> = write.catch(() => undefined).then(() => this.#prepared.delete(ended));
+    this.#prepared.add(ended);
+  }
+
   /** Limits calls but not watches, since the replica limits those. */
   ask<T>(ask: Ask<T>, { what, deadline, isWatch = false, isWrite = false }: AskOptions<T>): Promise<T> {
     return deadline.run<T>(what, (done) => {
@@ -78,7 +85,8 @@ export class LocalRoute implements Route {
    * Closes the route, and resolves when the writes in flight have completed. The replica has already accepted them, so
    * failing them could make the program repeat them. Other calls in flight fail with ERR_CLOSED.
    */
-  close(): Promise<void> {
+  async close(): Promise<void> {
+    if (this.#prepared.size > 0) await Promise.all(this.#prepared);
     this.#closed = true;
     this.queries?.close(closed());
     for (const end of [...this.#pending]) end(closed());

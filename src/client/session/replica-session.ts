@@ -464,7 +464,10 @@ class ReplicaSession<V> implements Session<V> {
       if (reply?.kind === 'missing') limits = { ...options, waitMs: 0 };
       return reply?.kind === 'found' ? reply.value : reply?.kind === 'absent' ? undefined : null;
     };
-    return this.#patches.inTurn(what, parts, deadline, read, () => submit({ ...limits, timeoutMs: deadline.leftMs }));
+    const send = () => submit({ ...limits, timeoutMs: deadline.leftMs });
+    const written = this.#patches.inTurn(what, parts, deadline, read, send);
+    this.#route.prepares?.(written);
+    return written;
   }
 
   async #submit(what: string, request: Submission<KvOperation>, options: CallOptions) {

@@ -55,6 +55,8 @@ export interface Route {
    * it, so that a write permanently overwrites every earlier write of any client.
    */
   readonly heard: number;
+  /** Makes `close` wait for a write that has yet to be sent. Absent if `close` waits for no write. */
+  prepares?(write: Promise<unknown>): void;
   /** Records an accept time that a replica reported. */
   hear(acceptTime: number): void;
   /**

@@ -25,16 +25,7 @@ import type {
   WatchOptions,
   Write,
 } from './calls.js';
-import type {
-  ChangeOf,
-  Collection,
-  CollectionParts,
-  CounterParts,
-  Counters,
-  FieldsOf,
-  SetParts,
-  Sets,
-} from './collection.js';
+import type { Collection, CollectionParts, CounterParts, Counters, FieldsOf, SetParts, Sets } from './collection.js';
 import { areOptions } from './collection-parts.js';
 import { missingWrites } from './missing-writes.js';
 import { CONFLICTS_OPTIONS, SCAN_OPTIONS, WATCH_OPTIONS } from './option-names.js';
@@ -114,7 +105,7 @@ export class SessionCollection<V, Parts extends CollectionParts<V> = CollectionP
 
   merge(
     key: string,
-    value: V | FieldsOf<V> | ChangeOf<V>,
+    value: V | FieldsOf<V>,
     procedure: string | MergeOptions<V> = this.#procedure,
     options?: MergeOptions<V>,
   ): Promise<AcceptedWrite> {

@@ -4,7 +4,7 @@ import type { AttachmentReference } from '../../attachments/reference.js';
 import type { BaristaError } from '../../base/errors.js';
 import type { Queryable } from '../query/api.js';
 import type { BatchPart, MergeOptions, StateOptions } from './calls.js';
-import type { ChangeOf, CollectionParts, CounterParts, FieldsOf, SetParts } from './collection.js';
+import type { CollectionParts, CounterParts, FieldsOf, PatchOf, SetParts } from './collection.js';
 import type { ValueCodec } from './value-codec.js';
 
 /** The API that a session and a device have in common. Code that takes a `Store` runs on either. */
@@ -74,7 +74,7 @@ export interface StoreCollection<V, Input = never> {
     procedure: string | undefined,
     options?: StoreMergeOptions<V>,
   ): Promise<StoreWrite>;
-  merge(key: string, patch: ChangeOf<V | Input>, options?: StoreMergeOptions<V>): Promise<StoreWrite>;
+  merge(key: string, patch: PatchOf<V, Input>, options?: StoreMergeOptions<V>): Promise<StoreWrite>;
 }
 
 /** A collection of integers. */

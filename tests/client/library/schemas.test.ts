@@ -4,6 +4,7 @@ import { describe, expect, onTestFinished, test } from 'vitest';
 import { z } from 'zod';
 import { connect } from '../../../src/client/library.js';
 import { json } from '../../../src/client/session/json-codec.js';
+import { createCluster } from '../../../src/testing/library.js';
 import { World } from '../../device/world.js';
 import { record, replicaOf, STORES } from '../query/stores.js';
 
@@ -147,6 +148,18 @@ test('a remote session checks patches, also restored ones, without recording the
   await expect(boxes.restore('1', stamp)).rejects.toMatchObject(invalid('(at size.h)'));
   const raw = client.session({ codec: json(Box) });
   await expect(raw.merge('box/1', { size: { w: 2 } }, 'json-merge-patch@1')).rejects.toMatchObject(invalid('size.h'));
+});
+
+test('closing a replica completes the validated patches in flight', async () => {
+  const cluster = createCluster();
+  const replica = await cluster.openReplica({ id: 'a' });
+  const boxes = replica.session().collection('box/', json(Box));
+  await boxes.put('1', { size: { w: 1, h: 1 } });
+  const merges = [2, 3].map((w) => boxes.merge('1', { size: { w } }));
+  const again = await cluster.restart(replica);
+  await Promise.all(merges);
+  expect(await again.session().collection('box/', json(Box)).get('1')).toMatchObject({ size: { w: 3 } });
+  await cluster.close();
 });
 
 test('a device checks a restored patch and one after a restart, but not one on a key that it lacks', async () => {

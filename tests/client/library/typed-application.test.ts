@@ -25,7 +25,7 @@ const writesTo = (store) => `{
 
 const APPLICATION = `
   import { type } from 'arktype';
-  import type { EmbeddedReplica, Collection, Schema, Session, Store, ValueCodec } from 'barista';
+  import type { EmbeddedReplica, Collection, FieldsOf, Schema, Session, Store, ValueCodec } from 'barista';
   import type { Store as ClientStore } from 'barista/client';
   import { type Device, type LocalStore, json, openDevice } from 'barista/device';
   import { useAttachmentUrl, useCount, useDevice, useField, useKey, useQuery } from 'barista/react';
@@ -101,6 +101,7 @@ const APPLICATION = `
   const schema: Schema<Item> = Item;
   // @ts-expect-error
   await remote.collection('i/', json(schema)).put('1', 7);
+  const edit = <V>(to: Collection<V>, whole: V, fields: FieldsOf<V>) => [to.merge('1', whole), to.part.merge('1', fields)];
   const first = <V>(collection: Collection<V>) => collection.get('1');
   (await first(remote.collection('i/', json(Item))))?.count.toFixed();
   const own = remote.collection('o/', { name: 'own', encode: (n: number) => Uint8Array.of(n), decode: (bytes) => bytes[0] });

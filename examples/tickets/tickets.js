@@ -3,20 +3,23 @@
 //   quota/EVENT/ACCOUNT  a counter of the tickets that one till may sell
 //   sale/EVENT/ID        { count, account }
 //   event/EVENT          the number of tickets that were issued
-//   till/ID              the current account of a till
+//   wish/EVENT/ACCOUNT   the number of tickets that a till asks for
+//   issuer               written before an issue; once it is stable, every till has been heard
 //
 // Any till may raise a quota, but only its owner lowers it. So the owner's view of its quota is never too high.
 import { json } from 'barista';
+
+const WISH_MS = 3_600_000;
 
 /** The last call at each replica. */
 const turns = new WeakMap();
 
 /** Opens the till of an embedded replica. */
-export async function openTill(replica) {
+export function openTill(replica) {
   const session = replica.session();
-  const tills = session.collection('till/');
   const events = session.counters('event/');
   const quotasOf = (event) => session.counters(`quota/${encodeURIComponent(event)}/`);
+  const wishesOf = (event) => session.counters(`wish/${encodeURIComponent(event)}/`);
   const salesOf = (event) => session.collection(`sale/${encodeURIComponent(event)}/`, json());
 
   /**
@@ -34,45 +37,61 @@ export async function openTill(replica) {
     return result;
   };
 
-  /** Lowers the own quota in one batch with `part`. False if the quota is too small. */
-  const spend = async (event, account, count, part) => {
+  /** Lowers the own quota in one batch with `parts`. False if the quota is too small. */
+  const spend = async (event, account, count, ...parts) => {
     checkCount(count);
     const quotas = quotasOf(event);
     if ((await quotas.get(account)) < count) return false;
-    await session.batch([quotas.part.increment(account, -count), part]);
+    await session.batch([quotas.part.increment(account, -count), ...parts]);
     return true;
   };
-
-  const id = replica.origin.slice(0, replica.origin.lastIndexOf('#'));
-  if ((await tills.get(id)) !== replica.origin) await tills.put(id, replica.origin);
 
   return {
     /** The tickets that this till can sell now. */
     left: (event) => quotasOf(event).get(replica.origin),
 
-    /** Creates the tickets of an event in this till's quota. Only one till may issue each event. False if it exists. */
-    issue: (event, count) =>
-      inTurn(async (account) => {
-        checkCount(count);
+    /**
+     * Creates the tickets of an event in this till's quota. False if the event exists. Only one till may issue each event.
+     * It waits until it has heard from all tills that it knows, in case it has issued the event before it lost its disk.
+     */
+    issue: async (event, count, options) => {
+      checkCount(count);
+      await (await session.put('issuer', replica.origin)).stable(options);
+      return inTurn(async (account) => {
         if ((await events.get(event)) > 0) return false;
         await session.batch([events.part.increment(event, count), quotasOf(event).part.increment(account, count)]);
         return true;
-      }),
+      });
+    },
 
     /** Sells tickets. False if this till has too few. `saleId` is unique, and a repeated call with it sells nothing more. */
     sell: (event, saleId, count = 1) =>
       inTurn(async (account) => {
         const sales = salesOf(event);
-        if ((await sales.get(saleId)) !== undefined) return true;
-        return spend(event, account, count, sales.part.put(saleId, { count, account }));
+        const earlier = await sales.get(saleId);
+        if (earlier === undefined) return spend(event, account, count, sales.part.put(saleId, { count, account }));
+        if (earlier.account !== account || earlier.count !== count) throw new Error(`${saleId} is another sale`);
+        return true;
       }),
 
-    /** Moves tickets to another till, which need not be reachable. False if this till has too few, or does not know it. */
-    give: (event, tillId, count) =>
+    /** Asks the other tills for tickets. The wish names the current account, and expires in case the till is lost. */
+    ask: async (event, count) => {
+      checkCount(count);
+      await wishesOf(event).put(replica.origin, count, { ttlMs: WISH_MS });
+    },
+
+    /** Grants the wishes that have arrived, as far as this till has more than `keep`. Returns the number of tickets given. */
+    share: (event, keep = 0) =>
       inTurn(async (account) => {
-        const theirs = await tills.get(tillId);
-        if (theirs === undefined || theirs === account) return false;
-        return spend(event, account, count, quotasOf(event).part.increment(theirs, count));
+        const [quotas, wishes] = [quotasOf(event), wishesOf(event)];
+        let given = 0;
+        for (const { key: theirs, value: wish } of await wishes.scan().toArray()) {
+          const count = Math.min(wish, (await quotas.get(account)) - keep);
+          if (theirs === account || count < 1) continue;
+          const gift = [quotas.part.increment(theirs, count), wishes.part.delete(theirs)];
+          if (await spend(event, account, count, ...gift)) given += count;
+        }
+        return given;
       }),
   };
 }

@@ -1,3 +1,4 @@
+import { clearInterval, setInterval } from 'node:timers';
 import { setImmediate as yieldTurn } from 'node:timers/promises';
 import { BaristaError } from '../base/errors.js';
 import { compareKeys } from '../base/ids.js';

@@ -10,7 +10,7 @@ export interface ClusterOptions {
    * order. Default: messages arrive without delay, in the order in which they were sent.
    */
   readonly seed?: number | undefined;
-  /** The time at which the cluster's clock starts. Default: the current time, with a seed rounded down to 5 seconds. */
+  /** The time at which the cluster's clock starts, in the years 2020 to 2069. Default: the current time, with a seed rounded down to 5 seconds. */
   readonly now?: Date | number | undefined;
 }
 
@@ -18,7 +18,7 @@ export interface ClusterOptions {
 export interface TestReplicaOptions
   extends Omit<OpenOptions, 'peers' | 'web' | 'tls' | 'group' | 'order' | 'sql' | 'hub' | 'hubToken' | 'hubCa'> {
   /**
-   * The replicas to link with, each by its ID or its address. Default: a new replica is linked with all others, and a
+   * The replicas to link with, each by its ID or its address. Default: a new replica is linked with all others that have no `peers`, and a
    * reopened one keeps its links.
    */
   readonly peers?: readonly string[];
@@ -32,7 +32,7 @@ export interface TestDeviceOptions extends Omit<DeviceOptions, 'name' | 'servers
   readonly name?: string;
   /** The replicas to sync with, each by its ID or its `web` address. Default: all that were opened so far. */
   readonly servers?: readonly string[];
-  /** Distinguishes several devices with the same name and user. Default: the user. */
+  /** The machine. Devices on one machine share its clock and its side of a partition. Default: the user. */
   readonly id?: string;
 }
 
@@ -56,12 +56,14 @@ export interface TestCluster extends AsyncDisposable {
   heal(): void;
   /**
    * Stops a node, drops its messages in flight, and opens it again with the same options. The old object is closed. With
-   * `erase`, the node has lost its storage.
+   * `erase`, the node has lost its storage. A replica keeps its links, as if they were in its configuration.
    */
   restart<Node extends TestNode>(node: Node, options?: { readonly erase?: boolean }): Promise<Node>;
+  /** Closes a replica for good, and retires it at all open replicas, as `barista retire` does. */
+  retire(replica: EmbeddedReplica): Promise<void>;
   /** Sets the wall clock of one node, which then keeps its distance from the cluster's time. */
   setClock(node: TestNode, time: Date | number): void;
-  /** Lets this many milliseconds pass on all nodes, which keep syncing meanwhile. */
+  /** Lets this many milliseconds pass on all nodes, which keep syncing meanwhile. Concurrent calls overlap. */
   advance(ms: number): Promise<void>;
   /**
    * Waits until the nodes that can reach each other have exchanged all writes and attachments, and live queries show them.

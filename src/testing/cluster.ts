@@ -3,7 +3,8 @@ import { formatAddress } from '../base/address.js';
 import { checkId } from '../base/checks.js';
 import { BaristaError } from '../base/errors.js';
 import type { ReplicaId } from '../base/ids.js';
-import { TTL_MS_MAX } from '../base/limits.js';
+import { EARLIEST_CLOCK_MS, LATEST_CLOCK_MS, TTL_MS_MAX } from '../base/limits.js';
+import { promised } from '../base/outcome.js';
 import { type Random, seededRandom } from '../base/random.js';
 import { checkOptions, kindName } from '../client/session/arguments.js';
 import type { Device } from '../device/api.js';
@@ -24,7 +25,7 @@ const ADVANCE_MS_MAX = 2 * TTL_MS_MAX;
 const TIMED_MS = 60_000;
 /** The limit of `converge`, in simulated time. */
 const CONVERGE_MS = 30_000;
-/** The simulated time that `converge` lets pass for each real millisecond. The program's hooks run in real time. */
+/** The simulated time that `converge` lets pass for each real millisecond. Hashes and signatures are computed in real time. */
 const CONVERGE_STEP_MS = 25;
 /** The turns of the event loop after which live queries have delivered their results. */
 const QUERY_TURNS = 3;
@@ -39,7 +40,10 @@ export function createCluster(options: ClusterOptions = {}): TestCluster {
     throw wrong(`seed must be an integer from 0 to ${SEEDS - 1}, not ${describe(seed)}`);
   // Devices ping at multiples of `PING_SLOT_MS` on their clocks, so only then does a seed replay at any time of day.
   const current = seed === undefined ? Date.now() : Math.floor(Date.now() / PING_SLOT_MS) * PING_SLOT_MS;
-  return new Cluster(seed, now === undefined ? current : timeOf(now, 'now'));
+  const startMs = now === undefined ? current : timeOf(now, 'now');
+  if (startMs < EARLIEST_CLOCK_MS || startMs >= LATEST_CLOCK_MS)
+    throw wrong('the cluster must start in the years 2020 to 2069, since replicas take any other clock as not set');
+  return new Cluster(seed, startMs);
 }
 
 /** The methods are arrow functions, so that a test can pass `cluster.openDevice` to the application. */
@@ -52,6 +56,7 @@ class Cluster implements TestCluster {
   readonly #replicas: ReplicaNode[] = [];
   #replicasAdded = 0;
   readonly #devices = new Map<string, DeviceNode>();
+  readonly #deviceMachines = new Map<string, Machine>();
   /** The node of each object that the cluster has returned. */
   readonly #nodeOf = new WeakMap<TestNode, Node>();
   #closed: Promise<void> | null = null;
@@ -72,7 +77,7 @@ class Cluster implements TestCluster {
     const invalid = checkId(options?.id);
     if (invalid !== null) throw invalid;
     const known = this.#replicas.find(({ id }) => id === options.id);
-    const defaults = known === undefined ? [...this.#replicas] : [];
+    const defaults = known === undefined ? this.#replicas.filter(({ acceptsAll }) => acceptsAll) : [];
     const peers = options.peers === undefined ? defaults : this.#replicasNamed(options.peers, 'peers');
     const node = known ?? this.#addReplica(options.id as ReplicaId);
     const replica = await this.#opened(node, node.open(options)).catch((thrown: unknown) => {
@@ -94,27 +99,37 @@ class Cluster implements TestCluster {
       throw wrong('the cluster has no replica yet: open one first, or pass servers: []');
     const servers = named === undefined ? [...this.#replicas] : this.#replicasNamed(named, 'servers');
     const setup = { options: { ...rest, name, user }, servers };
+    if (typeof id !== 'string') throw wrong(`id and user must be strings, not ${kindName(id)}`);
+    // A partition or a wrong clock stays with the machine when another user logs in.
+    const machine = this.#deviceMachines.get(id) ?? this.#newMachine(`device ${id}`);
+    this.#deviceMachines.set(id, machine);
     const key = JSON.stringify([id, name, user]);
-    const node = this.#devices.get(key) ?? new DeviceNode(this.#newMachine(`device ${id}`), this.#network, setup);
+    const node = this.#devices.get(key) ?? new DeviceNode(machine, this.#network, setup);
     this.#devices.set(key, node);
     return this.#opened(node, node.open(setup));
   };
 
   readonly partition: TestCluster['partition'] = (...given) => {
     this.#checkOpen();
-    const sides = given.map((side) => [side].flat().map((node) => this.#find(node, 'partition').machine));
+    const machinesOf = (side: TestNode | readonly TestNode[]): Machine[] => [
+      ...new Set([side].flat().map((node) => this.#find(node, 'partition').machine)),
+    ];
+    const sides = given.map(machinesOf);
     const named = sides.flat();
-    if (named.length > new Set(named).size) throw wrong('partition names a node twice');
+    if (named.length > new Set(named).size) throw wrong('partition names a machine twice');
+    const count = this.#replicas.length + this.#deviceMachines.size;
     // A test that meant to separate these nodes would otherwise pass without a partition.
-    const isWhole = named.length > 1 && sides.some(({ length }) => length === this.#nodes.length);
+    const isWhole = named.length > 1 && sides.some(({ length }) => length === count);
     if (named.length === 0 || isWhole)
       throw wrong('this partition separates nothing: pass each side as one argument, as in partition([a, b], c)');
     this.#network.partition(sides);
     this.#reconnect();
   };
 
-  readonly heal = (): void => {
+  readonly heal = (given?: unknown): void => {
     this.#checkOpen();
+    if ([given].flat().some((node) => this.#nodeOf.has(node as TestNode)))
+      throw wrong('heal takes no node: to keep others apart, call partition with them');
     this.#network.partition([]);
     this.#reconnect();
   };
@@ -122,11 +137,23 @@ class Cluster implements TestCluster {
   readonly restart: TestCluster['restart'] = async (stopped, options = {}) => {
     this.#checkOpen();
     checkOptions(options, { erase: true }, 'restart');
+    if (typeof (options.erase ?? false) !== 'boolean')
+      throw wrong(`erase must be a boolean, not ${describe(options.erase)}`);
     const node = this.#find(stopped, 'restart');
     await node.close();
     if (options.erase === true) node.erase();
     this.#checkOpen();
     return (await this.#opened<TestNode>(node, node.open())) as typeof stopped;
+  };
+
+  readonly retire = async (replica: EmbeddedReplica): Promise<void> => {
+    this.#checkOpen();
+    const node = this.#find(replica, 'retire');
+    const others = this.#replicas.flatMap((other) => (other === node ? [] : (other.running ?? [])));
+    if (!(node instanceof ReplicaNode) || others.length === 0)
+      throw wrong('retire takes a replica, and needs another that is open');
+    await node.close();
+    for (const { service } of others) await promised<void>((done) => service.retire({ id: node.id }, done));
   };
 
   readonly setClock: TestCluster['setClock'] = (target, time) => {
@@ -215,7 +242,9 @@ class Cluster implements TestCluster {
   #find(given: TestNode, call: string): Node {
     const node = this.#nodeOf.get(given);
     if (node !== undefined) return node;
-    throw wrong(`${call} takes a replica or device that this cluster has opened, not ${describe(given)}`);
+    throw wrong(
+      `${call} takes a replica or device that this cluster has opened, as its openReplica or openDevice returned it`,
+    );
   }
 
   #replicasNamed(names: readonly string[], option: string): readonly ReplicaNode[] {
@@ -250,11 +279,12 @@ function timeOf(time: Date | number, what: string): number {
   // A test framework may have replaced the class `Date`.
   const ms = typeof time === 'object' ? time?.getTime?.() : time;
   if (typeof ms === 'number' && ms >= 0 && Number.isSafeInteger(Math.floor(ms))) return Math.floor(ms);
-  throw wrong(`${what} must be a Date or milliseconds since 1970, not ${describe(time)}`);
+  throw wrong(`${what} must be a valid Date, or milliseconds since 1970, not ${describe(time)}`);
 }
 
 function describe(value: unknown): string {
-  return typeof value === 'number' || typeof value === 'string' ? JSON.stringify(`${value}`) : kindName(value);
+  if (typeof value === 'string') return JSON.stringify(value);
+  return typeof value === 'number' || value instanceof Date ? `${value}` : kindName(value);
 }
 
 function wrong(message: string): BaristaError {

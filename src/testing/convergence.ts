@@ -30,11 +30,14 @@ function lagOfReplica(node: ReplicaNode, peer: ReplicaNode, network: Network): L
   // A replica that has removed its link refuses the pulls of the other.
   if (link === undefined || theirs.driver.linkTo(node.id) === undefined) return null;
   const { core } = own.driver.feeds;
-  if (core.isBehind || core.missing(theirs.driver.feeds.core.seen()) !== null) {
-    const reason = link.lastError === null ? '' : ` (${link.lastError})`;
-    const hurry = (): void => link.pull(() => undefined);
+  const seen = theirs.driver.feeds.core.seen();
+  const reason = link.lastError === null ? '' : ` (${link.lastError})`;
+  const hurry = (): void => link.pull(() => undefined);
+  if (core.isBehind || core.missing(seen) !== null)
     return { message: `${node.machine.name} lacks writes of ${peer.machine.name}${reason}`, hurry };
-  }
+  // Otherwise `write.state()` would not list the peer as a holder.
+  if (link.held?.[1].dominates(seen) !== true)
+    return { message: `${node.machine.name} does not know what ${peer.machine.name} holds${reason}`, hurry };
   return lacksContent(own, theirs)
     ? { message: `${node.machine.name} lacks attachments of ${peer.machine.name}` }
     : null;

@@ -48,7 +48,9 @@ export class DeviceNode {
     }
     this.#setup = setup;
     const servers = setup.servers.map(({ url }) => url);
-    this.#opening = openOn(this.#platform(), { ...setup.options, servers });
+    const { token } = setup.options;
+    const awaited = token === undefined ? {} : { token: this.machine.awaiting(token) };
+    this.#opening = openOn(this.#platform(), { ...setup.options, ...awaited, servers });
     try {
       return await this.#opening;
     } finally {

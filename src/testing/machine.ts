@@ -23,6 +23,11 @@ export class Machine {
     this.random = random;
   }
 
+  /** See `SimulatedTime.awaiting`. */
+  awaiting<Hook>(hook: Hook): Hook {
+    return this.#time.awaiting(hook);
+  }
+
   setClock(now: number): void {
     this.#errorMs = now - this.#time.now;
   }

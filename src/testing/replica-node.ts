@@ -74,6 +74,11 @@ export class ReplicaNode {
     this.url = `http://${formatAddress(this.address)}`;
   }
 
+  /** False if its peers were listed, so that later replicas are not linked with it by default. */
+  get acceptsAll(): boolean {
+    return this.#options.peers === undefined;
+  }
+
   /** Where devices connect; null if they cannot. */
   get endpoint(): WebEndpoint | null {
     const latest = this.running?.web?.endpoints.at(-1) ?? null;
@@ -97,6 +102,7 @@ export class ReplicaNode {
     try {
       const replica = await this.#opened;
       this.#options = { ...options, newIncarnation: false };
+      this.#interceptServe(replica);
       return replica;
     } catch (thrown) {
       this.#opened = null;
@@ -156,7 +162,7 @@ export class ReplicaNode {
     };
     const endpoints = await running.openWeb();
     try {
-      if (!this.#hasOwnServer) await endpoints.serveInProcess(rulesOf(web), this.url);
+      if (!this.#hasOwnServer) await endpoints.serveInProcess(this.#awaiting(rulesOf(web)), this.url);
     } catch (thrown) {
       await new Promise<void>(close);
       throw thrown;
@@ -168,12 +174,22 @@ export class ReplicaNode {
       running.service.write(request, done);
       machine.wrote();
     };
-    const openWeb: RunningReplica['openWeb'] = () => {
+    return { replica: { ...running, service: { ...running.service, write }, close }, queries: this.#queries };
+  }
+
+  #interceptServe(replica: EmbeddedReplica): void {
+    const serve = replica.serveDevices.bind(replica);
+    replica.serveDevices = (server, rules = {}) => {
       this.#hasOwnServer = true;
       this.#ownPort?.close();
-      return running.openWeb();
+      return serve(server, this.#awaiting(rules));
     };
-    return { replica: { ...running, service: { ...running.service, write }, openWeb, close }, queries: this.#queries };
+  }
+
+  /** Makes simulated time wait for the hooks among the rules. */
+  #awaiting<Rules extends WebAccessOptions>(rules: Rules): Rules {
+    const { machine } = this;
+    return { ...rules, authorize: machine.awaiting(rules.authorize), validate: machine.awaiting(rules.validate) };
   }
 
   #environment(): Environment {

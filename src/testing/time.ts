@@ -1,4 +1,4 @@
-import { clearInterval, setImmediate, setInterval } from 'node:timers';
+import { clearInterval, clearTimeout, setImmediate, setInterval, setTimeout } from 'node:timers';
 import type { Cancel } from '../base/time.js';
 import { Scheduler } from '../lab/sim/scheduler.js';
 
@@ -7,6 +7,8 @@ export const PROMPT_MS_MAX = 64;
 /** The real interval at which simulated time follows real time, and the number of intervals before it begins to. */
 const FOLLOW_MS = 10;
 const QUIET_INTERVALS = 5;
+/** The longest real time for which one call of a hook stops simulated time. The hook may be waiting for the test. */
+const HOLD_MS_MAX = 1_000;
 
 /**
  * The simulated time of a cluster. It stands still, so that a test is repeatable, with two exceptions:
@@ -14,6 +16,8 @@ const QUIET_INTERVALS = 5;
  * - Messages and short timers are *prompt*. They run in the background, one in each turn of the event loop, so that the
  *   program's promises settle between any two of them.
  * - While the test does nothing, it presumably waits for something that needs a longer timer. Time then follows real time.
+ *
+ * The program's hooks run in real time, so simulated time waits for them.
  *
  * It takes its timers from `node:timers`, so the fake timers of a test framework do not stop it.
  */
@@ -25,6 +29,8 @@ export class SimulatedTime {
   #skippedMs = 0;
   /** The number of prompt events that have yet to run. */
   #prompt = 0;
+  /** The number of hooks that are running. */
+  #holds = 0;
   #isPumping = false;
   /** Called once no prompt event is left. */
   #onIdle: (() => void)[] = [];
@@ -83,7 +89,19 @@ export class SimulatedTime {
     this.#skippedMs += ms;
   }
 
-  /** Resolves once no prompt event is left. */
+  /** Wraps a hook of the program, so that no time passes until its promise settles. Anything but a function is returned as it is. */
+  awaiting<Hook>(hook: Hook): Hook {
+    if (typeof hook !== 'function') return hook;
+    return ((...given: unknown[]): unknown => {
+      const result: unknown = hook(...given);
+      if (typeof (result as Partial<Promise<unknown>> | null)?.then !== 'function') return result;
+      const promise = Promise.resolve(result);
+      this.#holdFor(promise);
+      return promise;
+    }) as Hook;
+  }
+
+  /** Resolves once no prompt event is left, and no hook is running. */
   idle(): Promise<void> {
     this.#quiet = 0;
     this.#pump();
@@ -94,11 +112,29 @@ export class SimulatedTime {
     clearInterval(this.#follower);
   }
 
+  #holdFor(work: Promise<unknown>): void {
+    let isHolding = true;
+    const release = (): void => {
+      if (isHolding) this.#holds -= 1;
+      isHolding = false;
+      clearTimeout(limit);
+      this.#pump();
+    };
+    const limit = setTimeout(release, HOLD_MS_MAX);
+    this.#holds += 1;
+    work.then(release, release);
+  }
+
   #pump(): void {
     if (this.#isPumping) return;
     this.#isPumping = true;
     setImmediate(() => {
       this.#isPumping = false;
+      if (this.#holds > 0) {
+        // Only the events of this instant run. The end of the hook starts the pump again.
+        if (!this.#scheduler.runUntil(this.#scheduler.now, 1)) this.#pump();
+        return;
+      }
       if (this.#prompt === 0) {
         for (const resolve of this.#onIdle.splice(0)) resolve();
         return;
@@ -110,7 +146,7 @@ export class SimulatedTime {
   }
 
   #follow(): void {
-    if (this.#prompt > 0) return;
+    if (this.#prompt + this.#holds > 0) return;
     this.#quiet += 1;
     if (this.#quiet > QUIET_INTERVALS) this.promptly(FOLLOW_MS, () => undefined);
   }

@@ -70,9 +70,35 @@ describe('partitions', () => {
     expect((await write.replicated(3)).holders).toHaveLength(3);
   });
 
+  test('after converge, the writer knows who holds its write', async () => {
+    const [cluster, a] = await clusterOf(['a', 'b', 'c']);
+    const write = await keysOf(a).put('k', 'v');
+    await cluster.converge();
+    cluster.partition(a);
+    expect((await write.state()).holders).toHaveLength(3);
+  });
+
+  test('a machine stays cut off when another user logs in', async () => {
+    const [cluster, a] = await clusterOf(['a']);
+    const first = await cluster.openDevice({ id: 'tablet', user: 'ana' });
+    cluster.partition(first);
+    await first.logout();
+    await keysOf(await cluster.openDevice({ id: 'tablet', user: 'bo' })).put('k', 'v');
+    await cluster.converge();
+    expect(await keysOf(a).get('k')).toBeUndefined();
+  });
+
+  test('writes become stable without a retired replica', async () => {
+    const [cluster, a, b] = await clusterOf(['a', 'b', 'c']);
+    await cluster.converge();
+    await cluster.retire(b);
+    expect((await (await keysOf(a).put('k', 'v')).stable()).holders).toHaveLength(2);
+  });
+
   test('peers, link and unlink shape the cluster, also across a restart', async () => {
     const [cluster, a, b] = await clusterOf(['a', 'b']);
     let c = await cluster.openReplica({ id: 'c', peers: ['b'] });
+    await cluster.openReplica({ id: 'd' });
     await cluster.converge();
     expect((await c.status()).links.map(({ peer }) => peer)).toEqual(['b']);
     await c.unlink('b');
@@ -179,7 +205,23 @@ describe('time', () => {
     await keysOf(phone).put('k', 'v');
     await cluster.converge();
     await cluster.advance(DAY_MS);
+    keysOf(a).live('k', () => undefined);
+    expect(vi.getTimerCount()).toBe(0);
     expect(await keysOf(a).query()).toMatchObject([{ key: 'k', value: 'v' }]);
+  });
+
+  test('no time passes while a hook runs', async () => {
+    const [cluster] = await clusterOf([]);
+    const slow = () => new Promise((resolve) => setTimeout(resolve, 20));
+    await cluster.openReplica({ id: 'a', web: { validate: slow } });
+    const phone = await cluster.openDevice({ follow: [''], token: slow });
+    const before = cluster.now;
+    await keysOf(phone).put('first', 'v');
+    await cluster.converge();
+    expect([phone.status.pending, cluster.now - before]).toEqual([0, 1]);
+    await keysOf(phone).put('offer', 'tea', { ttlMs: HOUR_MS });
+    await cluster.advance(DAY_MS);
+    expect(await keysOf(phone).get('offer')).toBeUndefined();
   });
 
   test('short periods do not make time race', async () => {
@@ -288,7 +330,11 @@ test('mistakes are refused with a clear error', async () => {
   const [, stranger] = await clusterOf(['a']);
   const mistakes = [
     [() => createCluster({ seed: 1.5 }), /seed must be an integer/],
-    [() => createCluster({ now: new Date('never') }), /now must be a Date/],
+    [() => createCluster({ now: new Date('never') }), /now must be a valid Date/],
+    [() => createCluster({ now: 0 }), /2020 to 2069/],
+    [() => cluster.heal(a), /heal takes no node/],
+    [() => cluster.restart(a, { erase: 'no' }), /erase must be a boolean/],
+    [() => cluster.openDevice({ id: 7 }), /must be strings/],
     [() => createCluster({ replicas: 3 }), /replicas/],
     [() => cluster.partition(), /separates nothing/],
     [() => cluster.partition([a, b]), /separates nothing/],
@@ -298,7 +344,7 @@ test('mistakes are refused with a clear error', async () => {
     [() => cluster.restart(stranger), /that this cluster has opened/],
     [() => cluster.advance('1h'), /advance takes/],
     [() => cluster.advance(-1), /advance takes/],
-    [() => cluster.setClock(a, 'noon'), /must be a Date/],
+    [() => cluster.setClock(a, 'noon'), /must be a valid Date/],
     [() => cluster.openReplica({ id: 'c', group: 'main' }), /does not support the option group/],
     [() => cluster.openReplica({ id: 'c', peers: ['localhost:7070'] }), /no replica of the cluster/],
     [() => cluster.openReplica({ id: 'c', web: { autorize: true } }), /autorize/],

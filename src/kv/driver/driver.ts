@@ -52,8 +52,11 @@ function withoutAttachments(_request: unknown, done: Done<never>): void {
   done(fail(new BaristaError('ERR_UNKNOWN_METHOD', 'this replica does not store attachments')));
 }
 
-/** The part of a link that the link keeper uses. */
-export type LinkView = Pick<Link<KvOperation>, 'address' | 'lastError' | 'oneWay' | 'works' | 'wasAsked' | 'pull'>;
+/** The part of a link that others than the driver use. */
+export type LinkView = Pick<
+  Link<KvOperation>,
+  'address' | 'held' | 'lastError' | 'oneWay' | 'works' | 'wasAsked' | 'pull'
+>;
 
 export interface DriverConfig extends DriverContext {
   /** Opens the core on the storage: at the start, and after a rollback. */

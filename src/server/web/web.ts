@@ -3,7 +3,7 @@ import { formatAddress } from '../../base/address.js';
 import { BaristaError } from '../../base/errors.js';
 import type { DeviceCounts } from '../../device/service/ports.js';
 import { throttledLog } from '../../net/throttled-log.js';
-import type { DeviceServer, HttpServer, ServeDevicesOptions } from './api.js';
+import type { DeviceServer, HttpServer, ServeDevicesOptions, WebAccessOptions } from './api.js';
 import { WebEndpoint, type WebHost } from './endpoint.js';
 import { mount } from './mount.js';
 import { checkPortOptions, checkServeOptions, hasAccessRule, noAccessRule, type WebPortOptions } from './options.js';
@@ -95,8 +95,8 @@ export class Web {
   }
 
   /** Opens an endpoint without a server, for devices in this process. It stands for the replica's own port at `url`. */
-  async serveInProcess(options: ServeDevicesOptions, url: string): Promise<void> {
-    checkServeOptions(options);
+  async serveInProcess(options: WebAccessOptions, url: string): Promise<void> {
+    checkPortOptions({ ...options, listen: { host: 'localhost', port: 0 } });
     this.#endpoints.set(await this.#open(options), () => undefined);
     this.#url = url;
   }

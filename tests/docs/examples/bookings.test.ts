@@ -1,7 +1,7 @@
-import { json, utf8 } from 'barista';
+import { binary, json, utf8 } from 'barista';
 import { createCluster } from 'barista/testing';
 import { expect, test } from 'vitest';
-import { becomePrimary, decideRequests, request, stateOf } from '../../../examples/bookings/bookings.js';
+import { decideRequests, foundPrimary, request, stateOf, takeOver } from '../../../examples/bookings/bookings.js';
 import { below, disturb, pick, RECIPE_SEEDS } from './disturb.js';
 
 const SEATS = ['A1', 'A2', 'A3', 'A4', 'A5', 'A6'];
@@ -32,7 +32,8 @@ async function play(seed) {
   const errors = [];
   const nodes = [];
   for (const id of ['office', 'till-1', 'till-2']) nodes.push(serve(await cluster.openReplica({ id }), errors));
-  await becomePrimary(nodes[0]);
+  await foundPrimary(nodes[0]);
+  await cluster.converge();
   for (const user of ['ana', 'bo']) {
     const servers = user === 'ana' ? ['till-1', 'office'] : ['till-2', 'till-1'];
     nodes.push(await cluster.openDevice({ user, servers, follow: ['request/', 'booking/'] }));
@@ -67,7 +68,7 @@ async function play(seed) {
     for (const id of [...shown.keys()]) if (!survivors.some(({ key }) => key === id)) shown.delete(id);
     ids = [];
     cluster.heal();
-    const takeover = becomePrimary(nodes[1 + below(cluster, 2)]);
+    const takeover = takeOver(nodes[1 + below(cluster, 2)]);
     await cluster.advance(2_000);
     await takeover;
     await steps(10);
@@ -101,9 +102,9 @@ test('a malformed request is refused, and blocks no other', async () => {
   const cluster = createCluster();
   const office = await cluster.openReplica({ id: 'office' });
   const session = office.session();
-  await becomePrimary(office);
+  await foundPrimary(office);
   decideRequests(office);
-  await session.put('request/1', 'a table');
+  await session.collection('request/', binary).put('1', Uint8Array.of(0xff));
   await request(session, '2', { seats: Array.from({ length: 200 }, (_, i) => `B${i}`), guest: 'Kim' });
   await request(session, '3', { seats: ['A1', 'A1'], guest: 'Kim' });
   await cluster.converge();
@@ -115,22 +116,41 @@ test('a malformed request is refused, and blocks no other', async () => {
 test('no replica takes over while a member that may have decisions is away', async () => {
   const cluster = createCluster();
   const [office, near, far] = await Promise.all(['office', 'near', 'far'].map((id) => cluster.openReplica({ id })));
-  await becomePrimary(office);
+  await foundPrimary(office);
+  await cluster.converge();
   for (const replica of [office, near]) decideRequests(replica);
   cluster.partition(near);
   await request(far.session(), 'first', { seats: ['A1'], guest: 'Kim' });
   await request(near.session(), 'second', { seats: ['A1'], guest: 'Lee' });
   await cluster.converge();
 
-  await cluster.restart(office, { erase: true });
+  await cluster.retire(office);
   cluster.partition(far);
-  await expect(becomePrimary(near, { timeoutMs: 100 })).rejects.toMatchObject({ code: 'ERR_TIMEOUT' });
+  await expect(takeOver(near, { timeoutMs: 100 })).rejects.toMatchObject({ code: 'ERR_TIMEOUT' });
   cluster.heal();
-  await becomePrimary(near);
+  await takeOver(near);
   await cluster.converge();
   expect([await stateOf(far.session(), 'first'), await stateOf(far.session(), 'second')]).toEqual([
     'accepted',
     'refused',
   ]);
+  await cluster.close();
+});
+
+test('a takeover that fails leaves the primary in office', async () => {
+  const cluster = createCluster();
+  const [office, till] = await Promise.all(['office', 'till'].map((id) => cluster.openReplica({ id })));
+  await foundPrimary(office);
+  decideRequests(office);
+  await cluster.converge();
+  cluster.partition(till);
+  await takeOver(office);
+  await expect(takeOver(till, { timeoutMs: 50 })).rejects.toMatchObject({ code: 'ERR_TIMEOUT' });
+  await expect(foundPrimary(till)).rejects.toThrow('has a primary');
+  await expect(takeOver(await cluster.openReplica({ id: 'empty', peers: [] }))).rejects.toThrow('has not synced');
+  await request(till.session(), '1', { seats: ['A1'], guest: 'Kim' });
+  cluster.heal();
+  await cluster.converge();
+  expect(await stateOf(till.session(), '1')).toBe('accepted');
   await cluster.close();
 });

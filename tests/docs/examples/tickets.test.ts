@@ -12,7 +12,7 @@ const sum = (counts) => counts.reduce((total, count) => total + count, 0);
 async function play(seed) {
   const cluster = createCluster({ seed });
   const replicas = await Promise.all(IDS.map((id) => cluster.openReplica({ id })));
-  const tills = await Promise.all(replicas.map(openTill));
+  const tills = replicas.map(openTill);
   await tills[0].issue('gala', TICKETS);
   /** The tickets that guests were given. */
   let sold = 0;
@@ -28,15 +28,16 @@ async function play(seed) {
 
   for (let step = 0; step < 60; step++) {
     const [at, kind] = [below(cluster, IDS.length), below(cluster, 10)];
-    const act = (till) =>
-      cluster.random() < 0.3
-        ? sell(till, 1 + below(cluster, 2))
-        : till.give('gala', pick(cluster, IDS), 1 + below(cluster, 3));
+    const act = (till) => {
+      const action = below(cluster, 10);
+      if (action < 2) return sell(till, 1 + below(cluster, 2));
+      return action < 5 ? till.ask('gala', 1 + below(cluster, 4)) : till.share('gala', below(cluster, 3));
+    };
     // Two clerks use one till at the same time.
-    if (kind < 4) await Promise.all([tills[at], await openTill(replicas[at])].map(act));
+    if (kind < 4) await Promise.all([tills[at], openTill(replicas[at])].map(act));
     else if (kind < 5) {
       replicas[at] = await cluster.restart(replicas[at], { erase: erases && cluster.random() < 0.3 });
-      tills[at] = await openTill(replicas[at]);
+      tills[at] = openTill(replicas[at]);
     } else await disturb(cluster, replicas);
   }
 
@@ -63,11 +64,26 @@ test.each(RECIPE_SEEDS)('no ticket is sold twice: seed %i', play);
 
 test('repeated and invalid calls change nothing', async () => {
   const cluster = createCluster();
-  const till = await openTill(await cluster.openReplica({ id: 'door' }));
+  const till = openTill(await cluster.openReplica({ id: 'door' }));
   expect(await Promise.all([till.issue('gala', 3), till.issue('gala', 3)])).toEqual([true, false]);
   expect(await Promise.all([till.sell('gala', 'x', 2), till.sell('gala', 'x', 2)])).toEqual([true, true]);
-  expect([await till.give('gala', 'door', 1), await till.give('gala', 'nobody', 1)]).toEqual([false, false]);
+  await expect(till.sell('gala', 'x', 1)).rejects.toThrow('another sale');
+  await till.ask('gala', 1);
+  expect(await till.share('gala')).toBe(0);
   await expect(till.sell('gala', 'y', -1)).rejects.toThrow(RangeError);
   expect(await till.left('gala')).toBe(1);
+  await cluster.close();
+});
+
+test('a till that has lost its disk does not issue an event again', async () => {
+  const cluster = createCluster();
+  const [door, bar] = await Promise.all(['door', 'bar'].map((id) => cluster.openReplica({ id })));
+  await openTill(door).issue('gala', 1);
+  await cluster.converge();
+  cluster.partition(bar);
+  const till = openTill(await cluster.restart(door, { erase: true }));
+  await expect(till.issue('gala', 1, { timeoutMs: 50 })).rejects.toMatchObject({ code: 'ERR_TIMEOUT' });
+  cluster.heal();
+  expect([await till.issue('gala', 1), await till.left('gala')]).toEqual([false, 0]);
   await cluster.close();
 });

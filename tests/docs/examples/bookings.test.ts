@@ -2,7 +2,8 @@ import { binary, json, utf8 } from 'barista';
 import { createCluster } from 'barista/testing';
 import { expect, test } from 'vitest';
 import { decideRequests, foundPrimary, request, stateOf, takeOver } from '../../../examples/bookings/bookings.js';
-import { below, disturb, pick, RECIPE_SEEDS } from './disturb.js';
+import { searchLength } from '../../support/length.js';
+import { below, disturb, pick, seedsOf } from './disturb.js';
 
 const SEATS = ['A1', 'A2', 'A3', 'A4', 'A5', 'A6'];
 
@@ -96,7 +97,10 @@ async function play(seed) {
   await cluster.close();
 }
 
-test.each(RECIPE_SEEDS)('decisions are final, and no seat is booked twice: seed %i', play);
+test.each(seedsOf(searchLength('BARISTA_RECIPE_RUNS', 8, 1_000)))(
+  'decisions are final, and no seat is booked twice: seed %i',
+  play,
+);
 
 test('a malformed request is refused, and blocks no other', async () => {
   const cluster = createCluster();

@@ -1,12 +1,6 @@
-import { searchLength } from '../../support/length.js';
-
 const FIRST_SEED = Number(process.env['BARISTA_FIRST_SEED'] ?? 1);
 
-/** The seeds of a recipe's runs. */
-export const RECIPE_SEEDS = Array.from(
-  { length: searchLength('BARISTA_RECIPE_RUNS', 8, 1_000) },
-  (_, i) => FIRST_SEED + i,
-);
+export const seedsOf = (count) => Array.from({ length: count }, (_, i) => FIRST_SEED + i);
 
 export const below = (cluster, limit) => Math.floor(cluster.random() * limit);
 

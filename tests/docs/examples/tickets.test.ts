@@ -2,7 +2,8 @@ import { json } from 'barista';
 import { createCluster } from 'barista/testing';
 import { expect, test } from 'vitest';
 import { openTill } from '../../../examples/tickets/tickets.js';
-import { below, disturb, pick, RECIPE_SEEDS } from './disturb.js';
+import { searchLength } from '../../support/length.js';
+import { below, disturb, pick, seedsOf } from './disturb.js';
 
 const IDS = ['door', 'bar', 'kiosk'];
 const TICKETS = 12;
@@ -60,7 +61,7 @@ async function play(seed) {
   await cluster.close();
 }
 
-test.each(RECIPE_SEEDS)('no ticket is sold twice: seed %i', play);
+test.each(seedsOf(searchLength('BARISTA_RECIPE_RUNS', 8, 1_000)))('no ticket is sold twice: seed %i', play);
 
 test('repeated and invalid calls change nothing', async () => {
   const cluster = createCluster();

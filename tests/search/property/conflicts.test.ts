@@ -104,6 +104,7 @@ test('a cluster that prunes and compacts lists the same conflicts as one that do
 const STORY_FIELDS = {
   write: ['at', 'client', 'operation', 'isBatch'],
   retry: ['at', 'back'],
+  dismiss: ['at', 'back'],
   pull: ['at', 'from', 'isCut'],
   ask: ['at', 'who', 'most', 'taken'],
   compact: ['at'],

@@ -5,7 +5,7 @@ import { stampsOf } from '../compaction/summary.js';
 import { replayOf } from '../compaction/trail.js';
 import type { DeviceKnowledge } from '../messages/messages.js';
 import type { KeyEntry } from '../ports.js';
-import type { VersionVector } from '../version-vector.js';
+import { VersionVector } from '../version-vector.js';
 import {
   type AcceptStamp,
   hasSameStamp,
@@ -15,7 +15,7 @@ import {
   type Write,
   withCausality,
 } from '../write.js';
-import { sparedBy } from './causality.js';
+import { hasSeen, sparedBy } from './causality.js';
 import { positionOf, writeAt } from './key-history.js';
 import { overruled, overrules } from './overruling.js';
 import { causalityOf, type Knowledge } from './recording.js';
@@ -30,7 +30,8 @@ export function place<Op, Value>(log: WriteLog<Op, Value>, write: Write<Op>, kno
   if (key.startsWith(MARK_KEYS) || !(isBlind(operation) || isPatch(operation))) return write;
   const entry = { base: log.storage.base(key) ?? log.archive.tombstone(key), history: log.storage.history(key) };
   const known = knownTo(log, write, entry, knowledge);
-  if (!isBlind(operation)) return withCausality(write, causalityOf(log, known, write, after));
+  if (!isBlind(operation))
+    return withSeenWinners(log, withCausality(write, causalityOf(log, known, write, after)), knowledge.seen);
   let placed = withCausality(
     write,
     causalityOf(log, keepingConflicts(log, write, known, knowledge.seen), write, after),
@@ -64,6 +65,22 @@ export function place<Op, Value>(log: WriteLog<Op, Value>, write: Write<Op>, kno
     : withCausality(placed, { over: stampOf(last as Write<Op>) });
   // Its names no longer show whether the device had seen a winner, so it says what it spares even if that is nothing.
   return named.over === undefined ? named : withCausality(named, { spares: Math.max(spared, 1) });
+}
+
+/**
+ * Makes a device's patch name the compacted winners that the device has seen. The base may no longer have them, and the
+ * patch would then retract the conflicts that its device has lost to them.
+ */
+function withSeenWinners<Op, Value>(log: WriteLog<Op, Value>, patch: Write<Op>, seen: VersionVector): Write<Op> {
+  const winners = new VersionVector();
+  for (const { lost, winner } of log.ledger.on(patch.key)) {
+    const isOwn = deviceOfClient(lost.client) === deviceOfClient(patch.client);
+    if (isOwn && winner !== null && seen.includes(winner.stamp) && !hasSeen(patch, winner.stamp))
+      winners.raiseTo([winner.stamp]);
+  }
+  if (winners.size === 0) return patch;
+  const added = Array.from(winners.entries(), ([origin, acceptTime]) => ({ origin, acceptTime }));
+  return withCausality(patch, { overToo: [...(patch.overToo ?? []), ...added] });
 }
 
 /** True if a write that was made later overrules a device's put or delete. `saw` is the accept time of the value that it had. */
@@ -166,6 +183,7 @@ function keepingConflicts<Op, Value>(
   const unnamed = new Set(isShownLost ? history.slice(0, shown + 1) : []);
   const closed = new Set([...unnamed].flatMap((it) => (isBlind(it.operation) ? [] : it.origin)));
   for (const { origin } of isShownLost ? (base?.summary?.shares ?? []) : []) closed.add(origin);
+  for (const { lost: loser } of isShownLost ? log.ledger.on(key) : []) closed.add(loser.stamp.origin);
   // Naming a retry names its first copy.
   const operations = new Set(history.filter((it) => lost.has(nameStamp(it))).map(nameOperation));
   const isUnnamed = (stamp: AcceptStamp): boolean => {

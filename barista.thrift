@@ -2643,6 +2643,8 @@ struct SqlDatabaseState {
   1: required string name
   /** The size of its files at the responding member, in bytes. */
   2: required i64 bytes
+  /** The program whose open transaction holds the write lock. Only the leader knows it. Absent before edition 5. */
+  3: optional string lockedBy
 }
 
 struct SqlDatabases {

@@ -43,7 +43,8 @@ export function openGroup(route: Route): Group {
     databases: async (options = {}) => {
       checkOptions(options, CALL, 'databases');
       const deadline = new Deadline(options.timeoutMs ?? TIMEOUT_MS, options.signal);
-      return askMembers(route, 'sqlDatabases', { prefix: '' }, { what: 'databases', deadline });
+      const states = await askMembers(route, 'sqlDatabases', { prefix: '' }, { what: 'databases', deadline });
+      return states.map(({ name, bytes }) => ({ name, bytes }));
     },
     session: (options) => LiveSession.open(route, position, options),
   };

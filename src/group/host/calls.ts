@@ -366,6 +366,8 @@ export interface SqlDatabaseState {
   readonly name: string;
   /** The size of its files at the member that is asked, in bytes. */
   readonly bytes: number;
+  /** The program whose open transaction holds the write lock. Only the leader knows it. */
+  readonly lockedBy?: string | undefined;
 }
 
 type Call<Request, Reply> = readonly [Request, Reply];

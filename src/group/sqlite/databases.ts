@@ -192,7 +192,11 @@ export class MemberDatabases implements GroupDatabases {
     host.confirm(budgetMs, (outcome) => {
       if (!outcome.ok) return done(outcome);
       const names = [...host.sql.databases().keys()].filter((name) => name.startsWith(prefix)).sort();
-      done(succeed(names.map((name) => ({ name, bytes: this.#open(name, host).bytes }))));
+      const stateOf = (name: string): SqlDatabaseState => {
+        const { bytes, lockedBy } = this.#open(name, host);
+        return { name, bytes, lockedBy };
+      };
+      done(succeed(names.map(stateOf)));
     });
   }
 

@@ -153,6 +153,11 @@ export class MemberDatabase {
     return sizeOf(this.#parts.path) + sizeOf(`${this.#parts.path}-wal`);
   }
 
+  /** The program whose transaction is open. */
+  get lockedBy(): string | undefined {
+    return this.#transaction === null ? undefined : programOf(this.#transaction.client);
+  }
+
   /** False while the database is being copied from another member, or its process is starting. */
   get isComplete(): boolean {
     return this.#writer.isComplete;

@@ -9,7 +9,7 @@ import type {
 } from '../../group/host/calls.js';
 import type { SqlSessionCall } from '../../group/machine/sql-values.js';
 import { malformed } from '../../net/field-error.js';
-import { bool, type Codec, enumeration, list, recordOf, required, type Shape, structOf } from '../codec.js';
+import { bool, type Codec, enumeration, list, optional, recordOf, required, type Shape, structOf } from '../codec.js';
 import { bytes, clientId, key, keyPrefix, milliseconds, replicaId, time } from '../schema.js';
 
 /*
@@ -221,6 +221,7 @@ export const sqlDatabasesRequest: Codec<SqlDatabasesRequest> = recordOf<SqlDatab
 const sqlDatabaseState: Codec<SqlDatabaseState> = recordOf<SqlDatabaseState>('SqlDatabaseState', {
   name: required(1, key),
   bytes: required(2, time),
+  lockedBy: optional(3, key),
 });
 
 export const sqlDatabases: Codec<readonly SqlDatabaseState[]> = structOf<readonly SqlDatabaseState[]>('SqlDatabases')

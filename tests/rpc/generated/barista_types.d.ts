@@ -2424,8 +2424,9 @@ declare class SqlDatabasesRequest {
 declare class SqlDatabaseState {
     public name: string;
     public bytes: Int64;
+    public lockedBy?: string;
 
-      constructor(args?: { name: string; bytes: Int64; });
+      constructor(args?: { name: string; bytes: Int64; lockedBy?: string; });
   }
 
 declare class SqlDatabases {

@@ -22497,6 +22497,7 @@ const SqlDatabaseState = module.exports.SqlDatabaseState = class {
   constructor(args) {
     this.name = null;
     this.bytes = null;
+    this.lockedBy = null;
     if (args) {
       if (args.name !== undefined && args.name !== null) {
         this.name = args.name;
@@ -22507,6 +22508,9 @@ const SqlDatabaseState = module.exports.SqlDatabaseState = class {
         this.bytes = args.bytes;
       } else {
         throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field bytes is unset!');
+      }
+      if (args.lockedBy !== undefined && args.lockedBy !== null) {
+        this.lockedBy = args.lockedBy;
       }
     }
   }
@@ -22535,6 +22539,13 @@ const SqlDatabaseState = module.exports.SqlDatabaseState = class {
           input.skip(ftype);
         }
         break;
+        case 3:
+        if (ftype == Thrift.Type.STRING) {
+          this.lockedBy = input.readString();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -22554,6 +22565,11 @@ const SqlDatabaseState = module.exports.SqlDatabaseState = class {
     if (this.bytes !== null && this.bytes !== undefined) {
       output.writeFieldBegin('bytes', Thrift.Type.I64, 2);
       output.writeI64(this.bytes);
+      output.writeFieldEnd();
+    }
+    if (this.lockedBy !== null && this.lockedBy !== undefined) {
+      output.writeFieldBegin('lockedBy', Thrift.Type.STRING, 3);
+      output.writeString(this.lockedBy);
       output.writeFieldEnd();
     }
     output.writeFieldStop();

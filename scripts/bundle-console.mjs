@@ -11,6 +11,9 @@ export async function bundleConsole(root, outdir) {
     absWorkingDir: root,
     entryPoints: ['main.tsx', 'style.css', 'index.html', 'icon.svg'].map((name) => `${PAGE}/${name}`),
     entryNames: 'console',
+    // The editor is a file of its own, which the page loads when it is first needed.
+    splitting: true,
+    chunkNames: 'console-[name]',
     tsconfig: 'src/tsconfig.console.json',
     loader: { '.html': 'copy', '.svg': 'copy' },
     outdir,
@@ -22,9 +25,11 @@ export async function bundleConsole(root, outdir) {
     target: 'es2022',
     logLevel: 'warning',
   });
-  const packages = Object.keys(metafile.inputs).flatMap((path) => /^.*node_modules\/[^/]+/.exec(path) ?? []);
+  const packages = Object.keys(metafile.inputs).flatMap(
+    (path) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path) ?? [],
+  );
   return [...new Set(packages)].map((folder) => {
     const file = readdirSync(join(root, folder)).find((each) => each.startsWith('LICENSE'));
-    return `${folder.split('/').at(-1)}\n\n${readFileSync(join(root, folder, file), 'utf8')}`;
+    return `${folder.split('node_modules/').at(-1)}\n\n${readFileSync(join(root, folder, file), 'utf8')}`;
   });
 }

@@ -3,6 +3,8 @@
  * draws the results. Times are Unix milliseconds. A `refusal` says why the user may not take an action; null: the user may.
  */
 
+import type { ValueKind } from './value-kind.js';
+
 export interface Failure {
   readonly code: string;
   readonly message: string;
@@ -90,6 +92,8 @@ export interface ClusterView {
   readonly replicas: readonly ReplicaView[];
   /** The number of further replicas that the console does not follow, because of its limit. */
   readonly omitted: number;
+  /** The replicas that may lack writes, although no lag can be measured. Some may be missing from `replicas`. */
+  readonly lacking: readonly string[];
   readonly links: readonly LinkView[];
   readonly group: GroupView | null;
   readonly user: UserView | null;
@@ -98,11 +102,12 @@ export interface ClusterView {
 
 /** The store keeps bytes, so the kind is inferred from them. `text` is hexadecimal for `bytes`. */
 export interface ValueView {
-  readonly kind: 'json' | 'text' | 'bytes' | 'counter' | 'set' | 'attachment';
+  readonly kind: ValueKind;
   readonly text: string;
   readonly bytes: number;
-  /** True if `text` has only the beginning of the value. */
+  /** True if `text` has only a part of the value, which begins at the byte `offset`. */
   readonly isCut: boolean;
+  readonly offset: number;
 }
 
 export interface WriteView {
@@ -115,7 +120,8 @@ export interface WriteView {
 
 export interface Stored extends WriteView {
   readonly value: ValueView;
-  readonly expires: number | null;
+  /** `logical`: it expires, but by a logical clock. */
+  readonly expires: number | 'logical' | null;
 }
 
 export interface Authored extends WriteView {
@@ -169,12 +175,21 @@ export interface NodeRow {
 }
 
 export interface LockRow {
-  readonly path: string;
-  /** The session of the holder, and the value that it has announced, as an election does. */
-  readonly holder: string;
-  readonly value: ValueView;
-  readonly fencingToken: number;
-  readonly waiting: number;
+  /** `queue`: a lock or an election. `node`: an ephemeral node. `groupKey` and `key` are held until they expire. */
+  readonly kind: 'queue' | 'node' | 'groupKey' | 'key' | 'database';
+  readonly name: string;
+  /** A session, a client or a process; null if it is not recorded. */
+  readonly holder: string | null;
+  /** The value that the holder has announced, as an election does. */
+  readonly value: ValueView | null;
+  readonly fencingToken: number | null;
+  readonly waiting: number | null;
+}
+
+export interface LocksView {
+  readonly rows: readonly LockRow[];
+  /** Why the list may be incomplete. */
+  readonly gaps: readonly string[];
 }
 
 /** A reply from a group. Without a leader, one member's copy is read, which may be stale. */
@@ -190,8 +205,41 @@ export interface SqlCell {
 export interface SqlTable {
   readonly columns: readonly string[];
   readonly rows: readonly (readonly SqlCell[])[];
+  /** True if rows are omitted. */
   readonly isCut: boolean;
+  readonly statement: string;
+  /** The result as CSV; null if rows are omitted or cells are shortened. */
+  readonly csv: string | null;
+}
+
+export interface SqlOutcome {
+  /** The results of the last statements that have columns. */
+  readonly tables: readonly SqlTable[];
+  readonly omittedTables: number;
+  readonly statements: number;
   readonly changes: number;
+  /** `none`: the statements only read. */
+  readonly end: 'commit' | 'rollback' | 'none';
+}
+
+/** `from` is a position between keys: ascending, a page has the keys from it on, and in reverse those before it. */
+export interface KeyListing {
+  readonly at: string;
+  readonly prefix: string;
+  readonly from: string;
+  readonly folders: boolean;
+  readonly reverse?: boolean;
+}
+
+export interface Put {
+  readonly at: string;
+  readonly key: string;
+  readonly text: string;
+  readonly isBase64?: boolean;
+  /** 0 for no time to live. If it is absent, the key keeps its expiry. */
+  readonly ttlMs?: number;
+  /** The stamp of the value that the user has seen, or empty for none. The call fails if the key has another. */
+  readonly over: string;
 }
 
 export interface SiteRow {
@@ -220,23 +268,38 @@ export const PAGE_ROWS = 50;
 /** The request and reply of each call. `at` is the ID of a replica, and an empty `from` asks for the first page. */
 export interface Calls {
   cluster: [Record<never, never>, ClusterView];
-  keys: [{ at: string; prefix: string; from: string; folders: boolean }, Page<KeyRow>];
+  keys: [KeyListing, Page<KeyRow>];
+  /** Returns the `from` of the page before. */
+  previousKeys: [KeyListing, string];
+  /** Without `isFull`, counting stops early in a large range. */
+  keyCount: [{ at: string; prefix: string; isFull: boolean }, { count: number; isCut: boolean }];
+  /** Returns the whole value in base64. */
+  download: [{ at: string; key: string }, string];
   key: [{ at: string; key: string }, { stored: Stored | null; refusal: string | null; isWriteOnly: boolean }];
   history: [{ at: string; key: string; from: string }, Page<HistoryRow>];
   copies: [{ key: string }, readonly Copy[]];
-  /** `over` is the stamp of the value that the user has seen, or empty for none. The call fails if the key has another. */
-  put: [{ at: string; key: string; text: string; over: string }, null];
+  put: [Put, null];
+  increment: [{ at: string; key: string; by: string }, null];
+  setMember: [{ at: string; key: string; member: string; isMember: boolean }, null];
   delete: [{ at: string; key: string; over: string }, null];
   conflicts: [{ at: string; prefix: string; from: string }, Page<ConflictRow>];
+  conflictCount: [{ at: string; prefix: string }, { count: number; refusal: string | null }];
+  /** The highest number of conflicts that the user can read at a replica, and that replica. */
+  conflictTotal: [Record<never, never>, { count: number; at: string }];
+  /** Both fail if more conflicts match than the `count` that the user has seen. They return how many they resolved. */
+  restoreAll: [{ at: string; prefix: string; count: number }, number];
+  dismissAll: [{ at: string; prefix: string; count: number }, number];
   /** Restores the write and dismisses its conflict. Returns the stamp of the key's value afterwards. */
   restore: [{ at: string; key: string; stamp: string; over: string }, string];
   dismiss: [{ at: string; key: string; stamp: string }, null];
   tree: [{ path: string; from: string }, Page<NodeRow> & FromGroup & { node: NodeRow | null }];
   groupKeys: [{ prefix: string; from: string }, Page<NodeRow> & FromGroup];
-  locks: [{ path: string }, FromGroup & { rows: readonly LockRow[]; isCut: boolean }];
+  locks: [{ path: string }, FromGroup & LocksView];
   databases: [Record<never, never>, readonly { name: string; bytes: number }[]];
   sqlRefusal: [{ database: string }, string | null];
-  sql: [{ database: string; text: string; mayWrite: boolean }, SqlTable];
+  sql: [{ database: string; text: string; mayWrite: boolean }, SqlOutcome];
+  /** Executes one read-only statement, and returns its whole result as CSV. */
+  sqlCsv: [{ database: string; text: string }, string];
   sites: [{ filter: string; offset: number }, SitesView];
   setLinks: [{ id: string; peers: readonly string[]; isCut: boolean }, null];
   setRunning: [{ id: string; isRunning: boolean }, null];

@@ -47,7 +47,7 @@ export function fromText(field: string): string {
  * Quotes a field if it would otherwise be read differently. That includes spaces at its ends, which spreadsheets
  * remove.
  */
-function csvField(text: string, separator: string): string {
+export function csvField(text: string, separator: string): string {
   const isPlain = !text.includes(separator) && !/["\r\n]|^\s|\s$/.test(text);
   return isPlain ? text : `"${text.replaceAll('"', '""')}"`;
 }

@@ -27,5 +27,8 @@ test('keys and conflicts are found among a million keys', async ({ annotate }) =
   expect(await keysOf('keys', 'order/')).toEqual({ keys: page(0), next: keyOf(50) });
   expect(await keysOf('keys', 'order/05')).toEqual({ keys: page(500_000), next: keyOf(500_050) });
   expect(await keysOf('keys', 'order/', keyOf(999_950))).toEqual({ keys: page(999_950), next: null });
+  const count = (isFull) => call('keyCount', { at: 's', prefix: 'order/', isFull });
+  expect(await count(false)).toEqual({ count: 100_000, isCut: true });
+  expect(await count(true)).toEqual({ count: 1_000_000, isCut: false });
   expect(await keysOf('conflicts', '')).toEqual({ keys: [keyOf(999_999)], next: null });
 });

@@ -1,5 +1,6 @@
 import { createInterface } from 'node:readline';
 import { onTestFinished } from 'vitest';
+import { openReplica } from '../../src/server/library.js';
 import { start } from '../cli/running.js';
 
 /** Runs a command until the test ends. `first` is its first line of JSON, and `next` waits for a later one. */
@@ -16,6 +17,13 @@ export async function running(words, env = {}) {
     return JSON.parse(value);
   };
   return { child, first: await next(), next };
+}
+
+/** Opens a replica in this process until the test ends, and returns it with its address. */
+export async function embedded(id, options = {}) {
+  const replica = await openReplica({ id, listen: 0, ...options });
+  onTestFinished(() => replica.close());
+  return { replica, at: `127.0.0.1:${replica.address.port}` };
 }
 
 export async function post(url, path, body, headers = {}) {

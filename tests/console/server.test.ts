@@ -5,7 +5,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { binary, connect } from '../../src/client/library.js';
 import { replica, start } from '../cli/running.js';
 import { freshFolder } from '../net/tls/certificates.js';
-import { caller, post, running } from './running.js';
+import { caller, embedded, post, running } from './running.js';
 
 async function oneReplica() {
   const at = await replica();
@@ -64,10 +64,15 @@ test('pages list each key or folder once, and values have their kind', async () 
   const keys = ['a', 'a/', ...many('a/', 120), 'a0', ...many('b', 70).map((key) => `${key}/x`), ...many('c', 60)];
   await Promise.all(keys.map((key) => session.put(key, Buffer.from('v'))));
   const call = await caller(url);
-  const listed = async (prefix, folders) => {
+  const listed = async (prefix, folders, reverse = false) => {
     const all = [];
     for (let from = ''; from !== null; ) {
-      const { rows, next } = await call('keys', { at: 's', prefix, from, folders });
+      const listing = { at: 's', prefix, from, folders, reverse };
+      const { rows, next } = await call('keys', listing);
+      if (next !== null) {
+        const before = await call('previousKeys', { ...listing, from: next });
+        expect((await call('keys', { ...listing, from: before })).rows).toEqual(rows);
+      }
       all.push(...rows.map(({ key }) => key));
       from = next;
     }
@@ -76,6 +81,13 @@ test('pages list each key or folder once, and values have their kind', async () 
   expect(await listed('', false)).toEqual(keys);
   expect(await listed('', true)).toEqual(['a', 'a/', 'a0', ...many('b', 70).map((key) => `${key}/`), ...many('c', 60)]);
   expect(await listed('a/', true)).toEqual(['a/', ...many('a/', 120)]);
+  for (const folders of [false, true])
+    expect(await listed('', folders, true)).toEqual((await listed('', folders)).reverse());
+  expect(await call('keys', { at: 's', prefix: 'c', from: 'a', folders: true, reverse: true })).toEqual({
+    rows: [],
+    next: null,
+  });
+  expect(await call('keyCount', { at: 's', prefix: 'a/', isFull: false })).toEqual({ count: 121, isCut: false });
 
   await session.put('json', Buffer.from('{"a":1}'));
   await session.put('text', Buffer.from('{é'));
@@ -85,6 +97,20 @@ test('pages list each key or folder once, and values have their kind', async () 
   await session.attachments('').put('attachment', Buffer.from('content'));
   for (const key of ['json', 'text', 'bytes', 'counter', 'set', 'attachment'])
     expect((await call('key', { at: 's', key })).stored.value.kind).toBe(key);
+});
+
+test('a put keeps a time to live with a logical clock', async () => {
+  const { replica, at } = await embedded('s', { clock: 'logical' });
+  const session = replica.session();
+  await session.put('offer', 'tea', { ttlMs: 1_000 });
+  const { expires } = await session.get('offer');
+  const call = await caller((await running(['console', '--at', at])).first.console);
+  const { stored } = await call('key', { at: 's', key: 'offer' });
+  await call('put', { at: 's', key: 'offer', text: 'coffee', over: stored.stamp });
+  const after = await session.get('offer');
+  expect([stored.expires, after.value]).toEqual(['logical', 'coffee']);
+  // The put itself is a tick of the clock.
+  expect(Math.abs(after.expires - expires)).toBeLessThanOrEqual(1);
 });
 
 test('a stopped replica keeps its data, its ports and its cut links, and Ctrl-C removes the data', async () => {

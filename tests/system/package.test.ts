@@ -67,7 +67,9 @@ test('every shipped module is reachable from an entry point', () => {
       if (shipped.includes(next)) reached.add(next);
   }
   const page = ['html', 'js', 'css', 'svg'].map((type) => `dist/src/bin/console.${type}`);
-  expect([...reached, ...page, 'dist/src/bin/LICENSES.txt'].sort()).toEqual(shipped.toSorted());
+  expect([...reached, ...page, 'dist/src/bin/console-editor.js', 'dist/src/bin/LICENSES.txt'].sort()).toEqual(
+    shipped.toSorted(),
+  );
 });
 
 test('every module and declaration file that is imported is shipped', () => {

@@ -13,15 +13,29 @@ const IS = {
   list: (value: unknown) => Array.isArray(value) && value.every((one) => typeof one === 'string'),
 };
 
-const FIELDS: { readonly [Name in CallName]: Readonly<Record<keyof RequestOf<Name>, keyof typeof IS>> } = {
+/** A field with `?` may be absent. */
+type FieldType = keyof typeof IS | `${keyof typeof IS}?`;
+
+const LISTING = { at: 'string', prefix: 'string', from: 'string', folders: 'boolean', reverse: 'boolean?' } as const;
+
+const FIELDS: { readonly [Name in CallName]: Readonly<Record<keyof RequestOf<Name>, FieldType>> } = {
   cluster: {},
-  keys: { at: 'string', prefix: 'string', from: 'string', folders: 'boolean' },
+  keys: LISTING,
+  previousKeys: LISTING,
+  keyCount: { at: 'string', prefix: 'string', isFull: 'boolean' },
+  download: { at: 'string', key: 'string' },
   key: { at: 'string', key: 'string' },
   history: { at: 'string', key: 'string', from: 'string' },
   copies: { key: 'string' },
-  put: { at: 'string', key: 'string', text: 'string', over: 'string' },
+  put: { at: 'string', key: 'string', text: 'string', isBase64: 'boolean?', ttlMs: 'count?', over: 'string' },
+  increment: { at: 'string', key: 'string', by: 'string' },
+  setMember: { at: 'string', key: 'string', member: 'string', isMember: 'boolean' },
   delete: { at: 'string', key: 'string', over: 'string' },
   conflicts: { at: 'string', prefix: 'string', from: 'string' },
+  conflictCount: { at: 'string', prefix: 'string' },
+  conflictTotal: {},
+  restoreAll: { at: 'string', prefix: 'string', count: 'count' },
+  dismissAll: { at: 'string', prefix: 'string', count: 'count' },
   restore: { at: 'string', key: 'string', stamp: 'string', over: 'string' },
   dismiss: { at: 'string', key: 'string', stamp: 'string' },
   tree: { path: 'string', from: 'string' },
@@ -30,6 +44,7 @@ const FIELDS: { readonly [Name in CallName]: Readonly<Record<keyof RequestOf<Nam
   databases: {},
   sqlRefusal: { database: 'string' },
   sql: { database: 'string', text: 'string', mayWrite: 'boolean' },
+  sqlCsv: { database: 'string', text: 'string' },
   sites: { filter: 'string', offset: 'count' },
   setLinks: { id: 'string', peers: 'list', isCut: 'boolean' },
   setRunning: { id: 'string', isRunning: 'boolean' },
@@ -41,8 +56,10 @@ export function isCallName(name: string): name is CallName {
 
 /** Checks the fields of a request, and answers it. */
 export function answer(answers: Answers, name: CallName, request: object, signal: AbortSignal): Promise<unknown> {
-  for (const [field, type] of Object.entries<keyof typeof IS>(FIELDS[name])) {
-    if (!IS[type](Reflect.get(request, field))) throw new BaristaError('ERR_OPTION', `${field} must be a ${type}`);
+  for (const [field, declared] of Object.entries<FieldType>(FIELDS[name])) {
+    const [type, value] = [declared.replace('?', '') as keyof typeof IS, Reflect.get(request, field)];
+    if (value === undefined && type !== declared) continue;
+    if (!IS[type](value)) throw new BaristaError('ERR_OPTION', `${field} must be a ${type}`);
   }
   return answers[name](request as never, signal);
 }

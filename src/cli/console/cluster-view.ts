@@ -1,16 +1,15 @@
 import { formatAddress } from '../../base/address.js';
-import { adviceOf } from '../../base/errors.js';
 import { compareIds, incarnationOf, replicaIdOf } from '../../base/ids.js';
 import type { ClusterView, LinkState, LinkView, ReplicaFacts, ReplicaView, UserView } from '../../console/calls.js';
 import { spanOf } from '../../kv/core/clock-notices.js';
 import { retiredPeersOf } from '../../kv/core/membership/retired-peers.js';
-import type { LinkStatus, Status } from '../../kv/core/messages/admin.js';
+import { CATCHING_UP, type LinkStatus, STRANDED_AT, type Status } from '../../kv/core/messages/admin.js';
 import { formatProgress } from '../kv/client-format.js';
+import { failureOf, generalAdvice } from './failure.js';
 import { groupView } from './group-view.js';
 import type { LagMeter } from './lag.js';
 import type { Probe, Reading } from './probe.js';
 import type { Sandbox } from './sandbox.js';
-import { failureOf } from './views.js';
 
 /** Of the two ends of a link, the state that comes later here is shown. */
 const SEVERITY: readonly LinkState[] = ['unknown', 'up', 'syncing', 'deferred', 'failing', 'cut'];
@@ -22,7 +21,7 @@ export async function clusterView(
   probes: readonly Probe[],
   lag: LagMeter,
   sandbox: Sandbox | null,
-): Promise<Pick<ClusterView, 'replicas' | 'links' | 'group' | 'user'>> {
+): Promise<Pick<ClusterView, 'replicas' | 'lacking' | 'links' | 'group' | 'user'>> {
   const group = await groupView(probes);
   const up = probes.filter(({ state }) => state === 'up');
   const awaited = new Set<string>(up.flatMap(({ reading }) => reading?.status.waitsFor.map(replicaIdOf) ?? []));
@@ -42,7 +41,26 @@ export async function clusterView(
       isLocal: sandbox?.has(id) === true,
     };
   });
-  return { replicas, links: linksOf(probes, sandbox), group, user: userOf(up[0] ?? probes[0]) };
+  const lacking = lackingAmong(probes, new Set(replicas.flatMap(({ id, state }) => (state === 'up' ? [id] : []))));
+  return { replicas, lacking, links: linksOf(probes, sandbox), group, user: userOf(up[0] ?? probes[0]) };
+}
+
+/** Returns the replicas that are not known to have every write, apart from those whose lag shows it. */
+function lackingAmong(probes: readonly Probe[], up: ReadonlySet<string>): readonly string[] {
+  const statuses = probes.flatMap(({ id, reading }) => (up.has(id) && reading !== null ? [reading.status] : []));
+  const followed = new Set(probes.flatMap(({ id, address }) => [id, formatAddress(address)]));
+  const isIncomplete = (notice: string): boolean => notice.includes(STRANDED_AT) || notice.includes(CATCHING_UP);
+  const lacks = ({ id, reading }: Probe): boolean => {
+    if (reading === null) return true;
+    const { seen, notices = [] } = reading.status;
+    return up.has(id) ? notices.some(isIncomplete) : statuses.some((other) => !seen.dominates(other.seen));
+  };
+  // A member may have no link that leads the console to it.
+  const awaited = statuses.flatMap(({ seen, stable, waitsFor, unmet }) => [
+    ...unmet,
+    ...([...seen.entries()].some(([, time]) => time > stable) ? waitsFor.map(replicaIdOf) : []),
+  ]);
+  return [...new Set([...probes.filter(lacks).map(({ id }) => id), ...awaited.filter((id) => !followed.has(id))])];
 }
 
 /** The links of a replica, except those to retired peers. */
@@ -100,7 +118,7 @@ function endOf(id: string, { peer, lastError, drift, progress }: LinkStatus): Pi
     };
   }
   if (lastError !== null) {
-    return { state: 'failing', note: `${id} cannot pull from ${peer}: ${lastError}. ${adviceOf(lastError)}` };
+    return { state: 'failing', note: `${id} cannot pull from ${peer}: ${lastError}. ${generalAdvice(lastError)}` };
   }
   return progress === null ? { state: 'up' } : { state: 'syncing', note: `${id} has ${formatProgress(progress)}` };
 }

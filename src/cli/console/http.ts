@@ -6,7 +6,7 @@ import type { AddressInfo } from 'node:net';
 import { BaristaError, messageOf, toBaristaError } from '../../base/errors.js';
 import { OriginPolicy } from '../../server/web/origins.js';
 import { type Answers, answer, isCallName } from './answers.js';
-import { failureOf } from './views.js';
+import { failureOf } from './failure.js';
 
 /** True if scripts/bundle.mjs has bundled the command line into a few files. */
 declare const IS_BUNDLED: true | undefined;
@@ -23,6 +23,7 @@ const BROWSERS_MAX = 64;
 const FILES: Readonly<Record<string, readonly [name: string, type: string]>> = {
   '/': ['console.html', 'text/html; charset=utf-8'],
   '/console.js': ['console.js', 'text/javascript; charset=utf-8'],
+  '/console-editor.js': ['console-editor.js', 'text/javascript; charset=utf-8'],
   '/console.css': ['console.css', 'text/css; charset=utf-8'],
   '/console.svg': ['console.svg', 'image/svg+xml'],
 };

@@ -121,6 +121,12 @@ export class Probe {
     return refusalOfUser(needs, { kind: 'user', name: user }, { grantsOf: () => grants })?.message ?? null;
   }
 
+  /** Asks for the accept time that the replica's clock shows. The earliest version does not report it. */
+  async acceptTime(): Promise<number | undefined> {
+    const request = { needs: new VersionVector(), budgetMs: 0 };
+    return (await promised<HoldsReply>((done) => this.#polled.holds(request, this.timeoutMs, done))).now;
+  }
+
   close(): void {
     this.connection.close();
     this.#polled.close();
@@ -153,8 +159,7 @@ export class Probe {
       return clocks.agreed === null ? aheadOfConsole(clocks.own) : clocks.own - clocks.agreed;
     }
     // An earlier version reports no clocks, and keeps its accept time close to the machine's.
-    const request = { needs: new VersionVector(), budgetMs: 0 };
-    const { now } = await promised<HoldsReply>((done) => this.#polled.holds(request, this.timeoutMs, done));
+    const now = await this.acceptTime();
     return now === undefined ? null : aheadOfConsole(millisecondsOf(now));
   }
 }

@@ -1,27 +1,38 @@
 import { createHash } from 'node:crypto';
-import { toBaristaError } from '../../base/errors.js';
-import { compareKeys } from '../../base/ids.js';
-import { endOfPrefix } from '../../base/key-prefix.js';
-import { promised } from '../../base/outcome.js';
-import type { Fate } from '../../client/library.js';
-import { positionOf } from '../../client/session/scan-range.js';
-import { type Copy, type HistoryRow, type KeyRow, PAGE_ROWS, type Page, type RequestOf } from '../../console/calls.js';
-import type { ScanReply } from '../../kv/core/messages/read.js';
+import { BaristaError, toBaristaError } from '../../base/errors.js';
+import { quoted } from '../../base/printable.js';
+import type { Fate, Operation, SetOperation } from '../../client/library.js';
+import { type Copy, type HistoryRow, PAGE_ROWS, type Page } from '../../console/calls.js';
+import { isCounter } from '../../console/value-kind.js';
+import type { FoundValue } from '../../kv/core/messages/read.js';
 import { nameStamp } from '../../kv/core/write.js';
+import { integerOf, membersOf } from '../../kv/machine/kv-folding.js';
 import { needsOf } from '../../server/access/needs.js';
 import type { Answers } from './answers.js';
 import type { ClusterWatch } from './cluster-watch.js';
+import { countKeys, keysPage, previousPage } from './key-list.js';
 import type { Probe } from './probe.js';
-import { checkUnchanged, readHistory, readKey, refusalToWrite, served, stampIn, write } from './store-calls.js';
-import { authoredView, SHOWN_BYTES, storedView } from './views.js';
+import {
+  changed,
+  checkUnchanged,
+  readHistory,
+  readKey,
+  refusalToWrite,
+  stampIn,
+  ttlLeftMs,
+  write,
+} from './store-calls.js';
+import { aroundDifference, authoredView, SHOWN_BYTES, storedView } from './views.js';
 
-/** The maximum number of requests for one page of keys. Long runs of deleted keys make the page shorter. */
-const SCANS_MAX = 4 * PAGE_ROWS;
+type Reads = 'keys' | 'previousKeys' | 'keyCount' | 'key' | 'download' | 'history' | 'copies';
 
 /** Answers the Keys page. */
-export function storeAnswers(watch: ClusterWatch): Answers<'keys' | 'key' | 'history' | 'copies' | 'put' | 'delete'> {
+export function storeAnswers(watch: ClusterWatch): Answers<Reads | 'put' | 'increment' | 'setMember' | 'delete'> {
   return {
     keys: async (request, signal) => keysPage(watch.at(request.at), request, signal),
+    previousKeys: async (request, signal) => previousPage(watch.at(request.at), request, signal),
+    keyCount: async ({ at, prefix, isFull }, signal) => countKeys(watch.at(at), prefix, isFull, signal),
+    download: async ({ at, key }) => Buffer.from(await presentValue(watch.at(at), key)).toString('base64'),
     async key({ at, key }) {
       const probe = watch.at(at);
       const refusal = refusalToWrite(probe, key);
@@ -31,10 +42,27 @@ export function storeAnswers(watch: ClusterWatch): Answers<'keys' | 'key' | 'his
     },
     history: async ({ at, key, from }) => historyPage(watch.at(at), key, from),
     copies: ({ key }) => copiesOf(watch.probes, key),
-    async put({ at, key, text, over }) {
-      await checkUnchanged(watch.at(at), key, over);
-      await write(watch.at(at), (session) => session.put(key, Buffer.from(text)));
+    async put({ at, key, text, isBase64, ttlMs: given, over }) {
+      const probe = watch.at(at);
+      const found = await checkUnchanged(probe, key, over);
+      const ttlMs = given ?? (found && (await ttlLeftMs(probe, found)));
+      const value = Buffer.from(text, isBase64 === true ? 'base64' : 'utf8');
+      await write(probe, (session) => session.put(key, value, ttlMs ? { ttlMs } : {}));
       return null;
+    },
+    async increment({ at, key, by }) {
+      if (!isCounter(by)) throw new BaristaError('ERR_OPTION', `${quoted(by)} is not an integer`);
+      const before = integerOf(await presentValue(watch.at(at), key));
+      if (before === null) throw changed(`${quoted(key)} is no longer a counter`);
+      if (!Number.isSafeInteger(before + Number(by)))
+        throw new BaristaError('ERR_OPTION', 'the counter would be beyond ±9,007,199,254,740,991');
+      return apply(watch.at(at), key, { kind: 'increment', by: Number(by) });
+    },
+    async setMember({ at, key, member, isMember }) {
+      const members = membersOf(await presentValue(watch.at(at), key));
+      if (members === null) throw changed(`${quoted(key)} is no longer a set`);
+      if (members.has(member) === isMember) return null;
+      return apply(watch.at(at), key, { kind: isMember ? 'setAdd' : 'setRemove', member });
     },
     async delete({ at, key, over }) {
       await checkUnchanged(watch.at(at), key, over);
@@ -44,31 +72,20 @@ export function storeAnswers(watch: ClusterWatch): Answers<'keys' | 'key' | 'his
   };
 }
 
-/** Skips a folder with one request, however many keys it has. */
-async function keysPage(probe: Probe, request: RequestOf<'keys'>, signal: AbortSignal): Promise<Page<KeyRow>> {
-  const { prefix, folders } = request;
-  const rows: KeyRow[] = [];
-  let [from, after]: [string, string | null] = [request.from, null];
-  for (let scans = 0; scans < SCANS_MAX && !signal.aborted; scans++) {
-    const { range } = positionOf({ prefix, from });
-    const scan = { range, after, reverse: false, entriesMax: PAGE_ROWS + 1, hold: false, snapshot: null, needs: null };
-    const { entries, upTo } = served(
-      await promised<ScanReply<Uint8Array>>((done) => probe.connection.scan(scan, probe.timeoutMs, done)),
-    );
-    for (const entry of entries) {
-      if (compareKeys(entry.key, from) < 0) continue;
-      if (rows.length === PAGE_ROWS) return { rows, next: entry.key };
-      const folder = folders ? entry.key.slice(0, entry.key.indexOf('/', prefix.length) + 1) : '';
-      if (folder === '') rows.push({ key: entry.key, stored: storedView(entry, probe.clock, SHOWN_BYTES.row) });
-      else {
-        rows.push({ key: folder, stored: null });
-        from = endOfPrefix(folder) ?? from;
-      }
-    }
-    if (upTo === null) return { rows, next: null };
-    after = compareKeys(upTo, from) < 0 ? null : upTo;
-  }
-  return { rows, next: after ?? from };
+async function presentValue(probe: Probe, key: string): Promise<Uint8Array> {
+  const found = await readKey(probe, key);
+  if (found === null) throw changed(`${quoted(key)} was deleted, or has expired`);
+  return found.value;
+}
+
+/** Writes an operation that combines with concurrent ones, and keeps the expiry. A replica accepts it even if it does not apply. */
+async function apply(probe: Probe, key: string, operation: Operation<Uint8Array> | SetOperation): Promise<null> {
+  const written = await write(probe, (session) => session.write(key, operation));
+  // The write has succeeded, so a failure to look it up must not invite a second one.
+  const fate = await written.effect().catch(() => null);
+  if (fate?.kind !== 'no-effect') return null;
+  const advice = 'The value has changed meanwhile, or would be too large. Check it, and try again.';
+  throw new BaristaError('ERR_CONFLICT', `the write to ${quoted(key)} had no effect`, { advice });
 }
 
 async function historyPage(probe: Probe, key: string, from: string): Promise<Page<HistoryRow>> {
@@ -96,23 +113,30 @@ function outcomeOf(fate: Fate): Pick<HistoryRow, 'fate' | 'stands'> {
   return fate.kind === 'stands' ? { fate: 'in effect', stands: true } : { fate: fate.kind, stands: false };
 }
 
-/** Reads a key at every replica. Values are compared whole, although only their beginning is shown. */
+/** Reads a key at every replica. Values are compared whole, although only a part may be shown. */
 async function copiesOf(probes: readonly Probe[], key: string): Promise<readonly Copy[]> {
-  const read = async (probe: Probe): Promise<readonly [string, Omit<Copy, 'replicas'>]> => {
+  type Read = { readonly probe: Probe; readonly found: FoundValue<Uint8Array> | null; readonly failure: string | null };
+  const read = async (probe: Probe): Promise<Read> => {
     try {
       if (probe.error !== null) throw probe.error;
-      const found = await readKey(probe, key);
-      const identity = found === null ? 'absent' : createHash('sha256').update(found.value).digest('hex');
-      return [identity, { stored: found && storedView(found, probe.clock, SHOWN_BYTES.beside), failure: null }];
+      return { probe, found: await readKey(probe, key), failure: null };
     } catch (thrown) {
-      const { code } = toBaristaError(thrown);
-      return [code, { stored: null, failure: code }];
+      return { probe, found: null, failure: toBaristaError(thrown).code };
     }
   };
-  const copies = new Map<string, Copy>();
-  for (const [at, [identity, copy]] of (await Promise.all(probes.map(read))).entries()) {
+  const copies = new Map<string, Read & { readonly replicas: readonly string[] }>();
+  for (const copy of await Promise.all(probes.map(read))) {
+    const { probe, found, failure } = copy;
+    const identity = failure ?? (found === null ? 'absent' : createHash('sha256').update(found.value).digest('hex'));
     const known = copies.get(identity) ?? { replicas: [], ...copy };
-    copies.set(identity, { ...known, replicas: [...known.replicas, probes[at]?.id ?? ''] });
+    copies.set(identity, { ...known, replicas: [...known.replicas, probe.id] });
   }
-  return [...copies.values()].sort((a, b) => Number(a.failure !== null) - Number(b.failure !== null));
+  const shown = aroundDifference([...copies.values()].map(({ found }) => found?.value));
+  return [...copies.values()]
+    .map(({ replicas, probe, found, failure }) => ({
+      replicas,
+      stored: found && storedView(found, probe.clock, shown),
+      failure,
+    }))
+    .sort((a, b) => Number(a.failure !== null) - Number(b.failure !== null));
 }

@@ -1,15 +1,16 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { formatCount } from '../../base/printable.js';
-import type { ClusterView, ReplicaView } from '../calls.js';
-import { Badge, Problem, Scrolling, Table, Tile, useReplica } from './controls.jsx';
+import type { ClusterView, ReplicaView, ReplyOf } from '../calls.js';
+import { Badge, Problem, Scrolling, Table, Tile } from './controls.jsx';
 import { duration, plural, some, visible } from './format.js';
-import { driftOf, healthOf, lagOf, rolesOf } from './health.js';
+import { driftOf, healthOf, needsAttention, replicationOf, rolesOf } from './health.js';
 import { Picture } from './picture.jsx';
 import { Plots, type Sample } from './plots.jsx';
+import { PutDialog } from './put-dialog.jsx';
 import { ReplicaPanel } from './replica-panel.jsx';
 import { linkTo } from './route.js';
-import { call, useAction, usePolled } from './server.js';
+import { call, type Polled, useAction, usePolled } from './server.js';
 
 const WORST_FIRST = ['bad', 'off', 'warn', 'good'];
 
@@ -22,12 +23,14 @@ export function ClusterPage({
 }): VNode {
   const { replicas } = cluster;
   const [selected, select] = useState<string | null>(null);
+  const [writing, setWriting] = useState<ReplicaView | null>(null);
   const action = useAction();
+  const conflicts = usePolled('conflictTotal', {});
   const shown = replicas.find(({ id }) => id === selected) ?? replicas[0];
   return (
     <>
-      <Summary cluster={cluster} />
-      {replicas.length > 1 && replicas.some(({ isLocal }) => isLocal) && <Tour replicas={replicas} />}
+      <Summary cluster={cluster} conflicts={conflicts} />
+      {replicas.length > 1 && replicas.some(({ isLocal }) => isLocal) && <Tour />}
       <Problem failure={action.failure} />
       <div class="stage">
         <section class="card" aria-label="Replicas and links">
@@ -40,8 +43,11 @@ export function ClusterPage({
             }
           />
         </section>
-        {shown && <ReplicaPanel key={shown.id} cluster={cluster} replica={shown} />}
+        {shown && <ReplicaPanel key={shown.id} cluster={cluster} replica={shown} onWrite={() => setWriting(shown)} />}
       </div>
+      {writing && (
+        <PutDialog at={writing.id} initialKey={writing.isLocal ? 'table-4' : ''} onClose={() => setWriting(null)} />
+      )}
       <Notices cluster={cluster} />
       <Plots samples={samples} />
       <Replicas replicas={replicas} />
@@ -49,22 +55,32 @@ export function ClusterPage({
   );
 }
 
-function Summary({ cluster: { replicas, links, group } }: { readonly cluster: ClusterView }): VNode {
+type Conflicts = Polled<ReplyOf<'conflictTotal'>>;
+
+function Summary({ cluster, conflicts }: { readonly cluster: ClusterView; readonly conflicts: Conflicts }): VNode {
+  const { replicas, links, group, omitted } = cluster;
   const up = replicas.filter(({ state }) => state === 'up');
   const working = links.filter(({ state }) => state === 'up' || state === 'syncing').length;
-  const [lag, primary] = [lagOf(replicas), replicas.find(({ isPrimary }) => isPrimary)];
+  const [[tone, replication], primary] = [replicationOf(cluster), replicas.find(({ isPrimary }) => isPrimary)];
   const devices = up.flatMap(({ facts }) => facts?.devices ?? []);
+  const troubled = up.filter(needsAttention).length;
+  const ids = new Set(up.map(({ id }) => id));
+  // A peer notices a stopped replica only at its next pull, and a replica that has never responded has no link yet.
+  const isInDoubt = links.some(({ a, b }) => !ids.has(a) || !ids.has(b)) || unfollowedOf(cluster).length > 0;
+  const isWhole = troubled === 0 && omitted === 0 && unfollowedOf(cluster).length === 0;
   return (
     <dl class="tiles">
-      <Tile name="Replicas" tone={up.length === replicas.length ? 'good' : 'bad'}>
+      <Tile name="Replicas" tone={up.length < replicas.length ? 'bad' : isWhole ? 'good' : 'warn'}>
         {up.length} of {replicas.length} up
+        {troubled > 0 && up.length === replicas.length && `, ${troubled} with notices`}
       </Tile>
-      <Tile name="Links" tone={working === links.length ? 'good' : 'bad'}>
+      <Tile name="Links" tone={working < links.length ? 'bad' : isInDoubt ? 'warn' : 'good'}>
         {formatCount(working)} of {formatCount(links.length)} up
       </Tile>
-      <Tile name="Replication" tone={up.length === 0 ? 'off' : lag === 0 ? 'good' : 'warn'}>
-        {up.length === 0 ? 'unknown' : lag === 0 ? 'in sync' : `${duration(lag)} behind`}
+      <Tile name="Replication" tone={tone}>
+        {replication}
       </Tile>
+      <ConflictsTile conflicts={conflicts} isSettled={tone === 'good' && up.length === replicas.length} />
       {group && (
         <Tile name="Group leader" tone={group.leader === null ? 'bad' : undefined}>
           {visible(group.leader ?? 'none')}
@@ -80,9 +96,29 @@ function Summary({ cluster: { replicas, links, group } }: { readonly cluster: Cl
   );
 }
 
-function Tour({ replicas }: { readonly replicas: readonly ReplicaView[] }): VNode {
-  const { reply } = usePolled('conflicts', { at: useReplica(replicas, undefined), prefix: '', from: '' });
-  const conflicts = reply?.rows.length ?? 0;
+function unfollowedOf({ lacking, replicas }: ClusterView): readonly string[] {
+  return lacking.filter((name) => !replicas.some(({ id }) => id === name));
+}
+
+/** Unless the replicas are settled, writes that have not met yet may still conflict. */
+function ConflictsTile(props: { readonly conflicts: Conflicts; readonly isSettled: boolean }): VNode {
+  const { reply, failure, isOverdue } = props.conflicts;
+  if (reply === undefined || failure !== undefined) {
+    return (
+      <Tile name="Conflicts" tone="off">
+        <span title={failure?.message}>{failure ? 'unknown' : 'counting…'}</span>
+      </Tile>
+    );
+  }
+  const { count, at } = reply;
+  return (
+    <Tile name="Conflicts" tone={count > 0 ? 'warn' : props.isSettled && !isOverdue ? 'good' : undefined}>
+      {count === 0 ? 'none' : <a href={linkTo('conflicts', { at })}>{formatCount(count)} open</a>}
+    </Tile>
+  );
+}
+
+function Tour(): VNode {
   return (
     <ol class="tour" aria-label="Try a partition">
       <li>
@@ -95,20 +131,16 @@ function Tour({ replicas }: { readonly replicas: readonly ReplicaView[] }): VNod
         <b>Reconnect</b> it, and watch it sync.
       </li>
       <li>
-        Resolve the <a href={linkTo('conflicts')}>conflict</a>.{' '}
-        {conflicts > 0 && (
-          <Badge tone="warn">
-            {conflicts}
-            {reply?.next ? '+' : ''} open
-          </Badge>
-        )}
+        Resolve the <a href={linkTo('conflicts')}>conflict</a>.
       </li>
     </ol>
   );
 }
 
 /** A notice that many replicas share appears once. */
-function Notices({ cluster: { replicas, group, omitted } }: { readonly cluster: ClusterView }): VNode | null {
+function Notices({ cluster }: { readonly cluster: ClusterView }): VNode | null {
+  const { replicas, group, omitted } = cluster;
+  const unfollowed = omitted > 0 ? [] : unfollowedOf(cluster);
   const sources = new Map<string, string[]>();
   for (const { id, state, facts, failure } of replicas) {
     const texts = failure ? [`${failure.message}. ${failure.advice}`] : state === 'up' ? (facts?.notices ?? []) : [];
@@ -116,6 +148,7 @@ function Notices({ cluster: { replicas, group, omitted } }: { readonly cluster: 
   }
   const notices = [
     ...(omitted > 0 ? [['Console', `it is at its limit, and omits ${plural(omitted, 'replica')}`]] : []),
+    ...(unfollowed.length > 0 ? [['Console', `it has no status of ${some(unfollowed)}, which may lack writes`]] : []),
     ...(group?.notices ?? []).map((text) => ['Group', text]),
     ...[...sources].map(([text, ids]) => [`${ids.length === 1 ? 'Replica' : 'Replicas'} ${some(ids)}`, text]),
   ];

@@ -1,22 +1,12 @@
 import type { VNode } from 'preact';
 import { useRef, useState } from 'preact/hooks';
 import type { Authored, ConflictRow, Failure, ValueView } from '../calls.js';
-import {
-  Badge,
-  Button,
-  Dialog,
-  Empty,
-  Loaded,
-  Pager,
-  ParamField,
-  Refusal,
-  ReplicaField,
-  Scrolling,
-  usePaging,
-  useReplica,
-} from './controls.jsx';
-import { moment, plural, visible } from './format.js';
+import { AllConflicts } from './all-conflicts.jsx';
+import { Badge, Button, Empty, Loaded, ParamField, Refusal, ReplicaField, Scrolling, useReplica } from './controls.jsx';
+import { Dialog } from './dialog.jsx';
+import { moment, plural, spelled, visible } from './format.js';
 import { type PageProps, Readable } from './keys-page.jsx';
+import { Pager, pagingOf } from './paging.jsx';
 import { linkTo } from './route.js';
 import { call, usePolled } from './server.js';
 import { Preview, Value } from './value.jsx';
@@ -39,7 +29,7 @@ const idOf = ({ key, loser }: ConflictRow): string => `${loser.stamp} ${key}`;
 export function ConflictsPage({ cluster, params }: PageProps): VNode {
   const { prefix = '' } = params;
   const at = useReplica(cluster.replicas, params['at']);
-  const paging = usePaging(`${at} ${prefix}`);
+  const paging = pagingOf(params);
   const page = usePolled('conflicts', { at, prefix, from: paging.from });
   const [ids, setIds] = useState<readonly string[]>([]);
   const [resolution, setResolution] = useState<Resolution | null>(null);
@@ -66,6 +56,7 @@ export function ConflictsPage({ cluster, params }: PageProps): VNode {
         <ReplicaField replicas={cluster.replicas} at={at} />
       </div>
       <Readable cluster={cluster} page="conflicts" />
+      <AllConflicts key={`${at} ${prefix}`} at={at} prefix={prefix} />
       <Loaded from={page}>
         {({ rows, next }) => (
           <>
@@ -99,7 +90,7 @@ export function ConflictsPage({ cluster, params }: PageProps): VNode {
                   <div class="row">
                     <input
                       type="checkbox"
-                      aria-label={`Select ${visible(key)}`}
+                      aria-label={`Select ${spelled(key)}`}
                       checked={ids.includes(id)}
                       disabled={refusal !== null}
                       onChange={toggle}
@@ -107,7 +98,7 @@ export function ConflictsPage({ cluster, params }: PageProps): VNode {
                     <div class="grow">
                       <h2>
                         <a class="name" href={linkTo('keys', { key, at })}>
-                          {visible(key)}
+                          {spelled(key)}
                         </a>
                       </h2>
                       <p class="hint">{RULES[rule]}</p>
@@ -187,7 +178,7 @@ function ResolveDialog({ verb, at, rows, onClose }: Resolution & { readonly onCl
         <ul class="changes">
           {rows.map((row) => (
             <li key={idOf(row)}>
-              <span class="name">{visible(row.key)}</span>
+              <span class="name">{spelled(row.key)}</span>
               <span class="hint">
                 {verb === 'Restore' ? 'Apply' : 'Discard'} {row.loser.operation}
               </span>

@@ -1,9 +1,9 @@
 import type { ComponentChildren, VNode } from 'preact';
-import { useId, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { Failure, ReplicaView } from '../calls.js';
 import { moment, visible } from './format.js';
 import { setParams } from './route.js';
-import { type Polled, useAction } from './server.js';
+import type { Polled } from './server.js';
 
 /** Each tone has its own shape, so that no meaning depends on colour. */
 export type Tone = 'good' | 'warn' | 'bad' | 'off';
@@ -100,16 +100,20 @@ export function Button(
     readonly onClick: () => void;
     readonly kind?: 'primary' | 'danger';
     readonly refusal?: string | null | undefined;
+    /** Distinguishes buttons with the same text. */
+    readonly label?: string;
   },
 ): VNode {
-  const { onClick, kind, refusal, children } = props;
+  const { onClick, kind, refusal, label, children } = props;
   return (
     <button
       type="button"
       class={kind}
+      aria-label={label}
       aria-disabled={!!refusal}
       title={refusal ?? undefined}
-      onClick={() => refusal || onClick()}
+      // The second click of a double click could land on the answer to a question that the first has opened.
+      onClick={({ detail }) => refusal || (kind === 'danger' && detail > 1) || onClick()}
     >
       {children}
     </button>
@@ -154,41 +158,7 @@ export function Scrolling({ name, children }: Parent & { readonly name: string }
   );
 }
 
-export interface Paging {
-  readonly from: string;
-  readonly trail: readonly string[];
-  go(trail: readonly string[]): void;
-}
-
-/** Remembers where each page of a list begins. Another `list` starts at its first page. */
-export function usePaging(list: string): Paging {
-  const [state, setState] = useState({ list, trail: [] as readonly string[] });
-  const trail = state.list === list ? state.trail : [];
-  return { from: trail.at(-1) ?? '', trail, go: (trail) => setState({ list, trail }) };
-}
-
-export function Pager({
-  paging: { trail, go },
-  next,
-}: {
-  readonly paging: Paging;
-  readonly next: string | null;
-}): VNode | null {
-  if (trail.length === 0 && next === null) return null;
-  return (
-    <div class="row pager">
-      <Button onClick={() => go(trail.slice(0, -1))} refusal={trail.length === 0 ? 'this is the first page' : null}>
-        Previous
-      </Button>
-      <span>Page {trail.length + 1}</span>
-      <Button onClick={() => go([...trail, next ?? ''])} refusal={next === null ? 'this is the last page' : null}>
-        Next
-      </Button>
-    </div>
-  );
-}
-
-/** A text field for a parameter of the page. */
+/** A text field for a parameter of the page. A change returns its list to the first page. */
 export function ParamField(props: { readonly label: string; readonly name: string; readonly value: string }): VNode {
   const input = useRef<HTMLInputElement>(null);
   // The route follows the field with a delay, and must not undo what was typed meanwhile.
@@ -202,7 +172,7 @@ export function ParamField(props: { readonly label: string; readonly name: strin
         ref={input}
         spellcheck={false}
         autocapitalize="off"
-        onInput={({ currentTarget }) => setParams({ [props.name]: currentTarget.value })}
+        onInput={({ currentTarget }) => setParams({ [props.name]: currentTarget.value, from: '', page: '' })}
       />
     </label>
   );
@@ -234,56 +204,6 @@ export function ReplicaField({
         ))}
       </select>
     </label>
-  );
-}
-
-/** Asks before an action, and stays open if the action fails. */
-export function Dialog(
-  props: Parent & {
-    readonly title: string;
-    readonly verb: string;
-    readonly kind?: 'primary' | 'danger';
-    readonly refusal?: string | null | undefined;
-    readonly action: () => Promise<unknown>;
-    readonly onClose: () => void;
-  },
-): VNode {
-  const { title, verb, kind = 'danger', refusal, action, onClose, children } = props;
-  const dialog = useRef<HTMLDialogElement>(null);
-  const { isBusy, failure, run } = useAction();
-  const id = useId();
-  useLayoutEffect(() => dialog.current?.showModal(), []);
-  // The `close` event comes later, when the user may have opened the next dialog. So the owner is told at once.
-  const close = (): void => {
-    if (!dialog.current?.isConnected) return;
-    dialog.current.close();
-    onClose();
-  };
-  const cancel = (event: Event): void => {
-    event.preventDefault();
-    // While the action runs, closing would hide its outcome, but not stop it.
-    if (!isBusy) close();
-  };
-  return (
-    <dialog ref={dialog} aria-labelledby={id} onClose={close} onCancel={cancel}>
-      <div class="stack">
-        <h2 id={id}>{title}</h2>
-        {children}
-        <Problem failure={failure} />
-        <div class="row end">
-          <Button onClick={close} refusal={isBusy ? 'the action is in progress' : null}>
-            Cancel
-          </Button>
-          <Button
-            kind={kind}
-            refusal={isBusy ? 'the action is in progress' : refusal}
-            onClick={() => run(() => action().then(close))}
-          >
-            {verb}
-          </Button>
-        </div>
-      </div>
-    </dialog>
   );
 }
 

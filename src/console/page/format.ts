@@ -1,15 +1,27 @@
 import { formatCount, printable } from '../../base/printable.js';
-import type { ValueView } from '../calls.js';
+import type { Stored, ValueView } from '../calls.js';
+import { indented } from './json-layout.js';
 
 /** Characters that are invisible, or that reorder the text around them. */
 const DECEPTIVE = /[\u200b\u200e\u200f\u202a-\u202e\u2066-\u2069\ufeff]/g;
-/** JSON is not indented deeper than this, so that nesting cannot multiply its size. */
-const INDENT_MAX = 16;
-const JSON_TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|\{\s*\}|\[\s*\]|[[\]{},:]|\s+/g;
+/** Other spaces and formatting characters, and the sign for a space. Scripts and emoji need joiners between their letters. */
+const BLANK = /(?![ \u200c\u200d])[\p{Zs}\p{Cf}␣]|(?<!\P{ASCII})[\u200c\u200d]|[\u200c\u200d](?!\P{ASCII})/gu;
 
 /** Escapes what would hide or disguise a part of a key or a name. */
 export function visible(text: string): string {
-  return printable(text).replace(DECEPTIVE, (one) => `\\u${one.charCodeAt(0).toString(16)}`);
+  return printable(text).replace(DECEPTIVE, escaped);
+}
+
+/** Like `visible`, and also shows leading, trailing and repeated spaces, so that different keys look different. */
+export function spelled(text: string): string {
+  return visible(text)
+    .replace(BLANK, escaped)
+    .replace(/ {2,}|^ | $/g, (spaces) => '␣'.repeat(spaces.length));
+}
+
+function escaped(character: string): string {
+  const hex = (character.codePointAt(0) ?? 0).toString(16);
+  return hex.length > 4 ? `\\u{${hex}}` : `\\u${hex.padStart(4, '0')}`;
 }
 
 export function plural(number: number, noun: string): string {
@@ -34,6 +46,10 @@ export function moment(time: number | null): string {
     : new Date(time).toLocaleString([], { dateStyle: 'medium', timeStyle: 'medium' });
 }
 
+export function expiry(expires: NonNullable<Stored['expires']>): string {
+  return expires === 'logical' ? 'by the logical clock' : moment(expires);
+}
+
 /** Lists the first few names. */
 export function some(names: readonly string[], most = 6): string {
   return names.slice(0, most).map(visible).join(', ') + (names.length > most ? ` and ${names.length - most} more` : '');
@@ -42,20 +58,9 @@ export function some(names: readonly string[], most = 6): string {
 /** Lays out a value on several lines. */
 export function layOut({ kind, text, isCut }: ValueView): string {
   if (kind === 'bytes') return text.replace(/../g, '$& ').replace(/(.{47}) /g, '$1\n');
-  const lines = kind === 'text' || kind === 'counter' || isCut ? text : indented(text);
-  return lines.replace(/[^\n\t]+/g, visible);
-}
-
-/** Changes only whitespace. Parsing would round large numbers, and drop repeated fields. */
-function indented(json: string): string {
-  let depth = 0;
-  const line = (change: number): string => {
-    depth += change;
-    return `\n${'  '.repeat(Math.min(depth, INDENT_MAX))}`;
-  };
-  return json.replace(JSON_TOKEN, (token) => {
-    if (token === '{' || token === '[') return token + line(1);
-    if (token === '}' || token === ']') return line(-1) + token;
-    return token === ',' ? token + line(0) : token === ':' ? ': ' : token.trim();
-  });
+  const shown = (lines: string): string => lines.replace(/[^\n\t]+/g, visible);
+  if (isCut) return shown(text);
+  if (kind !== 'text') return shown(indented(text));
+  const body = text.trimEnd();
+  return shown(body) + spelled(text.slice(body.length));
 }

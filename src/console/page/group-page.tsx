@@ -1,9 +1,10 @@
 import type { VNode } from 'preact';
 import { formatCount } from '../../base/printable.js';
-import type { FromGroup, GroupView, NodeRow } from '../calls.js';
-import { Badge, Empty, Loaded, Pager, ParamField, Table, usePaging } from './controls.jsx';
-import { duration, visible } from './format.js';
+import type { FromGroup, GroupView, LockRow, NodeRow } from '../calls.js';
+import { Badge, Empty, Loaded, ParamField, Table } from './controls.jsx';
+import { duration, spelled, visible } from './format.js';
 import { Crumbs, type PageProps } from './keys-page.jsx';
+import { Pager, type Paging, pagingOf } from './paging.jsx';
 import { linkTo } from './route.js';
 import { usePolled } from './server.js';
 import { Sql } from './sql.jsx';
@@ -34,10 +35,10 @@ export function GroupPage({ cluster: { group }, params }: PageProps): VNode {
               </a>
             ))}
           </nav>
-          {tab === 'tree' && <Tree path={path} />}
-          {tab === 'keys' && <Keys prefix={prefix} />}
+          {tab === 'tree' && <Tree path={path} paging={pagingOf(params)} />}
+          {tab === 'keys' && <Keys prefix={prefix} paging={pagingOf(params)} />}
           {tab === 'locks' && <Locks path={path} />}
-          {tab === 'sql' && <Sql />}
+          {tab === 'sql' && <Sql params={params} />}
         </section>
       )}
     </>
@@ -105,8 +106,7 @@ function withoutEndSlash(path: string): string {
 
 const treeLink = (path: string): string => linkTo('group', { path: withoutEndSlash(path) });
 
-function Tree({ path }: { readonly path: string }): VNode {
-  const paging = usePaging(path);
+function Tree({ path, paging }: { readonly path: string; readonly paging: Paging }): VNode {
   const page = usePolled('tree', { path: withoutEndSlash(path), from: paging.from });
   return (
     <>
@@ -132,8 +132,7 @@ function Tree({ path }: { readonly path: string }): VNode {
   );
 }
 
-function Keys({ prefix }: { readonly prefix: string }): VNode {
-  const paging = usePaging(prefix);
+function Keys({ prefix, paging }: { readonly prefix: string; readonly paging: Paging }): VNode {
   const page = usePolled('groupKeys', { prefix, from: paging.from });
   return (
     <>
@@ -169,7 +168,7 @@ function Nodes({
         <tr key={path}>
           <td>
             <a class="name" href={linkOf(path)}>
-              {visible(path)}
+              {spelled(path)}
             </a>
           </td>
           <td class="wide">
@@ -189,35 +188,46 @@ function Nodes({
   );
 }
 
+const LOCK_KINDS: Readonly<Record<LockRow['kind'], readonly [title: string, linkOf: (name: string) => string]>> = {
+  queue: ['Lock or election', treeLink],
+  node: ['Ephemeral node', treeLink],
+  groupKey: ['Expiring group key', (prefix) => linkTo('group', { tab: 'keys', prefix })],
+  key: ['Expiring key', (key) => linkTo('keys', { key })],
+  database: ['SQL write lock', (database) => linkTo('group', { tab: 'sql', database })],
+};
+
 function Locks({ path }: { readonly path: string }): VNode {
-  const locks = usePolled('locks', { path: withoutEndSlash(path) });
+  const locks = usePolled('locks', { path: path || '/' });
   return (
     <>
-      <ParamField label="Below the path" name="path" value={path || '/'} />
+      <ParamField label="Below the path, or with the prefix" name="path" value={path || '/'} />
       <Loaded from={locks}>
-        {({ rows, isCut, isStale }) => (
+        {({ rows, gaps, isStale }) => (
           <>
             <Staleness isStale={isStale} />
-            {isCut && <p class="note warn">This subtree is too large to search completely. Enter a longer path.</p>}
+            {gaps.map((gap) => (
+              <p key={gap} class="note warn">
+                {visible(gap)}
+              </p>
+            ))}
             {rows.length === 0 ? (
-              <Empty title="No locks found">A lock or an election appears here while a session holds it.</Empty>
+              <Empty title="No locks found">
+                Locks, elections, ephemeral nodes, expiring keys and SQL transactions appear here while they are held.
+              </Empty>
             ) : (
-              <Table name="Locks" columns={['Lock', 'Holder (session)', 'Value', '#Fencing token', '#Waiting']}>
-                {rows.map(({ path, holder, value, fencingToken, waiting }) => (
-                  <tr key={path}>
+              <Table name="Locks" columns={['Lock', 'Kind', 'Holder', 'Value', '#Fencing token', '#Waiting']}>
+                {rows.map(({ kind, name, holder, value, fencingToken, waiting }) => (
+                  <tr key={`${kind} ${name}`}>
                     <td>
-                      <a class="name" href={treeLink(path)}>
-                        {visible(path)}
+                      <a class="name" href={LOCK_KINDS[kind][1](name)}>
+                        {spelled(name)}
                       </a>
                     </td>
-                    <td>
-                      <code>{visible(holder)}</code>
-                    </td>
-                    <td class="wide">
-                      <Preview value={value} />
-                    </td>
-                    <td class="number">{fencingToken}</td>
-                    <td class="number">{formatCount(waiting)}</td>
+                    <td>{LOCK_KINDS[kind][0]}</td>
+                    <td>{holder === null ? '–' : <code>{visible(holder)}</code>}</td>
+                    <td class="wide">{value === null ? '–' : <Preview value={value} />}</td>
+                    <td class="number">{fencingToken ?? '–'}</td>
+                    <td class="number">{waiting === null ? '–' : formatCount(waiting)}</td>
                   </tr>
                 ))}
               </Table>

@@ -1,6 +1,6 @@
-import type { LinkState, ReplicaView } from '../calls.js';
+import type { ClusterView, LinkState, ReplicaView } from '../calls.js';
 import type { Tone } from './controls.jsx';
-import { duration } from './format.js';
+import { duration, plural } from './format.js';
 
 /** A clock that is off by less is not reported. */
 const DRIFT_MS_MIN = 1_000;
@@ -40,6 +40,19 @@ export function driftOf({ facts }: ReplicaView): string | null {
 
 export function rolesOf({ isLeader, isPrimary, isAwaited }: ReplicaView): readonly string[] {
   return [...(isLeader ? ['leader'] : []), ...(isPrimary ? ['primary'] : []), ...(isAwaited ? ['waited for'] : [])];
+}
+
+/** True if a replica responds, but has something to report besides lag. */
+export function needsAttention(replica: ReplicaView): boolean {
+  return driftOf(replica) !== null || (replica.facts?.notices.length ?? 0) > 0;
+}
+
+export function replicationOf({ replicas, lacking, omitted }: ClusterView): readonly [Tone, string] {
+  if (!replicas.some(({ state }) => state === 'up')) return ['off', 'unknown'];
+  if (lacking.length > 0) return ['warn', `${plural(lacking.length, 'replica')} may lack writes`];
+  const lag = lagOf(replicas);
+  if (lag > 0) return ['warn', `${duration(lag)} behind`];
+  return omitted > 0 ? ['off', 'unknown'] : ['good', 'in sync'];
 }
 
 export function lagOf(replicas: readonly ReplicaView[]): number {

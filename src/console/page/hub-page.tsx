@@ -1,9 +1,10 @@
 import { Fragment, type VNode } from 'preact';
 import { formatCount } from '../../base/printable.js';
 import { PAGE_ROWS, type SiteRow } from '../calls.js';
-import { Badge, Empty, Loaded, Pager, ParamField, Table, Tile, type Tone, usePaging } from './controls.jsx';
+import { Badge, Empty, Loaded, ParamField, Table, Tile, type Tone } from './controls.jsx';
 import { duration, some, visible } from './format.js';
 import type { PageProps } from './keys-page.jsx';
+import { Pager, pagingOf } from './paging.jsx';
 import { usePolled } from './server.js';
 
 const STATES: Readonly<Record<SiteRow['state'], readonly [Tone, string]>> = {
@@ -18,8 +19,9 @@ function ago(time: number | null): string {
   return time === null ? 'never' : `${duration(Math.max(Date.now() - time, 1_000))} ago`;
 }
 
-export function HubPage({ params: { filter = '' } }: PageProps): VNode {
-  const paging = usePaging(filter);
+export function HubPage({ params }: PageProps): VNode {
+  const { filter = '' } = params;
+  const paging = pagingOf(params);
   const offset = Number(paging.from);
   const sites = usePolled('sites', { filter, offset }, 5_000);
   return (
@@ -36,9 +38,13 @@ export function HubPage({ params: { filter = '' } }: PageProps): VNode {
               <Tile name="Behind" tone={states.behind > 0 ? 'warn' : undefined}>
                 {formatCount(states.behind)}
               </Tile>
-              <Tile name="Never connected">{formatCount(states.never)}</Tile>
+              <Tile name="Never connected" tone={states.never > 0 ? 'warn' : undefined}>
+                {formatCount(states.never)}
+              </Tile>
               <Tile name="Backlog">{formatCount(backlog)}</Tile>
-              <Tile name="Rejected rows">{formatCount(rejected)}</Tile>
+              <Tile name="Rejected rows" tone={rejected > 0 ? 'bad' : undefined}>
+                {formatCount(rejected)}
+              </Tile>
             </dl>
             <section class="card">
               <h2>Sites, worst first ({formatCount(matching)})</h2>

@@ -1,11 +1,15 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import type { Copy, ReplicaView, Stored } from '../calls.js';
-import { Badge, Button, Dialog, Empty, Loaded, Pager, Refusal, ReplicaField, Table, usePaging } from './controls.jsx';
-import { moment, some, visible } from './format.js';
+import { Badge, Button, Empty, Loaded, Problem, Refusal, ReplicaField, Table } from './controls.jsx';
+import { Dialog } from './dialog.jsx';
+import { download, fromBase64 } from './files.js';
+import { expiry, moment, some, spelled, visible } from './format.js';
+import { CounterOperations, SetOperations } from './operations.jsx';
+import { Pager, pagingOf } from './paging.jsx';
 import { PutDialog } from './put-dialog.jsx';
 import { linkTo, type Params } from './route.js';
-import { call, usePolled } from './server.js';
+import { call, useAction, usePolled } from './server.js';
 import { Preview, Value } from './value.jsx';
 
 export function KeyPage(props: {
@@ -23,19 +27,25 @@ export function KeyPage(props: {
   const refusal = current.failure?.message ?? (current.reply ? current.reply.refusal : 'the key is still loading');
   const isAbsent = stored === null && current.reply?.isWriteOnly !== true;
   const close = (): void => setDialog(null);
+  const edit = (): void => setDialog({ verb: 'put', at, stored });
+  const saving = useAction();
+  const save = async (): Promise<void> => download(key, fromBase64(await call('download', { at, key })));
   return (
     <>
       <div class="row toolbar">
         <div class="grow">
-          <a href={linkTo('keys', { ...params, key: '' })}>Back to the list</a>
-          <h2 class="name title" title={visible(key)}>
-            {visible(key)}
+          <a href={linkTo('keys', { ...params, key: '', historyFrom: '', historyPage: '' })}>Back to the list</a>
+          <h2 class="name title" title={spelled(key)}>
+            {spelled(key)}
           </h2>
         </div>
         <ReplicaField replicas={replicas} at={at} />
-        <Button kind="primary" refusal={refusal} onClick={() => setDialog({ verb: 'put', at, stored })}>
-          {isEditable(stored) ? 'Edit' : 'Write'}
+        <Button kind="primary" refusal={refusal} onClick={edit}>
+          {stored === null ? 'Write' : stored.value.kind === 'bytes' ? 'Upload' : 'Edit'}
         </Button>
+        {stored !== null && stored.value.kind !== 'attachment' && (
+          <Button onClick={() => saving.run(save)}>Download</Button>
+        )}
         <Button
           refusal={refusal ?? (isAbsent ? 'the key is absent' : null)}
           onClick={() => setDialog({ verb: 'delete', at, stored })}
@@ -44,6 +54,7 @@ export function KeyPage(props: {
         </Button>
       </div>
       <Refusal reason={current.reply?.refusal} />
+      <Problem failure={saving.failure} />
       <section class="card">
         <h3>Value</h3>
         <Loaded from={current}>
@@ -54,10 +65,17 @@ export function KeyPage(props: {
               </Empty>
             ) : (
               <>
-                <Value value={stored.value} />
+                {stored.value.kind === 'set' && !stored.value.isCut ? (
+                  <SetOperations at={at} name={key} refusal={refusal} json={stored.value.text} />
+                ) : (
+                  <Value value={stored.value} />
+                )}
+                {stored.value.kind === 'counter' && (
+                  <CounterOperations at={at} name={key} refusal={refusal} onSet={edit} />
+                )}
                 <p class="hint">
                   Written at replica {visible(stored.replica)}, {moment(stored.time)}.
-                  {stored.expires !== null && ` Expires ${moment(stored.expires)}.`}
+                  {stored.expires !== null && ` Expires ${expiry(stored.expires)}.`}
                   {stored.value.kind === 'attachment' && ' Fetch the content with barista attachment get.'}
                 </p>
               </>
@@ -69,16 +87,8 @@ export function KeyPage(props: {
         <h3>At each replica</h3>
         <Loaded from={copies}>{(all) => <Copies copies={all} />}</Loaded>
       </section>
-      <History at={at} name={key} />
-      {dialog?.verb === 'put' && (
-        <PutDialog
-          at={dialog.at}
-          initialKey={key}
-          isKeyFixed
-          initialText={isEditable(dialog.stored) ? dialog.stored.value.text : ''}
-          onClose={close}
-        />
-      )}
+      <History at={at} name={key} params={params} />
+      {dialog?.verb === 'put' && <PutDialog at={dialog.at} initialKey={key} isEdit onClose={close} />}
       {dialog?.verb === 'delete' && (
         <Dialog
           title="Delete this key?"
@@ -87,7 +97,7 @@ export function KeyPage(props: {
           onClose={close}
         >
           <p>
-            This deletes <span class="name">{visible(key)}</span> at replica {visible(dialog.at)}, and then at every
+            This deletes <span class="name">{spelled(key)}</span> at replica {visible(dialog.at)}, and then at every
             other replica.
           </p>
           {dialog.stored && <Preview value={dialog.stored.value} />}
@@ -95,11 +105,6 @@ export function KeyPage(props: {
       )}
     </>
   );
-}
-
-/** A text area would change carriage returns. */
-function isEditable(stored: Stored | null): stored is Stored {
-  return stored !== null && stored.value.kind !== 'bytes' && !stored.value.isCut && !stored.value.text.includes('\r');
 }
 
 function Copies({ copies }: { readonly copies: readonly Copy[] }): VNode {
@@ -128,8 +133,16 @@ function Copies({ copies }: { readonly copies: readonly Copy[] }): VNode {
   );
 }
 
-function History({ at, name: key }: { readonly at: string; readonly name: string }): VNode {
-  const paging = usePaging(at);
+function History({
+  at,
+  name: key,
+  params,
+}: {
+  readonly at: string;
+  readonly name: string;
+  readonly params: Params;
+}): VNode {
+  const paging = pagingOf(params, ['historyFrom', 'historyPage']);
   const page = usePolled('history', { at, key, from: paging.from });
   return (
     <section class="card">

@@ -1,25 +1,19 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import type { ClusterView, KeyRow } from '../calls.js';
-import {
-  Button,
-  Empty,
-  Icon,
-  Loaded,
-  Pager,
-  ParamField,
-  Refusal,
-  ReplicaField,
-  Table,
-  usePaging,
-  useReplica,
-} from './controls.jsx';
-import { moment, size, visible } from './format.js';
+import { utf8Length } from '../../base/byte-codec.js';
+import { endOfPrefix } from '../../base/key-prefix.js';
+import { DEFAULT_LIMITS } from '../../base/limits.js';
+import type { ClusterView, KeyListing, KeyRow } from '../calls.js';
+import { Button, Empty, Icon, Loaded, ParamField, Refusal, ReplicaField, Table, useReplica } from './controls.jsx';
+import { expiry, moment, plural, size, spelled } from './format.js';
 import { KeyPage } from './key-page.jsx';
+import { FIRST_PAGE, Pager, pagingOf } from './paging.jsx';
 import { PutDialog } from './put-dialog.jsx';
-import { linkTo, type Params, setParams } from './route.js';
-import { usePolled } from './server.js';
+import { linkTo, type Params, pushParams, setParams } from './route.js';
+import { call, usePolled } from './server.js';
 import { Kind, Preview } from './value.jsx';
+
+const COUNT_MS = 5_000;
 
 export interface PageProps {
   readonly cluster: ClusterView;
@@ -34,28 +28,50 @@ export function KeysPage({ cluster, params }: PageProps): VNode {
 }
 
 function KeyList({ cluster, params, at }: PageProps & { readonly at: string }): VNode {
-  const { prefix = '', flat } = params;
-  const paging = usePaging(`${flat} ${prefix}`);
-  const page = usePolled('keys', { at, prefix, from: paging.from, folders: flat === undefined });
-  const [isWriting, setWriting] = useState(false);
+  const { prefix = '', flat, reverse } = params;
+  const paging = pagingOf(params);
+  const listing = { at, prefix, from: paging.from, folders: flat === undefined, reverse: reverse !== undefined };
+  const page = usePolled('keys', listing);
+  // The dialog keeps the replica that it was opened for.
+  const [writingAt, setWritingAt] = useState<string | null>(null);
   return (
     <>
       <div class="row toolbar">
         <ParamField label="Prefix" name="prefix" value={prefix} />
+        <Jump listing={listing} />
         <ReplicaField replicas={cluster.replicas} at={at} />
-        <label class="check">
-          <input type="checkbox" checked={flat === undefined} onChange={() => setParams({ flat: flat ? '' : '1' })} />
-          Group by /
-        </label>
-        <Button kind="primary" refusal={cluster.user?.refusal} onClick={() => setWriting(true)}>
+        <Button kind="primary" refusal={cluster.user?.refusal} onClick={() => setWritingAt(at)}>
           New key
         </Button>
       </div>
       <Refusal reason={cluster.user?.refusal} />
       <Readable cluster={cluster} page="keys" />
       <section class="card">
+        <div class="row">
+          <Count key={`${at} ${prefix}`} at={at} prefix={prefix} />
+          <label class="check">
+            <input
+              type="checkbox"
+              checked={listing.folders}
+              onChange={() => setParams({ flat: flat ? '' : '1', ...FIRST_PAGE })}
+            />
+            Group by /
+          </label>
+          <label class="check">
+            <input
+              type="checkbox"
+              checked={listing.reverse}
+              onChange={() => setParams({ reverse: reverse ? '' : '1', ...FIRST_PAGE })}
+            />
+            Reverse order
+          </label>
+        </div>
         {prefix !== '' && (
-          <Crumbs path={prefix} top="All keys" linkOf={(prefix) => linkTo('keys', { ...params, prefix })} />
+          <Crumbs
+            path={prefix}
+            top="All keys"
+            linkOf={(prefix) => linkTo('keys', { ...params, ...FIRST_PAGE, prefix })}
+          />
         )}
         <Loaded from={page}>
           {({ rows, next }) => (
@@ -64,9 +80,11 @@ function KeyList({ cluster, params, at }: PageProps & { readonly at: string }): 
                 <Empty title="No keys">
                   {next !== null
                     ? 'This page has only deleted keys.'
-                    : prefix === ''
-                      ? 'Write the first with New key, or with barista put.'
-                      : 'No key at this replica starts with this prefix.'}
+                    : paging.from !== ''
+                      ? 'No key follows this position.'
+                      : prefix === ''
+                        ? 'Write the first with New key, or with barista put.'
+                        : 'No key at this replica starts with this prefix.'}
                 </Empty>
               ) : (
                 <Table name="Keys" columns={['Key', 'Value', 'Kind', '#Size', 'Written']}>
@@ -75,13 +93,54 @@ function KeyList({ cluster, params, at }: PageProps & { readonly at: string }): 
                   ))}
                 </Table>
               )}
-              <Pager paging={paging} next={next} />
+              <Pager paging={paging} next={next} previous={() => call('previousKeys', listing)} />
             </>
           )}
         </Loaded>
       </section>
-      {isWriting && <PutDialog at={at} initialKey={prefix} onClose={() => setWriting(false)} />}
+      {writingAt !== null && <PutDialog at={writingAt} initialKey={prefix} onClose={() => setWritingAt(null)} />}
     </>
+  );
+}
+
+function Count({ at, prefix }: { readonly at: string; readonly prefix: string }): VNode {
+  const [isFull, setFull] = useState(false);
+  const { reply, failure } = usePolled('keyCount', { at, prefix, isFull }, isFull ? null : COUNT_MS);
+  const counted = reply && `${reply.isCut ? 'At least ' : ''}${plural(reply.count, 'key')}`;
+  return (
+    <div class="row grow count">
+      <h2>{failure ? 'Keys' : (counted ?? 'Counting…')}</h2>
+      {reply?.isCut && <Button onClick={() => setFull(true)}>Count all</Button>}
+    </div>
+  );
+}
+
+/** Starts the list at a key, or at its neighbour if it is absent. The prefix changes if the list would not show the key. */
+function Jump({ listing: { prefix, folders, reverse } }: { readonly listing: KeyListing }): VNode {
+  const [key, setKey] = useState('');
+  const jump = (): void => {
+    const folder = key.slice(0, key.lastIndexOf('/') + 1);
+    const isListed = key.startsWith(prefix) && (!folders || folder.length <= prefix.length);
+    // In reverse, a page begins before its position, which is therefore the next possible key.
+    const after = utf8Length(key) < DEFAULT_LIMITS.keyBytesMax ? `${key}\0` : (endOfPrefix(key) ?? '');
+    pushParams({ prefix: isListed ? prefix : folders ? folder : '', from: reverse ? after : key, page: '' });
+  };
+  return (
+    <div class="row toolbar grow">
+      <label class="field grow jump">
+        Jump to key
+        <input
+          value={key}
+          spellcheck={false}
+          autocapitalize="off"
+          onInput={({ currentTarget }) => setKey(currentTarget.value)}
+          onKeyDown={(event) => event.key === 'Enter' && !event.isComposing && key !== '' && jump()}
+        />
+      </label>
+      <Button refusal={key === '' ? 'enter a key' : null} onClick={jump}>
+        Go
+      </Button>
+    </div>
   );
 }
 
@@ -90,8 +149,8 @@ function Row({ row: { key, stored }, params }: { readonly row: KeyRow; readonly 
     return (
       <tr>
         <td colSpan={5}>
-          <a class="name" href={linkTo('keys', { ...params, prefix: key })}>
-            <Icon name="folder" /> {visible(key)}
+          <a class="name" href={linkTo('keys', { ...params, ...FIRST_PAGE, prefix: key })}>
+            <Icon name="folder" /> {spelled(key)}
           </a>
         </td>
       </tr>
@@ -101,7 +160,7 @@ function Row({ row: { key, stored }, params }: { readonly row: KeyRow; readonly 
     <tr>
       <td>
         <a class="name" href={linkTo('keys', { ...params, key })}>
-          {visible(key)}
+          {spelled(key)}
         </a>
       </td>
       <td class="wide">
@@ -109,6 +168,11 @@ function Row({ row: { key, stored }, params }: { readonly row: KeyRow; readonly 
       </td>
       <td>
         <Kind value={stored.value} />
+        {stored.expires !== null && (
+          <span class="chip" title={`Expires ${expiry(stored.expires)}`}>
+            expires
+          </span>
+        )}
       </td>
       <td class="number">{size(stored.value.bytes)}</td>
       <td class="hint">{moment(stored.time)}</td>
@@ -130,7 +194,7 @@ export function Readable({
       You may read:
       {user.readable.map((prefix) => (
         <a key={prefix} class="name" href={linkTo(page, { prefix })}>
-          {visible(prefix)}
+          {spelled(prefix)}
         </a>
       ))}
     </p>
@@ -149,7 +213,7 @@ export function Crumbs(props: {
       <a href={props.linkOf('')}>{props.top}</a>
       {parts.map(({ 0: part, index }) => (
         <a key={index} class="name" href={props.linkOf(props.path.slice(0, index + part.length))}>
-          {visible(part)}
+          {spelled(part)}
         </a>
       ))}
     </nav>

@@ -9,7 +9,7 @@ import { GroupPage } from './group-page.jsx';
 import { HubPage } from './hub-page.jsx';
 import { KeysPage } from './keys-page.jsx';
 import { useSamples } from './plots.jsx';
-import { currentRoute, linkTo } from './route.js';
+import { currentRoute, followRoute, linkTo } from './route.js';
 import { refreshAll, SIGNED_OUT, signIn, usePolled } from './server.js';
 
 const POLL_MS = 1_000;
@@ -24,13 +24,8 @@ function pagesOf(cluster: ClusterView | undefined): readonly (keyof typeof TITLE
 
 function Console(): VNode {
   const [route, setRoute] = useState(currentRoute);
-  useLayoutEffect(() => {
-    // A new link may be pasted into an open tab.
-    addEventListener('hashchange', async () => {
-      if (!location.hash.startsWith('#/')) await signIn().then(refreshAll);
-      setRoute(currentRoute());
-    });
-  }, []);
+  // A new link may be pasted into an open tab.
+  useLayoutEffect(() => followRoute(setRoute, () => signIn().then(refreshAll)), []);
   const polled = usePolled('cluster', {}, POLL_MS);
   const { name = null, user = null } = polled.reply ?? {};
   const samples = useSamples(polled.reply);

@@ -1,22 +1,24 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import type { ClusterView, ReplicaView } from '../calls.js';
-import { Badge, Button, Dialog, Problem, Refusal, Scrolling } from './controls.jsx';
+import { Badge, Button, Problem, Refusal, Scrolling } from './controls.jsx';
+import { Dialog } from './dialog.jsx';
 import { duration, plural, some, visible } from './format.js';
 import { driftOf, healthOf, LINK_TONES } from './health.js';
-import { PutDialog } from './put-dialog.jsx';
 import { call, useAction } from './server.js';
 
 /** The facts and links of the selected replica, and what can be done to it. */
 export function ReplicaPanel({
   cluster,
   replica,
+  onWrite,
 }: {
   readonly cluster: ClusterView;
   readonly replica: ReplicaView;
+  readonly onWrite: () => void;
 }): VNode {
   const { id, at, state, facts, failure, isLocal } = replica;
-  const [dialog, setDialog] = useState<'put' | 'stop' | null>(null);
+  const [isStopping, setStopping] = useState(false);
   const action = useAction();
   const [tone, health] = healthOf(replica);
   const local = new Set(cluster.replicas.flatMap((one) => (isLocal && one.isLocal ? [one.id] : [])));
@@ -42,7 +44,7 @@ export function ReplicaPanel({
         <Button
           kind="primary"
           refusal={state === 'up' ? cluster.user?.refusal : `the replica is ${health}`}
-          onClick={() => setDialog('put')}
+          onClick={onWrite}
         >
           Write a key
         </Button>
@@ -52,7 +54,7 @@ export function ReplicaPanel({
           </Button>
         )}
         {isLocal && (
-          <Button refusal={busy} onClick={state === 'stopped' ? start : () => setDialog('stop')}>
+          <Button refusal={busy} onClick={state === 'stopped' ? start : () => setStopping(true)}>
             {state === 'stopped' ? 'Start' : 'Stop'}
           </Button>
         )}
@@ -99,13 +101,12 @@ export function ReplicaPanel({
       {isLocal && cluster.group !== null && (
         <p class="hint">The group does not use these links. To disturb it, stop a member.</p>
       )}
-      {dialog === 'put' && <PutDialog at={id} initialKey={isLocal ? 'table-4' : ''} onClose={() => setDialog(null)} />}
-      {dialog === 'stop' && (
+      {isStopping && (
         <Dialog
           title={`Stop replica ${visible(id)}?`}
           verb="Stop"
           action={() => call('setRunning', { id, isRunning: false })}
-          onClose={() => setDialog(null)}
+          onClose={() => setStopping(false)}
         >
           <p>Its process exits, and its clients are disconnected. It keeps its data, and you can start it again.</p>
         </Dialog>

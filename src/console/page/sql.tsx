@@ -1,25 +1,53 @@
 import type { VNode } from 'preact';
-import { useState } from 'preact/hooks';
-import type { SqlTable } from '../calls.js';
-import { Button, Dialog, Problem, Refusal, Scrolling } from './controls.jsx';
-import { plural, size, visible } from './format.js';
+import { useLayoutEffect, useState } from 'preact/hooks';
+import type { SqlOutcome, SqlTable } from '../calls.js';
+import { Button, Problem, Refusal, Scrolling } from './controls.jsx';
+import { Dialog } from './dialog.jsx';
+import { download } from './files.js';
+import { plural, size, spelled, visible } from './format.js';
+import { type Params, setParams } from './route.js';
 import { call, useAction, usePolled } from './server.js';
 
-export function Sql(): VNode {
+const FIRST_QUERY = "select name, sql from sqlite_schema where type = 'table'";
+/** A longer text is not put in the address, whose length browsers limit. */
+const ADDRESS_LENGTH_MAX = 50_000;
+
+/** A parameter that the tab also remembers, since the links to this page do not carry it. Null until it is first set. */
+function useKept(params: Params, name: string): readonly [string | null, (value: string) => void] {
+  const [kept, setKept] = useState(() => sessionStorage.getItem(name));
+  const value = params[name] ?? kept;
+  const set = (next: string): void => {
+    setKept(next);
+    setParams({ [name]: next.length > ADDRESS_LENGTH_MAX ? '' : next });
+    try {
+      sessionStorage.setItem(name, next);
+    } catch {
+      // The text exceeds the quota, and an older one must not return in its place.
+      sessionStorage.removeItem(name);
+    }
+  };
+  useLayoutEffect(() => {
+    if (value !== null && (params[name] === undefined || value !== kept)) set(value);
+  }, [params[name]]);
+  return [value, set];
+}
+
+export function Sql({ params }: { readonly params: Params }): VNode {
   const databases = usePolled('databases', {}, 10_000);
-  const [typed, setDatabase] = useState<string | null>(null);
+  const [typed, setDatabase] = useKept(params, 'database');
   const database = typed ?? databases.reply?.[0]?.name ?? '';
-  const [text, setText] = useState("select name, sql from sqlite_schema where type = 'table'");
+  const [script, setText] = useKept(params, 'sql');
+  const text = script ?? FIRST_QUERY;
   // Allowing writes to one database does not allow them to the next.
   const [writable, setWritable] = useState<string | null>(null);
   const [isAsking, setAsking] = useState(false);
-  const [table, setTable] = useState<SqlTable | null>(null);
+  const [ran, setRan] = useState<{ readonly database: string; readonly outcome: SqlOutcome } | null>(null);
   const refusal = usePolled('sqlRefusal', database === '' ? null : { database }, 10_000).reply;
   const mayWrite = writable === database && !refusal;
   const action = useAction();
   const execute = async (): Promise<void> => {
-    setTable(null);
-    setTable(await call('sql', { database, text, mayWrite }));
+    setRan(null);
+    setRan({ database, outcome: await call('sql', { database, text, mayWrite }) });
   };
   const obstacle = action.isBusy ? 'a statement is running' : database === '' ? 'enter a database' : null;
   const run = (): void => {
@@ -48,9 +76,9 @@ export function Sql(): VNode {
         ))}
       </div>
       <label class="field">
-        Statement
+        Statements
         <textarea
-          rows={4}
+          rows={6}
           value={text}
           spellcheck={false}
           onInput={({ currentTarget }) => setText(currentTarget.value)}
@@ -74,7 +102,7 @@ export function Sql(): VNode {
       </div>
       <Refusal reason={refusal} />
       <Problem failure={action.failure} />
-      {table && <Result table={table} />}
+      {ran && <Outcome {...ran} />}
       {isAsking && (
         <Dialog
           title={`Execute in database ${visible(database)}?`}
@@ -82,7 +110,10 @@ export function Sql(): VNode {
           action={execute}
           onClose={() => setAsking(false)}
         >
-          <p>Writes are allowed. A change is committed on all members, and cannot be undone.</p>
+          <p>
+            Writes are allowed. The statements run as one transaction. A commit reaches all members, and cannot be
+            undone.
+          </p>
           <Scrolling name="Statement to execute">
             <pre>{text}</pre>
           </Scrolling>
@@ -92,40 +123,72 @@ export function Sql(): VNode {
   );
 }
 
-function Result({ table: { columns, rows, isCut, changes } }: { readonly table: SqlTable }): VNode {
+function Outcome({ database, outcome }: { readonly database: string; readonly outcome: SqlOutcome }): VNode {
+  const { tables, omittedTables, statements, changes, end } = outcome;
+  const summary = {
+    commit: `${statements > 1 ? `${plural(statements, 'statement')} committed as one transaction, ` : ''}${plural(changes, 'row')} changed`,
+    rollback: `Rolled back, as the script asks. A commit would have changed ${plural(changes, 'row')}`,
+    none: `${plural(statements, 'statement')}, read one after another`,
+  }[end];
   return (
     <>
-      <p class="hint" role="status">
-        {columns.length === 0
-          ? `${plural(changes, 'row')} changed`
-          : `${isCut ? 'Only the first ' : ''}${plural(rows.length, 'row')}`}
-      </p>
-      {columns.length > 0 && (
-        <Scrolling name="Result">
-          <table class="result">
-            <thead>
-              <tr>
-                {columns.map((name, at) => (
-                  <th key={at} scope="col" class={rows[0]?.[at]?.kind === 'number' ? 'number' : undefined}>
-                    {visible(name) || '""'}
-                  </th>
+      {(statements > 1 || changes > 0 || tables.length === 0) && (
+        <p class="hint" role="status">
+          {summary}
+          {omittedTables > 0 && `. Only the last ${tables.length} results are shown`}
+        </p>
+      )}
+      {tables.map((table, at) => (
+        <Result key={at} database={database} table={table} isAlone={statements === 1} />
+      ))}
+    </>
+  );
+}
+
+function Result(props: { readonly database: string; readonly table: SqlTable; readonly isAlone: boolean }): VNode {
+  const { database, isAlone } = props;
+  const { columns, rows, isCut, statement, csv } = props.table;
+  const action = useAction();
+  const save = async (): Promise<void> =>
+    download(`${database}.csv`, csv ?? (await call('sqlCsv', { database, text: statement })));
+  return (
+    <>
+      {!isAlone && <code class="preview">{statement.slice(0, 256)}</code>}
+      <div class="row">
+        <p class="hint grow" role="status">
+          {isCut && 'Only the first '}
+          {plural(rows.length, 'row')}
+          {csv === null && '. An export repeats this query alone, and has its whole result'}
+        </p>
+        <Button refusal={action.isBusy ? 'the export is in progress' : null} onClick={() => action.run(save)}>
+          Export CSV
+        </Button>
+      </div>
+      <Problem failure={action.failure} />
+      <Scrolling name="Result">
+        <table class="result">
+          <thead>
+            <tr>
+              {columns.map((name, at) => (
+                <th key={at} scope="col" class={rows[0]?.[at]?.kind === 'number' ? 'number' : undefined}>
+                  {visible(name) || '""'}
+                </th>
+              ))}
+            </tr>
+          </thead>
+          <tbody>
+            {rows.map((row, at) => (
+              <tr key={at}>
+                {row.map(({ kind, text }, column) => (
+                  <td key={column} class={kind}>
+                    {spelled(text)}
+                  </td>
                 ))}
               </tr>
-            </thead>
-            <tbody>
-              {rows.map((row, at) => (
-                <tr key={at}>
-                  {row.map(({ kind, text }, column) => (
-                    <td key={column} class={kind}>
-                      {visible(text)}
-                    </td>
-                  ))}
-                </tr>
-              ))}
-            </tbody>
-          </table>
-        </Scrolling>
-      )}
+            ))}
+          </tbody>
+        </table>
+      </Scrolling>
     </>
   );
 }

@@ -35,7 +35,7 @@ describe.skipIf(!hasChromium)('the console', () => {
     const { first } = await running(['cluster', '3', '--console']);
     const tab = await open(first.console);
     const { page } = tab;
-    await tab.shows('.tile dd', ['3 of 3 up', '3 of 3 up', 'in sync']);
+    await tab.shows('.tile dd', ['3 of 3 up', '3 of 3 up', 'in sync', 'none']);
     await tab.check('cluster-idle');
     for (const [name, text] of [
       ['Keys', /No keys/],
@@ -51,10 +51,10 @@ describe.skipIf(!hasChromium)('the console', () => {
     expect(await page.locator('.plot').nth(1).getAttribute('aria-label')).toMatch(/ is 0$/);
 
     await tab.click('Cut the link between 1 and 3');
-    await tab.shows('.tile dd', ['3 of 3 up', '2 of 3 up', 'in sync']);
+    await tab.shows('.tile dd', ['3 of 3 up', '2 of 3 up', 'in sync', 'none']);
     await page.locator('.handle').last().focus();
     await page.keyboard.press('Enter');
-    await tab.shows('.tile dd', ['3 of 3 up', '1 of 3 up', 'in sync']);
+    await tab.shows('.tile dd', ['3 of 3 up', '1 of 3 up', 'in sync', 'none']);
     for (const [id, value] of [
       ['3', '{"drink":"espresso","cups":2}'],
       ['1', '{"drink":"latte","cups":2}'],
@@ -80,7 +80,7 @@ describe.skipIf(!hasChromium)('the console', () => {
     await tab.follow('Cluster');
     await tab.select('3');
     await tab.click('Reconnect');
-    await tab.shows('.tile dd', ['3 of 3 up', '3 of 3 up', 'in sync']);
+    await tab.shows('.tile dd', ['3 of 3 up', '3 of 3 up', 'in sync', '1 open']);
     await tab.follow('conflict');
     await tab.shows('.side h3', ['Lost put at replica 3', 'Won put at replica 1']);
     await tab.shows('del, ins', ['espresso', 'latte']);
@@ -99,7 +99,7 @@ describe.skipIf(!hasChromium)('the console', () => {
     await tab.confirm('Stop');
     await tab.shows('.replica .label', ['1 in sync', '2 stopped', '3 in sync']);
     await tab.click('Start');
-    await tab.shows('.tile dd', ['3 of 3 up', '3 of 3 up', 'in sync']);
+    await tab.shows('.tile dd', ['3 of 3 up', '3 of 3 up', 'in sync', 'none']);
     await (await open(first.console)).shows('.empty strong', ['This browser is not signed in']);
   });
 
@@ -124,7 +124,7 @@ describe.skipIf(!hasChromium)('the console', () => {
     await page.getByLabel('Data of the group').getByText('Keys').click();
     await tab.shows('[aria-label=Entries] tbody tr', [`${MARKUP} ${MARKUP} 1 persistent`]);
     await tab.follow('Locks');
-    await tab.shows('[aria-label=Locks] tbody tr', [/^\/locks\/printer [\da-f-]{36} empty \d+ 0$/]);
+    await tab.shows('[aria-label=Locks] tbody tr', [/^\/locks\/printer Lock or election [\da-f-]{36} empty \d+ 0$/]);
     await tab.check('group-locks');
     await lease.release();
 
@@ -146,10 +146,10 @@ describe.skipIf(!hasChromium)('the console', () => {
     await tab.shows('[role=status]', ['1 row changed']);
 
     await tab.follow('Cluster');
-    await tab.shows('.tile dd', ['3 of 3 up', '0 of 0 up', 'in sync', /^[abc]$/]);
+    await tab.shows('.tile dd', ['3 of 3 up', '0 of 0 up', 'in sync', 'none', /^[abc]$/]);
     const leader = await page.locator('.tile dd').last().textContent();
     members.find(({ id }) => id === leader).child.kill('SIGKILL');
-    await tab.shows('.tile dd', ['2 of 3 up', '0 of 0 up', 'in sync', new RegExp(`^[^${leader}]$`)]);
+    await tab.shows('.tile dd', ['2 of 3 up', '0 of 0 up', 'in sync', 'none', new RegExp(`^[^${leader}]$`)]);
     await tab.select(leader);
     await tab.shows('.stage .note.warn', [/^Stale/]);
     await tab.shows('.notices li', [has(`${leader} does not respond`), has(`Replica ${leader}:`)]);
@@ -196,6 +196,9 @@ describe.skipIf(!hasChromium)('the console', () => {
     await owner.group.sql('shop').exec('create table t (n)');
     await owner.session().put('order/1', 'tea');
     await owner.session().increment('order/1');
+    await owner.session().increment('order/cups');
+    await owner.session().put('secret', 'tea');
+    await owner.session().increment('secret');
     const grant = (...words) => run(['user', ...words, '--authority', certs, '--at', at]);
     expect((await grant('add', 'ann', '--read', 'order/', '--read-database', 'shop', '--no-token')).status).toBe(0);
     const { first, next } = await running(['console', '--at', at, '--tls-cert', `${certs}/user-ann.crt`]);
@@ -204,17 +207,27 @@ describe.skipIf(!hasChromium)('the console', () => {
       await expect.poll(() => tab.button(name).getAttribute('title')).toMatch(/user ann may not write/);
       expect(await tab.button(name).isDisabled()).toBe(true);
     };
+    await tab.shows('.tile a', ['1 open']);
     await tab.follow('Keys');
     await tab.shows('[role=alert]', [/^ERR_DENIED/]);
     await isRefused('New key');
     await tab.follow('order/');
     await tab.follow('order/1');
     for (const name of ['Edit', 'Delete']) await isRefused(name);
+    await tab.follow('Back to the list');
+    await tab.follow('order/cups');
+    for (const name of ['Add', 'Set…']) await isRefused(name);
     await tab.follow('Conflicts');
     await tab.page.getByLabel('Prefix').fill('order/');
-    for (const name of ['Restore', 'Dismiss']) await isRefused(name);
+    for (const name of ['Restore', 'Dismiss', 'Restore all 1', 'Dismiss all 1']) await isRefused(name);
     await tab.check('conflicts-read-only');
     await tab.follow('Group');
+    await tab.follow('Locks');
+    await tab.shows('.note.warn', [
+      /tree failed with ERR_DENIED/,
+      /keys failed with ERR_DENIED/,
+      /store failed with ERR_DENIED/,
+    ]);
     await tab.follow('SQL');
     await tab.page.getByLabel('Database').fill('shop');
     expect(await tab.page.getByLabel('Database').inputValue()).toBe('shop');
@@ -224,8 +237,13 @@ describe.skipIf(!hasChromium)('the console', () => {
     const call = await caller((await next()).console);
     const denied = { code: 'ERR_DENIED' };
     await expect(call('put', { at: 'hub', key: 'order/2', text: '', over: '' })).rejects.toMatchObject(denied);
+    await expect(call('increment', { at: 'hub', key: 'order/cups', by: '1' })).rejects.toMatchObject(denied);
+    await expect(call('dismissAll', { at: 'hub', prefix: 'order/', count: 1 })).rejects.toMatchObject(denied);
+    await expect(call('download', { at: 'hub', key: 'secret' })).rejects.toMatchObject(denied);
     await expect(call('sql', { database: 'shop', text: 'drop table t', mayWrite: true })).rejects.toMatchObject(denied);
-    expect((await call('sql', { database: 'shop', text: 'select * from t', mayWrite: false })).columns).toEqual(['n']);
+    expect(
+      (await call('sql', { database: 'shop', text: 'select * from t', mayWrite: false })).tables[0].columns,
+    ).toEqual(['n']);
   });
 
   test('odd keys, names and values stay text, and no unseen change is overwritten', async () => {
@@ -256,9 +274,11 @@ describe.skipIf(!hasChromium)('the console', () => {
     await tab.shows('pre', Array(2).fill('{ "id": 12345678901234567890, "price": 2.50 }'));
     await tab.click('Edit');
     await page.getByRole('dialog').getByLabel('Value').fill('mine');
+    await page.getByLabel('Kind').selectOption('Text');
     await tab.button('Replace').waitFor();
     await session.put('json', 'theirs');
     await tab.click('Replace');
+    await tab.click('Replace anyway');
     await tab.shows('dialog [role=alert]', [/^ERR_CONFLICT/]);
     await tab.shows('dialog .preview', ['theirs']);
     await tab.check('key-edit');
@@ -307,7 +327,7 @@ describe.skipIf(!hasChromium)('the console', () => {
       );
     }
     const tab = await consoleOf('--at', `127.0.0.1:${replicas[50].address.port}`);
-    await tab.shows('.tile dd', ['100 of 100 up', '99 of 99 up', 'in sync']);
+    await tab.shows('.tile dd', ['100 of 100 up', '99 of 99 up', 'in sync', 'none']);
     for (const replica of replicas.splice(97)) await replica.close();
     await tab.shows('.replica.bad', [/^till-97/, /^till-98/, /^till-99/]);
     await tab.check('cluster-100');

@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs';
 import axe from 'axe-core';
 import { afterAll, beforeAll, expect, onTestFinished } from 'vitest';
 import { launchChromium } from '../../support/browser.js';
@@ -28,7 +29,6 @@ async function openTab(browser, url) {
   page.on('console', (message) => /Content Security|Trusted/.test(message.text()) && faults.push(message.text()));
   page.on('request', (sent) => new URL(sent.url()).origin === new URL(url).origin || faults.push(sent.url()));
   await page.goto(url);
-  await page.evaluate(axe.source);
   const named = (role, name, within = page) => within.getByRole(role, { name, exact: true });
   const audit = async (name, look, options) => {
     const { violations } = await page.evaluate((options) => window.axe.run(options), options);
@@ -42,6 +42,12 @@ async function openTab(browser, url) {
     click: (name) => named('button', name).click(),
     follow: (name) => named('link', name).click(),
     select: (id) => page.getByRole('button', { name: `Replica ${id},` }).click(),
+    goTo: (route) => page.goto(new URL(`#/${route}`, url).href),
+    /** Clicks a button, and returns the content of the file that it saves. */
+    async download(name) {
+      const [saved] = await Promise.all([page.waitForEvent('download'), named('button', name).click()]);
+      return readFileSync(await saved.path());
+    },
     async confirm(verb) {
       await named('button', verb, page.getByRole('dialog')).click();
       await page.getByRole('dialog').waitFor({ state: 'detached' });
@@ -55,13 +61,15 @@ async function openTab(browser, url) {
         .toEqual(texts.map((text) => (text instanceof RegExp ? expect.stringMatching(text) : text))),
     /** Checks the accessibility of what is shown, also in the dark on a phone, and that no text has become markup. */
     async check(name) {
+      await page.evaluate(axe.source);
       await audit(name, 'light', {});
       await page.emulateMedia({ colorScheme: 'dark' });
+      await audit(name, 'dark', { runOnly: ['color-contrast'] });
       await page.setViewportSize({ width: 360, height: 720 });
       await audit(name, 'phone', { runOnly: ['color-contrast', 'scrollable-region-focusable'] });
       await page.emulateMedia({ colorScheme: 'light' });
       await page.setViewportSize(DESKTOP);
-      expect([faults, await page.locator('img').count()]).toEqual([[], 1]);
+      expect([faults, await page.locator('img:not(.cm-widgetBuffer)').count()]).toEqual([[], 1]);
     },
   };
 }

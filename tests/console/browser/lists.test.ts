@@ -1,0 +1,174 @@
+import { describe, expect, test } from 'vitest';
+import { hasChromium } from '../../support/browser.js';
+import { embedded, running } from '../running.js';
+import { browserForAll } from './tab.js';
+
+const numbered = (length) => Array.from({ length }, (_, n) => String(n).padStart(3, '0'));
+
+describe.skipIf(!hasChromium)("the console's lists and tiles", () => {
+  const open = browserForAll();
+
+  async function consoleOf(at) {
+    const tab = await open((await running(['console', '--at', at])).first.console);
+    await tab.button('Write a key').waitFor();
+    return tab;
+  }
+
+  /** Returns a replica at which the first value of each key has lost to the second. */
+  async function withConflicts(writes) {
+    const sides = await Promise.all(['a', 'b'].map((id) => embedded(id, { antiEntropyMs: null })));
+    for (const [side, { replica }] of sides.entries()) {
+      const session = replica.session();
+      for (const [key, ...values] of writes)
+        await (values[side] === null ? session.delete(key) : session.put(key, values[side]));
+      await new Promise((resolve) => setTimeout(resolve, 5));
+    }
+    const office = await embedded('office', { peers: sides.map(({ at }) => at) });
+    await expect.poll(() => office.replica.conflicts().count()).toBe(writes.length);
+    return office;
+  }
+
+  test('the address keeps the place among keys, which can be counted, jumped to and reversed', async () => {
+    const { replica, at } = await embedded('depot');
+    await Promise.all(numbered(300).map((n) => replica.session().put(`order/${n}`, 'tea')));
+    for (const key of ['milk', 'milk ', ' milk', 'milk\u00a0', 'milk␣', 'oat milk', 'oat  milk'])
+      await replica.session().put(key, ' 1');
+    const tab = await consoleOf(at);
+    const { page } = tab;
+    const startsAt = (key) => tab.shows('tbody tr:first-child .name', [key]);
+    await tab.follow('Keys');
+    await tab.shows('tbody .name', [
+      '␣milk',
+      'milk',
+      'milk␣',
+      'milk\\u00a0',
+      'milk\\u2423',
+      'oat␣␣milk',
+      'oat milk',
+      'order/',
+    ]);
+    await tab.shows('.count', ['307 keys']);
+    await tab.check('keys-spaces');
+    await tab.follow('order/');
+    for (const first of ['000', '050', '100']) {
+      await startsAt(`order/${first}`);
+      await tab.click('Next');
+    }
+    await tab.follow('order/160');
+    await tab.button('Delete').waitFor();
+    await page.goBack();
+    await startsAt('order/150');
+    await tab.follow('order/160');
+    await tab.click('Edit');
+    await page.getByRole('textbox', { name: 'Value' }).fill('coffee');
+    await tab.confirm('Replace');
+    await tab.follow('Back to the list');
+    await startsAt('order/150');
+    await page.reload();
+    await startsAt('order/150');
+    await tab.shows('.count, .pager span', ['300 keys', 'Page 4']);
+    await tab.click('Previous');
+    await startsAt('order/100');
+
+    await page.getByLabel('Reverse order').check();
+    await startsAt('order/299');
+    await page.getByLabel('Jump to key').fill('order/123');
+    await tab.click('Go');
+    await startsAt('order/123');
+    await page.reload();
+    await tab.click('Previous');
+    await startsAt('order/173');
+    await tab.check('keys-reverse');
+    await page.getByLabel('Prefix').fill('order/2');
+    await startsAt('order/299');
+    await page.getByLabel('Jump to key').fill('milk');
+    await page.keyboard.press('Enter');
+    await startsAt('milk');
+  });
+
+  test.for(['before', 'after'])(
+    'no tile is green if a replica stops %s the console starts, and lacks writes',
+    async (when) => {
+      const till = await embedded('till');
+      const { replica, at } = await embedded('depot', { peers: [till.at] });
+      await (await replica.session().put('first', '1')).replicated(2);
+      if (when === 'before') await till.replica.close();
+      const tab = await consoleOf(at);
+      if (when === 'after') {
+        await tab.shows('.tile dd.good', ['2 of 2 up', '1 of 1 up', 'in sync', 'none']);
+        await till.replica.close();
+      }
+      for (const n of numbered(20)) await replica.session().put(`sale/${n}`, 'tea');
+      await tab.shows('.tile dd', ['1 of 2 up', /of 1 up/, '1 replica may lack writes', 'none']);
+      await tab.shows('.tile .good', []);
+      await tab.check(`cluster-lacking-${when}`);
+    },
+  );
+
+  test('a peer that has never responded is not in sync', async () => {
+    const till = await embedded('till');
+    await till.replica.close();
+    const { replica, at } = await embedded('depot', { peers: [till.at] });
+    await replica.session().put('sale', 'tea');
+    const tab = await consoleOf(at);
+    await tab.shows('.tile:nth-child(3) dd', ['1 replica may lack writes']);
+    await tab.shows('.tile .good', []);
+  });
+
+  test('many conflicts are counted, filtered and resolved at once', async () => {
+    const { replica, at } = await withConflicts([
+      ...numbered(300).map((n) => [`order/${n}`, 'tea', 'coffee']),
+      ...numbered(40).map((n) => [`price/${n}`, 'lost', n === '001' ? null : 'won']),
+    ]);
+    const session = replica.session();
+    const tab = await consoleOf(at);
+    await tab.follow('340 open');
+    await tab.shows('.count', ['340 conflicts']);
+    await tab.page.getByLabel('At replica').selectOption('office');
+    await tab.page.getByLabel('Prefix').fill('order/');
+    await tab.shows('.count', ['300 conflicts']);
+    await tab.click('Next');
+    await tab.shows('article:first-of-type h2', ['order/025']);
+    await tab.page.reload();
+    await tab.shows('article:first-of-type h2', ['order/025']);
+    await tab.click('Previous');
+    await tab.shows('article:first-of-type h2', ['order/000']);
+    await tab.click('Dismiss all 300');
+    await session.putIfAbsent('order/000', 'unseen');
+    await tab.page.getByRole('dialog').getByRole('button', { name: 'Dismiss' }).click();
+    await tab.shows('dialog h2, dialog [role=alert]', ['Dismiss 301 lost writes?', /301 conflicts match now/]);
+    await tab.check('conflicts-dismiss-all');
+    await tab.confirm('Dismiss');
+    await tab.shows('.note.good', ['Dismissed 301 of 301 conflicts.']);
+    expect(await session.conflicts().count()).toBe(40);
+
+    await session.put('price/002', 'newer');
+    await tab.page.getByLabel('Prefix').fill('price/');
+    await tab.click('Restore all 40');
+    await tab.confirm('Restore');
+    await tab.shows('.note.good, article h2', ['Restored 39 of 40 conflicts.', 'price/002']);
+    await tab.check('conflicts-restored');
+    const values = await Promise.all(['000', '001', '002'].map(async (n) => (await session.get(`price/${n}`)).value));
+    expect(values).toEqual(['lost', 'lost', 'newer']);
+  });
+
+  test('the diff of large values opens at the difference', async () => {
+    const menu = (length, drink) =>
+      JSON.stringify(Array.from({ length }, (_, n) => ({ n, drink: n === length - 50 ? drink : 'thé' })));
+    const { at } = await withConflicts([
+      ['long', menu(400, 'mocha'), menu(400, 'latte')],
+      ['huge', menu(30_000, 'mocha'), menu(30_000, 'latte')],
+      ['word', `${'x'.repeat(15_000)}-mocha`, `${'x'.repeat(15_000)}-latte`],
+    ]);
+    const tab = await consoleOf(at);
+    await tab.follow('3 open');
+    await tab.shows('del, ins', Array(3).fill(['mocha', 'latte']).flat());
+    const inView = (marks) =>
+      marks.map((mark) => {
+        const [own, frame] = [mark, mark.closest('.scrolling')].map((one) => one.getBoundingClientRect());
+        return own.top >= frame.top && own.bottom <= frame.bottom;
+      });
+    expect(await tab.page.locator('del, ins').evaluateAll(inView)).toEqual(Array(6).fill(true));
+    await tab.check('conflicts-large');
+  });
+});

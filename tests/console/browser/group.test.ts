@@ -55,7 +55,7 @@ describe.skipIf(!hasChromium)("the console's locks and SQL", () => {
     await tab.follow('SQL');
     await page.getByLabel('Database').fill('shop');
     await field.fill(query);
-    const address = page.url();
+    const address = await page.evaluate(() => location.href);
     for (const leave of [
       () => tab.follow('Locks').then(() => tab.follow('SQL')),
       () => tab.follow('Cluster').then(() => page.goBack()),

@@ -243,7 +243,7 @@ export class World {
     for (const write of replica.log(null)) {
       if (order(write, reply.stamp) !== 0 || this.#writes.has(nameWrite(write))) continue;
       this.#writes.set(nameWrite(write), write);
-      if (request.saw !== undefined) this.#madeWith.set(nameWrite(write), request.saw.seen);
+      if (request.saw !== undefined) this.#madeWith.set(nameWrite(write), request.saw);
       else
         this.#known.set(nameWrite(write), {
           claimed,
@@ -299,7 +299,9 @@ export class World {
   #isReplacedByDevice(conflict): boolean {
     const lost = this.#writes.get(nameOf(conflict));
     const isLater = (it) => it.client === lost.client && it.key === lost.key && order(it, lost) > 0;
-    const lacksWinner = (it) => !conflict.winner || !this.#madeWith.get(nameWrite(it)).includes(conflict.winner.stamp);
+    // A device sees only the writes up to the last one that changed its value.
+    const hasSeen = ({ seen, times }, stamp) => seen.includes(stamp) && stamp.acceptTime <= times.get(lost.key);
+    const lacksWinner = (it) => !conflict.winner || !hasSeen(this.#madeWith.get(nameWrite(it)), conflict.winner.stamp);
     return this.#madeWith.has(nameOf(conflict)) && [...this.#writes.values()].filter(isLater).some(lacksWinner);
   }
 

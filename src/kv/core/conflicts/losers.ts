@@ -184,8 +184,10 @@ function lossOf<Op, Value>(
 ): Pick<Loser<Op>, 'rule' | 'winner'> | null {
   const by = 'by' in outcome ? outcome.by : null;
   if (isOverruled) return namers.length > 0 ? null : { rule: by === null ? 'inapplicable' : 'overwritten', winner: by };
-  if (isIntact && outcome.kind === 'no-effect' && outcome.rule === 'inapplicable')
-    return by !== null && later.excuses(write, namers, by.stamp) ? null : { rule: 'inapplicable', winner: by };
+  // An excused operation is judged like one that is not intact, so a put that arrives later cannot make it a conflict.
+  const hasFailed = isIntact && outcome.kind === 'no-effect' && outcome.rule === 'inapplicable';
+  if (hasFailed && (by === null || !later.excuses(write, namers, by.stamp)))
+    return { rule: 'inapplicable', winner: by };
   const rival = later.rivalOf(write, namers, overwriter);
   if (rival !== undefined) return { rule: 'overwritten', winner: nameOf(rival) };
   if (overwriter === null || namers.length > 0 || outcome.kind === 'expired') return null;

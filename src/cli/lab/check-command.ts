@@ -33,7 +33,7 @@ Prints one line per violation (the first 20 of each check), then a summary:
   ...
 A check that examined nothing proves nothing: the history has no data for it.
 "(N excused)" after a row counts the cases that a documented limit explains.
-docs/reference/guarantees.md describes each check. For group operations,
+docs/internals/testing/checks.md describes each check. For group operations,
 "linearizable" checks that they behaved like a single copy. "serializable"
 checks that transactions took effect one at a time, each between its start and
 its end.

@@ -196,8 +196,8 @@ Prints one fact per line:
   operations COUNT, ...         client operations by outcome; for a search, also
                                 the rate per minute of total CPU time
   faults COUNT: ...             injected faults by kind
-  checked ...                   how much each check examined, and how much of
-                                it is excused; see docs/reference/guarantees.md
+  checked ...                   how much each check examined, and how much
+                                is excused; see docs/internals/testing/checks.md
   excused COUNT: ...            the excused cases by cause, if there are any
   agreement after COUNT rounds  anti-entropy rounds until convergence, after the
                                 last fault

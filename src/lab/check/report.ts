@@ -1,4 +1,4 @@
-/** Every check, in the order of a report. docs/reference/guarantees.md says what each one verifies. */
+/** Every check, in the order of a report. docs/internals/testing/checks.md says what each one verifies. */
 export const CHECKS = [
   'operations',
   'stamps',
@@ -41,7 +41,7 @@ export const DEVICE_CHECKS = [
 
 export type CheckName = (typeof CHECKS | typeof DEVICE_CHECKS)[number];
 
-/** The documented limits that can excuse a violation. docs/reference/guarantees.md names the writes that each touches. */
+/** The documented limits that can excuse a violation. docs/internals/testing/checks.md says what each excuses. */
 export type Excuse =
   | 'late-write'
   | 'late-retry'

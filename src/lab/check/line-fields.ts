@@ -236,7 +236,7 @@ export const LINES: Readonly<Record<LineType, Fields>> = {
     fields: {
       at: moment,
       by: name,
-      state: oneOf('stored', 'received', 'kept', 'held', 'listed', 'forbidden'),
+      state: oneOf('stored', 'received', 'aged', 'kept', 'held', 'listed', 'forbidden'),
       key: name,
       write: name,
     },

@@ -25,6 +25,8 @@ export function checkContent(record: DeviceRecord, findings: Findings): void {
       (life) => life.device === by && life.at >= at && ['erase', 'restore', 'copy'].includes(life.event),
     );
     if (isReplaced && !has('kept')) continue;
+    // A device lists the loss of evicted content only for a limited time.
+    if (has('aged') && has('received') && !has('kept')) continue;
     findings.looked('device-content');
     const isKnown = has('listed') || (has('forbidden') && has('received'));
     if (has('kept') || (isKnown && (has('held') || has('received')))) continue;

@@ -83,10 +83,11 @@ export interface DeviceContentEvent {
   /** The device, or the replica. */
   readonly by: string;
   /**
-   * During the run, a device has `stored` the content, and a replica has `received` all of it. After the faults have
+   * During the run, a device has `stored` the content, and a replica has `received` all of it. It has `aged`
+   * when the device drops the record of evicted content more than 7 days later. After the faults have
    * ended, a replica has `kept` it, and a device has `held` it, has `listed` a problem, or is `forbidden` to read its key.
    */
-  readonly state: 'stored' | 'received' | 'kept' | 'held' | 'listed' | 'forbidden';
+  readonly state: 'stored' | 'received' | 'aged' | 'kept' | 'held' | 'listed' | 'forbidden';
   readonly key: string;
   readonly write: string;
 }

@@ -26,6 +26,8 @@ const TRIP_MS_MAX = 60;
 const LOST_ONE_IN = 20;
 /** The delay of a notice between tabs. */
 const NOTICE_MS = 2;
+/** The documented time for which a device checks the servers for content that it has evicted. */
+const CHECKED_MS = 7 * 86_400_000;
 
 export interface SimAttachmentsParts {
   readonly device: string;
@@ -54,6 +56,8 @@ export class SimAttachments {
   readonly #parts: SimAttachmentsParts;
   readonly #budgets = new WeakMap<SimProcess, Budget>();
   readonly #opened = new Map<SimTab, Opened>();
+  /** By content, the time that the world had skipped when it was stored. No clock's error counts in it. */
+  readonly #skippedAt = new Map<string, number>();
   /** Null until attachments are enabled. */
   #cacheBytes: number | null = null;
 
@@ -107,6 +111,11 @@ export class SimAttachments {
       tell: (notice) => this.#tell(tab, notice),
       changed: () => undefined,
     });
+    contents.ledger.subscribe((before, after) => {
+      if (before?.isEvicted !== true || after !== undefined) return;
+      const skippedMs = this.#skippedMs - (this.#skippedAt.get(before.id) ?? this.#skippedMs);
+      if (skippedMs > CHECKED_MS) this.#note('aged', before);
+    });
     const opened = { keys, contents, isLoaded: false };
     this.#opened.set(tab, opened);
     runTask(contents.ledger.load(), () => {
@@ -127,6 +136,7 @@ export class SimAttachments {
     );
     if (contents === undefined || all.length === 0) return tab.write(planned);
     const stored = (held: Held): void => this.#note('stored', held);
+    for (const { id } of all) this.#skippedAt.set(id, this.#skippedMs);
     function* store(to: Contents): Task<void> {
       for (const held of all) {
         yield* to.queue({ ...held, stage: 'storing' });
@@ -163,6 +173,10 @@ export class SimAttachments {
       if (isListed((opened as Opened).keys, entry)) this.#note('listed', entry);
       if (!isUnder(readable, entry.key)) this.#note('forbidden', entry);
     }
+  }
+
+  get #skippedMs(): number {
+    return this.#parts.network.scheduler.skipped.wallMs;
   }
 
   #send(

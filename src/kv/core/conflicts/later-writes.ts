@@ -2,7 +2,7 @@ import { deviceOfClient, isDeviceClient } from '../../../base/device-id.js';
 import type { ClientId, Origin } from '../../../base/ids.js';
 import { hasSeen, knows, namedOperationsOf, names, namesOf, reachOf, replaces, sparedBy } from '../log/causality.js';
 import type { KeyRules } from '../log/key-rules.js';
-import { type AcceptStamp, hasSameStamp, type StampOrder, type Write } from '../write.js';
+import { type AcceptStamp, hasSameStamp, nameOperation, type StampOrder, type Write } from '../write.js';
 
 /* Both classes follow a scan of a key's history from its end, and answer for the write that the scan has reached. */
 
@@ -41,8 +41,8 @@ export class LaterWrites<Op, Value> {
   readonly #rules: KeyRules<Op, Value>;
   /** By accept time, the stamps that later puts and deletes name. */
   readonly #named = new Map<number, { readonly origin: Origin; readonly by: Write<Op> }[]>();
-  /** By client time, the puts and deletes so far. Those of one client are copies of a retried write. */
-  readonly #copies = new Map<number, Write<Op>[]>();
+  /** The puts and deletes so far, by the name of their operation. Several are copies of a retried write. */
+  readonly #copies = new Map<string, Write<Op>[]>();
   /** The puts and deletes whose named operations the scan has not passed yet. */
   #ranges: Write<Op>[] = [];
   /** By origin, a put or delete of edition 1, which names nothing. It had the earlier writes of its origin. */
@@ -77,8 +77,9 @@ export class LaterWrites<Op, Value> {
 
   /** Notes that the scan has reached a put or delete, whether or not that is replaced or takes effect. */
   addCopy(write: Write<Op>): void {
-    const copies = this.#copies.get(write.clientTime);
-    if (copies === undefined) this.#copies.set(write.clientTime, [write]);
+    const name = nameOperation(write);
+    const copies = this.#copies.get(name);
+    if (copies === undefined) this.#copies.set(name, [write]);
     else copies.push(write);
   }
 
@@ -134,9 +135,8 @@ export class LaterWrites<Op, Value> {
    * write is left out: it may be pruned while the write stays, and the conflict would then appear behind the cursors.
    */
   #copiesOf(write: Write<Op>): readonly Write<Op>[] {
-    const isCopy = (it: Write<Op>): boolean =>
-      it === write || (it.client === write.client && sparedBy(it, this.#rules.order) < write.acceptTime);
-    return this.#copies.get(write.clientTime)?.filter(isCopy) ?? [write];
+    const counts = (copy: Write<Op>): boolean => copy === write || sparedBy(copy, this.#rules.order) < write.acceptTime;
+    return this.#copies.get(nameOperation(write))?.filter(counts) ?? [write];
   }
 
   /**

@@ -183,6 +183,7 @@ function keepingConflicts<Op, Value>(
   const unnamed = new Set(isShownLost ? history.slice(0, shown + 1) : []);
   const closed = new Set([...unnamed].flatMap((it) => (isBlind(it.operation) ? [] : it.origin)));
   for (const { origin } of isShownLost ? (base?.summary?.shares ?? []) : []) closed.add(origin);
+  // Without that put or delete, the names would also reach back to the compacted losers.
   for (const { lost: loser } of isShownLost ? log.ledger.on(key) : []) closed.add(loser.stamp.origin);
   // Naming a retry names its first copy.
   const operations = new Set(history.filter((it) => lost.has(nameStamp(it))).map(nameOperation));

@@ -41,6 +41,8 @@ export interface ReplicaView {
   readonly state: ReplicaState;
   readonly failure: Failure | null;
   readonly facts: ReplicaFacts | null;
+  /** What keeps a responding replica from doing its part in the group or the store, in a few words. */
+  readonly trouble: string | null;
   readonly isLeader: boolean;
   readonly isPrimary: boolean;
   /** True if it is down or behind, and another replica keeps its log for it. */
@@ -95,6 +97,8 @@ export interface ClusterView {
   /** The replicas that may lack writes, although no lag can be measured. Some may be missing from `replicas`. */
   readonly lacking: readonly string[];
   readonly links: readonly LinkView[];
+  /** The sets of responding replicas that no path of links joins, largest first; empty unless the cluster is split. */
+  readonly parts: readonly (readonly string[])[];
   readonly group: GroupView | null;
   readonly user: UserView | null;
   readonly hasHub: boolean;
@@ -129,6 +133,7 @@ export interface Authored extends WriteView {
   /** Such as `put` or `increment by 2`. Null if the replica no longer has the write. */
   readonly operation: string | null;
   readonly value: ValueView | null;
+  readonly ttlMs: number | null;
 }
 
 /** A key, or with `stored` null a folder: the common prefix of the keys up to their next `/`. */
@@ -154,6 +159,8 @@ export interface Copy {
   readonly replicas: readonly string[];
   readonly stored: Stored | null;
   readonly failure: string | null;
+  /** True if the value is an attachment whose content no responding replica has. */
+  readonly lacksContent: boolean;
 }
 
 export interface ConflictRow {
@@ -163,7 +170,25 @@ export interface ConflictRow {
   readonly winner: Authored | null;
   /** The value that a restore would replace. */
   readonly current: Stored | null;
+  /** True if a restore replaces the current value and its time to live; false if it is applied to that value. */
+  readonly isReplacing: boolean;
   readonly refusal: string | null;
+}
+
+/**
+ * Why Restore all leaves a conflict listed:
+ * - `changed`: the key was written again after the winner;
+ * - `newer`: the key has a conflict that arrived after the question;
+ * - `superseded`: a later lost write replaces the whole value;
+ * - `ttl`: a permanent value would expire, or the reverse;
+ * - `inapplicable`: the write, or an earlier lost one, does not apply to the value;
+ * - `late`: the write is in effect.
+ */
+export type SkipReason = 'changed' | 'newer' | 'superseded' | 'ttl' | 'inapplicable' | 'late';
+
+export interface Resolved {
+  readonly count: number;
+  readonly skipped: Readonly<Partial<Record<SkipReason, number>>>;
 }
 
 export interface NodeRow {
@@ -218,6 +243,8 @@ export interface SqlOutcome {
   readonly omittedTables: number;
   readonly statements: number;
   readonly changes: number;
+  /** False if the script may have changed what its queries read, so that a query alone could return other rows. */
+  readonly isRepeatable: boolean;
   /** `none`: the statements only read. */
   readonly end: 'commit' | 'rollback' | 'none';
 }
@@ -283,12 +310,13 @@ export interface Calls {
   setMember: [{ at: string; key: string; member: string; isMember: boolean }, null];
   delete: [{ at: string; key: string; over: string }, null];
   conflicts: [{ at: string; prefix: string; from: string }, Page<ConflictRow>];
-  conflictCount: [{ at: string; prefix: string }, { count: number; refusal: string | null }];
+  /** `cursor` marks the moment of the count. */
+  conflictCount: [{ at: string; prefix: string }, { count: number; cursor: string; refusal: string | null }];
   /** The highest number of conflicts that the user can read at a replica, and that replica. */
   conflictTotal: [Record<never, never>, { count: number; at: string }];
-  /** Both fail if more conflicts match than the `count` that the user has seen. They return how many they resolved. */
-  restoreAll: [{ at: string; prefix: string; count: number }, number];
-  dismissAll: [{ at: string; prefix: string; count: number }, number];
+  /** Both resolve only the conflicts that existed at the `cursor` of a count. */
+  restoreAll: [{ at: string; prefix: string; cursor: string }, Resolved];
+  dismissAll: [{ at: string; prefix: string; cursor: string }, Resolved];
   /** Restores the write and dismisses its conflict. Returns the stamp of the key's value afterwards. */
   restore: [{ at: string; key: string; stamp: string; over: string }, string];
   dismiss: [{ at: string; key: string; stamp: string }, null];

@@ -1,6 +1,14 @@
 import { formatAddress } from '../../base/address.js';
 import { compareIds, incarnationOf, replicaIdOf } from '../../base/ids.js';
-import type { ClusterView, LinkState, LinkView, ReplicaFacts, ReplicaView, UserView } from '../../console/calls.js';
+import type {
+  ClusterView,
+  GroupView,
+  LinkState,
+  LinkView,
+  ReplicaFacts,
+  ReplicaView,
+  UserView,
+} from '../../console/calls.js';
 import { spanOf } from '../../kv/core/clock-notices.js';
 import { retiredPeersOf } from '../../kv/core/membership/retired-peers.js';
 import { CATCHING_UP, type LinkStatus, STRANDED_AT, type Status } from '../../kv/core/messages/admin.js';
@@ -10,21 +18,38 @@ import { groupView } from './group-view.js';
 import type { LagMeter } from './lag.js';
 import type { Probe, Reading } from './probe.js';
 import type { Sandbox } from './sandbox.js';
+import { partsOf } from './split.js';
 
 /** Of the two ends of a link, the state that comes later here is shown. */
 const SEVERITY: readonly LinkState[] = ['unknown', 'up', 'syncing', 'deferred', 'failing', 'cut'];
 
+/** A certificate that expires within this time is a notice. */
+const EXPIRY_NOTICE_MS = 30 * 86_400_000;
+
 const OPEN = 'the replica is exposed without authentication: anyone who can reach it may read and write';
+
+/** How the trouble of a group's member reads beside a replica that responds. */
+const GROUP_TROUBLES: Readonly<Record<string, string>> = { lost: 'group data lost', 'no answer': 'group not running' };
 
 /** Combines the last readings of all replicas into one picture. */
 export async function clusterView(
   probes: readonly Probe[],
   lag: LagMeter,
   sandbox: Sandbox | null,
-): Promise<Pick<ClusterView, 'replicas' | 'lacking' | 'links' | 'group' | 'user'>> {
+): Promise<Pick<ClusterView, 'replicas' | 'lacking' | 'links' | 'parts' | 'group' | 'user'>> {
   const group = await groupView(probes);
   const up = probes.filter(({ state }) => state === 'up');
   const awaited = new Set<string>(up.flatMap(({ reading }) => reading?.status.waitsFor.map(replicaIdOf) ?? []));
+  const links = linksOf(probes, sandbox);
+  // A group has its own connections, so its members need no links as long as the key-value store is unused.
+  const needsLinks =
+    group === null || up.some(({ reading }) => reading !== null && reading.status.writes + reading.status.base > 0);
+  const parts = needsLinks
+    ? partsOf(
+        up.flatMap(({ id }) => (sandbox?.isStopped(id) === true ? [] : [id])),
+        links,
+      )
+    : [];
   const replicas = probes.map((probe): ReplicaView => {
     const { id, reading, error } = probe;
     const state = sandbox?.isStopped(id) === true ? 'stopped' : probe.state;
@@ -35,6 +60,7 @@ export async function clusterView(
       state,
       failure: error === null || state === 'stopped' ? null : failureOf(error),
       facts,
+      trouble: state === 'up' ? troubleOf(id, group, parts) : null,
       isLeader: state === 'up' && group?.leader === id,
       isPrimary: state === 'up' && reading?.group?.postgres?.role === 'serves',
       isAwaited: awaited.has(id) && (state !== 'up' || (facts?.lagMs ?? 0) > 0),
@@ -42,7 +68,29 @@ export async function clusterView(
     };
   });
   const lacking = lackingAmong(probes, new Set(replicas.flatMap(({ id, state }) => (state === 'up' ? [id] : []))));
-  return { replicas, lacking, links: linksOf(probes, sandbox), group, user: userOf(up[0] ?? probes[0]) };
+  return {
+    replicas,
+    lacking: [...new Set([...lacking, ...lackingIn(group)])],
+    links,
+    parts,
+    group,
+    user: userOf(up[0] ?? probes[0]),
+  };
+}
+
+function troubleOf(id: string, group: GroupView | null, parts: ClusterView['parts']): string | null {
+  const trouble = group?.members.find((member) => member.id === id)?.trouble ?? null;
+  if (trouble !== null) return GROUP_TROUBLES[trouble] ?? trouble;
+  const [largest = [], second] = parts;
+  return second === undefined || (largest.length > second.length && largest.includes(id)) ? null : 'split off';
+}
+
+/** Returns the members that are not known to have the group's data. A healthy one may be a few entries behind. */
+function lackingIn(group: GroupView | null): readonly string[] {
+  return (group?.members ?? []).flatMap(({ id, trouble, behind, isLeader }) => {
+    if (trouble === null || trouble === 'disk is slow') return [];
+    return trouble === 'lost' || trouble === 'copying' || (!isLeader && behind !== 0) ? [id] : [];
+  });
 }
 
 /** Returns the replicas that are not known to have every write, apart from those whose lag shows it. */
@@ -72,7 +120,19 @@ export function liveLinks(status: Status): readonly LinkStatus[] {
 }
 
 function factsOf({ status, askedAt, answeredAt, clockAheadMs }: Reading, lag: LagMeter): ReplicaFacts {
-  const { origin, seen, writes, accepted = null, waitsFor, unmet, devices = null, notices = [], lacks, open } = status;
+  const {
+    origin,
+    seen,
+    writes,
+    accepted = null,
+    waitsFor,
+    unmet,
+    devices = null,
+    notices = [],
+    lacks,
+    open,
+    certificatesEnd,
+  } = status;
   const missing = lacks.map((name) => `the merge procedure ${name} is missing: see barista server --procedures`);
   return {
     ageMs: Date.now() - answeredAt,
@@ -84,8 +144,13 @@ function factsOf({ status, askedAt, answeredAt, clockAheadMs }: Reading, lag: La
     waitsFor: [...new Set([...waitsFor.filter((other) => other !== origin).map(replicaIdOf), ...unmet])],
     clockAheadMs,
     devices,
-    notices: [...notices, ...missing, ...(open === true ? [OPEN] : [])],
+    notices: [...notices, ...missing, ...expiryNotices(certificatesEnd), ...(open === true ? [OPEN] : [])],
   };
+}
+
+function expiryNotices(certificatesEnd: number | undefined): readonly string[] {
+  if (certificatesEnd === undefined || certificatesEnd - Date.now() > EXPIRY_NOTICE_MS) return [];
+  return [`a certificate is valid only until ${new Date(certificatesEnd).toISOString()}: renew it`];
 }
 
 function linksOf(probes: readonly Probe[], sandbox: Sandbox | null): readonly LinkView[] {

@@ -23,14 +23,14 @@ export async function runScript(
 ): Promise<SqlOutcome> {
   const [sql, script] = [databaseOf(group, database), scriptOf(text)];
   const signal = anySignal([gone, AbortSignal.timeout(SQL_MS_MAX)]);
-  if (!mayWrite) return { ...(await runStatements(script, readOnly(sql, signal))), end: 'none' };
+  if (!mayWrite) return { ...(await runStatements(script, readOnly(sql, signal))), isRepeatable: true, end: 'none' };
   const connection = new SqlConnection(sql, {});
   try {
     for (const setting of script.settings) await connection.query(setting.text, signal);
     if (script.end !== null) await connection.query('begin', signal);
     const outcome = await runStatements(script, (statement) => connection.pieces(statement, signal));
     if (script.end !== null) await connection.query(script.end, gone);
-    return { ...outcome, end: script.end ?? 'commit' };
+    return { ...outcome, isRepeatable: script.isRepeatable, end: script.end ?? 'commit' };
   } finally {
     await connection.end();
   }
@@ -63,7 +63,7 @@ function isWrite(thrown: unknown): boolean {
   return thrown instanceof SqlError && (thrown.errcode & 0xff) === READ_ONLY;
 }
 
-async function runStatements(script: Script, execute: Execute): Promise<Omit<SqlOutcome, 'end'>> {
+async function runStatements(script: Script, execute: Execute): Promise<Omit<SqlOutcome, 'end' | 'isRepeatable'>> {
   const tables: SqlTable[] = [];
   let [changes, omittedTables] = [0, 0];
   for (const statement of script.statements) {

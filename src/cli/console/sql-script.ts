@@ -14,16 +14,24 @@ export interface Script {
   readonly statements: readonly Statement[];
   /** How the transaction ends; null for a single statement, which needs none. Some, such as `vacuum`, allow none. */
   readonly end: 'commit' | 'rollback' | null;
+  /** True if no statement can change what another one reads. */
+  readonly isRepeatable: boolean;
 }
 
 /** The advice for every script that failed before its commit. */
 export const UNCHANGED = 'Nothing was changed.';
+
+/** A parameter, in a statement without its quotations. A name may contain `$`, but not begin with it. */
+const PARAMETER = /\?\d*|(?:[:@#]|(?<![\w$\P{ASCII}])\$)[\w$\P{ASCII}]+/u;
+/** A statement that certainly only reads. */
+const QUERY = /^(?:select|values|with(?!.*\b(?:insert|update|delete|into)\b))\b/is;
 
 /** Separates a script's own `begin`, `commit` and `rollback` from its work. Throws if one transaction cannot honour them. */
 export function scriptOf(text: string): Script {
   const [settings, statements]: [Statement[], Statement[]] = [[], []];
   const parts = splitSql(text);
   let [line, counted, isOpen, isCommitted, isRolledBack, hasWork] = [1, 0, false, false, false, false];
+  let isOnlyQueries = true;
   for (const [at, part] of parts.entries()) {
     line += text.slice(counted, part.offset).split('\n').length - 1;
     counted = part.offset;
@@ -63,7 +71,12 @@ export function scriptOf(text: string): Script {
     } else if (/^(?:begin|commit|end|rollback(?!\s+(?:transaction\s+)?to\b))\b/i.test(bare)) {
       throw refusal(`line ${line}: syntax error after ${/^\w+/.exec(bare)?.[0]}`, 'End it with a semicolon.');
     } else {
+      // SQLite would bind NULL. The arguments of a virtual table are not SQL, and a last comment needs no end.
+      const parameter = /^create\s+virtual\b/i.test(bare) ? null : PARAMETER.exec(bare.replace(/\/\*.*/s, ''));
+      if (parameter !== null)
+        throw refusal(`line ${line}: the parameter ${parameter[0]} has no value`, 'Write the value in its place.');
       statements.push(statement);
+      isOnlyQueries &&= QUERY.test(bare);
       hasWork ||= !/^pragma\b/i.test(bare);
     }
   }
@@ -71,7 +84,8 @@ export function scriptOf(text: string): Script {
   if (isOpen) throw refusal('the script has a begin, but no commit', `End it with commit or rollback. ${together}`);
   if (statements.length === 0) throw refusal('the script has no statement to execute', together);
   const isAlone = statements.length === 1 && !/^savepoint\b/i.test(statements[0]?.text ?? '');
-  return { settings, statements, end: isRolledBack ? 'rollback' : isAlone ? null : 'commit' };
+  const end = isRolledBack ? 'rollback' : isAlone ? null : 'commit';
+  return { settings, statements, end, isRepeatable: isOnlyQueries || statements.length === 1 };
 }
 
 function refusal(message: string, advice: string): BaristaError {

@@ -8,6 +8,11 @@ const CELLS_MAX = 20_000;
 const CELL_LENGTH_MAX = 1_000;
 /** The maximum characters of an export. The console and the browser each hold all of it in memory. */
 const CSV_LENGTH_MAX = 64 * 1024 * 1024;
+/**
+ * Formulas that `asText` does not mark. It cannot: `load` would then remove an apostrophe that belongs to a value in an
+ * earlier dump.
+ */
+const DISGUISED_FORMULA = /^\s+[=+\-@]|^\s*[＝＋－＠]/;
 
 /** Reads as much of a result as the page shows. */
 export async function tableOf(
@@ -35,6 +40,8 @@ function shortened(value: SqlValue): SqlValue {
 }
 
 function textOf(value: SqlValue): string {
+  // Integers are read as bigints, so a number is a REAL.
+  if (typeof value === 'number') return String(value).replace(/^-?\d+$/, '$&.0');
   return value instanceof Uint8Array ? `0x${Buffer.from(value).toString('hex')}` : String(value);
 }
 
@@ -63,6 +70,7 @@ export async function csvOf(pieces: AsyncIterable<SqlResult> | Iterable<SqlResul
 function fieldOf(value: SqlValue): string {
   if (value === null) return '';
   if (typeof value !== 'string') return textOf(value);
+  const text = DISGUISED_FORMULA.test(value) ? `'${value}` : asText(value);
   // In some locales a spreadsheet splits at semicolons, and a formula could begin after one.
-  return value === '' ? '""' : csvField(asText(value), value.includes(';') ? ';' : ',');
+  return value === '' ? '""' : csvField(text, value.includes(';') ? ';' : ',');
 }

@@ -1,9 +1,12 @@
 import { createHash } from 'node:crypto';
+import { referenceIn } from '../../attachments/reference.js';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
+import { promised } from '../../base/outcome.js';
 import { quoted } from '../../base/printable.js';
 import type { Fate, Operation, SetOperation } from '../../client/library.js';
 import { type Copy, type HistoryRow, PAGE_ROWS, type Page } from '../../console/calls.js';
 import { isCounter } from '../../console/value-kind.js';
+import type { ReadAttachmentReply } from '../../kv/core/messages/attachment.js';
 import type { FoundValue } from '../../kv/core/messages/read.js';
 import { nameStamp } from '../../kv/core/write.js';
 import { integerOf, membersOf } from '../../kv/machine/kv-folding.js';
@@ -132,11 +135,29 @@ async function copiesOf(probes: readonly Probe[], key: string): Promise<readonly
     copies.set(identity, { ...known, replicas: [...known.replicas, probe.id] });
   }
   const shown = aroundDifference([...copies.values()].map(({ found }) => found?.value));
-  return [...copies.values()]
-    .map(({ replicas, probe, found, failure }) => ({
-      replicas,
-      stored: found && storedView(found, probe.clock, shown),
-      failure,
-    }))
-    .sort((a, b) => Number(a.failure !== null) - Number(b.failure !== null));
+  const views = [...copies.values()].map(async ({ replicas, probe, found, failure }) => ({
+    replicas,
+    stored: found && storedView(found, probe.clock, shown),
+    failure,
+    lacksContent: found !== null && (await lacksContent(probes, key, found.value)),
+  }));
+  return (await Promise.all(views)).sort((a, b) => Number(a.failure !== null) - Number(b.failure !== null));
+}
+
+async function lacksContent(probes: readonly Probe[], key: string, value: Uint8Array): Promise<boolean> {
+  const reference = referenceIn(value);
+  if (reference === null) return false;
+  const request = {
+    name: { key, hash: reference.hash, size: reference.size },
+    offset: 0,
+    bytesMax: 1,
+    replicates: false,
+  };
+  const find = async ({ connection, timeoutMs }: Probe): Promise<Uint8Array> =>
+    (await promised<ReadAttachmentReply>((done) => connection.readAttachment(request, timeoutMs, done))).bytes ??
+    Promise.reject();
+  return Promise.any(probes.filter(({ error }) => error === null).map(find)).then(
+    () => false,
+    () => true,
+  );
 }

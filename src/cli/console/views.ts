@@ -73,7 +73,21 @@ export function authoredView(
 ): Authored {
   const carried = carriedBy(operation);
   const value = carried === null ? null : valueView(carried, shown);
-  return { client: author.client, operation: operation && nameOf(operation), value, ...writeView(author, clock) };
+  const ttlMs = operation && ttlMsOf(operation, author);
+  return {
+    client: author.client,
+    operation: operation && nameOf(operation),
+    value,
+    ttlMs,
+    ...writeView(author, clock),
+  };
+}
+
+/** A total has only an expiry. Its time to live is the time that it had left when it was written. */
+export function ttlMsOf(operation: Operation<Uint8Array> | Dismissal, { stamp, date }: Dated): number | null {
+  if (operation.kind !== 'put' && operation.kind !== 'putIfAbsent') return null;
+  const { ttlMs, expires } = operation;
+  return ttlMs ?? (expires === undefined ? null : Math.max(1, millisecondsOf(expires - (date ?? stamp.acceptTime))));
 }
 
 export function carriedBy(operation: Operation<Uint8Array> | Dismissal | null): Uint8Array | null {

@@ -1,6 +1,7 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { formatCount } from '../../base/printable.js';
+import type { Resolved, SkipReason } from '../calls.js';
 import { Button, Refusal } from './controls.jsx';
 import { Dialog } from './dialog.jsx';
 import { plural, spelled, visible } from './format.js';
@@ -13,7 +14,7 @@ const ACTIONS = {
     name: 'restoreAll',
     done: 'Restored',
     effect:
-      'The last overwritten write of each key replaces the value that won, and its conflict is dismissed. Keys that were written again since, and other conflicts, are left as they are.',
+      'The overwritten writes of each key are written again in their order, beginning at its last lost put or delete, and their conflicts are dismissed. A put or delete replaces the value that won, and the time to live of a put begins again. Other operations, such as increments, are applied to the value. A key is left alone if it was written again since, or if it would gain or lose a time to live.',
   },
   Dismiss: {
     name: 'dismissAll',
@@ -22,20 +23,35 @@ const ACTIONS = {
   },
 } as const;
 
+const SKIPPED: Readonly<Record<SkipReason, string>> = {
+  changed: 'the key was written again since',
+  newer: 'the key has a conflict that arrived after the question',
+  superseded: 'a later lost put or delete of the key was restored instead',
+  ttl: 'the key would gain or lose a time to live',
+  inapplicable: 'the write, or an earlier lost write of the key, does not apply to the value',
+  late: 'the write is already in effect',
+};
+
 type Verb = keyof typeof ACTIONS;
+
+interface Question {
+  readonly verb: Verb;
+  readonly count: number;
+  readonly cursor: string;
+}
 
 /** The number of conflicts under a prefix, and the actions on all of them. */
 export function AllConflicts({ at, prefix }: { readonly at: string; readonly prefix: string }): VNode {
-  const { count = 0, refusal } = usePolled('conflictCount', { at, prefix }).reply ?? {};
-  // The dialog keeps the number that it was opened with, so that the action fails if more arrive.
-  const [asked, setAsked] = useState<{ readonly verb: Verb; readonly count: number } | null>(null);
-  const [outcome, setOutcome] = useState('');
-  const resolve = async (verb: Verb, count: number): Promise<void> => {
-    const resolved = await call(ACTIONS[verb].name, { at, prefix, count }).catch(async (failure) => {
-      setAsked({ verb, count: (await call('conflictCount', { at, prefix })).count });
-      throw failure;
+  const { count = 0, cursor = '', refusal } = usePolled('conflictCount', { at, prefix }).reply ?? {};
+  // The dialog keeps the cursor that it was opened with, so that the action spares the conflicts that arrive later.
+  const [asked, setAsked] = useState<Question | null>(null);
+  const [outcome, setOutcome] = useState<(Resolved & { readonly summary: string }) | null>(null);
+  const resolve = async ({ verb, count, cursor }: Question): Promise<void> => {
+    const resolved = await call(ACTIONS[verb].name, { at, prefix, cursor });
+    setOutcome({
+      ...resolved,
+      summary: `${ACTIONS[verb].done} ${formatCount(resolved.count)} of ${plural(count, 'conflict')}.`,
     });
-    setOutcome(`${ACTIONS[verb].done} ${formatCount(resolved)} of ${plural(count, 'conflict')}.`);
     setParams(FIRST_PAGE);
   };
   return (
@@ -44,23 +60,28 @@ export function AllConflicts({ at, prefix }: { readonly at: string; readonly pre
         <div class="row">
           <h2 class="grow count">{plural(count, 'conflict')}</h2>
           {(['Restore', 'Dismiss'] as const).map((verb) => (
-            <Button key={verb} refusal={refusal} onClick={() => setAsked({ verb, count })}>
+            <Button key={verb} refusal={refusal} onClick={() => setAsked({ verb, count, cursor })}>
               {verb} all {formatCount(count)}
             </Button>
           ))}
         </div>
       )}
       {count > 0 && <Refusal reason={refusal} />}
-      {outcome !== '' && (
-        <p class="note good" role="status">
-          {outcome}
-        </p>
+      {outcome && (
+        <div class={Object.keys(outcome.skipped).length === 0 ? 'note good' : 'note warn'} role="status">
+          <p>{outcome.summary}</p>
+          {Object.entries(outcome.skipped).map(([reason, number]) => (
+            <p key={reason}>
+              Skipped {formatCount(number)}: {SKIPPED[reason as SkipReason]}.
+            </p>
+          ))}
+        </div>
       )}
       {asked && (
         <Dialog
           title={`${asked.verb} ${plural(asked.count, 'lost write')}?`}
           verb={asked.verb}
-          action={() => resolve(asked.verb, asked.count)}
+          action={() => resolve(asked)}
           onClose={() => setAsked(null)}
         >
           <p>
@@ -71,7 +92,7 @@ export function AllConflicts({ at, prefix }: { readonly at: string; readonly pre
                 whose key starts with <span class="name">{spelled(prefix)}</span>
               </>
             )}
-            , including those on other pages.
+            , including those on other pages. Conflicts that arrive from now on stay listed.
           </p>
           <p>{ACTIONS[asked.verb].effect}</p>
         </Dialog>

@@ -58,7 +58,7 @@ export function ClusterPage({
 type Conflicts = Polled<ReplyOf<'conflictTotal'>>;
 
 function Summary({ cluster, conflicts }: { readonly cluster: ClusterView; readonly conflicts: Conflicts }): VNode {
-  const { replicas, links, group, omitted } = cluster;
+  const { replicas, links, parts, group, omitted } = cluster;
   const up = replicas.filter(({ state }) => state === 'up');
   const working = links.filter(({ state }) => state === 'up' || state === 'syncing').length;
   const [[tone, replication], primary] = [replicationOf(cluster), replicas.find(({ isPrimary }) => isPrimary)];
@@ -74,16 +74,17 @@ function Summary({ cluster, conflicts }: { readonly cluster: ClusterView; readon
         {up.length} of {replicas.length} up
         {troubled > 0 && up.length === replicas.length && `, ${troubled} with notices`}
       </Tile>
-      <Tile name="Links" tone={working < links.length ? 'bad' : isInDoubt ? 'warn' : 'good'}>
-        {formatCount(working)} of {formatCount(links.length)} up
+      <Tile name="Links" tone={working < links.length || parts.length > 0 ? 'bad' : isInDoubt ? 'warn' : 'good'}>
+        {formatCount(working)} of {formatCount(links.length)} up{parts.length > 0 && ', split'}
       </Tile>
       <Tile name="Replication" tone={tone}>
         {replication}
       </Tile>
       <ConflictsTile conflicts={conflicts} isSettled={tone === 'good' && up.length === replicas.length} />
       {group && (
-        <Tile name="Group leader" tone={group.leader === null ? 'bad' : undefined}>
+        <Tile name="Group leader" tone={group.leader === null ? 'bad' : group.notices.length > 0 ? 'warn' : undefined}>
           {visible(group.leader ?? 'none')}
+          {group.leader !== null && group.notices.length > 0 && `, ${plural(group.notices.length, 'notice')}`}
         </Tile>
       )}
       {group?.members.some(({ postgres }) => postgres !== null) && (
@@ -137,9 +138,14 @@ function Tour(): VNode {
   );
 }
 
+function splitNotice(parts: ClusterView['parts']): string {
+  const named = some(parts.map((part) => `(${some(part)})`));
+  return `the cluster is split: no path of links joins ${named}, so their keys do not sync. Join them with barista link`;
+}
+
 /** A notice that many replicas share appears once. */
 function Notices({ cluster }: { readonly cluster: ClusterView }): VNode | null {
-  const { replicas, group, omitted } = cluster;
+  const { replicas, parts, group, omitted } = cluster;
   const unfollowed = omitted > 0 ? [] : unfollowedOf(cluster);
   const sources = new Map<string, string[]>();
   for (const { id, state, facts, failure } of replicas) {
@@ -149,6 +155,7 @@ function Notices({ cluster }: { readonly cluster: ClusterView }): VNode | null {
   const notices = [
     ...(omitted > 0 ? [['Console', `it is at its limit, and omits ${plural(omitted, 'replica')}`]] : []),
     ...(unfollowed.length > 0 ? [['Console', `it has no status of ${some(unfollowed)}, which may lack writes`]] : []),
+    ...(parts.length > 0 ? [['Links', splitNotice(parts)]] : []),
     ...(group?.notices ?? []).map((text) => ['Group', text]),
     ...[...sources].map(([text, ids]) => [`${ids.length === 1 ? 'Replica' : 'Replicas'} ${some(ids)}`, text]),
   ];

@@ -1,10 +1,10 @@
 import type { VNode } from 'preact';
 import { useRef, useState } from 'preact/hooks';
-import type { Authored, ConflictRow, Failure, ValueView } from '../calls.js';
+import type { Authored, ConflictRow, Failure, Stored, ValueView } from '../calls.js';
 import { AllConflicts } from './all-conflicts.jsx';
 import { Badge, Button, Empty, Loaded, ParamField, Refusal, ReplicaField, Scrolling, useReplica } from './controls.jsx';
 import { Dialog } from './dialog.jsx';
-import { moment, plural, spelled, visible } from './format.js';
+import { duration, expiry, moment, plural, spelled, visible } from './format.js';
 import { type PageProps, Readable } from './keys-page.jsx';
 import { Pager, pagingOf } from './paging.jsx';
 import { linkTo } from './route.js';
@@ -107,12 +107,19 @@ export function ConflictsPage({ cluster, params }: PageProps): VNode {
                   </div>
                   <Refusal reason={refusal} />
                   <div class="sides">
-                    <Side write={loser} other={winner?.value} mark="del" />
-                    {winner && <Side write={winner} other={loser.value} mark="ins" />}
+                    <Side write={loser} lifetime={lostLifetime(row)} other={winner?.value} mark="del" />
+                    {winner && (
+                      <Side
+                        write={winner}
+                        lifetime={current?.stamp === winner.stamp ? lifetimeOf(current) : ttlOf(winner)}
+                        other={loser.value}
+                        mark="ins"
+                      />
+                    )}
                   </div>
                   {current !== null && current.stamp !== winner?.stamp && (
                     <p class="hint">
-                      The current value is from another write: <Preview value={current.value} />
+                      The current value is from another write: <Preview value={current.value} /> {lifetimeOf(current)}
                     </p>
                   )}
                 </article>
@@ -127,8 +134,31 @@ export function ConflictsPage({ cluster, params }: PageProps): VNode {
   );
 }
 
+function ttlOf({ ttlMs }: Authored): string | null {
+  return ttlMs === null ? null : `Time to live: ${duration(ttlMs)}`;
+}
+
+/** Null for a delete, and for an operation that keeps the key's time to live. */
+function lostLifetime({ loser, isReplacing }: ConflictRow): string | null {
+  return isReplacing && loser.value !== null ? (ttlOf(loser) ?? 'No time to live') : null;
+}
+
+function lifetimeOf({ expires }: Stored): string {
+  return expires === null ? 'No time to live' : `Expires ${expiry(expires)}`;
+}
+
+/** Says what a restore does to the key. */
+function effectOf({ loser, current, isReplacing }: ConflictRow): string {
+  if (!isReplacing) return 'The operation is applied to the current value, which keeps its time to live.';
+  if (loser.value === null) return 'This deletes the key.';
+  const write = current === null ? 'This creates the key' : 'This replaces the current value';
+  if (loser.ttlMs !== null) return `${write}. The key then expires in ${duration(loser.ttlMs)}.`;
+  return current?.expires == null ? `${write}.` : `${write}, and removes its time to live.`;
+}
+
 function Side(props: {
   readonly write: Authored;
+  readonly lifetime: string | null;
   readonly other: ValueView | null | undefined;
   readonly mark: 'del' | 'ins';
 }): VNode {
@@ -142,6 +172,7 @@ function Side(props: {
       <p class="hint" title={stamp}>
         {moment(time)}, by client {visible(client)}
       </p>
+      {props.lifetime !== null && <p class="hint lifetime">{props.lifetime}</p>}
       {value && <Value value={value} other={props.other} mark={props.mark} />}
       {operation === null && <p class="hint">The replica no longer has its value.</p>}
     </div>
@@ -180,11 +211,17 @@ function ResolveDialog({ verb, at, rows, onClose }: Resolution & { readonly onCl
             <li key={idOf(row)}>
               <span class="name">{spelled(row.key)}</span>
               <span class="hint">
-                {verb === 'Restore' ? 'Apply' : 'Discard'} {row.loser.operation}
+                {verb === 'Restore' ? 'Lost' : 'Discard'} {row.loser.operation}
               </span>
-              <span>{row.loser.value && <Preview value={row.loser.value} />}</span>
+              <span>
+                {row.loser.value && <Preview value={row.loser.value} />} <span class="hint">{lostLifetime(row)}</span>
+              </span>
               <span class="hint">{verb === 'Restore' ? 'Current value' : 'Keep'}</span>
-              {row.current ? <Preview value={row.current.value} /> : <span class="hint">absent</span>}
+              <span>
+                {row.current && <Preview value={row.current.value} />}{' '}
+                <span class="hint">{row.current ? lifetimeOf(row.current) : 'absent'}</span>
+              </span>
+              {verb === 'Restore' && <span class="effect">{effectOf(row)}</span>}
             </li>
           ))}
         </ul>

@@ -90,10 +90,19 @@ function kindOfFile(bytes: Uint8Array): ValueKind {
   }
 }
 
+/** JSON after a byte-order mark is Text, since many parsers refuse it. Others accept it. */
+function isMarkedJson(text: string): boolean {
+  return text.startsWith('\ufeff') && ['json', 'set'].includes(kindOfText(text.slice(1)));
+}
+
 /** Returns what the user must confirm before a valid draft replaces `current`; null if nothing. */
 export function questionOf(draft: Draft, checked: Checked, current: ValueView | null): string | null {
   if (checked.problem !== null || checked.value === current?.text) return null;
   if (current !== null) {
+    if (draft.kind === 'text' && checked.kind === current.kind && (current.kind === 'json' || current.kind === 'set'))
+      return `This saves ${KINDS[current.kind]} as Text, so it is stored as shown, with all its line breaks and indentation.`;
+    if (isMarkedJson(current.text) && draft.kind === 'text' && checked.kind === 'text' && !isMarkedJson(draft.text))
+      return 'The value is JSON after a byte-order mark, and this is not valid JSON. Programs that read the key may fail.';
     // Any text is valid as text, and a number or a sorted array is still JSON. A set that is not sorted is only JSON.
     if (checked.kind === current.kind || (draft.kind === current.kind && draft.kind !== 'set')) return null;
     return `This changes the kind from ${KINDS[current.kind]} to ${KINDS[checked.kind]}. Programs that read the key may fail.`;

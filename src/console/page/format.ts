@@ -4,8 +4,13 @@ import { indented } from './json-layout.js';
 
 /** Characters that are invisible, or that reorder the text around them. */
 const DECEPTIVE = /[\u200b\u200e\u200f\u202a-\u202e\u2066-\u2069\ufeff]/g;
-/** Other spaces and formatting characters, and the sign for a space. Scripts and emoji need joiners between their letters. */
-const BLANK = /(?![ \u200c\u200d])[\p{Zs}\p{Cf}␣]|(?<!\P{ASCII})[\u200c\u200d]|[\u200c\u200d](?!\P{ASCII})/gu;
+/** Other spaces, characters without a glyph, and the sign for a space. */
+const BLANK = /(?! |\u200c|\u200d|\ufe0f)[\p{Zs}\p{Cf}\p{Default_Ignorable_Code_Point}\u2800␣]/gu;
+/** Scripts and emoji need joiners between their letters, and U+FE0F turns a symbol into an emoji. Elsewhere they are blank. */
+const STRAY =
+  /(?<!\P{ASCII})[\u200c\u200d]|[\u200c\u200d](?!\P{ASCII})|(?<!(?!\p{Emoji_Presentation})\p{Extended_Pictographic})\ufe0f/gu;
+/** Backslashes that would read as the beginning of an escape, or may precede one. */
+const ESCAPE_LIKE = /(?<!\\)\\+(?=[bfnrt]|u[\da-f{]|[^ -~])/g;
 
 /** Escapes what would hide or disguise a part of a key or a name. */
 export function visible(text: string): string {
@@ -14,8 +19,9 @@ export function visible(text: string): string {
 
 /** Like `visible`, and also shows leading, trailing and repeated spaces, so that different keys look different. */
 export function spelled(text: string): string {
-  return visible(text)
+  return visible(text.replace(ESCAPE_LIKE, '$&$&'))
     .replace(BLANK, escaped)
+    .replace(STRAY, escaped)
     .replace(/ {2,}|^ | $/g, (spaces) => '␣'.repeat(spaces.length));
 }
 

@@ -24,8 +24,9 @@ export const LINK_TONES: Readonly<Record<LinkState, Tone>> = {
 
 /** Returns the most important fact about a replica. */
 export function healthOf(replica: ReplicaView): readonly [Tone, string] {
-  const { state, facts } = replica;
+  const { state, facts, trouble } = replica;
   if (state !== 'up') return STATES[state];
+  if (trouble !== null) return ['warn', trouble];
   if (facts !== null && facts.lagMs > 0) return ['warn', `${duration(facts.lagMs)} behind`];
   const drift = driftOf(replica);
   if (drift !== null) return ['warn', `clock ${drift}`];
@@ -44,7 +45,7 @@ export function rolesOf({ isLeader, isPrimary, isAwaited }: ReplicaView): readon
 
 /** True if a replica responds, but has something to report besides lag. */
 export function needsAttention(replica: ReplicaView): boolean {
-  return driftOf(replica) !== null || (replica.facts?.notices.length ?? 0) > 0;
+  return replica.trouble !== null || driftOf(replica) !== null || (replica.facts?.notices.length ?? 0) > 0;
 }
 
 export function replicationOf({ replicas, lacking, omitted }: ClusterView): readonly [Tone, string] {

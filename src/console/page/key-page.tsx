@@ -26,6 +26,7 @@ export function KeyPage(props: {
   const stored = current.reply?.stored ?? null;
   const refusal = current.failure?.message ?? (current.reply ? current.reply.refusal : 'the key is still loading');
   const isAbsent = stored === null && current.reply?.isWriteOnly !== true;
+  const lacksContent = copies.reply?.some((copy) => copy.lacksContent && copy.replicas.includes(at)) === true;
   const close = (): void => setDialog(null);
   const edit = (): void => setDialog({ verb: 'put', at, stored });
   const saving = useAction();
@@ -76,8 +77,16 @@ export function KeyPage(props: {
                 <p class="hint">
                   Written at replica {visible(stored.replica)}, {moment(stored.time)}.
                   {stored.expires !== null && ` Expires ${expiry(stored.expires)}.`}
-                  {stored.value.kind === 'attachment' && ' Fetch the content with barista attachment get.'}
+                  {stored.value.kind === 'attachment' &&
+                    !lacksContent &&
+                    ' Fetch the content with barista attachment get.'}
                 </p>
+                {lacksContent && (
+                  <p class="note warn" role="status">
+                    No reachable replica has the content of this attachment. If no stopped replica or offline device has
+                    it, upload it again with barista attachment put.
+                  </p>
+                )}
               </>
             )
           }
@@ -118,12 +127,13 @@ function Copies({ copies }: { readonly copies: readonly Copy[] }): VNode {
         )}
       </p>
       <div class="sides">
-        {copies.map(({ replicas, stored, failure }, at) => (
+        {copies.map(({ replicas, stored, failure, lacksContent }, at) => (
           <div key={replicas[0]} class="side">
             <h4>
               {replicas.length === 1 ? 'Replica' : 'Replicas'} {some(replicas, 12)}
             </h4>
             {failure !== null && <Badge tone="bad">Not read: {failure}</Badge>}
+            {lacksContent && <Badge tone="warn">Content missing</Badge>}
             {failure === null && stored === null && <p class="hint">Absent</p>}
             {stored && <Value value={stored.value} other={read[at === 0 ? 1 : 0]?.stored?.value} />}
           </div>

@@ -11,6 +11,8 @@ import { call, useAction, usePolled } from './server.js';
 const FIRST_QUERY = "select name, sql from sqlite_schema where type = 'table'";
 /** A longer text is not put in the address, whose length browsers limit. */
 const ADDRESS_LENGTH_MAX = 50_000;
+const NOT_REPEATABLE =
+  'the page has only a part of this result, and the script may have changed what the query reads. Run the query alone to export its present rows';
 
 /** A parameter that the tab also remembers, since the links to this page do not carry it. Null until it is first set. */
 function useKept(params: Params, name: string): readonly [string | null, (value: string) => void] {
@@ -124,7 +126,7 @@ export function Sql({ params }: { readonly params: Params }): VNode {
 }
 
 function Outcome({ database, outcome }: { readonly database: string; readonly outcome: SqlOutcome }): VNode {
-  const { tables, omittedTables, statements, changes, end } = outcome;
+  const { tables, omittedTables, statements, changes, isRepeatable, end } = outcome;
   const summary = {
     commit: `${statements > 1 ? `${plural(statements, 'statement')} committed as one transaction, ` : ''}${plural(changes, 'row')} changed`,
     rollback: `Rolled back, as the script asks. A commit would have changed ${plural(changes, 'row')}`,
@@ -139,16 +141,22 @@ function Outcome({ database, outcome }: { readonly database: string; readonly ou
         </p>
       )}
       {tables.map((table, at) => (
-        <Result key={at} database={database} table={table} isAlone={statements === 1} />
+        <Result key={at} database={database} table={table} isAlone={statements === 1} isRepeatable={isRepeatable} />
       ))}
     </>
   );
 }
 
-function Result(props: { readonly database: string; readonly table: SqlTable; readonly isAlone: boolean }): VNode {
-  const { database, isAlone } = props;
+function Result(props: {
+  readonly database: string;
+  readonly table: SqlTable;
+  readonly isAlone: boolean;
+  readonly isRepeatable: boolean;
+}): VNode {
+  const { database, isAlone, isRepeatable } = props;
   const { columns, rows, isCut, statement, csv } = props.table;
   const action = useAction();
+  const refusal = csv === null && !isRepeatable ? NOT_REPEATABLE : null;
   const save = async (): Promise<void> =>
     download(`${database}.csv`, csv ?? (await call('sqlCsv', { database, text: statement })));
   return (
@@ -158,12 +166,13 @@ function Result(props: { readonly database: string; readonly table: SqlTable; re
         <p class="hint grow" role="status">
           {isCut && 'Only the first '}
           {plural(rows.length, 'row')}
-          {csv === null && '. An export repeats this query alone, and has its whole result'}
+          {csv === null && isRepeatable && '. An export repeats this query alone, and has its whole result'}
         </p>
-        <Button refusal={action.isBusy ? 'the export is in progress' : null} onClick={() => action.run(save)}>
+        <Button refusal={action.isBusy ? 'the export is in progress' : refusal} onClick={() => action.run(save)}>
           Export CSV
         </Button>
       </div>
+      <Refusal reason={refusal} />
       <Problem failure={action.failure} />
       <Scrolling name="Result">
         <table class="result">

@@ -149,7 +149,13 @@ describe.skipIf(!hasChromium)('the console', () => {
     await tab.shows('.tile dd', ['3 of 3 up', '0 of 0 up', 'in sync', 'none', /^[abc]$/]);
     const leader = await page.locator('.tile dd').last().textContent();
     members.find(({ id }) => id === leader).child.kill('SIGKILL');
-    await tab.shows('.tile dd', ['2 of 3 up', '0 of 0 up', 'in sync', 'none', new RegExp(`^[^${leader}]$`)]);
+    await tab.shows('.tile dd', [
+      '2 of 3 up',
+      '0 of 0 up',
+      '1 replica may lack writes',
+      'none',
+      new RegExp(`^[^${leader}], 1 notice$`),
+    ]);
     await tab.select(leader);
     await tab.shows('.stage .note.warn', [/^Stale/]);
     await tab.shows('.notices li', [has(`${leader} does not respond`), has(`Replica ${leader}:`)]);
@@ -208,6 +214,10 @@ describe.skipIf(!hasChromium)('the console', () => {
       expect(await tab.button(name).isDisabled()).toBe(true);
     };
     await tab.shows('.tile a', ['1 open']);
+    await tab.shows('.tile:first-child .warn, .notices li', [
+      '1 of 1 up, 1 with notices',
+      /certificate is valid only until/,
+    ]);
     await tab.follow('Keys');
     await tab.shows('[role=alert]', [/^ERR_DENIED/]);
     await isRefused('New key');
@@ -236,9 +246,10 @@ describe.skipIf(!hasChromium)('the console', () => {
 
     const call = await caller((await next()).console);
     const denied = { code: 'ERR_DENIED' };
+    const { cursor } = await call('conflictCount', { at: 'hub', prefix: 'order/' });
     await expect(call('put', { at: 'hub', key: 'order/2', text: '', over: '' })).rejects.toMatchObject(denied);
     await expect(call('increment', { at: 'hub', key: 'order/cups', by: '1' })).rejects.toMatchObject(denied);
-    await expect(call('dismissAll', { at: 'hub', prefix: 'order/', count: 1 })).rejects.toMatchObject(denied);
+    await expect(call('dismissAll', { at: 'hub', prefix: 'order/', cursor })).rejects.toMatchObject(denied);
     await expect(call('download', { at: 'hub', key: 'secret' })).rejects.toMatchObject(denied);
     await expect(call('sql', { database: 'shop', text: 'drop table t', mayWrite: true })).rejects.toMatchObject(denied);
     expect(

@@ -117,6 +117,11 @@ select shop as "+shop", cents from sale`);
     await execute('PRAGMA foreign_keys=OFF; BEGIN TRANSACTION; drop table a; COMMIT; select a from b;');
     await tab.shows('.result td', ['1']);
 
+    await execute("insert into log values (printf('%.3000c', 'x')); select * from log; rollback");
+    await page.getByText('the script may have changed what the query reads').waitFor();
+    expect(await tab.button('Export CSV').isDisabled()).toBe(true);
+    await tab.check('sql-no-export');
+
     await page.getByLabel('Allow writes').uncheck();
     await page.getByLabel('Statement').fill('select 1; delete from sale');
     await tab.click('Run');

@@ -115,6 +115,22 @@ describe.skipIf(!hasChromium)("the console's lists and tiles", () => {
     await tab.shows('.tile .good', []);
   });
 
+  test('a split cluster, and an attachment without content, are warnings', async () => {
+    const [till, depot] = await Promise.all([embedded('till'), embedded('depot')]);
+    await till.replica.session().attachments('').put('photo', Buffer.from('content'));
+    await depot.replica.session().put('copy', (await till.replica.session().get('photo')).value);
+    const tab = await open((await running(['console', '--at', till.at, '--at', depot.at])).first.console);
+    await tab.shows('.tile dd.bad, .replica.warn .label', ['0 of 0 up, split', 'till split off', 'depot split off']);
+    await tab.shows('.notices li', [/no path of links joins \(till\), \(depot\)/]);
+    await tab.check('cluster-split');
+    await tab.goTo('keys?key=copy&at=depot');
+    await tab.shows('.note.warn, .side .badge', [/^No reachable replica has the content/, 'Content missing']);
+    await tab.check('key-no-content');
+    await tab.goTo('keys?key=photo&at=till');
+    await tab.shows('.side h4', ['Replica till', 'Replica depot']);
+    await tab.shows('.note.warn, .side .badge', []);
+  });
+
   test('many conflicts are counted, filtered and resolved at once', async () => {
     const { replica, at } = await withConflicts([
       ...numbered(300).map((n) => [`order/${n}`, 'tea', 'coffee']),
@@ -134,19 +150,26 @@ describe.skipIf(!hasChromium)("the console's lists and tiles", () => {
     await tab.click('Previous');
     await tab.shows('article:first-of-type h2', ['order/000']);
     await tab.click('Dismiss all 300');
-    await session.putIfAbsent('order/000', 'unseen');
-    await tab.page.getByRole('dialog').getByRole('button', { name: 'Dismiss' }).click();
-    await tab.shows('dialog h2, dialog [role=alert]', ['Dismiss 301 lost writes?', /301 conflicts match now/]);
+    await session.putIfAbsent('order/000', 'unseen', { ttlMs: 600_000 });
     await tab.check('conflicts-dismiss-all');
     await tab.confirm('Dismiss');
-    await tab.shows('.note.good', ['Dismissed 301 of 301 conflicts.']);
-    expect(await session.conflicts().count()).toBe(40);
+    await tab.shows('.note.good, article h2', ['Dismissed 300 of 300 conflicts.', 'order/000']);
+    expect(await session.conflicts().count()).toBe(41);
+    await tab.shows('.lifetime', ['Time to live: 10 min', 'No time to live']);
+    await tab.click('Restore');
+    await tab.shows('.effect', ['This replaces the current value. The key then expires in 10 min.']);
+    await tab.check('conflicts-ttl');
+    await tab.click('Cancel');
 
     await session.put('price/002', 'newer');
     await tab.page.getByLabel('Prefix').fill('price/');
     await tab.click('Restore all 40');
+    await tab.check('conflicts-restore-all');
     await tab.confirm('Restore');
-    await tab.shows('.note.good, article h2', ['Restored 39 of 40 conflicts.', 'price/002']);
+    await tab.shows('.note.warn, article h2', [
+      'Restored 39 of 40 conflicts. Skipped 1: the key was written again since.',
+      'price/002',
+    ]);
     await tab.check('conflicts-restored');
     const values = await Promise.all(['000', '001', '002'].map(async (n) => (await session.get(`price/${n}`)).value));
     expect(values).toEqual(['lost', 'lost', 'newer']);

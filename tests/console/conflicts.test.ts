@@ -1,0 +1,56 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { expect, test } from 'vitest';
+import { caller, embedded, running } from './running.js';
+
+test('all conflicts are resolved key by key, without those that arrive after the question', async () => {
+  const [{ replica, at }, till, cart] = await Promise.all(['depot', 'till', 'cart'].map((id) => embedded(id)));
+  const [winner, loser, ttlMs] = [replica.session(), till.replica.session(), 600_000];
+  await cart.replica.session().put('log', 'older;');
+  await sleep(5);
+  for (const by of [1, 2, 3]) await loser.increment('count', by);
+  for (const member of 'xy') await loser.addToSet('set', member);
+  await loser.put('log', 'a;');
+  await loser.append('log', 'b;');
+  await loser.increment('text', 1);
+  await loser.put('brief', 'lost', { ttlMs });
+  for (const key of ['lasting', 'raced']) await loser.put(key, 'lost');
+  await sleep(5);
+  const won = { count: '100', set: '["z"]', log: 'W;', text: 'many', brief: 'won', raced: 'won' };
+  for (const [key, value] of Object.entries(won)) await winner.put(key, value);
+  await winner.put('lasting', 'won', { ttlMs });
+  await replica.link('till', till.at);
+  await replica.link('cart', cart.at);
+  const listed = async () => (await winner.conflicts().toArray()).map(({ key }) => key).sort();
+  await expect.poll(listed).toHaveLength(12);
+  const call = await caller((await running(['console', '--at', at])).first.console);
+  const all = { at: 'depot', prefix: '' };
+
+  const { rows } = await call('conflicts', { ...all, from: '' });
+  const rowOf = (key) => rows.find((row) => row.key === key);
+  expect(rowOf('brief')).toMatchObject({ isReplacing: true, loser: { ttlMs }, winner: { ttlMs: null } });
+  expect(rowOf('lasting')).toMatchObject({ loser: { ttlMs: null }, winner: { ttlMs } });
+  const { loser: increment, current, isReplacing } = rowOf('text');
+  expect(isReplacing).toBe(false);
+  await expect(
+    call('restore', { at: 'depot', key: 'text', stamp: increment.stamp, over: current.stamp }),
+  ).rejects.toMatchObject({ message: expect.stringContaining('had no effect') });
+  expect((await call('conflicts', { ...all, from: '' })).rows.map(({ loser }) => loser.stamp)).toEqual(
+    rows.map(({ loser }) => loser.stamp),
+  );
+
+  const { cursor } = await call('conflictCount', all);
+  await winner.putIfAbsent('raced', 'unseen');
+  expect(await call('restoreAll', { ...all, cursor })).toEqual({
+    count: 7,
+    skipped: { inapplicable: 1, ttl: 2, newer: 1, superseded: 1 },
+  });
+  const values = await Promise.all(Object.keys(won).map(async (key) => (await winner.get(key)).value));
+  expect(values).toEqual(['106', '["x","y","z"]', 'a;b;', 'many', 'won', 'won']);
+
+  // The number of conflicts stays the same.
+  const asked = await call('conflictCount', all);
+  await winner.dismiss({ prefix: 'brief' });
+  await winner.putIfAbsent('count', 'unseen');
+  expect((await call('dismissAll', { ...all, cursor: asked.cursor })).count).toBe(asked.count - 1);
+  expect(await listed()).toEqual(['count']);
+});

@@ -6,12 +6,13 @@ import type { RequestOf, Resolved, SkipReason } from '../../console/calls.js';
 import { hasSameStamp, nameStamp, nameWrite } from '../../kv/core/write.js';
 import { isWholeValue } from '../../kv/machine/kv-restoring.js';
 import type { Probe } from './probe.js';
-import { newSession, readHistory, readKey, write } from './store-calls.js';
+import { newSession, readHistory, readKey, served, write } from './store-calls.js';
 import { ttlMsOf } from './views.js';
 
 /* Restores and dismisses conflicts. */
 
 const KEYS_TOGETHER = 16;
+const DISMISSED_TOGETHER = 128;
 
 /** A conflict without its value, since all under a prefix are held in memory. */
 interface Listed extends Pick<Loss<Uint8Array>, 'key' | 'lost' | 'winner' | 'rule'> {
@@ -106,8 +107,13 @@ export async function dismissAll(
   signal: AbortSignal,
 ): Promise<Resolved> {
   const known = (await listAll(probe, request, signal)).filter(({ isNew }) => !isNew);
-  const { count } = await (await newSession(probe)).dismiss(known, { signal });
-  return { count, skipped: {} };
+  const session = await newSession(probe);
+  // Given a list, the library would search the replica's conflicts again for each key.
+  for (let at = 0; at < known.length; at += DISMISSED_TOGETHER) {
+    const some = known.slice(at, at + DISMISSED_TOGETHER);
+    await Promise.all(some.map(({ key, lost }) => session.dismiss(key, lost.stamp, { signal }).then(served)));
+  }
+  return { count: known.length, skipped: {} };
 }
 
 /** Restores the overwritten writes of each key in their order, beginning at the last that replaces the value. */

@@ -10,9 +10,9 @@ const CELL_LENGTH_MAX = 1_000;
 const CSV_LENGTH_MAX = 64 * 1024 * 1024;
 /**
  * Formulas that `asText` does not mark. It cannot: `load` would then remove an apostrophe that belongs to a value in an
- * earlier dump.
+ * earlier dump. The full-width signs are escaped because the bundled command is loaded as Latin-1.
  */
-const DISGUISED_FORMULA = /^\s+[=+\-@]|^\s*[＝＋－＠]/;
+const DISGUISED_FORMULA = /^\s+[=+\-@]|^\s*[\uff1d\uff0b\uff0d\uff20]/;
 
 /** Reads as much of a result as the page shows. */
 export async function tableOf(

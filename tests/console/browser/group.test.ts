@@ -117,6 +117,9 @@ select shop as "+shop", cents from sale`);
     await execute('PRAGMA foreign_keys=OFF; BEGIN TRANSACTION; drop table a; COMMIT; select a from b;');
     await tab.shows('.result td', ['1']);
 
+    await execute("select 1.0 as r, '＝1+1' as t");
+    await tab.shows('.result td', ['1.0', '＝1+1']);
+    expect(`${await tab.download('Export CSV')}`).toBe("\ufeffr,t\r\n1.0,'＝1+1\r\n");
     await execute("insert into log values (printf('%.3000c', 'x')); select * from log; rollback");
     await page.getByText('the script may have changed what the query reads').waitFor();
     expect(await tab.button('Export CSV').isDisabled()).toBe(true);

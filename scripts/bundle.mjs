@@ -142,6 +142,9 @@ function leavePackages({ onResolve }) {
  */
 function wrap(path) {
   const code = readFileSync(path, 'latin1').replaceAll(/\bimport\((?!\))/g, '__load(');
+  // The loader reads the file as Latin-1. esbuild escapes other characters in strings, but not in regular expressions.
+  const other = /.{0,40}\P{ASCII}/u.exec(code);
+  if (other !== null) throw new Error(`write this character of ${path} as an escape: ${other[0]}`);
   writeFileSync(path, `(function (module, require, __load, __filename, __fileUrl) {${code}\n})`, 'latin1');
 }
 

@@ -1,4 +1,4 @@
-import { BaristaError } from '../../base/errors.js';
+import { BaristaError, toBaristaError } from '../../base/errors.js';
 import { BATCH_PARTS_MAX } from '../../base/limits.js';
 import type { BatchPart } from '../../kv/core/messages/messages.js';
 import { nameStamp, nameWrite } from '../../kv/core/write.js';
@@ -10,6 +10,8 @@ import { checkedStamp } from './stamp.js';
 
 /** The most requests that are in flight at once. */
 const REQUESTS_MAX = 32;
+/** A replica examines all its conflicts for each listing, so more keys than this share one. */
+const SEARCHED_KEYS_MAX = 256;
 
 type Page = { readonly conflicts: readonly LoserName[] };
 /** Writes the dismissals of conflicts on different keys as one batch. */
@@ -64,10 +66,26 @@ export async function* listedOf(
     for await (const page of pagesUnder(key))
       for (const { key, lost } of page.conflicts) if (wanted.delete(nameOf({ key, lost }))) listed.push({ key, lost });
   };
-  for (let at = 0; at < keys.length && wanted.size > 0; at += REQUESTS_MAX)
-    await Promise.all(keys.slice(at, at + REQUESTS_MAX).map(search));
+  const searchEach = async (): Promise<void> => {
+    for (let at = 0; at < keys.length && wanted.size > 0; at += REQUESTS_MAX)
+      await Promise.all(keys.slice(at, at + REQUESTS_MAX).map(search));
+  };
+  if (keys.length <= SEARCHED_KEYS_MAX) await searchEach();
+  else {
+    // The user may be allowed to read each key, but not their common prefix.
+    await search(commonPrefixOf(keys)).catch((thrown: unknown) =>
+      toBaristaError(thrown).code === 'ERR_DENIED' ? searchEach() : Promise.reject(thrown),
+    );
+  }
   yield { conflicts: listed };
   return undefined;
+}
+
+function commonPrefixOf(keys: readonly string[]): string {
+  // By code points, since half of a surrogate pair is no valid prefix.
+  const prefix = [...(keys[0] ?? '')];
+  for (const key of keys) while (!key.startsWith(prefix.join(''))) prefix.pop();
+  return prefix.join('');
 }
 
 /** Dismisses the conflicts of each page in batches, before it takes the next page. */

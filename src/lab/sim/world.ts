@@ -441,7 +441,8 @@ export class World {
         this.recorder.fault('retire');
         const { now } = this.scheduler;
         this.recorder.history({ type: 'life', at: now, replica: id, incarnation, event: 'retired' });
-        this.#recordLoss(retired, 'retired', incarnation);
+        // A replica does not wait for what only the others that it has retired hold.
+        this.#recordLoss(retired, 'retired', incarnation, (other) => !driver.isRetired(other.id as ReplicaId));
       }),
     );
   }
@@ -537,8 +538,14 @@ export class World {
     if (event === 'lost') this.#recordLoss(machine, event);
   }
 
-  #recordLoss(machine: SimMachine, cause: LossEvent['cause'], incarnation = machine.incarnation): void {
-    const kept = [...this.machines.values()].filter((it) => it !== machine).map(({ witness }) => witness.durable);
+  #recordLoss(
+    machine: SimMachine,
+    cause: LossEvent['cause'],
+    incarnation = machine.incarnation,
+    counts = (_other: SimMachine): boolean => true,
+  ): void {
+    const others = [...this.machines.values()].filter((it) => it !== machine && counts(it));
+    const kept = others.map(({ witness }) => witness.durable);
     this.recorder.history({ type: 'loss', at: this.scheduler.now, replica: machine.id, incarnation, cause, kept });
   }
 }

@@ -164,7 +164,7 @@ export class Store {
     const before = outbox.highest;
     const number = yield* until<number>((done) => this.#storage.append(text, done));
     // An erased storage numbers its writes from 1 again, so that number never proves that the storage is the same.
-    if (number === 1 && before > 0) this.#erased = meta.store;
+    if ((number === 1 && before > 0) || number <= settledOf(meta)) this.#erased = meta.store;
     // Its later numbers may continue the old outbox by chance, and the write would be sent under both IDs.
     const isInDoubt = this.#awaiting !== null || this.#erased === meta.store;
     if (!isInDoubt && number > 1 && number === this.outbox.highest + 1 && outbox === this.outbox) {
@@ -259,6 +259,7 @@ export class Store {
       throw new BaristaError('ERR_VERSION_MISMATCH', 'a later version of Barista has written the storage', { advice });
     }
     const writes = writesOf(outbox);
+    if (from === 'whole' && format === FORMAT && isForeign(entries.slice(start), writes)) return false;
     if (from === 'whole') this.outbox = new Outbox(this.outbox);
     if (from !== 'continued') this.problems.replace(problems);
     const changed = new Set<string>();
@@ -306,6 +307,16 @@ export class Store {
       return { meta: { loaded: [], version: randomHex(this.#random, 16) }, pages: 'clear' };
     });
   }
+}
+
+/**
+ * True if the journal has settled a write that the outbox lacks. A tab was then suspended before a commit, the storage was
+ * erased, and the commit has brought the old state back. New writes would count as accepted, because their numbers begin
+ * at 1 again.
+ */
+function isForeign(entries: readonly LoadedEntry[], writes: readonly QueuedWrite[]): boolean {
+  const { mark, tag, trimmed } = Object.assign({}, ...entries.map(([, , { meta }]) => meta)) as Meta;
+  return mark > trimmed && !writes.some((write) => write.number === mark && write.tag === tag);
 }
 
 /** Undefined if the page is missing or damaged. */

@@ -84,7 +84,7 @@ export interface DeviceContentEvent {
   readonly by: string;
   /**
    * During the run, a device has `stored` the content, and a replica has `received` all of it. It has `aged`
-   * when the device drops the record of evicted content more than 7 days later. After the faults have
+   * when the device drops the record of evicted content 7 days later by its clock. After the faults have
    * ended, a replica has `kept` it, and a device has `held` it, has `listed` a problem, or is `forbidden` to read its key.
    */
   readonly state: 'stored' | 'received' | 'aged' | 'kept' | 'held' | 'listed' | 'forbidden';

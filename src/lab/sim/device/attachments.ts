@@ -99,7 +99,7 @@ export class SimAttachments {
   /** Starts the attachments of a tab whose storage is loaded, if they are enabled. */
   open(tab: SimTab): void {
     const { core, process } = tab;
-    const { random, servers } = this.#parts;
+    const { random, servers, stores } = this.#parts;
     const cacheBytes = this.#cacheBytes;
     if (cacheBytes === null || this.#opened.has(tab)) return;
     const keys = new CoreKeys(core, servers, writeIn);
@@ -114,7 +114,9 @@ export class SimAttachments {
     contents.ledger.subscribe((before, after) => {
       if (before?.isEvicted !== true || after !== undefined) return;
       const skippedMs = this.#skippedMs - (this.#skippedAt.get(before.id) ?? this.#skippedMs);
-      if (skippedMs > CHECKED_MS) this.#note('aged', before);
+      // A device cannot distinguish a step of its clock from a sleep. But it must first find the content at a server.
+      const isAgedByClock = process.now() - before.at > CHECKED_MS && stores.has(before);
+      if (skippedMs > CHECKED_MS || isAgedByClock) this.#note('aged', before);
     });
     const opened = { keys, contents, isLoaded: false };
     this.#opened.set(tab, opened);

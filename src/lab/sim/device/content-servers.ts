@@ -61,6 +61,15 @@ export class ContentServers {
     return succeed({ kind: 'received', holder, bytes: received, isReplicated });
   }
 
+  /** True if some replica has all of the content. */
+  has({ key, hash }: Held): boolean {
+    const holds = ({ id, origin }: SimMachine): boolean => {
+      const store = this.#stores.get(id);
+      return store?.origin === origin && store.complete.has(`${key} ${hash}`);
+    };
+    return [...this.#machines.values()].some(holds);
+  }
+
   observeEnd(): void {
     for (const machine of this.#machines.values()) {
       if (machine.isRunning)

@@ -256,7 +256,10 @@ const compiledModules: Plugin = {
   resolveId(specifier, importer) {
     if (!importer?.startsWith(resolve('tests')) || !specifier.startsWith('.')) return null;
     const path = relative('.', join(dirname(importer), specifier));
-    return /^(?:src|master)\/.*\.js$/.test(path) && !usesMocks(importer) ? resolve('dist', path) : null;
+    // The console's page is only bundled, so it has no compiled modules.
+    return /^(?:src(?!\/console\/page\/)|master)\/.*\.js$/.test(path) && !usesMocks(importer)
+      ? resolve('dist', path)
+      : null;
   },
 };
 

@@ -3,7 +3,7 @@ import { createCluster } from 'barista/testing';
 import { expect, test } from 'vitest';
 import { openTill } from '../../../examples/tickets/tickets.js';
 import { searchLength } from '../../support/length.js';
-import { below, disturb, pick, seedsOf } from './disturb.js';
+import { below, disturb, seedsOf } from './disturb.js';
 
 const IDS = ['door', 'bar', 'kiosk'];
 const TICKETS = 12;

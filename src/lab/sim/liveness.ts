@@ -130,7 +130,10 @@ function transferMs({ machines, network }: World): number {
     let bytes = (replica?.logSize ?? 0) * WRITE_BYTES;
     for (const { key, value } of replica?.reader.entries(null, wallMs) ?? [])
       bytes += key.length + value.length + WRITE_BYTES;
-    most = Math.max(most, bytes);
+    // The log also holds values that no key shows any more, such as the losers of conflicts.
+    let logged = 0;
+    for (const write of replica?.log(null) ?? []) logged += (replica?.bytesOf(write) ?? 0) + WRITE_BYTES;
+    most = Math.max(most, bytes, logged);
   }
   return (1_000 * most * machines.size) / network.slowest;
 }

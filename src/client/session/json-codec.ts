@@ -75,7 +75,7 @@ export function json<V>(
   };
   const codec = codecOf(writeWhole, checked);
   const traits: JsonTraits<V> = { patches: codecOf(writePatch, (patch) => patch), validates: Boolean(validator) };
-  // It is not enumerable, because a codec that is derived from this one may store something else.
+  // The property is not enumerable, so `{ ...codec, encode }` does not copy it: that codec may not encode JSON.
   return Object.defineProperty(codec, JSON_TRAITS, { value: traits });
 }
 

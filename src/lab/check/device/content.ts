@@ -25,7 +25,7 @@ export function checkContent(record: DeviceRecord, findings: Findings): void {
       (life) => life.device === by && life.at >= at && ['erase', 'restore', 'copy'].includes(life.event),
     );
     if (isReplaced && !has('kept')) continue;
-    // A device lists the loss of evicted content only for a limited time.
+    // Excuses content that a replica received and lost, if the device had evicted it and its record had expired.
     if (has('aged') && has('received') && !has('kept')) continue;
     findings.looked('device-content');
     const isKnown = has('listed') || (has('forbidden') && has('received'));

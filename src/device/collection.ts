@@ -80,7 +80,8 @@ export class Collection<V, Parts extends CollectionParts<V> = CollectionParts<V>
   scan(options: DeviceScanOptions = {}): DeviceScan<V> {
     checkOptions(options, SCAN_OPTIONS, 'scan');
     const { prefix = '', reverse, limit = Number.POSITIVE_INFINITY } = options;
-    const [within, range] = [this.prefix + prefix, keyRangeOf(this.prefix, options)];
+    const within = this.prefix + prefix;
+    const range = keyRangeOf(this.prefix, options);
     if (!(limit >= 0)) throw new BaristaError('ERR_OPTION', `limit must be a number from 0, not ${limit}`);
     const toArray = async (): Promise<DeviceEntry<V>[]> =>
       this.#entries(

@@ -21,7 +21,10 @@ export class Credentials {
   renew(): Promise<Credential> {
     const asking = this.#ask().then(
       (credential) => {
-        if (this.#asking === asking) [this.#last, this.#asking] = [credential, null];
+        if (this.#asking === asking) {
+          this.#last = credential;
+          this.#asking = null;
+        }
         return credential;
       },
       (thrown) => {

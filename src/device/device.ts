@@ -95,7 +95,8 @@ export class OpenDevice implements Device {
   }
 
   get problems(): readonly Problem[] {
-    const [writes, content = []] = [this.#problems.list, this.#attachments?.problems];
+    const writes = this.#problems.list;
+    const content = this.#attachments?.problems ?? [];
     if (content.length === 0) return writes;
     if (this.#joined[0] !== writes || this.#joined[1] !== content)
       this.#joined = [writes, content, [...writes, ...content]];
@@ -207,7 +208,8 @@ export class OpenDevice implements Device {
     await promised((done) => core.refresh(done));
     const unsent = options.discard === true ? 0 : await this.#attachments?.unsent();
     const uploads = unsent ?? (await this.#storage.blobs?.list(UPLOADS))?.length ?? 0;
-    const [pending, problems] = [core.pending.count + Number(core.isWriting) + uploads, this.problems.length];
+    const pending = core.pending.count + Number(core.isWriting) + uploads;
+    const problems = this.problems.length;
     if (pending + problems > 0 && options.discard !== true) {
       const advice =
         'Wait for device.synced() and status.uploads, and settle device.problems, or pass { keep: true } or { discard: true }.';

@@ -108,7 +108,8 @@ export async function openOn(platform: Platform, options: DeviceOptions): Promis
   for (const procedure of own) registry.register(procedure);
   const storage = options.storage ?? (await platform.openStorage(name, user, options));
   const credentials = new Credentials(token);
-  const [environment, blobs] = [platform.environment ?? machineEnvironment(), blobPortOf(storage.blobs)];
+  const environment = platform.environment ?? machineEnvironment();
+  const blobs = blobPortOf(storage.blobs);
   const budget = new Budget(blobs, environment.clock, environment.timers);
   const core = new DeviceCore({
     ...environment,

@@ -3,7 +3,8 @@ import type { DeviceStorage, StorageCommit } from './core/storage.js';
 type Case = (storage: DeviceStorage, reopen: () => Promise<DeviceStorage>) => Promise<void>;
 
 function expect(actual: unknown, expected: unknown): void {
-  const [got, wanted] = [JSON.stringify(actual), JSON.stringify(expected)];
+  const got = JSON.stringify(actual);
+  const wanted = JSON.stringify(expected);
   if (got !== wanted) throw new Error(`expected ${wanted.slice(0, 200)}, but got ${got?.slice(0, 200)}`);
 }
 

@@ -145,15 +145,19 @@ export function dialWith(WebSocket: SocketConstructor, fetch: Fetch): Dial {
       const id = jsonOf(await post('open'))?.channel;
       if (chosen || isClosed) return;
       if (typeof id !== 'string') throw new Error('it is not the web port of a Barista server');
-      [chosen, polled] = ['polling', id];
+      chosen = 'polling';
+      polled = id;
       if (!isRemembered) polledAt.set(server, Date.now());
       dropSocket();
       probeLater();
-      let [sent, received, isSending] = [0, 0, false];
+      let sent = 0;
+      let received = 0;
+      let isSending = false;
       const send = async (): Promise<void> => {
         for (isSending = true; queue.length > 0 && !isClosed; ) {
           const channel = `${id} ${sent}`;
-          let [body, count] = [queue[0] as string, 1];
+          let body = queue[0] as string;
+          let count = 1;
           while (count < queue.length && body.length + (queue[count] as string).length < SEND_LENGTH)
             body += `\n${queue[count++]}`;
           sent += queue.splice(0, count).length;

@@ -7,7 +7,8 @@ import { PING_MS, SILENCE_MS_MAX } from './limits.js';
  * on a slow link a pong waits for minutes behind a large message.
  */
 export function keepAlive(webSocket: WebSocket, socket: Socket): void {
-  let [bytesRead, silentMs] = [socket.bytesRead, 0];
+  let bytesRead = socket.bytesRead;
+  let silentMs = 0;
   const timer = setInterval(() => {
     silentMs = socket.bytesRead === bytesRead ? silentMs + PING_MS : 0;
     bytesRead = socket.bytesRead;

@@ -157,7 +157,9 @@ export function decodeMessage(bytes: Uint8Array): Message<unknown> & { readonly 
     const rows: Row[] = [];
     while (reader.remaining > 0) {
       if (rows.length === MESSAGE_ROWS_MAX) throw new RangeError(`more than ${MESSAGE_ROWS_MAX} rows`);
-      const [flags, key, stamp] = [reader.number(), text(), text()];
+      const flags = reader.number();
+      const key = text();
+      const stamp = text();
       const value = flags & HAS_VALUE ? reader.view() : null;
       const expires = flags & EXPIRES ? reader.number() : null;
       const state = flags & HAS_STATE ? reader.view() : undefined;

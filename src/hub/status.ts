@@ -41,8 +41,11 @@ export async function readStatus(
   engine: Pick<Engine, 'sites' | 'contacts' | 'rejections' | 'unknown' | 'heads'>,
 ): Promise<readonly SiteStatus[]> {
   // The heads are read last, so that no report is ahead of them unless the engine has lost entries.
-  const [contacts, sites, rejections] = [await engine.contacts(null), await engine.sites(), await engine.rejections()];
-  const [unknown, heads] = [await engine.unknown(), await engine.heads()];
+  const contacts = await engine.contacts(null);
+  const sites = await engine.sites();
+  const rejections = await engine.rejections();
+  const unknown = await engine.unknown();
+  const heads = await engine.heads();
   const bySite = new Map(sites.map(({ name }) => [name, [] as Contact[]]));
   for (const contact of contacts) bySite.get(contact.site)?.push(contact);
   const rejected = new Map(rejections.map((one) => [one.site, one]));

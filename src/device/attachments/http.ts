@@ -43,7 +43,9 @@ export class ContentHttp {
   #lastPoll: Promise<unknown> = Promise.resolve();
 
   constructor(credentials: Credentials, user: string, fetch = fetchWithCookies as ContentFetch) {
-    [this.#credentials, this.#user, this.#fetch] = [credentials, user, fetch];
+    this.#credentials = credentials;
+    this.#user = user;
+    this.#fetch = fetch;
   }
 
   /** Sends as much of `bytes` as suits the link. Without bytes, it asks how much the server has. */

@@ -25,7 +25,10 @@ export class Reader {
   readonly #http: ContentHttp;
 
   constructor(core: DeviceCore, servers: readonly string[], contents: Contents, http: ContentHttp) {
-    [this.#core, this.#servers, this.#contents, this.#http] = [core, servers, contents, http];
+    this.#core = core;
+    this.#servers = servers;
+    this.#contents = contents;
+    this.#http = http;
   }
 
   /** With `mustKeep`, reading fails unless the content is stored durably on the device. */
@@ -103,7 +106,8 @@ export class Reader {
   /** Fetches the next piece of a range. It tries every server, until it has made no progress for the timeout. */
   async #fetch(held: Held, offset: number, end: number, options: TransferOptions): Promise<Uint8Array> {
     const { timeoutMs = REQUEST_MS, signal } = options;
-    const [core, http] = [this.#core, this.#http];
+    const core = this.#core;
+    const http = this.#http;
     let error = new BaristaError('ERR_CONN', 'the device has no server');
     const reports = new Set<string>();
     let until = performance.now() + checkedMs('timeoutMs', timeoutMs);

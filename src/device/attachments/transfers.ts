@@ -73,7 +73,8 @@ class Transfers implements AttachmentModule {
 
   constructor(parts: AttachmentParts, cacheBytes: number) {
     const { core, servers, credentials, device, changed } = parts;
-    const [keys, http] = [new CoreKeys(core, servers), new ContentHttp(credentials, device.user, parts.fetch)];
+    const keys = new CoreKeys(core, servers);
+    const http = new ContentHttp(credentials, device.user, parts.fetch);
     const contents = new Contents({
       ...parts,
       keys,
@@ -94,7 +95,11 @@ class Transfers implements AttachmentModule {
       if (before?.problem !== after?.problem) this.#problems = null;
     });
     const reader = new Reader(core, servers, contents, http);
-    [this.#parts, this.#keys, this.#contents, this.#http, this.#reader] = [parts, keys, contents, http, reader];
+    this.#parts = parts;
+    this.#keys = keys;
+    this.#contents = contents;
+    this.#http = http;
+    this.#reader = reader;
     this.#references = device.collection('', REFERENCES);
     this.#pins = new Pins({ contents, keys, reader, changed, referenceOf: (key) => this.#references.get(key) });
     core.subscribe(({ kind }) => {
@@ -228,7 +233,8 @@ class Transfers implements AttachmentModule {
   }
 
   async #store(key: string, source: AttachmentSource, options: DevicePutOptions, isPut: boolean): Promise<Held> {
-    const [contents, { core }] = [this.#contents, this.#parts];
+    const contents = this.#contents;
+    const { core } = this.#parts;
     const type = checkedType(options.type ?? (source instanceof Blob ? source.type : undefined));
     const id = hexOf(crypto.getRandomValues(new Uint8Array(12)));
     let held: Held = { id, key, hash: '', size: 0, type, at: Date.now(), stage: 'storing', isPut };
@@ -293,7 +299,8 @@ class Transfers implements AttachmentModule {
 
   /** The key is deleted first if it shows this content, so that an interruption leaves no reference without content. */
   async #cancel(id: string): Promise<boolean> {
-    const [keys, { ledger }] = [this.#keys, this.#contents];
+    const keys = this.#keys;
+    const { ledger } = this.#contents;
     await run(keys.refresh());
     const entry = ledger.entries.get(id);
     if (entry?.isQueued !== true) return false;

@@ -140,7 +140,8 @@ export class Database {
   #lose(connection: IDBDatabase): void {
     if (connection !== this.#current) return;
     connection.close();
-    [this.#current, this.#opening] = [null, null];
+    this.#current = null;
+    this.#opening = null;
     this.#events.lost();
   }
 }

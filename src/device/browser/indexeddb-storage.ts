@@ -64,7 +64,8 @@ export class IndexedDbStorage implements DeviceStorage {
       ...recordsAfter(store('outbox'), outboxAfter),
       ...recordsAfter(store('journal'), journalAfter),
     ]);
-    const [outbox, journal] = [zipped(results), zipped(results.slice(2))];
+    const outbox = zipped(results);
+    const journal = zipped(results.slice(2));
     this.#sequenceMax = Math.max(this.#sequenceMax, (journal.at(-1)?.[0] ?? 0) + 1);
     return { outbox, journal };
   }

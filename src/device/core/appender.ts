@@ -53,7 +53,8 @@ export class Appender {
 
   /** Starts the append. The next write need not wait for its end. */
   *#start(write: UnstoredWrite, offset: number, check: () => void, done: Done<number>): Task<void> {
-    const [store, inFlight] = [this.#store, this.#inFlight];
+    const store = this.#store;
+    const inFlight = this.#inFlight;
     yield* store.read(check);
     if (store.meta.format !== FORMAT) yield* store.update(() => ({ meta: {} }));
     const writer = this.#hasWriter ? undefined : randomHex(this.#random, WRITER_DIGITS);

@@ -186,7 +186,8 @@ export class Download {
   /** Stores the changes of an incomplete state from time to time, so that a restart does not lose them. */
   *#save(changes: readonly Change[]): Task<void> {
     if (!this.#maySave) return;
-    const [unsaved, now] = [this.#unsaved, this.#clock.now()];
+    const unsaved = this.#unsaved;
+    const now = this.#clock.now();
     for (const change of changes) {
       unsaved.changes.push(change);
       unsaved.bytes += sizeOf(change);
@@ -236,9 +237,14 @@ export class Download {
   #reset(mustCompare: boolean): void {
     const { store, version } = this.#store.meta;
     this.#version = `${store} ${version}`;
-    [this.#changes, this.#bytes, this.#lost, this.#total] = [new Map(), 0, [], null];
+    this.#changes = new Map();
+    this.#bytes = 0;
+    this.#lost = [];
+    this.#total = null;
     this.#unsaved = { changes: [], bytes: 0, since: this.#clock.now() };
-    [this.#mustCompare, this.#ranges, this.#isErasing] = [mustCompare, undefined, false];
+    this.#mustCompare = mustCompare;
+    this.#ranges = undefined;
+    this.#isErasing = false;
   }
 
   /** All stored entries with the changes so far. */

@@ -96,7 +96,8 @@ export class Link {
 
   /** Notes that the connection has done useful work, so that the next pause is short. */
   worked(): void {
-    [this.#failures, this.#replyMs] = [0, REPLY_MS];
+    this.#failures = 0;
+    this.#replyMs = REPLY_MS;
   }
 
   /** Ends the connection, and tries the next server. */
@@ -169,7 +170,9 @@ export class Link {
     if (message.type === 'answer') return this.#answered(message);
     if (message.type === 'pong') return;
     if (message.type === 'welcome') {
-      [this.isWelcomed, this.isDown, this.error] = [true, false, null];
+      this.isWelcomed = true;
+      this.isDown = false;
+      this.error = null;
       this.#sendRequests();
     }
     this.#session?.receive(message);
@@ -204,9 +207,14 @@ export class Link {
   }
 
   #end(): void {
-    const [session, channel] = [this.#session, this.#channel];
+    const session = this.#session;
+    const channel = this.#channel;
     this.#cancel?.();
-    [this.#session, this.#channel, this.#cancel, this.isWelcomed, this.#isAwaiting] = [null, null, null, false, false];
+    this.#session = null;
+    this.#channel = null;
+    this.#cancel = null;
+    this.isWelcomed = false;
+    this.#isAwaiting = false;
     this.#sent.clear();
     channel?.close();
     session?.ended();

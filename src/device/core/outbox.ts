@@ -125,7 +125,9 @@ export class Outbox {
 
   /** Makes the writes after the mark the pending ones, and forgets those that are trimmed. */
   settle(meta: Meta, changed: Set<string>): void {
-    const [before, settled, writes] = [this.#settled, settledOf(meta), this.#writes];
+    const before = this.#settled;
+    const settled = settledOf(meta);
+    const writes = this.#writes;
     this.#refusals = meta.refusals;
     this.#settled = settled;
     if (settled < before) {
@@ -154,7 +156,8 @@ export class Outbox {
   /** The number up to which writes can leave the outbox, at the server's time `now`. */
   trimmable({ stable, trimmed, mark, first }: Meta, now: number): number {
     let upTo = Math.min(stable.findLast(([, at]) => at + RETAINED_MS <= now)?.[0] ?? 0, mark);
-    let [count, length] = [0, 0];
+    let count = 0;
+    let length = 0;
     for (let at = countUpTo(this.#writes, mark) - 1; at >= 0; at--) {
       const write = this.#writes[at] as QueuedWrite;
       length += write.length;

@@ -56,7 +56,8 @@ export function sizeOf(change: Change): number {
 
 /** The last position whose key is at or before `key`; -1 if there is none. */
 export function positionOf(sorted: readonly (readonly [string, ...unknown[]])[], key: string): number {
-  let [low, high] = [0, sorted.length];
+  let low = 0;
+  let high = sorted.length;
   while (low < high) {
     const middle = (low + high) >> 1;
     if (compareKeys((sorted[middle] as readonly [string])[0], key) <= 0) low = middle + 1;
@@ -179,7 +180,8 @@ export class Pages {
     const added = new Map<string, readonly Entry[]>();
     let next = 0;
     for (let at = 0; at < Math.max(this.names.length, 1); at++) {
-      const [name, end] = [this.names[at], this.names[at + 1]];
+      const name = this.names[at];
+      const end = this.names[at + 1];
       const start = next;
       while (next < sorted.length && (end === undefined || byKey(sorted[next] as Change, end) < 0)) next++;
       if (name !== undefined && start === next) {

@@ -66,8 +66,10 @@ export class ServerClock {
     const { clock, steady, stored } = this.#parts;
     const origin = steady === undefined ? 0 : clock.now() - steady();
     const step = Math.round(origin - (this.#origin ?? origin));
-    const [before, proposed] = [this.#stored, this.#proposed];
-    [this.#origin, this.#stored] = [origin, stored()];
+    const before = this.#stored;
+    const proposed = this.#proposed;
+    this.#origin = origin;
+    this.#stored = stored();
     if (this.#stored !== before) this.#proposed = null;
     // The other tab has seen the same step, which must count once.
     if (this.#stored !== before && this.#stored !== proposed) this.#adopt(this.#stored);
@@ -76,7 +78,8 @@ export class ServerClock {
 
   #adopt(offset: number): void {
     const isJump = Math.abs(offset - this.#offset) > STEP_MS;
-    [this.#offset, this.#slept] = [offset, 0];
+    this.#offset = offset;
+    this.#slept = 0;
     if (isJump) this.#parts.jumped(false);
   }
 

@@ -64,7 +64,8 @@ export class Store {
   /** Loads what other tabs have stored. It initializes a storage that is empty, or was erased. */
   *refresh(): Task<void> {
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-      const [sequence, { store }] = [this.#sequence, this.meta];
+      const sequence = this.#sequence;
+      const { store } = this.meta;
       if (sequence > 0) {
         const loaded = yield* this.#load(this.outbox.highest, sequence);
         if (loaded === null || store !== this.meta.store) continue;
@@ -279,7 +280,9 @@ export class Store {
 
   #apply(sequence: number, text: string, entry: JournalEntry): void {
     const { changes = [], problems, pages, problemPages, garbage = [], unused = [] } = entry;
-    [this.#sequence, this.#text, this.#garbage] = [sequence, text, [...garbage, ...unused]];
+    this.#sequence = sequence;
+    this.#text = text;
+    this.#garbage = [...garbage, ...unused];
     const former = (entry.meta.format ?? this.meta.format) < FORMAT ? upgraded(entry.meta) : null;
     this.meta = { ...this.meta, ...(former ?? entry).meta };
     if (former?.problems !== undefined) this.problems.replace(former.problems.map((it, position) => [position, it]));

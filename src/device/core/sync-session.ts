@@ -120,7 +120,9 @@ export class SyncSession implements Session {
   /** Tells the server of new writers, whose marks it must include from now on. */
   #nameWriters(): void {
     const { store, link } = this.#context;
-    const [{ welcome }, named, last] = [this, this.#named, lastWriterOf(store)];
+    const { welcome } = this;
+    const named = this.#named;
+    const last = lastWriterOf(store);
     if (welcome === null || this.#hasEnded) return;
     // A server of an earlier release would accept all writes under the first writer.
     if (welcome.lastWriter === undefined && !this.#coversWriters(welcome)) return link.fail(olderError(link.server));
@@ -181,12 +183,10 @@ export class SyncSession implements Session {
     yield* store.refresh();
     const sync = this.#syncs ? { sync: yield* download.request() } : {};
     if (this.#hasEnded) return;
-    [this.#terms, this.#helloAt, this.#token, this.#named] = [
-      this.#currentTerms,
-      serverClock.steady,
-      token,
-      lastWriterOf(store),
-    ];
+    this.#terms = this.#currentTerms;
+    this.#helloAt = serverClock.steady;
+    this.#token = token;
+    this.#named = lastWriterOf(store);
     link.send({
       type: 'hello',
       version: DEVICE_PROTOCOL,
@@ -280,7 +280,8 @@ export class SyncSession implements Session {
   #sendPush(): void {
     const context = this.#context;
     const { meta, outbox } = context.store;
-    const [mark, welcome] = [this.#mark, this.welcome];
+    const mark = this.#mark;
+    const welcome = this.welcome;
     if (mark === null || welcome === null || this.#hasEnded) return;
     const last = Math.max(mark.number, meta.first - 1);
     // A server that is behind will get the writes that the device cannot, or may not, send again from its peers.

@@ -23,7 +23,8 @@ export function writersOf({ meta, outbox }: Parts): readonly Writer[] {
 
 /** The writer of the next write. */
 export function lastWriterOf({ meta, outbox }: Parts): Writer {
-  const [remembered, recorded] = [meta.writers.at(-1) as Writer, outbox.writers.at(-1)];
+  const remembered = meta.writers.at(-1) as Writer;
+  const recorded = outbox.writers.at(-1);
   return recorded !== undefined && recorded[1] >= remembered[1] ? recorded : remembered;
 }
 

@@ -135,7 +135,8 @@ export class PagedIndex extends Table {
     let checks = this.#isInherited ? CHECKED_ROWS_MAX : 0;
     let isOutdated = this.#isInherited && found.size < unread.length;
     const entries = keys.flatMap((key, i) => {
-      const [old, fresh] = [before.get(key), found.get(key)];
+      const old = before.get(key);
+      const fresh = found.get(key);
       const stored = this.item(key) ?? fresh ?? old;
       if (stored === undefined) return [];
       if (fresh !== undefined && checks-- > 0)
@@ -206,20 +207,24 @@ export class PagedIndex extends Table {
 
   /** Takes the stored segments if the function still yields the first and the last of them, and a random one. */
   async #inherit(manifest: Manifest | undefined): Promise<void> {
-    const [{ ordering }, random] = [this, Math.random()];
+    const { ordering } = this;
+    const random = Math.random();
     const stored = new Map((manifest && (await this.#files.load(manifest)))?.map((segment) => [segment[0], segment]));
     const samples = await this.#segmentsOf((pages) => {
       const held = pages.filter((page) => stored.has(page));
       return held.filter((_, i) => i === 0 || i === held.length - 1 || i === Math.floor(random * held.length));
     });
     if (ordering !== this.ordering) return;
-    [this.#segments, this.#isInherited] = [stored, stored.size > 0];
+    this.#segments = stored;
+    this.#isInherited = stored.size > 0;
     if (samples.some((it) => JSON.stringify(it) !== JSON.stringify(stored.get(it[0])))) this.#discard();
   }
 
   #discard(): void {
     const manifest = this.#manifest;
-    [this.#segments, this.#isInherited, this.#isUnsaved] = [new Map(), false, false];
+    this.#segments = new Map();
+    this.#isInherited = false;
+    this.#isUnsaved = false;
     if (manifest !== undefined) this.#files.erase(manifest[0]);
   }
 
@@ -232,7 +237,9 @@ export class PagedIndex extends Table {
   }
 
   #segmentOf(page: string, entries: readonly Entry[]): Segment {
-    const [listings, invalid, expiring]: [string[], string[], [string, number][]] = [[], [], []];
+    const listings: string[] = [];
+    const invalid: string[] = [];
+    const expiring: [string, number][] = [];
     for (const [key, data, , expiresAt] of entries) {
       if (!isIn(this.extent, key)) continue;
       const own = this.#listingsOf(key, fromData(data));

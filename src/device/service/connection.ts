@@ -154,7 +154,8 @@ export class DeviceConnection<G extends Grant> {
 
   /** Ends the connection if its token or its time of day no longer holds. True if it did. */
   #hasExpired(): boolean {
-    const [base, current] = [this.#timeBase, this.#currentBase];
+    const base = this.#timeBase;
+    const current = this.#currentBase;
     if (base !== null && (base.steps !== current.steps || Math.abs(base.offset - current.offset) > STEP_MS)) {
       this.fail(new BaristaError('ERR_CONN', "the server's time of day has changed"));
       return true;
@@ -208,7 +209,9 @@ export class DeviceConnection<G extends Grant> {
       uploads.isBehind = coverage === 'behind';
       if (isFirst || coverage !== 'behind') {
         const { cluster } = core.terms;
-        const [{ mark }, lastWriter, resend] = [uploads.mark, writers.last, context.resend !== false];
+        const { mark } = uploads.mark;
+        const lastWriter = writers.last;
+        const resend = context.resend !== false;
         yield* until<void>(context.host.feeds.settle);
         this.#timeBase ??= this.#currentBase;
         this.#send({

@@ -196,7 +196,8 @@ export class Downloads {
   }
 
   *#count(prefixes: readonly string[]): Generator<void, number> {
-    let [count, walked] = [0, 0];
+    let count = 0;
+    let walked = 0;
     for (const prefix of prefixes) {
       for (let after: string | null = null; ; yield) {
         const stopped: string[] = [];

@@ -83,7 +83,8 @@ export function toWireConflict(
   clock: ClockKind,
 ): WireConflict {
   const lasting = restorable(operation, lost.date ?? lost.stamp.acceptTime, acceptTimeSpan(clock, 1));
-  const [lostBy, wonBy] = [userOfDevice(lost.client), userOfDevice(winner?.client ?? '')];
+  const lostBy = userOfDevice(lost.client);
+  const wonBy = userOfDevice(winner?.client ?? '');
   return {
     key,
     stamp: nameStamp(lost.stamp),

@@ -192,7 +192,8 @@ export class Uploads<G extends Grant> {
     const at = write.at === undefined ? {} : { at: Math.max(write.at, stored.mark.at ?? 0) };
     const unlisted = stored.refused.filter((it) => !refused.includes(it)).map(([of]) => of);
     const heard = Math.max(stored.mark.heard ?? 0, ...unlisted);
-    const [writers, client] = [this.#writers, this.#writers.clientOf(number)];
+    const writers = this.#writers;
+    const client = this.#writers.clientOf(number);
     const mark = { number, tag, made: madeMs, ...at, ...(heard > 0 && { heard }) };
     const request: BatchRequest<KvOperation> = {
       client,

@@ -68,14 +68,18 @@ export class Writers {
   mark(state: Claimed, now: number): StoredMark {
     const read = (at: number): StoredMark =>
       at >= 0 && at < this.#all.length ? readMark(state, this.#clientAt(at), now) : NO_MARK;
-    let [at, found] = [this.#marked, read(this.#marked)];
+    let at = this.#marked;
+    let found = read(this.#marked);
     if (found.stamp === null) {
       for (at = this.#all.length; found.stamp === null && at >= 0; ) found = read(--at);
     } else {
       // A device may have thousands of writers ahead of its mark. One that replaced another may have no writes.
       for (let next = at + 1; next <= at + 2; next++) {
         const later = read(next);
-        if (later.stamp !== null) [at, found] = [next, later];
+        if (later.stamp !== null) {
+          at = next;
+          found = later;
+        }
       }
     }
     this.#marked = at;

@@ -84,7 +84,8 @@ export class CommitQueue {
 
   #take(): readonly Waiting[] {
     const group = new Map<string, Waiting>();
-    let [rows, bytes] = [0, 0];
+    let rows = 0;
+    let bytes = 0;
     for (const next of this.#waiting) {
       if (group.has(next.site) || rows >= SHARED_ROWS_MAX || bytes >= SHARED_BYTES_MAX) break;
       group.set(next.site, next);

@@ -60,7 +60,8 @@ export class MongoRows {
     const stored = await this.#find(this.others, site, others, inSession);
     const changed = others.filter((row) => refused.has(row.key) || !isStored(row, copy, stored.get(row.key)));
     const documents = changed.map((row) => {
-      const [kind, reason] = [kindOf(row), refused.get(row.key)];
+      const kind = kindOf(row);
+      const reason = refused.get(row.key);
       const why = reason === undefined ? kind === 'missed' && { reason: MISSED_REASON } : { reason, isRejected: true };
       return { ...documentOf(site, row, copy), kind, ...why };
     });

@@ -7,14 +7,16 @@ const SHARD_KEY = { site: 'hashed', key: 1 } as const;
 
 /** Creates the collections, indexes and views that are missing. `isUpgrade` says that `rows` may have documents. */
 export async function createSchema(client: Driver.MongoClient, isUpgrade: boolean): Promise<void> {
-  const [db, admin] = [client.db(), client.db('admin')];
+  const db = client.db();
+  const admin = client.db('admin');
   const { msg, setName } = await admin.command({ hello: 1 });
   const isSharded = msg === 'isdbgrid';
   if (!isSharded && setName === undefined) {
     const advice = 'Use a replica set or a sharded cluster.';
     throw new BaristaError('ERR_ENGINE', 'a standalone MongoDB server has no transactions', { advice });
   }
-  const [rows, states] = [db.collection('rows'), db.collection('states')];
+  const rows = db.collection('rows');
+  const states = db.collection('states');
   for (const collection of isUpgrade ? [states] : [rows, states]) {
     if (isSharded) await admin.command({ shardCollection: collection.namespace, key: SHARD_KEY });
     else await collection.createIndex(SHARD_KEY);

@@ -434,7 +434,8 @@ export class MongoEngine implements Engine {
     work: (refused: ReadonlyMap<string, string>, inSession: InSession) => Promise<T>,
     transaction = (attempt: (inSession: InSession) => Promise<T>): Promise<T> => this.#atomically(attempt),
   ): Promise<T> {
-    const [refused, end] = [new Map<string, string>(), monotonicMs() + RETRIES_MS_MAX];
+    const refused = new Map<string, string>();
+    const end = monotonicMs() + RETRIES_MS_MAX;
     for (;;) {
       try {
         return await transaction((inSession) => work(refused, inSession));
@@ -448,7 +449,7 @@ export class MongoEngine implements Engine {
 
   /** Attempts a transaction again while it conflicts with others. */
   async #persistently<T>(work: (inSession: InSession) => Promise<T>): Promise<T> {
-    for (let [ms, end] = [5, monotonicMs() + RETRIES_MS_MAX]; ; ms = Math.min(2 * ms, 200)) {
+    for (let ms = 5, end = monotonicMs() + RETRIES_MS_MAX; ; ms = Math.min(2 * ms, 200)) {
       try {
         return await this.#atomically(work);
       } catch (thrown) {

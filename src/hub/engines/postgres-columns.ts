@@ -34,14 +34,17 @@ export function keyArraysOf(keys: readonly string[]): readonly Buffer[] {
 
 /** The parameters of the function `commit_pages`: 8 arrays for the sites, 9 for the values, and 9 for the other rows. */
 export function pageArraysOf(pages: readonly SitePage[]): readonly Buffer[] {
-  const [sites, values, others] = [new Table(8), new Table(9), new Table(9)];
+  const sites = new Table(8);
+  const values = new Table(9);
+  const others = new Table(9);
   for (const { site, page } of pages) {
     const { follows, position, report, rows } = page;
     const contact = report === null ? [null, null] : [JSON.stringify(report), `${lagOf(report) === 0}`];
     sites.add([site, follows, position.page, position.cursor, `${position.copy}`, `${position.isWhole}`, ...contact]);
     for (const row of rows) {
       const { key, value, stamp, expires, state = null } = row;
-      const [column, kind] = [keyColumnOf(key), kindOf(row)];
+      const column = keyColumnOf(key);
+      const kind = kindOf(row);
       const form = value === null ? 'bytes' : formOf(value);
       const isText = form !== 'bytes';
       (kind === 'value' ? values : others).add([

@@ -35,7 +35,8 @@ const rowsFrom = (first: number): string => `(
   select site, key, key_bytes, value, value_bytes, kind, stamp, to_timestamp(expires::float8 / 1000) as expires, state
   from ${unnested(first, 'site, key, key_bytes, value, value_bytes, kind, stamp, expires, state')} as row
 )`;
-const [VALUES, OTHERS] = [rowsFrom(9), rowsFrom(18)];
+const VALUES = rowsFrom(9);
+const OTHERS = rowsFrom(18);
 
 /** A site whose row is locked is skipped, like one at another position. */
 const ADVANCE = `

@@ -193,7 +193,8 @@ function queryPairs(query: string): readonly Pair[] {
   const pairs = query.split('&').filter((pair) => pair !== '');
   return pairs.map((pair, i) => {
     const [encoded = '', ...rest] = pair.split('=');
-    const [name, value] = [decoded(encoded), rest.join('=')];
+    const name = decoded(encoded);
+    const value = rest.join('=');
     // It may be the rest of a password that has an & or a ?.
     const mayQuote = /^\w+$/.test(name) && !/@|password/i.test(pairs.map(decoded).join());
     if (rest.length === 0 || !(isKnown(name) || (mayQuote && isForeign(name)))) {

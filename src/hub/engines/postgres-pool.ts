@@ -78,7 +78,8 @@ export class PostgresPool {
   }
 
   async #using<T>(work: (client: pg.PoolClient) => Promise<T>): Promise<T> {
-    const [generation, client] = [this.#generation, await this.#connect()];
+    const generation = this.#generation;
+    const client = await this.#connect();
     try {
       const result = await work(client);
       client.release();
@@ -98,7 +99,8 @@ export class PostgresPool {
   async #connect(): Promise<pg.PoolClient> {
     const { length } = this.#servers;
     if (length === 1 && !this.#needsPrimary) return this.#connectTo(0);
-    let [failure, standby]: [unknown, number | null] = [null, null];
+    let failure: unknown = null;
+    let standby: number | null = null;
     for (const at of this.#servers.map((_, i) => (this.#current + i) % length)) {
       let client: pg.PoolClient | undefined;
       try {

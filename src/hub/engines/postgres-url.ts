@@ -51,7 +51,8 @@ export interface Servers {
 /** Throws ERR_OPTION if the URL is invalid, or asks for something that the hub cannot do. The message never quotes it. */
 export function serversOf(url: string, env: Environment): Servers {
   const { parameters, ignored } = parametersOf(url, env);
-  const [shared, ssl] = [configOf(parameters, env), sslOf(parameters)];
+  const shared = configOf(parameters, env);
+  const ssl = sslOf(parameters);
   const passfile =
     parameters.passfile ??
     (process.platform === 'win32' ? join(env['APPDATA'] ?? '', 'postgresql/pgpass.conf') : join(homedir(), '.pgpass'));
@@ -81,12 +82,15 @@ export function serversOf(url: string, env: Environment): Servers {
 /** `host` is where to connect. `name` is for the certificate and the password file, and differs if `hostaddr` is given. */
 function placesOf(parameters: Parameters): readonly { name: string; host: string; port: number }[] {
   const listOf = (text?: string): readonly string[] => (text ? text.split(',') : []);
-  const [names, addresses, ports] = [listOf(parameters.host), listOf(parameters.hostaddr), listOf(parameters.port)];
+  const names = listOf(parameters.host);
+  const addresses = listOf(parameters.hostaddr);
+  const ports = listOf(parameters.port);
   const length = addresses.length || names.length || 1;
   if (names.length > 0 && names.length !== length) throw invalid('host and hostaddr list other numbers of servers');
   if (ports.length > 1 && ports.length !== length) throw invalid('it has other numbers of hosts and ports');
   return Array.from({ length }, (_, i) => {
-    const [address, port] = [addresses[i], (ports[i] ?? ports[0]) || '5432'];
+    const address = addresses[i];
+    const port = (ports[i] ?? ports[0]) || '5432';
     if (!/^\s*\+?\d+\s*$/.test(port) || Number(port) < 1 || Number(port) > 65_535)
       throw invalid('a port is not from 1 to 65535');
     if (address && isIP(address) === 0) throw invalid('hostaddr is not an IP address');
@@ -135,7 +139,8 @@ function numberOf(parameters: Parameters, name: keyof Parameters): number | unde
 
 function sslOf(parameters: Parameters): Server['ssl'] {
   const { ssl, sslmode, sslrootcert, sslcrl, sslcert, sslkey, sslpassword, sslcertmode } = parameters;
-  const [isDirect, usesSystem] = [parameters.sslnegotiation === 'direct', sslrootcert === 'system'];
+  const isDirect = parameters.sslnegotiation === 'direct';
+  const usesSystem = sslrootcert === 'system';
   // The driver's own `ssl=true` verifies the server, and so does its `sslnegotiation=direct`.
   const implied =
     ssl === undefined && !isDirect

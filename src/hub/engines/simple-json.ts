@@ -4,8 +4,15 @@ import { JSON_DEPTH_MAX } from '../limits.js';
 
 const FAILED = -1;
 const DIGITS_MAX = 100;
-const [QUOTE, COMMA, MINUS, POINT, ZERO, COLON, BACKSLASH] = [0x22, 0x2c, 0x2d, 0x2e, 0x30, 0x3a, 0x5c];
-const [ARRAY, OBJECT] = [0x5b, 0x7b];
+const QUOTE = 0x22;
+const COMMA = 0x2c;
+const MINUS = 0x2d;
+const POINT = 0x2e;
+const ZERO = 0x30;
+const COLON = 0x3a;
+const BACKSLASH = 0x5c;
+const ARRAY = 0x5b;
+const OBJECT = 0x7b;
 /** The distance from an opening bracket to its closing one. */
 const TO_CLOSING = 2;
 const ESCAPED = [...Buffer.from('"\\/bfnrt')];

@@ -70,7 +70,8 @@ export function adoptMarkers(store: LocalStore, reported: Report['applied']): vo
 
 /** True if the site has entries to apply, or must compare its keys with its feeds. */
 export function needsUpdate(store: LocalStore, heads: Heads): boolean {
-  const [followed, reached] = [followedOf(store), reachedOf(store)];
+  const followed = followedOf(store);
+  const reached = reachedOf(store);
   // A site from release 63b92299 has markers, and has yet to record its feeds.
   if (followed.feeds === null && [...heads.values()].some((head) => head > 0)) return true;
   const isOpen = ([feed, head]: readonly [string, number]): boolean => {
@@ -124,7 +125,8 @@ export class FeedUpdate {
   #bytes = 0;
 
   constructor(store: LocalStore, heads: Heads) {
-    const [followed, reached] = [followedOf(store), reachedOf(store)];
+    const followed = followedOf(store);
+    const reached = reachedOf(store);
     const { feeds, before } = followed;
     // Release 63b92299 applied several feeds in no order.
     const isRechecked = needsRecheck(followed, reached, heads) || (feeds === null && heads.size > 1);
@@ -133,7 +135,8 @@ export class FeedUpdate {
     this.#followed = store.text(FOLLOWED_KEY);
     this.#reached = store.text(REACHED_KEY);
     this.#readings = [...heads].map(([feed, head]) => {
-      const [applied, numbers] = [appliedOf(store, feed), numbersOf(reached, feed)];
+      const applied = appliedOf(store, feed);
+      const numbers = numbersOf(reached, feed);
       const comparedUpTo = feeds !== null && !feeds.includes(feed) ? 0 : applied;
       // While the site is ahead of a restored engine, it keeps its values, and the status reports that.
       const ahead = applied > head ? numbers : null;
@@ -247,7 +250,8 @@ export class FeedUpdate {
   #isOutdated({ key, value, isHeld }: Change): boolean {
     const { exchange, rules } = this.#store.core;
     // A recovered base may be later than the writes in the log.
-    const [logged = null, base] = [exchange.claimedOn(key).at(-1), exchange.baseOf(key)];
+    const logged = exchange.claimedOn(key).at(-1) ?? null;
+    const base = exchange.baseOf(key);
     const last = logged === null || (base !== null && rules.order(base, logged) > 0) ? base : logged;
     if (last !== null && !last.client.startsWith(HUB_CLIENTS)) return false;
     // An equal value is not enough: without the entry's write, that of an earlier entry could still arrive and win.
@@ -284,7 +288,8 @@ function* batchesOf(entries: readonly Entry[]): Generator<readonly Part[]> {
   for (const entry of entries) {
     if (batch.length === BATCH_PARTS_MAX || (batch.length > 0 && bytes + sizeOf(entry) > ENTRIES_BYTES_MAX)) {
       yield batch;
-      [batch, bytes] = [[], 0];
+      batch = [];
+      bytes = 0;
     }
     const { key, value } = entry;
     batch.push({ key, operation: value === null ? { kind: 'delete' } : { kind: 'put', value } });

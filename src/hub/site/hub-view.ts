@@ -150,12 +150,14 @@ export class HubView {
     const starts = new Map(this.history.starts);
     let isChanged = lineage.forks.length !== this.history.forks.length;
     for (const [origin, reach] of reached.entries()) {
-      const [hubs, own] = [this.timelineOf(origin), lineage.timelineOf(origin)];
+      const hubs = this.timelineOf(origin);
+      const own = lineage.timelineOf(origin);
       const sent = { starts: own.starts.filter(({ first }) => first <= reach), reach: Math.min(own.reach, reach) };
       const known = hubs.starts.length === 0 && sent.reach >= hubs.reach ? sent.starts : extended(hubs, sent);
       // A replica may have recovered writes from a peer, without their runs. The last known run must not claim them.
       const all = extended({ starts: known, reach: Math.max(hubs.reach, sent.reach) }, { starts: [], reach });
-      const [last, stored] = [all.at(-1), starts.get(origin) ?? []];
+      const last = all.at(-1);
+      const stored = starts.get(origin) ?? [];
       if (all.length === stored.length && (last === undefined || isSameStart(stored.at(-1), last))) continue;
       starts.set(origin, all);
       isChanged = true;

@@ -67,7 +67,8 @@ export class KeyWalk {
   }
 
   #isDue(key: string, entry: KeyEntry<KvOperation>): boolean {
-    const [{ claimed }, earlier] = [this.#core.reader, this.#earlier];
+    const { claimed } = this.#core.reader;
+    const earlier = this.#earlier;
     const known = earlier !== null && compareKeys(key, earlier.upTo) <= 0 ? earlier.since : this.#seen;
     if (claimed.isNewerThan(known, key, entry)) return true;
     if (this.#inexactSince === null) return false;

@@ -123,7 +123,8 @@ export class HubLink implements HubCalls {
   #drop(socket: WebSocket, error: BaristaError): void {
     if (socket !== this.#socket) return;
     const pending = this.#pending;
-    [this.#socket, this.#pending] = [null, null];
+    this.#socket = null;
+    this.#pending = null;
     socket.terminate();
     if (pending === null) this.onWake();
     else pending.reject(error);

@@ -48,7 +48,8 @@ export class PageRows {
   }
 
   add(key: string, own: State | null, stored: Row | undefined): void {
-    const [core, view] = [this.#core, this.#view];
+    const core = this.#core;
+    const view = this.#view;
     const theirs = stored === undefined ? null : stateOf(stored, core, view.history, own !== null && !isPlain(own));
     const isAhead = theirs !== null && view.isAhead(theirs, this.#lacking, this.seen);
     if (own === null) {

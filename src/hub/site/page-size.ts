@@ -11,7 +11,8 @@ export class PageSize {
 
   /** Transfers a page. The size is halved if that fails or is slow, and doubled otherwise. */
   async transfer<T>(page: (bytesMax: number) => Promise<T>): Promise<T> {
-    const [bytesMax, begun] = [this.bytesMax, this.#steady()];
+    const bytesMax = this.bytesMax;
+    const begun = this.#steady();
     this.bytesMax = Math.max(bytesMax / 2, PAGE_BYTES_MIN);
     const result = await page(bytesMax);
     if (this.#steady() - begun < SLOW_PAGE_MS) this.bytesMax = Math.min(bytesMax * 2, PAGE_BYTES_MAX);

@@ -23,6 +23,7 @@ export function numbersOf(records: readonly Reached[], feed: string): readonly n
 
 /** Replaces the records that the replica has. Those that arrive later are kept. */
 export function recordReached(store: LocalStore, reached: Reached): void {
-  const [value, expects] = [bytesOf(JSON.stringify(reached)), store.value(REACHED_KEY) ?? ('absent' as const)];
+  const value = bytesOf(JSON.stringify(reached));
+  const expects = store.value(REACHED_KEY) ?? ('absent' as const);
   store.write([{ key: REACHED_KEY, operation: { kind: 'merge', procedure: 'keep-both@1', value, expects } }]);
 }

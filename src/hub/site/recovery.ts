@@ -68,7 +68,8 @@ export class Recovery {
    * one is beyond the drift limit.
    */
   take(rows: readonly Row[]): boolean {
-    const [view, store] = [this.#view, this.#store];
+    const view = this.#view;
+    const store = this.#store;
     const states = rows.flatMap((row) => this.#neededOf(row) ?? []);
     if (states.length === 0) return true;
     const ahead = states.find((state) => this.#core.exchange.isAhead(latestTimeOf(state), store.now()));
@@ -76,7 +77,8 @@ export class Recovery {
       const message = `the hub has a write of ${ahead.origin} that is beyond the drift limit of replica ${this.#core.id}`;
       throw new BaristaError('ERR_CLOCK_DRIFT', message);
     }
-    const [later, { lineage }] = [this.#laterTimelines(states), this.#core.exchange];
+    const later = this.#laterTimelines(states);
+    const { lineage } = this.#core.exchange;
     if ([...later].some(([origin, hubs]) => divergence(lineage.timelineOf(origin), hubs) !== null)) return false;
     // The hub may have a feed's marker without all the entries before it.
     const isPartial = view.prefixes !== null || !view.seen.dominates(view.cursor.reached);
@@ -93,9 +95,11 @@ export class Recovery {
 
   /** Records that all rows were taken, and passes them on to the replica's peers. */
   finish(): void {
-    const [view, store] = [this.#view, this.#store];
+    const view = this.#view;
+    const store = this.#store;
     store.driver.exchange(({ exchange }) => exchange.publish(this.#timelines, store.now()));
-    const [forks, claimed] = [this.#forks, this.#claimed];
+    const forks = this.#forks;
+    const claimed = this.#claimed;
     for (const origin of this.#lacking) {
       const recovered: Recovered = { news: view.newsOf(origin), upTo: view.seen.get(origin), forks, claimed };
       const value = bytesOf(JSON.stringify(recovered));
@@ -105,7 +109,8 @@ export class Recovery {
 
   /** The timelines of the writes in these states that have reached the hub since the view. */
   #laterTimelines(states: readonly State[]): ReadonlyMap<Origin, Timeline> {
-    const [view, later] = [this.#view, new VersionVector()];
+    const view = this.#view;
+    const later = new VersionVector();
     for (const stamp of states.flatMap(stampsOf)) {
       if (!view.cursor.reached.includes(stamp)) later.raise(stamp.origin, stamp.acceptTime);
     }
@@ -113,9 +118,11 @@ export class Recovery {
   }
 
   #neededOf(row: Row): State | null {
-    const [{ exchange, rules }, view] = [this.#core, this.#view];
+    const { exchange, rules } = this.#core;
+    const view = this.#view;
     if (isReservedKey(row.key) && !view.isSent(row.key)) return null;
-    const [base, claimed] = [exchange.baseOf(row.key), exchange.claimedOn(row.key)];
+    const base = exchange.baseOf(row.key);
+    const claimed = exchange.claimedOn(row.key);
     // The hub keeps expired rows forever. One matters here only if it may hide an earlier value.
     const droppable = this.#core.reader.claimed.droppable(this.#store.now());
     const isLongExpired = row.expires !== null && row.expires < droppable - EXPIRED_KEPT_MS;

@@ -63,7 +63,8 @@ export class Standing {
 
   /** Records the answer to a call that was made at this monotonic time. */
   heard(askedAt: number, hasMoved: boolean): void {
-    [this.#positionAt, this.#headsAt] = [askedAt, askedAt];
+    this.#positionAt = askedAt;
+    this.#headsAt = askedAt;
     if (hasMoved) this.#movedAt = askedAt;
   }
 
@@ -74,7 +75,8 @@ export class Standing {
 
   /** Takes note of the present work. Returns the next monotonic time at which some becomes overdue, if there is one. */
   note(view: HubView, heads: Heads): number | null {
-    const [store, now] = [this.#store, this.#steady()];
+    const store = this.#store;
+    const now = this.#steady();
     const { core } = store;
     const lacking = view.lacking();
     const { cursor, merged } = view;

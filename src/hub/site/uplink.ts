@@ -223,8 +223,11 @@ export class Uplink {
     this.#reported = own === null ? '' : summaryOf(own);
     const history = await this.#historyAt(position);
     if (history === null) return this.#refresh();
-    const [before, view] = [this.#view, new HubView(this.#store, position, history, prefixes)];
-    [this.#view, this.#heads, this.#peers] = [view, new Map(heads), peers];
+    const before = this.#view;
+    const view = new HubView(this.#store, position, history, prefixes);
+    this.#view = view;
+    this.#heads = new Map(heads);
+    this.#peers = peers;
     this.#standing.heard(askedAt, before?.position.page !== position.page);
     if (!view.align()) return this.#standBy();
     this.#noteStanding();
@@ -330,7 +333,8 @@ export class Uplink {
   async #hasHubAppliedMore(): Promise<boolean> {
     if (this.#appliedEarlier.some(([feed, seq]) => seq > appliedOf(this.#store, feed))) return true;
     for (const [feed, head] of this.#heads) {
-      const [key, applied] = [markerOf(feed), appliedOf(this.#store, feed)];
+      const key = markerOf(feed);
+      const applied = appliedOf(this.#store, feed);
       const row = applied < head ? (await this.#downloads.fetch([key])).rows.get(key) : undefined;
       if (row?.value != null && Number(lossyTextOf(row.value)) > applied) return true;
     }
@@ -353,9 +357,13 @@ export class Uplink {
     if (head.next === null) {
       recovery.finish();
       adoptMarkers(this.#store, this.#appliedEarlier);
-      [this.#isFeedAtHub, this.#peers] = [false, null];
+      this.#isFeedAtHub = false;
+      this.#peers = null;
       this.#parts.log.info({}, 'recovered the writes that only the hub had');
-    } else [this.#recovery, recovery.after] = [recovery, head.next];
+    } else {
+      this.#recovery = recovery;
+      recovery.after = head.next;
+    }
     await this.#store.settle();
     return true;
   }
@@ -373,7 +381,8 @@ export class Uplink {
 
   get #backlog(): number {
     if (this.#sender !== null) return this.#sender.backlog;
-    const [{ core }, view] = [this.#store, this.#view as HubView];
+    const { core } = this.#store;
+    const view = this.#view as HubView;
     if (view.cursor.seen === null) return Math.max(1, core.counts.keys);
     return view.seen.dominates(core.seen()) ? 0 : Math.max(1, core.reader.claimed.writesBeyond(view.seen));
   }

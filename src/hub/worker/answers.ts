@@ -82,7 +82,7 @@ async function scan(
   site: string,
   { after, since, bytesMax }: Request & { readonly call: 'scan' },
 ): Promise<{ readonly next: string | null; readonly found: readonly Row[] }> {
-  for (let [next, left] = [after, SCANNED_PAGES_MAX]; ; left--) {
+  for (let next = after, left = SCANNED_PAGES_MAX; ; left--) {
     const page = await engine.states(site, next);
     const last = page.at(-1);
     if (last === undefined) return { next: null, found: [] };

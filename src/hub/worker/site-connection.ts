@@ -74,7 +74,8 @@ export class SiteConnection {
     if (this.#isBusy || this.#socket.bufferedAmount > MESSAGE_BYTES_MAX) return this.#socket.terminate();
     this.#isBusy = true;
     const { tally, log, warn } = this.#shared;
-    let [call, held] = ['unknown', 0];
+    let call = 'unknown';
+    let held = 0;
     let response: Message<Response>;
     try {
       const message = decodeMessage(bytes);

@@ -71,7 +71,8 @@ export class Worker {
 
   private constructor({ engine, certificate, log, host, port }: WorkerOptions) {
     this.address = { host, port };
-    const [registrations, warn] = [new Registrations(engine, log), this.#warn.bind(this)];
+    const registrations = new Registrations(engine, log);
+    const warn = this.#warn.bind(this);
     this.#shared = { engine, log, registrations, warn, tally: this.tally, heads: new Map() };
     this.#unknown = new UnknownSites(engine, log);
     const timeouts = { headersTimeout: SILENCE_MS_MAX, requestTimeout: SILENCE_MS_MAX };
@@ -148,7 +149,8 @@ export class Worker {
     try {
       // The engine may have been down at the start, or restored from a backup with an earlier schema.
       if (this.engineError !== null) await requireSchema(shared.engine);
-      const [before, heads] = [shared.heads, await shared.engine.heads()];
+      const before = shared.heads;
+      const heads = await shared.engine.heads();
       shared.heads = heads;
       const grown = new Set([...heads.keys()].filter((feed) => heads.get(feed) !== before.get(feed)));
       if (grown.size > 0) for (const connection of this.#connections) connection.wake(grown);

@@ -165,7 +165,8 @@ export class Replica<Op, Value> {
     const isUpgraded = stored === undefined && (state !== null || storage.highestTime > 0);
     const retainedMs = terms.clock === 'hybrid' ? 2 * terms.retryWindowMs : 0;
     const retention = new Retention(retainedMs, stored?.retention ?? null, isUpgraded);
-    const [order, retryWindow] = [stampOrder(terms.tieBreak), acceptTimeSpan(terms.clock, terms.retryWindowMs)];
+    const order = stampOrder(terms.tieBreak);
+    const retryWindow = acceptTimeSpan(terms.clock, terms.retryWindowMs);
     const limits = { ...CORE_LIMITS, ...config.limits };
     const rules = { machine, order, retryWindow, mayJump: terms.clock === 'hybrid', limits };
     const uptime = (): number => retention.uptime;
@@ -228,7 +229,10 @@ export class Replica<Op, Value> {
       trust,
       save,
     };
-    [this.#parts, this.#log, this.#clock, this.membership] = [parts, log, clock, members];
+    this.#parts = parts;
+    this.#log = log;
+    this.#clock = clock;
+    this.membership = members;
     const integration = new Integration(parts, stored);
     // An earlier edition may have stopped in the middle of a snapshot transfer.
     if (isUpgraded && (state?.store != null || log.isAheadOf(log.seen))) {
@@ -475,7 +479,8 @@ export class Replica<Op, Value> {
    * move to a new origin, because the starts cannot tell the branches apart; null if they can.
    */
   #conflatedBy({ starts, standing }: PullBatch<Op>): number | null {
-    const [{ delivery, log }, { lastOwn }] = [this.#parts, this];
+    const { delivery, log } = this.#parts;
+    const { lastOwn } = this;
     const own = runAt(log.lineage.startsOf(this.origin), lastOwn);
     const theirs = starts?.find(({ origin }) => origin === this.origin)?.starts ?? [];
     const run = runAt(theirs, lastOwn + 1);
@@ -594,7 +599,8 @@ export class Replica<Op, Value> {
   leave(now: number): void {
     this.#observe(now);
     const { log, clock, retention, corrections } = this.#parts;
-    const [acceptor, salt] = [this.#acceptor, `${this.life} ${this.#runId} ${now}`];
+    const acceptor = this.#acceptor;
+    const salt = `${this.life} ${this.#runId} ${now}`;
     // A disk may have gone back to before a correction of this origin, which would drop the writes of this run too.
     const run = acceptor.isInRun && this.successor !== null ? log.lineage.startsOf(this.origin).at(-1) : undefined;
     const mayBeCorrected = run !== undefined && this.#conflatedAfter === null && corrections.isWrong(clock.latest, now);
@@ -695,7 +701,8 @@ export class Replica<Op, Value> {
   }
 
   get counts(): Readonly<Record<'keys' | 'tombstones' | 'conflicts' | 'evicted', number>> {
-    const [{ tombstones }, { size: conflicts, evicted }] = [this.#log.archive, this.#log.ledger];
+    const { tombstones } = this.#log.archive;
+    const { size: conflicts, evicted } = this.#log.ledger;
     return {
       keys: this.#storage.keyCount - tombstones - conflicts - this.#log.archive.records,
       tombstones,

@@ -62,7 +62,8 @@ export class BundleImportQueue<Op> {
     const { link, replica, settle, onIdle } = this.#parts;
     const origin = (): Origin | null => (replica().hasLeft ? null : replica().origin);
     const peer = replicaIdOf(offer.from);
-    const [before, forks] = [origin(), replica().forks.length];
+    const before = origin();
+    const forks = replica().forks.length;
     (link(peer) ?? this.#ownLink(peer)).pullThrough(way, offer.live === true, (outcome) => {
       // The checks below need a pull that has ended and writes that are durable.
       settle((settled) => {

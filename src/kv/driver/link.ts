@@ -609,7 +609,8 @@ export class Link<Op> {
     }
     const batch = outcome.value;
     if (batch.more && this.#alternate?.isLive !== false) {
-      const [bytes, origins] = [this.#steps.bytesOf(batch), batch.seen.size];
+      const bytes = this.#steps.bytesOf(batch);
+      const origins = batch.seen.size;
       this.#pace.arrived({ ...answer, bytes, origins, isFollowed: batch.number !== undefined });
     }
     const ahead = this.#pipeline(request, batch);
@@ -622,7 +623,9 @@ export class Link<Op> {
   }
 
   #integrate(request: PullRequest, batch: PullBatch<Op>, askedAt: number, ahead: PipelinedRequest<Op> | null): void {
-    const [turn, { peer }, { log }] = [this.#turn, this, this.#context];
+    const turn = this.#turn;
+    const { peer } = this;
+    const { log } = this.#context;
     const integrated: Done<Integrated | DeferredPull | Refused | Renewal> = (outcome) => {
       if (this.#turn !== turn) return;
       if (!outcome.ok) return this.#fail(outcome.error);
@@ -698,7 +701,8 @@ export class Link<Op> {
       if (isUnreachable(error.code)) this.#pace.broke();
       this.#works = false;
       this.#lastError = error.code;
-      const [{ peer }, { code, message }] = [this, error];
+      const { peer } = this;
+      const { code, message } = error;
       const isLogged = this.oneWay !== 'in' && !this.#steps.isRetired(peer) && this.#failures.failed(this.#now);
       if (isLogged) this.#context.log.warn({ peer, code }, `cannot pull from replica ${peer}, retrying: ${message}`);
     }

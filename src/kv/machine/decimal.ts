@@ -24,7 +24,8 @@ export function isNumberText(text: string): boolean {
 export function compareNumberTexts(a: string, b: string): number | undefined {
   if (SHORT.test(a) && SHORT.test(b)) return Number(a) - Number(b);
   if (!NUMBER.test(a) || !NUMBER.test(b)) return undefined;
-  const [one, other] = [decimalOf(a), decimalOf(b)];
+  const one = decimalOf(a);
+  const other = decimalOf(b);
   if (one.sign !== other.sign) return one.sign - other.sign;
   if (one.magnitude !== other.magnitude) return one.magnitude < other.magnitude ? -one.sign : one.sign;
   if (one.digits === other.digits) return 0;

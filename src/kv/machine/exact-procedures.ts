@@ -58,7 +58,8 @@ const firstFreeSlot: Merge = ({ value, current }) => {
   const booking = jsonOf(value)?.json;
   if (!isObjectText(booking)) return UNCHANGED;
   const parts = valuesOf(booking);
-  const [who, slots] = [parts.get('who'), parts.get('slots')];
+  const who = parts.get('who');
+  const slots = parts.get('slots');
   if (who === undefined || !isArrayText(slots)) return UNCHANGED;
   return changed(current ?? bytesOf('{}'), (booked) => {
     if (!isObjectText(booked)) return UNCHANGED;

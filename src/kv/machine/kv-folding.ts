@@ -46,7 +46,8 @@ export class KvFolding implements Folding<KvOperation, Uint8Array> {
 
   apply(operation: KvOperation, date: number, readings: readonly Reading<Uint8Array>[] = NONE): boolean {
     if (!this.#isExpired(date)) return this.#apply(operation, readings);
-    const [form, expires] = [this.#form, this.#expires];
+    const form = this.#form;
+    const expires = this.#expires;
     this.#begin(ABSENT, null);
     if (this.#apply(operation, readings)) return true;
     // The date may be that of a fast clock, so an operation without effect must not end the value for the others.

@@ -82,8 +82,11 @@ export function decodeMeta(bytes: Uint8Array): CheckpointMeta {
     const message = `the data directory has format ${format}, but this version reads ${FORMAT}`;
     throw new BaristaError('ERR_CORRUPT', message);
   }
-  const [segment, from, size] = [reader.number(), reader.number(), reader.number()];
-  const [keyCount, highestTime] = [reader.number(), reader.number()];
+  const segment = reader.number();
+  const from = reader.number();
+  const size = reader.number();
+  const keyCount = reader.number();
+  const highestTime = reader.number();
   const list = <T>(one: () => T): T[] => {
     const items: T[] = [];
     for (let left = reader.number(); left > 0; left--) items.push(one());

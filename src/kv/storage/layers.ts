@@ -295,7 +295,8 @@ class LayerRun<Op> {
    */
   get writes(): SortedMap<RunPosition, LayerWrite<Op>> {
     if (this.#times.length > 0) {
-      const [times, keys] = [this.#times, this.#keys];
+      const times = this.#times;
+      const keys = this.#keys;
       this.#times = [];
       this.#keys = [];
       for (let at = 0; at < times.length; at++) {

@@ -40,7 +40,9 @@ export class Budget {
   readonly #waiting: Readonly<Record<Use, Done<boolean>[]>> = { fetched: [], own: [], commit: [] };
 
   constructor(blobs: BlobPort, clock: Clock, timers: Timers) {
-    [this.#blobs, this.#clock, this.#timers] = [blobs, clock, timers];
+    this.#blobs = blobs;
+    this.#clock = clock;
+    this.#timers = timers;
   }
 
   /** Repeats a write that fails with ERR_STORAGE, for as long as the cache has something to give. */
@@ -68,7 +70,8 @@ export class Budget {
   guard(storage: StoragePort): StoragePort {
     /** The appends that have failed, and after them those that were made meanwhile. Their order must be kept. */
     let delayed: Append[] = [];
-    let [calls, inFlight] = [0, 0];
+    let calls = 0;
+    let inFlight = 0;
     let isRetrying = false;
     const retry = (): void => {
       const [first] = delayed;
@@ -78,7 +81,8 @@ export class Budget {
         this.write<number>((done) => storage.append(first.record, done), 'own', first.error),
         (outcome) => {
           const rest = delayed.slice(1);
-          [delayed, isRetrying] = [[], false];
+          delayed = [];
+          isRetrying = false;
           for (const append of rest) {
             if (outcome.ok) send(append);
             else append.done(outcome);

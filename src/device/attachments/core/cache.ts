@@ -19,7 +19,10 @@ export class Cache {
   #isDue = false;
 
   constructor(ledger: Ledger, keys: Keys, parts: { clock: Clock; timers: Timers; cacheBytes: number }) {
-    [this.#ledger, this.#keys, this.#clock, this.#timers] = [ledger, keys, parts.clock, parts.timers];
+    this.#ledger = ledger;
+    this.#keys = keys;
+    this.#clock = parts.clock;
+    this.#timers = parts.timers;
     this.bytesMax = parts.cacheBytes;
     ledger.subscribe((before, after) => this.#index((after ?? before)?.id ?? ''));
     keys.subscribe((event) => {
@@ -34,7 +37,8 @@ export class Cache {
   }
 
   #index(id: string): void {
-    const [known, entry] = [this.#evictable.get(id), this.#ledger.entries.get(id)];
+    const known = this.#evictable.get(id);
+    const entry = this.#ledger.entries.get(id);
     const isEvictable = entry !== undefined && this.#isEvictable(entry);
     this.#bytes += (isEvictable ? entry.size : 0) - (known?.size ?? 0);
     if (!isEvictable || known?.at !== entry.at) this.#evictable.delete(id);

@@ -50,7 +50,8 @@ export class Contents {
   constructor(parts: ContentsParts) {
     const { blobs, budget, keys, clock, tell, changed } = parts;
     const ledger = new Ledger(blobs, tell);
-    [this.#parts, this.ledger] = [parts, ledger];
+    this.#parts = parts;
+    this.ledger = ledger;
     // This listener is the first, so it sees each change before another one answers it with the next.
     ledger.subscribe((before, after) => {
       const { id } = (after ?? before ?? { id: '' }) as Held;

@@ -33,14 +33,17 @@ export class CoreKeys implements Keys {
 
   constructor(core: DeviceCore, servers: readonly string[], hashIn: HashIn = referencedHash) {
     this.#hashIn = hashIn;
-    [this.#core, this.#servers, this.#outbox] = [core, servers, core.outbox];
+    this.#core = core;
+    this.#servers = servers;
+    this.#outbox = core.outbox;
     this.#indexWrites();
     core.problems.listeners.add(({ parts }) => this.#ofProblems.push(...parts.map(([key]) => key)));
     core.subscribe((event) => {
       const { error, caughtUp } = core.linkState;
       this.#isStuck = !caughtUp && (this.#isStuck || error?.code === 'ERR_STORAGE');
       if (event.kind === 'data') {
-        const [written, keys] = [this.#indexWrites(), this.#ofProblems.splice(0)];
+        const written = this.#indexWrites();
+        const keys = this.#ofProblems.splice(0);
         for (const [key, hash] of written) this.#emit({ kind: 'written', key, hash });
         this.#emit({ kind: 'changed', keys: event.keys && [...event.keys, ...keys, ...written.map(([key]) => key)] });
       }
@@ -103,7 +106,8 @@ export class CoreKeys implements Keys {
   #indexWrites(): readonly (readonly [key: string, hash: string])[] {
     const { outbox } = this.#core;
     if (outbox !== this.#outbox) {
-      [this.#outbox, this.#indexed] = [outbox, 0];
+      this.#outbox = outbox;
+      this.#indexed = 0;
       this.#writes.clear();
     }
     const written: [string, string][] = [];

@@ -46,7 +46,8 @@ export class Ledger {
   readonly #loads = new Set<Set<string>>();
 
   constructor(blobs: BlobPort, tell: (notice: LedgerNotice) => void) {
-    [this.#blobs, this.#tell] = [blobs, tell];
+    this.#blobs = blobs;
+    this.#tell = tell;
   }
 
   /** The listener is called for each changed entry, also if only its pin has changed. */

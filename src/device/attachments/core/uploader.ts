@@ -169,7 +169,9 @@ export class Uploader {
     for (const { cancel } of this.#backoffs.values()) cancel?.();
     this.#cancelPause?.();
     for (const state of [this.#backoffs, this.#unasked, this.#offsets]) state.clear();
-    [this.#holders, this.#failures, this.#cancelPause] = [new Set(), 0, null];
+    this.#holders = new Set();
+    this.#failures = 0;
+    this.#cancelPause = null;
     this.#unnamed = `?${this.#parts.random.below(2 ** 32)}`;
     if (!this.#isActive) this.error = null;
     this.#considerAll();
@@ -237,7 +239,8 @@ export class Uploader {
   #start(): void {
     const { keys, ledger, changed } = this.#parts;
     while (this.#isActive && this.#running.size < UPLOADS_MAX) {
-      const [rank, { servers }] = [this.#turns.lowest, keys.link];
+      const rank = this.#turns.lowest;
+      const { servers } = keys.link;
       if (rank > CHECK || (rank > LOCAL && (servers.length === 0 || this.#cancelPause !== null))) break;
       // One answer shows which holder is there, and normally that it needs no further check.
       if (rank === CHECK && this.#holders.size === 0 && this.#running.size > 0) break;
@@ -274,7 +277,8 @@ export class Uploader {
   *#transfer(first: Entry, server: string, rank: number): Task<void> {
     const { keys, ledger, blockBytes, send, progressed } = this.#parts;
     const { id, key, size } = first;
-    let [index, block]: [number, Uint8Array | undefined] = [-1, undefined];
+    let index: number = -1;
+    let block: Uint8Array | undefined = undefined;
     // Content that a server has had, or should not need, is only asked about.
     let offset = rank === CHECK || first.holders !== undefined ? null : (this.#offsets.get(id) ?? 0);
     for (let stalls = 0; ; ) {
@@ -284,7 +288,8 @@ export class Uploader {
         block = yield* ledger.block(first, index);
       }
       const bytes = offset === null ? null : (block?.subarray(at % blockBytes) ?? null);
-      const [holders, { isCaughtUp }] = [this.#holders, keys.link];
+      const holders = this.#holders;
+      const { isCaughtUp } = keys.link;
       const receipt = yield* until<Receipt>((done) => send(server, first, bytes === null ? 0 : at, bytes, done));
       this.#failures = 0;
       const holder = receipt.holder ?? this.#unnamed;
@@ -383,7 +388,8 @@ export class Uploader {
     const entry = ledger.entries.get(id);
     if (entry === undefined || !this.#isActive) return;
     const { code, message } = error;
-    [this.error, this.#failed] = [error, id];
+    this.error = error;
+    this.#failed = id;
     const backoff = this.#pause(id, entry.problem === undefined ? PAUSE_MS_MAX : IDLE_MS_MAX);
     backoff.hasFailed = true;
     if (!OF_LINK.test(code) && ++backoff.refusals >= FAILURES_MAX) {

@@ -118,7 +118,8 @@ export class Comparisons<Op, Value> {
    */
   #replay(key: string, theirs: KeyEntry<Op>, asOf: number): boolean {
     const log = this.#log;
-    const [own, history] = [log.storage.base(key), log.storage.history(key)];
+    const own = log.storage.base(key);
+    const history = log.storage.history(key);
     const base = own && replayFromPeer(own, theirs, log.rules);
     if (base === null) return false;
     const isRepair = this.#differs(key, theirs, asOf) && !this.#differs(key, theirs, asOf, { base, history });
@@ -179,12 +180,17 @@ export class Comparisons<Op, Value> {
   #digest(after: string | null, end: string | null, keysMax: number, asOf: number, held: VersionVector): Range {
     const log = this.#log;
     const digest = new Digest();
-    let [keys, bytes, isKnown, isCut, last] = [0, 0, true, false, after];
+    let keys = 0;
+    let bytes = 0;
+    let isKnown = true;
+    let isCut = false;
+    let last = after;
     log.archive.walk(after, false, (key, entry) => {
       if (end !== null && compareKeys(key, end) > 0) return false;
       isCut = keys >= keysMax || bytes >= (held === log.seen ? 1 : 4) * RANGE_BYTES_MAX;
       if (isCut) return false;
-      [keys, last] = [keys + 1, key];
+      keys = keys + 1;
+      last = key;
       const folded = log.readEntry(key, entry, log.seen);
       isKnown &&= folded?.kind !== 'unknown' && entry.history.every((it) => held.includes(it));
       bytes += this.#add(digest, key, folded, asOf);

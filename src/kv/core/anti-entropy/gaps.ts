@@ -73,7 +73,8 @@ export class Gaps {
       if (isFilled) isChanged = this.#gaps.delete(origin);
     }
     for (const gap of gaps) {
-      const [after, upTo] = [Math.max(gap.after, seen.get(gap.origin)), Math.min(gap.upTo, theirs.get(gap.origin))];
+      const after = Math.max(gap.after, seen.get(gap.origin));
+      const upTo = Math.min(gap.upTo, theirs.get(gap.origin));
       if (after >= upTo) continue;
       this.add({ ...gap, after, upTo });
       isChanged = true;

@@ -63,7 +63,8 @@ export class Integration<Op, Value> {
   }
 
   #resetTransfers(): void {
-    [this.pages, this.#pagesPeer] = [null, null];
+    this.pages = null;
+    this.#pagesPeer = null;
     this.staging.reset();
     this.#parts.transfers.reset();
   }
@@ -82,8 +83,10 @@ export class Integration<Op, Value> {
     const isGone = ({ from }: StagedSnapshot): boolean =>
       !this.isJoining && members.hasEnded(from) && members.stable(clock.latest) > 0;
     // A peer with the same snapshot must not continue a transfer whose earlier pages are gone.
-    if (this.staging.abandon(isGone) && this.staging.snapshots.at(-1) !== current)
-      [this.pages, this.#pagesPeer] = [null, null];
+    if (this.staging.abandon(isGone) && this.staging.snapshots.at(-1) !== current) {
+      this.pages = null;
+      this.#pagesPeer = null;
+    }
     save();
     return isInstalling;
   }
@@ -96,7 +99,10 @@ export class Integration<Op, Value> {
   forget(peer: ReplicaId): void {
     this.#parts.transfers.forget(peer);
     this.#isRefillShort = false;
-    if (this.awaited !== null && replicaIdOf(this.awaited.from) === peer) [this.pages, this.#pagesPeer] = [null, null];
+    if (this.awaited !== null && replicaIdOf(this.awaited.from) === peer) {
+      this.pages = null;
+      this.#pagesPeer = null;
+    }
   }
 
   /** The position from which the peer may continue a snapshot. Only a part of a restricted peer's pages is taken. */
@@ -288,7 +294,8 @@ export class Integration<Op, Value> {
     // Of the peer's claims to other origins, those that this replica shares only say which conflicts it has judged.
     const seen = partOf(whole.seen, limits).join(whole.seen.meet(log.seen));
     for (const { origin } of withheld) {
-      const [after, upTo] = [log.seen.get(origin), page.vector.get(origin)];
+      const after = log.seen.get(origin);
+      const upTo = page.vector.get(origin);
       if (after < upTo) gaps.add(withheldGap(origin, after, upTo));
     }
     return this.#mergePage(peer, { ...whole, seen }, page, base);
@@ -377,7 +384,10 @@ export class Integration<Op, Value> {
     const fresh = this.claim(batch.seen);
     corrections.dropRepeated(this.snapshot);
     transfers.finish(peer, log.seen);
-    if (this.pages !== null && log.seen.dominates(this.pages.vector)) [this.pages, this.#pagesPeer] = [null, null];
+    if (this.pages !== null && log.seen.dominates(this.pages.vector)) {
+      this.pages = null;
+      this.#pagesPeer = null;
+    }
     if (report !== null) isChanged = members.adopt(report) || isChanged;
     const horizon = batch.horizon ?? (edition < 3 ? INHERITED_HORIZON : undefined);
     if (horizon !== undefined) isChanged = retention.adopt(horizon) || isChanged;

@@ -47,7 +47,10 @@ export function buildPage<Op, Value>(log: WriteLog<Op, Value>, request: PageRequ
   const writesMax = Math.min(request.writesMax, limits.basePageEntriesMax);
   const bytesMax = Math.min(request.bytesMax, PAGE_BYTES_MAX);
   const entries: Write<Op>[] = [];
-  let [bytes, examined, last, upTo] = [0, 0, after, request.upTo];
+  let bytes = 0;
+  let examined = 0;
+  let last = after;
+  let upTo = request.upTo;
   for (const key of merged(archive.keys(after ?? undefined), hasArchive ? archive.deleted(after) : [].values())) {
     if (upTo !== null && compareKeys(key, upTo) > 0) break;
     const base = log.storage.base(key) ?? (hasArchive ? archive.tombstone(key) : null);
@@ -79,7 +82,7 @@ export function buildPage<Op, Value>(log: WriteLog<Op, Value>, request: PageRequ
 /** Yields the keys of two ascending sequences in order, each once. */
 export function* merged(a: Iterator<string>, b: Iterator<string>): Generator<string, undefined> {
   try {
-    for (let [x, y] = [a.next(), b.next()]; x.done !== true || y.done !== true; ) {
+    for (let x = a.next(), y = b.next(); x.done !== true || y.done !== true; ) {
       const side = x.done === true ? 1 : y.done === true ? -1 : compareKeys(x.value, y.value);
       yield side <= 0 ? x.value : y.value;
       if (side <= 0) x = a.next();
@@ -173,7 +176,8 @@ function joinEntry<Op, Value>(
   const { isInexact } = joined;
   const replay = isInexact && joined.loser !== null ? losslessReplay : exactReplay;
   const replayed = replay({ own, logged: claimed, other }, joined.base, rules);
-  const [base, loser] = [replayed ?? joined.base, replayed !== null && isInexact ? null : joined.loser];
+  const base = replayed ?? joined.base;
+  const loser = replayed !== null && isInexact ? null : joined.loser;
   const isOurs =
     loser !== null &&
     ours.floor !== null &&
@@ -232,7 +236,8 @@ export function dropForgotten<Op, Value>(log: WriteLog<Op, Value>, page: Snapsho
   const entries = new Map(keys.length === 0 ? [] : page.entries.map((entry) => [entry.key, entry]));
   let isAny = false;
   for (const key of keys) {
-    const [own, entry] = [storage.base(key), entries.get(key)];
+    const own = storage.base(key);
+    const entry = entries.get(key);
     if (own === null || own.acceptTime > latest || rules.machine.isDelete(own.operation)) continue;
     if (entry !== undefined && summaryOf(entry, rules).anchor !== null) continue;
     if (!stampsOf(own).every((stamp) => vector.includes(stamp))) continue;

@@ -117,7 +117,8 @@ export class Surveyor {
     const collected = this.#collected;
     const whole = seen.join(collected?.seen);
     const survey = stable === null || !knowsAll ? { id, writes } : { id, writes, whole };
-    const [since, time] = [now, seen.highestTime()];
+    const since = now;
+    const time = seen.highestTime();
     this.#last = { survey, since, time, collected, answered: new Set(), seen: whole.clone(), waitsFor: null };
     this.#underWay.set(id, this.#last);
     for (const [old, { since }] of this.#underWay) {

@@ -83,7 +83,8 @@ function checkTerms(theirs: ClusterTerms, ours: ClusterTerms): Refused | null {
   if (theirs.clock !== ours.clock) {
     return refused('ERR_CLOCK_MISMATCH', `this replica's clock is ${ours.clock}, the requester's ${theirs.clock}`);
   }
-  const [their = 'pruned', our = 'pruned'] = [theirs.history, ours.history];
+  const their = theirs.history ?? 'pruned';
+  const our = ours.history ?? 'pruned';
   if (their !== our) {
     return refused('ERR_HISTORY_MISMATCH', `this replica keeps its history ${our}, the requester ${their}`);
   }
@@ -187,7 +188,8 @@ function checkStamps<Op, Value>(
   let parts = 1;
   let bytes = 0;
   for (let i = 1; i < writes.length; i++) {
-    const [previous, write] = [writes[i - 1] as Write<Op>, writes[i] as Write<Op>];
+    const previous = writes[i - 1] as Write<Op>;
+    const write = writes[i] as Write<Op>;
     if (!hasSameStamp(previous, write)) {
       parts = 1;
       continue;

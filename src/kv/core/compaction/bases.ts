@@ -176,7 +176,8 @@ function thinned<Op, Value>(
   if (kept.size === writes.length) return writes;
   const fewer = writes.filter((write) => kept.has(write));
   // Size limits and the order of fields can still make a difference, and a replay must give the same bytes.
-  const [a, b] = [applyAll(floor, writes, rules, true), applyAll(floor, fewer, rules, true)];
+  const a = applyAll(floor, writes, rules, true);
+  const b = applyAll(floor, fewer, rules, true);
   return a !== null && b !== null && machine.equal(a.operation, b.operation) ? fewer : writes;
 }
 
@@ -219,7 +220,10 @@ function applyAll<Op, Value>(
     if (isLate && isEffective && !commutes(initial, write.operation, machine))
       summary = { ...summary, isInexact: true };
     summary = withWrite(summary, write, rules, isEffective);
-    if (isEffective) [hasChanged, part] = [true, part ?? write.part];
+    if (isEffective) {
+      hasChanged = true;
+      part = part ?? write.part;
+    }
   }
   if (afterExpiry !== null && !isKept) summary = afterExpiry.summary;
   const folded = fold.folded();
@@ -306,7 +310,8 @@ export function joinBases<Op, Value>(own: Write<Op>, other: Write<Op>, rules: Ke
   if (isRestored && stampsOf(dropped).every((stamp) => isIncluded(kept, stamp, rules))) {
     return { base: kept, loser: null, isInexact: false };
   }
-  const [ours, theirs] = [unfold(own, rules), unfold(other, rules)];
+  const ours = unfold(own, rules);
+  const theirs = unfold(other, rules);
   const floors =
     ours.floor !== null && theirs.floor !== null
       ? join(ours.floor, theirs.floor, rules)

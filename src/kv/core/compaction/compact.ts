@@ -43,7 +43,8 @@ export function compactLog<Op, Value>(log: WriteLog<Op, Value>, extent: Extent<O
   const rewritten = new Set<string>();
   let bytes = 0;
   // The accept times that must be compacted together: those of one write, or of a device's mark up to its last fork.
-  let [from, to] = [0, 0];
+  let from = 0;
+  let to = 0;
   for (let write = merge.peek(); write !== undefined; merge.advance(), write = merge.peek()) {
     if (write.acceptTime > to) from = write.acceptTime;
     more = (due.length >= writesMax || bytes >= compactionBytes) && write.acceptTime > to;

@@ -23,7 +23,8 @@ export function foldedBase<Op, Value>(
   const under = log.readsOthers(key) ? log.rulesUnder((write) => log.seen.includes(write)) : log.rules;
   const rules = { ...under, limits: { ...log.limits, trailBytesMax } };
   const effects = new Effects(writes, log.rules);
-  const [operations, retries]: [Write<Op>[], Write<Op>[]] = [[], []];
+  const operations: Write<Op>[] = [];
+  const retries: Write<Op>[] = [];
   let blind: Write<Op> | undefined;
   for (const [at, write] of writes.entries()) {
     const isEffective = effects.take(write);

@@ -80,7 +80,8 @@ function claimOrphans<Op, Value>(
   const orphans = new VersionVector();
   const paged = [...(integration.snapshot?.entries() ?? [])].map(([origin]) => origin);
   for (const origin of new Set([...log.storage.origins(), ...paged])) {
-    const [claimed, inSnapshot] = [log.seen.get(origin), integration.snapshot?.get(origin) ?? 0];
+    const claimed = log.seen.get(origin);
+    const inSnapshot = integration.snapshot?.get(origin) ?? 0;
     const first = log.first(origin, claimed)?.acceptTime ?? inSnapshot;
     if (first <= claimed || origin === self) continue;
     const isAbandoned = first <= stable || (stable > 0 && members.hasEnded(origin));

@@ -46,7 +46,8 @@ export class Retention {
   }
 
   get state(): RetentionState {
-    const [recent, waiting] = [copied(this.#recent), copied(this.#waiting)];
+    const recent = copied(this.#recent);
+    const waiting = copied(this.#waiting);
     return { horizon: this.horizon, uptime: this.#uptime, recent, waiting };
   }
 

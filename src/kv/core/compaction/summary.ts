@@ -256,7 +256,8 @@ function sideOf<Op, Value>(base: Write<Op>, rules: Rules<Op, Value>): Side<Op, V
 
 /** A deterministic order: by anchor, then exact before inexact, then by the earlier first operation. */
 function rank<Op, Value>(x: Side<Op, Value>, y: Side<Op, Value>, { order }: Rules<Op, Value>): number {
-  const [a, b] = [x.summary, y.summary];
+  const a = x.summary;
+  const b = y.summary;
   const compare = (one: AcceptStamp | null = null, other: AcceptStamp | null = null): number =>
     one === null || other === null ? Number(one !== null) - Number(other !== null) : order(one, other);
   return (
@@ -287,7 +288,8 @@ function add<Op, Value>(
   isLive: (stamp: AcceptStamp) => boolean,
   { machine }: Rules<Op, Value>,
 ): { readonly value: Value | undefined; readonly kind: Summary['kind'] } | null {
-  const [ours, theirs] = [start.summary, other.summary];
+  const ours = start.summary;
+  const theirs = other.summary;
   const kind = ours.kind === 'none' ? theirs.kind : ours.kind;
   if (kind === 'other' || (theirs.kind !== 'none' && theirs.kind !== kind)) return null;
   if (theirs.isSeeded && start.value === undefined) return null;

@@ -84,7 +84,8 @@ export class TrailBudget<Op, Value> {
       else this.#log.setBase(key, foldedBase(base, base.summary.trail.upTo, settled, rules));
     }
     if (keys.length >= limits.compactionWrites) return true;
-    [this.#earliest, this.#pass] = [pass.earliest, null];
+    this.#earliest = pass.earliest;
+    this.#pass = null;
     return false;
   }
 }

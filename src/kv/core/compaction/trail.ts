@@ -164,7 +164,8 @@ export function mergeWrites<Op>(
   if (a.length === 0 || b.length === 0) return a.length === 0 ? b : a;
   const all: Write<Op>[] = [];
   for (let i = 0, j = 0; i < a.length || j < b.length; ) {
-    const [x, y] = [a[i], b[j]];
+    const x = a[i];
+    const y = b[j];
     const side = x === undefined ? 1 : y === undefined ? -1 : order(x, y);
     all.push((side <= 0 ? x : y) as Write<Op>);
     if (side <= 0) i += 1;

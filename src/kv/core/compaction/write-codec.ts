@@ -40,7 +40,8 @@ export function encodeWrites<Op>(
   reference: Reference,
 ): Uint8Array {
   const bytes = new ByteWriter();
-  const [origins, clients] = [new Map<string, number>(), new Map<string, number>()];
+  const origins = new Map<string, number>();
+  const clients = new Map<string, number>();
   /** Writes the index of a name. True if the name is new, and must follow. */
   const isNew = (names: Map<string, number>, name: string): boolean => {
     const index = names.get(name);
@@ -97,7 +98,8 @@ export function encodeWrites<Op>(
 /** The number of bytes that two arrays share at the start, and after those at the end. */
 function sharedEnds(a: Uint8Array, b: Uint8Array): readonly [head: number, tail: number] {
   const most = Math.min(a.length, b.length);
-  let [head, tail] = [0, 0];
+  let head = 0;
+  let tail = 0;
   while (head < most && a[head] === b[head]) head += 1;
   while (head + tail < most && a[a.length - 1 - tail] === b[b.length - 1 - tail]) tail += 1;
   return [head, tail];
@@ -124,7 +126,8 @@ export function decodeWrites<Op>(encoded: Uint8Array, codec: OperationBytes<Op>,
       return originOf(id as ReplicaId, within(bytes.number(), 1, TIME_MAX));
     });
   const writes: Write<Op>[] = [];
-  let [acceptTime, expanded] = [0, 0];
+  let acceptTime = 0;
+  let expanded = 0;
   const before = (): number => within(acceptTime - bytes.number(), 1, TIME_MAX);
   const readStamp = (): AcceptStamp => ({ origin: readOrigin(), acceptTime: before() });
   const readShared = (): Uint8Array => {

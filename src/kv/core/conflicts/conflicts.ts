@@ -64,7 +64,8 @@ export class Conflicts<Op, Value> {
     const conflicts: Conflict<Op>[] = [];
     let bytes = 0;
     for (const listed of left) {
-      const [{ stamp }, last] = [listed.lost, conflicts.at(-1)?.lost.stamp];
+      const { stamp } = listed.lost;
+      const last = conflicts.at(-1)?.lost.stamp;
       // A loser that arrived after the first page is reported once the cursor has covered `end`.
       if (log.seen.includes(stamp) && !end.includes(stamp)) continue;
       const isFull = conflicts.length >= Math.min(conflictsMax, CONFLICTS_MAX) || bytes >= BYTES_MAX;

@@ -143,7 +143,8 @@ export class Ledger<Op, Value> {
   rename(renamed: (stamp: AcceptStamp) => AcceptStamp): void {
     for (const conflict of this.all) {
       const { key, lost, winner } = conflict;
-      const [loser, other] = [renamed(lost.stamp), winner && renamed(winner.stamp)];
+      const loser = renamed(lost.stamp);
+      const other = winner && renamed(winner.stamp);
       if (loser === lost.stamp && other === (winner?.stamp ?? null)) continue;
       this.#remove(nameWrite({ key, ...lost.stamp }));
       this.add({

@@ -249,7 +249,8 @@ export function retractedBy<Op, Value>(
   const { machine, order } = rules;
   const retracted = new Set<Conflict<Op>>();
   if (conflicts.length === 0) return retracted;
-  const [replacers, later] = [new Replacers<Op>(order), new LaterWrites(rules)];
+  const replacers = new Replacers<Op>(order);
+  const later = new LaterWrites(rules);
   // A patch in the log may set the last of the loser's fields, after patches in the trail have set the others.
   const hasPatch = logged.some(({ operation }) => machine.isPatch(operation));
   const history = hasPatch ? replayOf(base, logged, rules).history : logged;

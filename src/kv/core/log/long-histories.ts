@@ -117,7 +117,8 @@ export class LongHistories<Op, Value> {
 
   /** True if the write at `position` of the key's history takes effect. */
   takesEffect(key: string, position: number): boolean {
-    const [history, cached] = [this.#storage.history(key), this.#of(key)];
+    const history = this.#storage.history(key);
+    const cached = this.#of(key);
     return cached === null
       ? !isSuperseded(history, position, this.#rules)
       : this.#takesEffect(history, position, cached);

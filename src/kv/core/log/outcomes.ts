@@ -106,7 +106,8 @@ function outcomesOver<Op, Value>(
       if (write.replaced !== true && !isIncluded(compacted, write, rules)) {
         const joined = join(compacted, anchored(write, rules), rules);
         for (const before of effectiveAt.splice(0)) outcomes[before] = { kind: 'overwritten', by: nameOf(write) };
-        [compacted, isLost] = [joined.base, joined.isInexact];
+        compacted = joined.base;
+        isLost = joined.isInexact;
         folding.apply(compacted.operation, compacted.acceptTime);
       }
       const { anchor } = summaryOf(compacted, rules);
@@ -115,11 +116,13 @@ function outcomesOver<Op, Value>(
       if (!isLost) effectiveAt.push(position);
       continue;
     }
-    const [date, { expires }] = [dateOf(write), folding];
+    const date = dateOf(write);
+    const { expires } = folding;
     if (isGone || machine.isBlind(write.operation)) expireBy(date);
     if (machine.isBlind(write.operation)) {
       leave({ kind: 'overwritten', by: nameOf(write) });
-      [isGone, isOverwritten] = [write.replaced === true, true];
+      isGone = write.replaced === true;
+      isOverwritten = true;
     }
     if (isGone) {
       // A put without its value still has its expiry, and ends that of the value before it.

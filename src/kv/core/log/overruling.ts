@@ -36,7 +36,8 @@ function dateMadeOf<Op>(write: Write<Op>): number {
  * the others. The estimate is wrong if accept times have jumped since, or were ahead and no longer are.
  */
 export function placedByDate<Op>(estimate: number, date: number, entries: readonly KeyEntry<Op>[]): number {
-  let [least, most] = [0, estimate];
+  let least = 0;
+  let most = estimate;
   const from = Math.min(estimate, date);
   for (const { base, history } of entries) {
     // Writes with earlier stamps are on the right side already.

@@ -238,7 +238,8 @@ function namedByUnclaimed<Op, Value>(
     const at: number = positionOf(history, stamp, order);
     const write: Write<Op> | undefined = history[at];
     if (write === undefined || !hasSameStamp(write, stamp)) break;
-    [stamp, first] = [write.over, at];
+    stamp = write.over;
+    first = at;
     clients.add(write.client);
     // The earliest come first, because they are claimed first and the list is cut.
     named.unshift(...namesOf(write));

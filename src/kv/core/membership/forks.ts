@@ -65,7 +65,8 @@ export class ForkResolver<Op, Value> {
       const excerpt = excerpts.get(origin);
       if (reach === 0 || (excerpt === undefined && reach === request.seen.get(origin))) continue;
       const starts = excerpt?.starts.filter(({ first }) => first <= reach) ?? [];
-      const [own, other] = [lineage.timelineOf(origin), { starts, reach }];
+      const own = lineage.timelineOf(origin);
+      const other = { starts, reach };
       if (excerpt?.isWhole === false && !isLinked(own, other)) {
         isClear = false;
         continue;
@@ -116,7 +117,8 @@ export class ForkResolver<Op, Value> {
   check({ seen, edition = 1 }: PullRequest): void {
     const { log, self } = this.#parts;
     for (const origin of edition < 4 ? [...log.lineage.origins] : [self]) {
-      const [own, reach] = [log.lineage.timelineOf(origin), seen.get(origin)];
+      const own = log.lineage.timelineOf(origin);
+      const reach = seen.get(origin);
       const start = skipping(own.starts, reach);
       if (start === undefined || reach >= start.first - 1 || this.#isCut(origin, own, { starts: [], reach })) continue;
       this.resolve({ origin, ...start });

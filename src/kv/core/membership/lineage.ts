@@ -50,7 +50,9 @@ export class Lineage<Op> {
   forks: readonly Fork[];
 
   constructor(archive: Archive<Op>, seen: VersionVector, startsMax: number, stored: LineageState | undefined) {
-    [this.#archive, this.#seen, this.#startsMax] = [archive, seen, startsMax];
+    this.#archive = archive;
+    this.#seen = seen;
+    this.#startsMax = startsMax;
     this.forks = stored?.forks ?? [];
     this.#reach = stored?.reach.clone() ?? new VersionVector();
     for (const origin of archive.recordNames('starts')) {
@@ -77,7 +79,8 @@ export class Lineage<Op> {
   }
 
   timelineOf(origin: Origin): Timeline {
-    const [starts, reach] = [this.startsOf(origin), Math.max(this.#seen.get(origin), this.#reach.get(origin))];
+    const starts = this.startsOf(origin);
+    const reach = Math.max(this.#seen.get(origin), this.#reach.get(origin));
     // A restricted replica may have given up claims, to pull those writes again.
     return {
       starts: (starts.at(-1)?.first ?? 0) > reach ? starts.filter(({ first }) => first <= reach) : starts,
@@ -188,7 +191,8 @@ export class Lineage<Op> {
     const excerpts: OriginStarts[] = [];
     const each = Math.max(1, Math.floor(SENT_MAX / this.#starts.size));
     for (const [origin, starts] of this.#starts) {
-      const [own, theirs] = [this.#seen.get(origin), seen.get(origin)];
+      const own = this.#seen.get(origin);
+      const theirs = seen.get(origin);
       if (own === 0 || (own === theirs && !isWhole)) continue;
       // A transfer that has begun has delivered the earlier starts.
       const known = store === null ? Math.max(theirs, resume?.target.get(origin) ?? 0) : own;

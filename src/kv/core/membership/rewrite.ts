@@ -57,8 +57,11 @@ export function replaceBases<Op, Value>(log: WriteLog<Op, Value>, replace: (base
 export function rewriteBase<Op, Value>(base: Write<Op>, rewrite: Rewrite<Op>, rules: KeyRules<Op, Value>): Write<Op> {
   const upTo = base.summary?.trail?.upTo;
   if (upTo === undefined) return rewrite(base);
-  const [bare, trail] = [withoutTrail(base), unfold(base, rules)];
-  const [whole, floor, writes] = [rewrite(bare), trail.floor && rewrite(trail.floor), trail.writes.map(rewrite)];
+  const bare = withoutTrail(base);
+  const trail = unfold(base, rules);
+  const whole = rewrite(bare);
+  const floor = trail.floor && rewrite(trail.floor);
+  const writes = trail.writes.map(rewrite);
   if (whole === bare && floor === trail.floor && writes.every((write, at) => write === trail.writes[at])) return base;
   writes.sort(rules.order);
   if (base.replaced === true) return withTrail(whole, { floor, writes }, upTo, rules);

@@ -61,7 +61,8 @@ export function skipping(starts: readonly Start[], acceptTime: number): Start | 
  * of two new runs the earlier. The renamed branch therefore always begins with a start, where shares can be divided.
  */
 export function divergence(a: Timeline, b: Timeline): Start | null {
-  const [x, y] = [firstContradicted(a, b), firstContradicted(b, a)];
+  const x = firstContradicted(a, b);
+  const y = firstContradicted(b, a);
   if (x === null || y === null) return x ?? y;
   if (x.after !== y.after) return x.after < y.after ? x : y;
   return (x.first - y.first || x.id - y.id) > 0 ? x : y;
@@ -88,7 +89,8 @@ function firstContradicted(own: Timeline, other: Timeline): Start | null {
 export function extended(own: Timeline, other: Timeline): readonly Start[] {
   if (other.reach < own.reach) return own.starts;
   const later = other.starts.filter(({ after }) => after >= own.reach);
-  const [ours, theirs] = [runAt(own.starts, own.reach), runAt(other.starts, own.reach)];
+  const ours = runAt(own.starts, own.reach);
+  const theirs = runAt(other.starts, own.reach);
   if (ours === undefined && theirs !== undefined) {
     return [...own.starts.filter(({ first }) => first <= theirs.after), theirs, ...later];
   }

@@ -70,7 +70,8 @@ export class RecordRelay<Op, Value> {
 
   /** The records by which a requester that still trusts this replica decides whether it may, and that it may lack. */
   restrictionsFor(request: PullRequest): readonly Write<Op>[] {
-    const [{ trust, self }, { from, seen }] = [this.#parts, request];
+    const { trust, self } = this.#parts;
+    const { from, seen } = request;
     if (!trust?.own() || isWithinLimits(request)) return [];
     return [self, from]
       .flatMap((origin) => trust.records?.on(replicaIdOf(origin)).slice(-RESTRICTIONS_MAX / 2) ?? [])

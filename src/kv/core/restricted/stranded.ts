@@ -68,11 +68,13 @@ export class Stranded<Op, Value> {
   /** Like `countFor`, for the writes that the vectors and gaps show. */
   countByClaims(peer: ReplicaId): number {
     const { trust, members, retention } = this.#parts;
-    const [limits, upstream] = [trust?.own() ?? null, this.#upstreamOf(peer)];
+    const limits = trust?.own() ?? null;
+    const upstream = this.#upstreamOf(peer);
     if (limits === null || upstream === undefined || members.hasEnded(upstream.origin)) return 0;
     const ranges = [...this.#lacked(upstream, limits), ...this.#inGaps(upstream)];
     if (ranges.length === 0) return 0;
-    const [starts, ends] = [ranges.map((it) => `${it.origin} ${it.after}`).join(), ranges.map((it) => it.upTo).join()];
+    const starts = ranges.map((it) => `${it.origin} ${it.after}`).join();
+    const ends = ranges.map((it) => it.upTo).join();
     const earlier = this.#counted.get(peer);
     if (earlier?.starts === starts && (earlier.ends === ends || retention.uptime < earlier.at + RECOUNT_MS))
       return earlier.count;
@@ -118,7 +120,8 @@ export class Stranded<Op, Value> {
     const hasArrived = (write: Write<Op>): boolean => limits.mayWrite(write.key) && stampsOf(write).every(isOwn);
     const isLacked = ({ origin, acceptTime }: AcceptStamp): boolean =>
       ranges.some((it) => it.origin === origin && it.after < acceptTime && acceptTime <= it.upTo);
-    let [count, examined] = [0, 0];
+    let count = 0;
+    let examined = 0;
     for (const { origin, after, upTo } of ranges) {
       for (const write of iterable(log.storage.run(origin, after, upTo))) {
         if (++examined > EXAMINED_MAX) break;

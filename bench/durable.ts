@@ -5,7 +5,7 @@ import { promisify } from 'node:util';
 import { open } from 'lmdb';
 import { type ClientId, originOf, type ReplicaId } from '../src/base/ids.js';
 import { promised } from '../src/base/outcome.js';
-import { Replica } from '../src/kv/core/replica.js';
+import { Replica } from '../src/kv/core/replica/replica.js';
 import { FlushGate } from '../src/kv/driver/loop/flush-gate.js';
 import { DEFAULT_SETTINGS } from '../src/kv/driver/settings.js';
 import { type KvOperation, kvMachine, kvOperationCodec } from '../src/kv/machine/kv.js';

@@ -1,7 +1,7 @@
 import { promised } from '../src/base/outcome.js';
 import type { ReadReply } from '../src/kv/core/messages/messages.js';
-import { VersionVector } from '../src/kv/core/version-vector.js';
-import type { AcceptStamp } from '../src/kv/core/write.js';
+import { VersionVector } from '../src/kv/core/model/version-vector.js';
+import type { AcceptStamp } from '../src/kv/core/model/write.js';
 import { keyOf, put, valueFor } from './load.js';
 import { median, type Row, report } from './measure.js';
 import { startProxy } from './proxy.js';

@@ -1,7 +1,7 @@
 import { type ClientId, originOf, type ReplicaId } from '../src/base/ids.js';
-import { foldHistory } from '../src/kv/core/log/key-history.js';
+import { foldHistory } from '../src/kv/core/keys/key-history.js';
 import { WriteLog } from '../src/kv/core/log/write-log.js';
-import { stampOrder } from '../src/kv/core/write.js';
+import { stampOrder } from '../src/kv/core/model/write.js';
 import { type KvOperation, kvMachine, kvOperationCodec } from '../src/kv/machine/kv.js';
 import { MemoryStorage } from '../src/kv/storage/memory.js';
 import { median, type Row, report } from './measure.js';

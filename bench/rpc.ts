@@ -4,7 +4,7 @@ import { connect, createServer, type Server, type Socket } from 'node:net';
 import { fileURLToPath } from 'node:url';
 import { originOf, type ReplicaId } from '../src/base/ids.js';
 import { promised, succeed } from '../src/base/outcome.js';
-import type { ReplicaService } from '../src/kv/core/ports.js';
+import type { ReplicaService } from '../src/kv/core/ports/connections.js';
 import type { KvOperation } from '../src/kv/machine/kv.js';
 import { ReplicaConnection } from '../src/rpc/client.js';
 import { type Listener, listen } from '../src/rpc/server.js';

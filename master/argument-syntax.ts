@@ -2,7 +2,7 @@ import { parseChoices } from '../src/base/choice-list.js';
 import { parseDuration } from '../src/base/duration.js';
 import { BaristaError } from '../src/base/errors.js';
 import { quoted } from '../src/base/printable.js';
-import { GUARANTEES, type Guarantee } from '../src/kv/core/session.js';
+import { GUARANTEES, type Guarantee } from '../src/kv/core/sessions/session.js';
 
 /* Parsers for the arguments of script commands. Each throws ERR_SYNTAX with advice on what is valid. */
 

@@ -4,9 +4,9 @@ import type { Origin } from '../src/base/ids.js';
 import { printable, quoted } from '../src/base/printable.js';
 import type { WatchedEvent } from '../src/group/host/events.js';
 import type { Conflict } from '../src/kv/core/messages/conflict.js';
-import { GUARANTEES, type SessionState } from '../src/kv/core/session.js';
-import type { VersionVector } from '../src/kv/core/version-vector.js';
-import { nameStamp, type Write } from '../src/kv/core/write.js';
+import type { VersionVector } from '../src/kv/core/model/version-vector.js';
+import { nameStamp, type Write } from '../src/kv/core/model/write.js';
+import { GUARANTEES, type SessionState } from '../src/kv/core/sessions/session.js';
 import type { KvOperation } from '../src/kv/machine/kv.js';
 import { dismissed } from '../src/kv/machine/kv-conflicts.js';
 import type { DeviceProblem, GetResult, LogEntry } from './results.js';
@@ -47,11 +47,11 @@ export function formatEntry(key: string, value: Uint8Array): string {
  * on.
  */
 export function formatWrite(write: Write<KvOperation>): string {
-  const { origin, acceptTime, client, clientTime, key, operation, replaced } = write;
+  const { origin, acceptTime, client, clientTime, key, operation, valueDropped } = write;
   const device = userOfDevice(client);
   const who =
     device === null ? `${printable(client)}:${clientTime}` : `${printable(device)}:${Math.floor(clientTime / TAGS)}`;
-  const what = replaced === true ? `put ${printable(key)} (its value is gone)` : formatOperation(key, operation);
+  const what = valueDropped === true ? `put ${printable(key)} (its value is gone)` : formatOperation(key, operation);
   return `${acceptTime}@${printable(origin)} ${who} ${what}`;
 }
 

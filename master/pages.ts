@@ -1,7 +1,7 @@
 import { assert } from '../src/base/outcome.js';
 import type { LogReply, LogRequest, StoreReply, StoreRequest } from '../src/kv/core/messages/admin.js';
 import type { Conflict, ConflictsFrom, ConflictsReply, ConflictsRequest } from '../src/kv/core/messages/conflict.js';
-import type { AcceptStamp, Write } from '../src/kv/core/write.js';
+import type { AcceptStamp, Write } from '../src/kv/core/model/write.js';
 import type { KvOperation } from '../src/kv/machine/kv.js';
 
 const PAGE_ITEMS_MAX = 10_000;

@@ -1,5 +1,5 @@
 import type { BatchPart } from '../src/kv/core/messages/messages.js';
-import type { Write } from '../src/kv/core/write.js';
+import type { Write } from '../src/kv/core/model/write.js';
 import type { KvOperation } from '../src/kv/machine/kv.js';
 
 /** The result of a client's read. `ERR_CONN`: no linked replica responded. Only a device has `ERR_NOT_LOADED`. */

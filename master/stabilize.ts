@@ -1,6 +1,6 @@
 import { BaristaError, type ErrorCode } from '../src/base/errors.js';
 import type { StabilizeReply } from '../src/kv/core/messages/admin.js';
-import type { VersionVector } from '../src/kv/core/version-vector.js';
+import type { VersionVector } from '../src/kv/core/model/version-vector.js';
 import type { Topology } from './topology.js';
 
 /**

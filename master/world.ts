@@ -5,8 +5,8 @@ import type { Done } from '../src/base/outcome.js';
 import type { CoreOptions } from '../src/device/core/device-core.js';
 import type { Channel, ChannelEvents } from '../src/device/protocol/messages.js';
 import type { GroupCallName } from '../src/group/host/calls.js';
-import type { Asking } from '../src/kv/core/calls.js';
-import type { AdminConnection, ClientConnection } from '../src/kv/core/ports.js';
+import type { Asking } from '../src/kv/core/messages/calls.js';
+import type { AdminConnection, ClientConnection } from '../src/kv/core/ports/connections.js';
 import type { KvOperation } from '../src/kv/machine/kv.js';
 import type { Simulation } from './simulation.js';
 

@@ -1,7 +1,7 @@
 import type { Origin } from '../../src/base/ids.js';
 import { formatCount } from '../../src/base/printable.js';
-import type { VersionVector } from '../../src/kv/core/version-vector.js';
-import { nameStamp } from '../../src/kv/core/write.js';
+import type { VersionVector } from '../../src/kv/core/model/version-vector.js';
+import { nameStamp } from '../../src/kv/core/model/write.js';
 import type { DeviceSync, Election, Exchange, Loss, NamedWrite, Request, RunEvent, Scene, Step } from './recording.js';
 
 /** A vector with more entries than this is shown only where it changed. */

@@ -1,4 +1,4 @@
-import { type AcceptStamp, nameStamp } from '../../src/kv/core/write.js';
+import { type AcceptStamp, nameStamp } from '../../src/kv/core/model/write.js';
 import { isIdle, isOwnAdvance } from './captions.js';
 import type { Lanes } from './lanes.js';
 import type { DeviceSync, Exchange, Loss, Request, RunEvent, Step } from './recording.js';

@@ -2,7 +2,7 @@ import { formatCount } from '../../src/base/printable.js';
 import type { GroupStatus, NodeReply } from '../../src/group/host/calls.js';
 import type { LogReply, Status, StoreReply } from '../../src/kv/core/messages/admin.js';
 import type { Conflict, ConflictsFrom, ConflictsReply } from '../../src/kv/core/messages/conflict.js';
-import type { AcceptStamp } from '../../src/kv/core/write.js';
+import type { AcceptStamp } from '../../src/kv/core/model/write.js';
 import type { KvOperation } from '../../src/kv/machine/kv.js';
 import { formatClock, formatEntry, formatLogEntry, isPrinted } from '../format.js';
 import { CONFLICT_PAGES_MAX, ENTRIES_MAX } from './limits.js';

@@ -1,6 +1,6 @@
 import type { LossRule } from '../../src/kv/core/messages/conflict.js';
-import type { VersionVector } from '../../src/kv/core/version-vector.js';
-import type { AcceptStamp } from '../../src/kv/core/write.js';
+import type { VersionVector } from '../../src/kv/core/model/version-vector.js';
+import type { AcceptStamp } from '../../src/kv/core/model/write.js';
 
 /* The record of a run, from which its picture is drawn. */
 

@@ -3,7 +3,7 @@ import type { ReplicaId } from '../../src/base/ids.js';
 import type { Done, Outcome } from '../../src/base/outcome.js';
 import type { Channel, ChannelEvents } from '../../src/device/protocol/messages.js';
 import type { GroupCallName } from '../../src/group/host/calls.js';
-import type { CallName } from '../../src/kv/core/calls.js';
+import type { CallName } from '../../src/kv/core/messages/calls.js';
 import { overlay } from '../overlay.js';
 import type { Admin, ReplicaHandle, World } from '../world.js';
 import { PROBE_TIMEOUT_MS } from './limits.js';

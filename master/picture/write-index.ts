@@ -1,5 +1,5 @@
-import type { VersionVector } from '../../src/kv/core/version-vector.js';
-import { type AcceptStamp, nameStamp } from '../../src/kv/core/write.js';
+import type { VersionVector } from '../../src/kv/core/model/version-vector.js';
+import { type AcceptStamp, nameStamp } from '../../src/kv/core/model/write.js';
 import { ENTRIES_MAX, WRITES_KEPT_MAX } from './limits.js';
 import type { NamedWrite } from './recording.js';
 import { clipped } from './text.js';

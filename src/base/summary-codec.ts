@@ -28,8 +28,8 @@ export interface Summary {
   readonly isSeeded: boolean;
   /** True if a write arrived too late to be applied at its position in the order. */
   readonly isInexact: boolean;
-  /** The accept time of the total of an earlier edition that the value began with; 0 if there is none. */
-  readonly legacy: number;
+  /** The accept time of the opaque total, one without a summary, that the value began with; 0 if there is none. */
+  readonly opaqueUpTo: number;
   /** The last operations of the base, for the replay of late writes. Absent in the bases of earlier editions. */
   readonly trail?: Trail;
 }
@@ -43,7 +43,7 @@ export interface Trail {
 
 /** The operations of one origin in a base. The stamp is that of the last one. */
 export interface Share extends Stamp {
-  /** The accept time of the first one; 0 if that is in the total of an earlier edition, which `sum` leaves out. */
+  /** The accept time of the first one; 0 if that is in the opaque total, which `sum` leaves out. */
   readonly first: number;
   readonly sum: number;
   /** The last restarts of the origin among these operations, oldest first. A fork divides the share at one of them. */
@@ -65,14 +65,14 @@ const KINDS = ['none', 'sum', 'union', 'other'] as const;
 const [SEEDED, INEXACT, HAS_ANCHOR, IS_EXPIRY, FLAGS_END] = [4, 8, 16, 32, 64];
 
 export function writeSummary(writer: ByteWriter, summary: Summary, writeOrigin: (origin: Origin) => void): void {
-  const { anchor, shares, repeats, kind, isSeeded, isInexact, legacy } = summary;
+  const { anchor, shares, repeats, kind, isSeeded, isInexact, opaqueUpTo } = summary;
   const stamp = ({ origin, acceptTime }: Stamp): void => {
     writeOrigin(origin);
     writer.number(acceptTime);
   };
   const anchorFlags = anchor === null ? 0 : HAS_ANCHOR + (anchor.written === undefined ? 0 : IS_EXPIRY);
   writer.number(KINDS.indexOf(kind) + (isSeeded ? SEEDED : 0) + (isInexact ? INEXACT : 0) + anchorFlags);
-  writer.number(legacy);
+  writer.number(opaqueUpTo);
   if (anchor !== null) stamp(anchor);
   if (anchor?.written !== undefined) writer.number(anchor.written);
   writer.number(shares.length);
@@ -92,7 +92,7 @@ export function readSummary(reader: ByteReader, readOrigin: () => Origin): Summa
   const list = <T>(read: () => T): T[] => Array.from({ length: below(ORIGINS_MAX + 1) }, read);
   const stamp = (): Stamp => ({ origin: readOrigin(), acceptTime: reader.number() });
   const flags = below(FLAGS_END);
-  const legacy = reader.number();
+  const opaqueUpTo = reader.number();
   let anchor: Anchor | null = (flags & HAS_ANCHOR) === 0 ? null : stamp();
   if ((flags & IS_EXPIRY) !== 0) {
     if (anchor === null) throw new RangeError('an expiry has no anchor');
@@ -104,7 +104,15 @@ export function readSummary(reader: ByteReader, readOrigin: () => Origin): Summa
     return { origin, first, acceptTime, sum: amount !== 0 && below(2) === 1 ? -amount : amount };
   });
   const [isSeeded, isInexact] = [(flags & SEEDED) !== 0, (flags & INEXACT) !== 0];
-  return { anchor, shares, repeats: list(stamp), kind: KINDS[flags % SEEDED] ?? 'other', isSeeded, isInexact, legacy };
+  return {
+    anchor,
+    shares,
+    repeats: list(stamp),
+    kind: KINDS[flags % SEEDED] ?? 'other',
+    isSeeded,
+    isInexact,
+    opaqueUpTo,
+  };
 }
 
 /** True if the summary has fields that `writeSummary` omits, because edition 3 cannot read them. */

@@ -8,7 +8,7 @@ import { RETRY_WINDOW_MS_DEFAULT, RETRY_WINDOW_MS_MAX, TTL_MS_MAX } from '../bas
 import { didYouMean } from '../base/nearest.js';
 import { quoted } from '../base/printable.js';
 import { readStamp } from '../client/session/stamp.js';
-import type { AcceptStamp } from '../kv/core/write.js';
+import type { AcceptStamp } from '../kv/core/model/write.js';
 import { BUDGET_BYTES_MIN } from '../server/memory-budget.js';
 
 /** Parsers for option values. For an invalid value, each throws a message that says what is valid. */

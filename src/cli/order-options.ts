@@ -1,5 +1,5 @@
 import { Option } from 'commander';
-import type { ClockKind } from '../kv/core/clock.js';
+import type { ClockKind } from '../kv/core/time/clock.js';
 import { oneOf } from './option-values.js';
 
 /* The options that decide the order of writes, for servers and for scripts. */

@@ -1,8 +1,8 @@
 import { BaristaError } from '../base/errors.js';
 import { compareKeys, type Origin } from '../base/ids.js';
 import { type DigestReply, type DigestRequest, RANGES_MAX, type RangeDigest } from '../kv/core/messages/digest.js';
-import { VersionVector } from '../kv/core/version-vector.js';
-import type { AcceptStamp } from '../kv/core/write.js';
+import { VersionVector } from '../kv/core/model/version-vector.js';
+import type { AcceptStamp } from '../kv/core/model/write.js';
 
 /** The number of stored keys per range at each level of the descent into differing ranges. */
 const RANGE_KEYS: readonly number[] = [4_096, 512, 64, 8, 1];

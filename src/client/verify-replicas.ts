@@ -10,7 +10,7 @@ import { retiredPeers } from '../kv/core/membership/retired-peers.js';
 import type { Status } from '../kv/core/messages/admin.js';
 import type { DigestReply, DigestRequest } from '../kv/core/messages/digest.js';
 import type { HoldsReply } from '../kv/core/messages/read.js';
-import { VersionVector } from '../kv/core/version-vector.js';
+import { VersionVector } from '../kv/core/model/version-vector.js';
 import type { ReplicaConnection } from '../rpc/client.js';
 import { awaitClaims } from './await-claims.js';
 import { type Comparison, compareReplicas } from './comparison.js';

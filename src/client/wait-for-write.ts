@@ -1,5 +1,5 @@
 import type { Address } from '../base/address.js';
-import type { AcceptStamp } from '../kv/core/write.js';
+import type { AcceptStamp } from '../kv/core/model/write.js';
 import type { SecureDialer } from '../net/secure-dialer.js';
 import { EndpointPool } from './endpoint-pool.js';
 import { Deadline } from './session/arguments.js';

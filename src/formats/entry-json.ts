@@ -1,6 +1,6 @@
 import { isUtf8 } from 'node:buffer';
 import { millisecondsOf } from '../client/session/stamp.js';
-import { HYBRID_TICKS_PER_MS } from '../kv/core/clock.js';
+import { HYBRID_TICKS_PER_MS } from '../kv/core/time/clock.js';
 
 /** Decodes UTF-8, and keeps a byte-order mark at the beginning of a value. */
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });

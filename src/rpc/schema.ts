@@ -5,8 +5,8 @@ import { type ClientId, incarnationOf, type Origin, originOf, type ReplicaId, re
 import { ARCHIVE_KEYS, DEFAULT_LIMITS } from '../base/limits.js';
 import { WireType } from '../base/thrift-types.js';
 import type { AbsentKey } from '../kv/core/messages/read.js';
-import { VersionVector } from '../kv/core/version-vector.js';
-import type { AcceptStamp } from '../kv/core/write.js';
+import { VersionVector } from '../kv/core/model/version-vector.js';
+import type { AcceptStamp } from '../kv/core/model/write.js';
 import { FieldError, malformed } from '../net/field-error.js';
 import { LIST_SIZE_MAX } from '../net/limits.js';
 import { bool, type Codec, list, mapped, recurring, structOf } from './codec.js';

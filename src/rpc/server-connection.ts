@@ -5,7 +5,7 @@ import type { Metrics } from '../base/metrics.js';
 import { type Done, fail, type Outcome } from '../base/outcome.js';
 import type { Principal } from '../base/principal.js';
 import { type GroupService, isGroupCall } from '../group/host/calls.js';
-import { type Answering, type AuthenticateReply, answerCall } from '../kv/core/calls.js';
+import { type Answering, type AuthenticateReply, answerCall } from '../kv/core/messages/calls.js';
 import type { KvOperation } from '../kv/machine/kv.js';
 import { type CompressReplies, isLoopback } from '../net/compression.js';
 import type { ConnectionTable, TableEntry } from '../net/connection-table.js';

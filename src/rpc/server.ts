@@ -5,7 +5,7 @@ import type { Metrics } from '../base/metrics.js';
 import { type Done, fail, succeed } from '../base/outcome.js';
 import { ANYBODY } from '../base/principal.js';
 import { type GroupService, NO_GROUP } from '../group/host/calls.js';
-import type { ReplicaService } from '../kv/core/ports.js';
+import type { ReplicaService } from '../kv/core/ports/connections.js';
 import type { KvOperation } from '../kv/machine/kv.js';
 import { type CompressReplies, isLoopback } from '../net/compression.js';
 import { ConnectionTable, type Load } from '../net/connection-table.js';

@@ -6,7 +6,7 @@ import {
   type CallName,
   isBatch,
   type Submission,
-} from '../kv/core/calls.js';
+} from '../kv/core/messages/calls.js';
 import type {
   BatchPart,
   BatchRequest,

@@ -5,7 +5,7 @@ import type { Principal } from '../base/principal.js';
 import { printable } from '../base/printable.js';
 import { type GroupCallName, type GroupService, NO_GROUP } from '../group/host/calls.js';
 import type { Access } from '../group/postgres/proxy/tls-acceptor.js';
-import { type Answering, CALL_NAMES, withAnswers } from '../kv/core/calls.js';
+import { type Answering, CALL_NAMES, withAnswers } from '../kv/core/messages/calls.js';
 import type { Trust } from '../kv/core/restricted/trust.js';
 import type { KvOperation } from '../kv/machine/kv.js';
 import { SecureDialer } from '../net/secure-dialer.js';

@@ -4,7 +4,7 @@ import type { Metrics } from '../base/metrics.js';
 import type { Done } from '../base/outcome.js';
 import type { Random } from '../base/random.js';
 import type { Clock, Timers } from '../base/time.js';
-import type { Asking } from '../kv/core/calls.js';
+import type { Asking } from '../kv/core/messages/calls.js';
 import type { KvOperation } from '../kv/machine/kv.js';
 import { monotonicMs, systemClock, systemTimers } from '../net/system.js';
 import { ReplicaConnection, type ReplicaConnectionOptions } from '../rpc/client.js';

@@ -31,9 +31,9 @@ function lagOfReplica(node: ReplicaNode, peer: ReplicaNode, network: Network): L
   if (link === undefined || theirs.driver.linkTo(node.id) === undefined) return null;
   const { core } = own.driver.feeds;
   const seen = theirs.driver.feeds.core.seen();
-  const reason = link.lastError === null ? '' : ` (${link.lastError})`;
-  const hurry = (): void => link.pull(() => undefined);
-  if (core.isBehind || core.missing(seen) !== null)
+  const reason = link.contact.lastError === null ? '' : ` (${link.contact.lastError})`;
+  const hurry = (): void => link.pulls.pull(() => undefined);
+  if (core.status.isBehind || core.missing(seen) !== null)
     return { message: `${node.machine.name} lacks writes of ${peer.machine.name}${reason}`, hurry };
   // Otherwise `write.state()` would not list the peer as a holder.
   if (link.held?.[1].dominates(seen) !== true)

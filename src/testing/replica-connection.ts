@@ -1,6 +1,6 @@
 import { BaristaError } from '../base/errors.js';
 import { type Done, fail } from '../base/outcome.js';
-import { answerCall, Caller, type CallName } from '../kv/core/calls.js';
+import { answerCall, Caller, type CallName } from '../kv/core/messages/calls.js';
 import type { KvOperation } from '../kv/machine/kv.js';
 import type { Machine } from './machine.js';
 import type { Network, Pipe } from './network.js';

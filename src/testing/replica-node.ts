@@ -3,7 +3,7 @@ import { BaristaError } from '../base/errors.js';
 import type { ReplicaId } from '../base/ids.js';
 import { succeed } from '../base/outcome.js';
 import { Queries } from '../client/query/queries.js';
-import type { StoredLinks } from '../kv/core/ports.js';
+import type { StoredLinks } from '../kv/core/ports/connections.js';
 import { MemoryFiles } from '../server/attachments/files.js';
 import { type Data, dataInMemory } from '../server/data.js';
 import { type EmbeddedReplica, embed, type OpenOptions, type Started } from '../server/embedded.js';

@@ -43,7 +43,7 @@ test('a summary that is truncated at any byte is refused', () => {
   );
 });
 
-// The fields: flags, legacy, number of shares, each share (origin, last, last - first, sum, sign), number of repeats.
+// The fields: flags, opaqueUpTo, number of shares, each share (origin, last, last - first, sum, sign), number of repeats.
 test.each([
   ['unknown flags', [64, 0, 0, 0]],
   ['an expiry without an anchor', [32, 0, 0, 0]],

@@ -16,7 +16,7 @@ import { beforeEach, expect, onTestFinished, test } from 'vitest';
 import { BaristaError } from '../../src/base/errors.js';
 import { fail, promised } from '../../src/base/outcome.js';
 import { exportBundleTo } from '../../src/client/bundle/file.js';
-import { VersionVector } from '../../src/kv/core/version-vector.js';
+import { VersionVector } from '../../src/kv/core/model/version-vector.js';
 import { ReplicaConnection } from '../../src/rpc/client.js';
 import { backUp } from '../../src/server/backup/back-up.js';
 import { rotate } from '../../src/server/backup/folder.js';

@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, utimesSync, 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeEach, expect, onTestFinished, test, vi } from 'vitest';
-import { Replica } from '../../src/kv/core/replica.js';
+import { Replica } from '../../src/kv/core/replica/replica.js';
 import { initFolder } from '../../src/net/tls/authority.js';
 import { openReplica } from '../../src/server/library.js';
 import { runHere } from './here.js';

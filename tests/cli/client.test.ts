@@ -11,7 +11,7 @@ import { formatForTerminal, formatStatus, formatStatusJson } from '../../src/cli
 import type { ClientRequest } from '../../src/cli/kv/client-request.js';
 import { runProgram } from '../../src/cli/program.js';
 import type { Status } from '../../src/kv/core/messages/admin.js';
-import { VersionVector } from '../../src/kv/core/version-vector.js';
+import { VersionVector } from '../../src/kv/core/model/version-vector.js';
 import { CLI } from '../support/barista.js';
 import { replicaHere, runHere } from './here.js';
 

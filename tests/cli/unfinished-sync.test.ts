@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { refused } from '../../src/base/outcome.js';
-import { Replica } from '../../src/kv/core/replica.js';
+import { Replica } from '../../src/kv/core/replica/replica.js';
 import { openReplica } from '../../src/server/library.js';
 import { freshFolder } from '../net/tls/certificates.js';
 import { run } from './running.js';

@@ -5,12 +5,12 @@ import { type ClientId, type Origin, originOf, type ReplicaId } from '../../src/
 import { type Done, fail, type Outcome, promised, succeed } from '../../src/base/outcome.js';
 import { classifyFailure } from '../../src/base/retry/failures.js';
 import { Client, type RetryLimit } from '../../src/client/client.js';
-import { isBatch, type Submission } from '../../src/kv/core/calls.js';
+import { isBatch, type Submission } from '../../src/kv/core/messages/calls.js';
 import type { ReadReply, ReadRequest, WriteReply } from '../../src/kv/core/messages/messages.js';
 import type { ReadManyReply, ReadManyRequest } from '../../src/kv/core/messages/read.js';
-import type { ClientConnection } from '../../src/kv/core/ports.js';
-import { Session } from '../../src/kv/core/session.js';
-import { VersionVector } from '../../src/kv/core/version-vector.js';
+import { VersionVector } from '../../src/kv/core/model/version-vector.js';
+import type { ClientConnection } from '../../src/kv/core/ports/connections.js';
+import { Session } from '../../src/kv/core/sessions/session.js';
 import type { KvOperation } from '../../src/kv/machine/kv.js';
 
 const A: Origin = originOf('a' as ReplicaId, 1);

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { LagMeter } from '../../src/cli/console/lag.js';
-import { VersionVector } from '../../src/kv/core/version-vector.js';
+import { VersionVector } from '../../src/kv/core/model/version-vector.js';
 
 const upTo = (time) => new VersionVector([['a#1', time]]);
 const logical = () => null;

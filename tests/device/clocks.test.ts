@@ -194,7 +194,7 @@ describe('when accept times are ahead', () => {
           await world.pass(15 * MINUTE);
           for (const server of servers) server.compact();
         }
-        expect(servers[0].core.logSize).toBe(0);
+        expect(servers[0].core.status.logSize).toBe(0);
       });
     });
   });

@@ -23,7 +23,7 @@ describe('a write whose reply was lost', () => {
     await incrementUnheard(world, device, 10);
     expect([a.get('n/sold'), device.status.pending]).toEqual(['10', 10]);
     await world.compact([a, b], 21 * DAY);
-    expect(a.core.logSize).toBe(0);
+    expect(a.core.status.logSize).toBe(0);
     await device.sync();
     expect([a.get('n/sold'), await device.counters('n/').get('sold')]).toEqual(['10', 10]);
   });
@@ -41,7 +41,7 @@ describe('a write whose reply was lost', () => {
     await world.exchange(a, b, c);
     expect([a, b, c].map((server) => server.get('n/sold'))).toEqual(['15', '15', '15']);
     await world.compact([a, b, c]);
-    expect([a, b, c].map((server) => [server.get('n/sold'), server.core.logSize, server.losers()])).toEqual(
+    expect([a, b, c].map((server) => [server.get('n/sold'), server.core.status.logSize, server.losers()])).toEqual(
       Array(3).fill(['15', 0, []]),
     );
     await device.sync();
@@ -63,7 +63,7 @@ describe('a write whose reply was lost', () => {
     a.compact();
     await world.compact([b, c], awayMs);
     a.compact();
-    expect([a.get('n/sold'), b.get('n/sold'), b.core.logSize]).toEqual(['10', '15', 0]);
+    expect([a.get('n/sold'), b.get('n/sold'), b.core.status.logSize]).toEqual(['10', '15', 0]);
     await world.exchange(a, b, c);
     expect([a, b, c].map((server) => server.get('n/sold'))).toEqual(['15', '15', '15']);
     await world.compact([a, b, c]);
@@ -351,7 +351,7 @@ describe('a device that was restored from a backup', () => {
     for (const device of [phone, copy]) await device.offline();
     for (let round = 0; round < 12; round++) await world.compact([a, b], 3 * MINUTE);
     for (const server of [a, b])
-      expect([server.core.logSize, server.get('n/sold'), server.get('n/note')]).toEqual([0, '13', 'kept']);
+      expect([server.core.status.logSize, server.get('n/sold'), server.get('n/note')]).toEqual([0, '13', 'kept']);
   });
 });
 

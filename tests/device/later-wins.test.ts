@@ -76,7 +76,7 @@ test('a loser stays overruled when the winner is compacted before it', async () 
     expect([a.get('note'), b.get('note'), a.losers()]).toEqual(['Tuesday', 'Tuesday', ['Monday']]);
     await world.compact(servers, 11 * 60_000);
   }
-  expect(a.core.logSize).toBe(0);
+  expect(a.core.status.logSize).toBe(0);
 });
 
 test('a write over a value that the device had is no conflict, even with a clock that is years behind', async () => {
@@ -112,7 +112,7 @@ test('a key that was deleted without a trace stays deleted', async () => {
   world.jump(DAY);
   servers[0].put('note', null);
   await world.compact(servers);
-  expect(servers[0].core.counts.tombstones).toBe(0);
+  expect(servers[0].core.status.counts.tombstones).toBe(0);
   await ana.sync();
   expect([servers[0].get('note'), await ana.values()]).toEqual([undefined, {}]);
   expect(ana.problems).toMatchObject([{ kind: 'lost', writes: [{ value: 'Monday' }] }]);

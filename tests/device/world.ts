@@ -6,7 +6,7 @@ import { fail, succeed } from '../../src/base/outcome.js';
 import { openOn } from '../../src/device/open.js';
 import { DeviceService } from '../../src/device/service/service.js';
 import { PROTOCOL_VERSION } from '../../src/kv/core/messages/messages.js';
-import { Replica } from '../../src/kv/core/replica.js';
+import { Replica } from '../../src/kv/core/replica/replica.js';
 import { Driver } from '../../src/kv/driver/driver.js';
 import { DEFAULT_SETTINGS } from '../../src/kv/driver/settings.js';
 import { kvMachine, kvOperationCodec } from '../../src/kv/machine/kv.js';

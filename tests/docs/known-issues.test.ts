@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { json } from '../../src/client/session/json-codec.js';
-import { VersionVector } from '../../src/kv/core/version-vector.js';
-import { nameStamp } from '../../src/kv/core/write.js';
+import { VersionVector } from '../../src/kv/core/model/version-vector.js';
+import { nameStamp } from '../../src/kv/core/model/write.js';
 import { dismissal } from '../../src/kv/machine/kv-conflicts.js';
 import { memoryStorage } from '../device/memory-storage.js';
 import { World } from '../device/world.js';

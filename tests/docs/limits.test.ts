@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import * as base from '../../src/base/limits.js';
 import * as session from '../../src/client/session/limits.js';
 import * as hub from '../../src/hub/limits.js';
-import { CORE_LIMITS } from '../../src/kv/core/limits.js';
+import { CORE_LIMITS } from '../../src/kv/core/model/limits.js';
 import { DEFAULT_SETTINGS, RENEWALS_MAX } from '../../src/kv/driver/settings.js';
 import * as rpc from '../../src/net/limits.js';
 import * as denials from '../../src/server/access/denial-log.js';

@@ -14,7 +14,7 @@ import { sendToFeed } from '../../src/hub/lists.js';
 import { openEngine } from '../../src/hub/open-engine.js';
 import { isBehind, readStatus } from '../../src/hub/status.js';
 import { Worker } from '../../src/hub/worker/worker.js';
-import { CORE_LIMITS } from '../../src/kv/core/limits.js';
+import { CORE_LIMITS } from '../../src/kv/core/model/limits.js';
 import { Procedures } from '../../src/kv/machine/procedures.js';
 import { startReplica } from '../../src/server/replica.js';
 import { allRows } from './engine-conformance.js';
@@ -243,5 +243,5 @@ export const untilHas = (replica, expected) =>
 export const compactAll = (replica) =>
   until('the log is empty', async () => {
     await replica.compact();
-    return replica.driver.feeds.core.logSize === 0;
+    return replica.driver.feeds.core.status.logSize === 0;
   });

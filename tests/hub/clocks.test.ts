@@ -102,7 +102,7 @@ describe.skipIf(MISSING !== null)('a site with a wrong clock', () => {
     expect(`${(await untilRow(chain, 'sale')).value}`).toBe('soup');
     await until('the site drops the value', async () => {
       await till.compact();
-      return till.driver.feeds.core.counts.tombstones === 1;
+      return till.driver.feeds.core.status.counts.tombstones === 1;
     });
   });
 

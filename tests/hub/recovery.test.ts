@@ -350,7 +350,7 @@ describe.skipIf(MISSING !== null)('a site whose replicas diverge from its hub', 
     expect(`${(await chain.engine.get('shop', 'sale')).value}`).toBe('soup');
     await until('the site drops the value', async () => {
       await till.compact();
-      return till.driver.feeds.core.counts.tombstones === 1;
+      return till.driver.feeds.core.status.counts.tombstones === 1;
     });
   });
 
@@ -366,7 +366,7 @@ describe.skipIf(MISSING !== null)('a site whose replicas diverge from its hub', 
     await offline.session.put('sale', 'soup', { ttlMs: 1 });
     await until('the site drops the value', async () => {
       await offline.compact();
-      return offline.driver.feeds.core.counts.tombstones === 1;
+      return offline.driver.feeds.core.status.counts.tombstones === 1;
     });
     await offline.stop();
     await chain.replica('shop', 'till', options);

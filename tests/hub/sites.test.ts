@@ -362,7 +362,7 @@ describe.skipIf(MISSING !== null)('sites and their hub', () => {
     await compactAll(offline);
     await until('tombstones are dropped', async () => {
       await offline.compact();
-      return offline.driver.feeds.core.counts.tombstones <= 20;
+      return offline.driver.feeds.core.status.counts.tombstones <= 20;
     });
     await offline.stop();
     expect(Object.keys(await chain.untilSent(await chain.replica('shop', 'till', options)))).toHaveLength(40);

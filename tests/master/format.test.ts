@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { formatClock, formatEntry, formatGet, formatWrite } from '../../master/format.js';
 import { type ClientId, originOf, type ReplicaId } from '../../src/base/ids.js';
 import { printable } from '../../src/base/printable.js';
-import { VersionVector } from '../../src/kv/core/version-vector.js';
+import { VersionVector } from '../../src/kv/core/model/version-vector.js';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const s1 = originOf('s1' as ReplicaId, 1);

@@ -4,7 +4,7 @@ import { Simulation } from '../../master/simulation.js';
 import type { BaristaError } from '../../src/base/errors.js';
 import { originOf, type ReplicaId } from '../../src/base/ids.js';
 import type { BatchPart } from '../../src/kv/core/messages/messages.js';
-import { VersionVector } from '../../src/kv/core/version-vector.js';
+import { VersionVector } from '../../src/kv/core/model/version-vector.js';
 import type { KvOperation } from '../../src/kv/machine/kv.js';
 import type { Plan } from '../../src/lab/sim/plan.js';
 

@@ -3,7 +3,7 @@ import { type PullFrom, stabilizePart } from '../../master/stabilize.js';
 import { Topology } from '../../master/topology.js';
 import { BaristaError } from '../../src/base/errors.js';
 import type { Origin, ReplicaId } from '../../src/base/ids.js';
-import { VersionVector } from '../../src/kv/core/version-vector.js';
+import { VersionVector } from '../../src/kv/core/model/version-vector.js';
 
 /** Replicas that hold a vector each; the links and replicas named do not answer. */
 function network(ids: readonly string[], deadLinks: readonly string[], deadReplicas: readonly string[] = []) {

@@ -3,7 +3,7 @@ import { describe, expect, onTestFinished, test } from 'vitest';
 import { type ClientId, originOf, type ReplicaId } from '../../src/base/ids.js';
 import { succeed } from '../../src/base/outcome.js';
 import type { PullRequest } from '../../src/kv/core/messages/messages.js';
-import { VersionVector } from '../../src/kv/core/version-vector.js';
+import { VersionVector } from '../../src/kv/core/model/version-vector.js';
 import { type CompressReplies, isLoopback } from '../../src/net/compression.js';
 import '../rpc/equality.js';
 import { memoryService, ORIGIN, STANDING, TERMS } from '../rpc/memory-service.js';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { VersionVector } from '../../src/kv/core/version-vector.js';
+import { VersionVector } from '../../src/kv/core/model/version-vector.js';
 import { bundleEnd } from '../../src/rpc/kv/bundle-codec.js';
 import { pullBatch } from '../../src/rpc/kv/pull-codec.js';
 import { stockDecode } from './stock.js';
@@ -10,7 +10,7 @@ import { encode } from './wire.js';
 const seen = new VersionVector([['a#1', 50]]);
 const shared = {
   seen,
-  standing: { base: 0, floor: 0, clock: 0, members: 1 },
+  standing: { base: 0, admitsAfter: 0, clock: 0, members: 1 },
   report: { attestations: [], retired: [] },
   corrections: [{ origin: 'a#1', after: 1, upTo: 2, least: 3, by: 4 }],
   starts: [{ origin: 'a#1', starts: [{ after: 5, first: 12, id: 7 }], isWhole: true }],

@@ -4,8 +4,8 @@ import { BaristaError, ERROR_CODES } from '../../src/base/errors.js';
 import { type ClientId, type Origin, originOf, type ReplicaId } from '../../src/base/ids.js';
 import { fail, succeed } from '../../src/base/outcome.js';
 import { RESTARTS_MAX, type Summary } from '../../src/base/summary-codec.js';
-import { VersionVector } from '../../src/kv/core/version-vector.js';
-import type { Write } from '../../src/kv/core/write.js';
+import { VersionVector } from '../../src/kv/core/model/version-vector.js';
+import type { Write } from '../../src/kv/core/model/write.js';
 import type { KvOperation } from '../../src/kv/machine/kv.js';
 
 /* Values of every kind the wire carries, with the edges of each among them. */
@@ -66,7 +66,7 @@ export function summaryOf(origins: fc.Arbitrary<Origin>): fc.Arbitrary<Summary> 
     kind: fc.constantFrom('none', 'sum', 'union', 'other'),
     isSeeded: fc.boolean(),
     isInexact: fc.boolean(),
-    legacy: time,
+    opaqueUpTo: time,
   });
 }
 
@@ -423,7 +423,7 @@ const comparison = fc.record({
   page: orAbsent(storePage),
   writes: orAbsent(writes(3)),
 });
-const standing = fc.record({ base: time, floor: time, clock: time, members: fc.nat() });
+const standing = fc.record({ base: time, admitsAfter: time, clock: time, members: fc.nat() });
 const report = fc.record({
   attestations: fc.array(fc.record({ origin, clock: time, held: time, view: time }), { maxLength: 4 }),
   retired: fc.array(origin, { maxLength: 3 }),

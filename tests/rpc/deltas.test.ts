@@ -6,9 +6,9 @@ import { BaristaError } from '../../src/base/errors.js';
 import { type Origin, originOf, type ReplicaId } from '../../src/base/ids.js';
 import { ORIGINS_MAX } from '../../src/base/limits.js';
 import { type Done, fail, succeed } from '../../src/base/outcome.js';
-import { HYBRID_TICKS_PER_MS } from '../../src/kv/core/clock.js';
 import type { PullBatch, PullRequest, Report } from '../../src/kv/core/messages/messages.js';
-import { VersionVector } from '../../src/kv/core/version-vector.js';
+import { VersionVector } from '../../src/kv/core/model/version-vector.js';
+import { HYBRID_TICKS_PER_MS } from '../../src/kv/core/time/clock.js';
 import type { KvOperation } from '../../src/kv/machine/kv.js';
 import { FRAME_BYTES_MAX, SERVED_ROWS_MAX } from '../../src/net/limits.js';
 import {

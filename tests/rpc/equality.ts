@@ -1,5 +1,5 @@
 import { expect } from 'vitest';
-import { VersionVector } from '../../src/kv/core/version-vector.js';
+import { VersionVector } from '../../src/kv/core/model/version-vector.js';
 
 // Vectors keep their entries private, so that to vitest any two are equal.
 expect.addEqualityTesters([

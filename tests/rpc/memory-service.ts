@@ -1,18 +1,18 @@
 import { type Origin, originOf, type ReplicaId } from '../../src/base/ids.js';
 import { succeed } from '../../src/base/outcome.js';
-import { writesOf } from '../../src/kv/core/acceptor.js';
 import type { Status } from '../../src/kv/core/messages/admin.js';
 import type { Conflict } from '../../src/kv/core/messages/conflict.js';
 import type { Fate, PastWrite, WriteName } from '../../src/kv/core/messages/history.js';
 import { type ClusterTerms, type CompactionStatus, PROTOCOL_VERSION } from '../../src/kv/core/messages/messages.js';
 import type { FoundValue } from '../../src/kv/core/messages/read.js';
-import type { ReplicaService } from '../../src/kv/core/ports.js';
-import { VersionVector } from '../../src/kv/core/version-vector.js';
-import type { Write } from '../../src/kv/core/write.js';
+import { VersionVector } from '../../src/kv/core/model/version-vector.js';
+import type { Write } from '../../src/kv/core/model/write.js';
+import type { ReplicaService } from '../../src/kv/core/ports/connections.js';
+import { writesOf } from '../../src/kv/core/replica/acceptor.js';
 import type { KvOperation } from '../../src/kv/machine/kv.js';
 
 /** Of a replica that has compacted nothing and knows others. */
-export const STANDING: CompactionStatus = { base: 0, floor: 0, clock: 0, members: 2 };
+export const STANDING: CompactionStatus = { base: 0, admitsAfter: 0, clock: 0, members: 2 };
 
 export type KvService = ReplicaService<KvOperation, Uint8Array>;
 

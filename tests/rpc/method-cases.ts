@@ -1,7 +1,7 @@
 import { BaristaError } from '../../src/base/errors.js';
 import type { ClientId, ReplicaId } from '../../src/base/ids.js';
 import { fail } from '../../src/base/outcome.js';
-import { VersionVector } from '../../src/kv/core/version-vector.js';
+import { VersionVector } from '../../src/kv/core/model/version-vector.js';
 import { METHODS } from '../../src/rpc/services.js';
 import { ORIGIN, TERMS } from './memory-service.js';
 import { putRequest } from './replica.js';

@@ -2,7 +2,7 @@ import { deflateRawSync } from 'node:zlib';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { type ClientId, compareKeys, incarnationOf, type Origin, replicaIdOf } from '../../src/base/ids.js';
-import { stampOrder, type Write } from '../../src/kv/core/write.js';
+import { stampOrder, type Write } from '../../src/kv/core/model/write.js';
 import type { KvOperation } from '../../src/kv/machine/kv.js';
 import { FRAME_BYTES_MAX } from '../../src/net/limits.js';
 import { BinaryWriter } from '../../src/net/thrift.js';
@@ -434,7 +434,7 @@ test('keys and ids may be names of Object.prototype properties', () => {
 test('a write whose value was dropped keeps its expiry, and nothing of the value', () => {
   const write = puts(1, () => noise(3))[0] as KvWrite;
   const lasting = { kind: 'put', ttlMs: 5, expires: 9 } as const;
-  const named = { ...write, operation: { ...lasting, value: noise(3) }, replaced: true } as const;
+  const named = { ...write, operation: { ...lasting, value: noise(3) }, valueDropped: true } as const;
   expect(decode(packedWrites, encode(packedWrites, [named]))).toEqual([
     { ...named, operation: { ...lasting, value: new Uint8Array() } },
   ]);

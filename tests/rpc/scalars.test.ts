@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { ClientId, ReplicaId } from '../../src/base/ids.js';
 import { WireType } from '../../src/base/thrift-types.js';
-import { VersionVector } from '../../src/kv/core/version-vector.js';
+import { VersionVector } from '../../src/kv/core/model/version-vector.js';
 import type { Codec } from '../../src/rpc/codec.js';
 import { linkRequest } from '../../src/rpc/kv/admin-codec.js';
 import { pullRequest } from '../../src/rpc/kv/pull-codec.js';

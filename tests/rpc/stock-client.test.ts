@@ -3,7 +3,7 @@ import { BaristaError } from '../../src/base/errors.js';
 import { type ClientId, originOf, type ReplicaId } from '../../src/base/ids.js';
 import { fail, succeed } from '../../src/base/outcome.js';
 import type { WriteRequest } from '../../src/kv/core/messages/messages.js';
-import { VersionVector } from '../../src/kv/core/version-vector.js';
+import { VersionVector } from '../../src/kv/core/model/version-vector.js';
 import type { KvOperation } from '../../src/kv/machine/kv.js';
 import './equality.js';
 import { type KvService, memoryService, ORIGIN, TERMS } from './memory-service.js';

@@ -4,7 +4,7 @@ import { BaristaError } from '../../src/base/errors.js';
 import { originOf, type ReplicaId } from '../../src/base/ids.js';
 import type { Done } from '../../src/base/outcome.js';
 import type { PullBatch, PullRequest } from '../../src/kv/core/messages/messages.js';
-import { VersionVector } from '../../src/kv/core/version-vector.js';
+import { VersionVector } from '../../src/kv/core/model/version-vector.js';
 import type { KvOperation } from '../../src/kv/machine/kv.js';
 import { FRAME_BYTES_MAX } from '../../src/net/limits.js';
 import type { ReplicaConnection } from '../../src/rpc/client.js';
@@ -151,7 +151,8 @@ describe('a pull', () => {
 
   test('gets a batch', async () => {
     await startWith({ pull: () => stock('PullBatch', batch) });
-    const expected = { from: ORIGIN, resumed: true, writes, seen: VECTOR, more: true, standing };
+    const decoded = { base: 1, admitsAfter: 2, clock: 3, members: 4 };
+    const expected = { from: ORIGIN, resumed: true, writes, seen: VECTOR, more: true, standing: decoded };
     expect(await pull()).toEqual({ ...expected, store: null, left: null, report: null });
     expect(asked).toMatchObject({
       terms: { protocol: 5, cluster: 'test', tieBreak: 1, clock: 1, retryWindowMs: number(60_000) },

@@ -210,7 +210,7 @@ describe('a server', () => {
   ])('two servers %s exchange writes, however long the period', async (_which, told) => {
     const { ReplicaConnection } = await import('../../src/rpc/client.js');
     const { Client } = await import('../../src/client/client.js');
-    const { Session } = await import('../../src/kv/core/session.js');
+    const { Session } = await import('../../src/kv/core/sessions/session.js');
     const [a, b] = [await freePort(), await freePort()];
     const start = (id: string, port: number, peer: string) =>
       replicaHere([

@@ -14,7 +14,7 @@ import {
 import { RemoteBundleReplica } from '../../client/bundle/remote-replica.js';
 import { passphraseProblem } from '../../client/bundle/sealed.js';
 import { formatSigner, requiredSignatureOf } from '../../client/bundle/signature.js';
-import { isVectorText, parseVector, VersionVector } from '../../kv/core/version-vector.js';
+import { isVectorText, parseVector, VersionVector } from '../../kv/core/model/version-vector.js';
 import { authorityFileOf } from '../../net/tls/credentials.js';
 import type { TlsOptions } from '../../net/tls/options.js';
 import { loadSigner, type SignerName } from '../../net/tls/signer.js';

@@ -1,7 +1,7 @@
 import { BaristaError } from '../../base/errors.js';
 import type { ReplicaId } from '../../base/ids.js';
 import { printable } from '../../base/printable.js';
-import type { AcceptStamp } from '../../kv/core/write.js';
+import type { AcceptStamp } from '../../kv/core/model/write.js';
 import { secureDialer } from '../../net/secure-dialer.js';
 import type { ClientTlsOptions } from '../../net/tls/options.js';
 import type { ReplicaConnection } from '../../rpc/client.js';

@@ -5,7 +5,7 @@ import { promised } from '../../base/outcome.js';
 import { printable } from '../../base/printable.js';
 import type { PullOutcome, StabilizeReply } from '../../kv/core/messages/admin.js';
 import type { WriteState } from '../../kv/core/messages/read.js';
-import type { AcceptStamp } from '../../kv/core/write.js';
+import type { AcceptStamp } from '../../kv/core/model/write.js';
 import type { ReplicaConnection } from '../../rpc/client.js';
 
 /** How long one call waits at the replica. */

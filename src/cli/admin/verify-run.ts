@@ -4,7 +4,7 @@ import { BaristaError } from '../../base/errors.js';
 import { quoted } from '../../base/printable.js';
 import { millisecondsOf } from '../../client/session/stamp.js';
 import { type Report, verifyReplicas } from '../../client/verify-replicas.js';
-import { nameStamp } from '../../kv/core/write.js';
+import { nameStamp } from '../../kv/core/model/write.js';
 import { secureDialer } from '../../net/secure-dialer.js';
 import { ReplicaConnection } from '../../rpc/client.js';
 import { describeFailure } from '../failure.js';

@@ -9,9 +9,9 @@ import type {
   ReplicaView,
   UserView,
 } from '../../console/calls.js';
-import { spanOf } from '../../kv/core/clock-notices.js';
 import { retiredPeersOf } from '../../kv/core/membership/retired-peers.js';
 import { CATCHING_UP, type LinkStatus, STRANDED_AT, type Status } from '../../kv/core/messages/admin.js';
+import { spanOf } from '../../kv/core/time/clock-notices.js';
 import { formatProgress } from '../kv/client-format.js';
 import { failureOf, generalAdvice } from './failure.js';
 import { groupView } from './group-view.js';

@@ -5,7 +5,7 @@ import { compareIds } from '../../base/ids.js';
 import { quoted } from '../../base/printable.js';
 import { millisecondsOf } from '../../client/session/stamp.js';
 import type { ClusterView } from '../../console/calls.js';
-import { VersionVector } from '../../kv/core/version-vector.js';
+import { VersionVector } from '../../kv/core/model/version-vector.js';
 import type { ClientTlsOptions } from '../../net/tls/options.js';
 import { clusterView, liveLinks } from './cluster-view.js';
 import { LagMeter } from './lag.js';

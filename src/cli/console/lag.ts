@@ -1,11 +1,11 @@
 import type { Origin } from '../../base/ids.js';
-import type { VersionVector } from '../../kv/core/version-vector.js';
+import type { VersionVector } from '../../kv/core/model/version-vector.js';
 
 /** The maximum number of marks per origin. Beyond it, every second one of the older half is dropped. */
 const MARKS_MAX = 256;
 
 /** From `knownAt` on, some replica was known to have an origin's writes up to `time`. They existed at `since`. */
-interface Mark {
+interface Sighting {
   readonly time: number;
   readonly knownAt: number;
   readonly since: number;
@@ -16,7 +16,7 @@ interface Mark {
  * idle hour, a write that is in flight for a millisecond would look like an hour of lag.
  */
 export class LagMeter {
-  readonly #marks = new Map<Origin, Mark[]>();
+  readonly #marks = new Map<Origin, Sighting[]>();
 
   /** Records a vector that arrived at `now`. `wallOf` converts an accept time, and returns null if it cannot. */
   record(seen: VersionVector, now: number, wallOf: (time: number) => number | null): void {
@@ -25,7 +25,7 @@ export class LagMeter {
       if (time <= (marks.at(-1)?.time ?? 0)) continue;
       // Only its stamp tells the age of a write from before the first poll. One that is ahead understates it.
       marks.push({ time, knownAt: now, since: marks.length === 0 ? Math.min(now, wallOf(time) ?? now) : now });
-      const isKept = (_: Mark, at: number): boolean => at % 2 === 0 || at > MARKS_MAX / 2;
+      const isKept = (_: Sighting, at: number): boolean => at % 2 === 0 || at > MARKS_MAX / 2;
       this.#marks.set(origin, marks.length > MARKS_MAX ? marks.filter(isKept) : marks);
     }
   }

@@ -3,7 +3,7 @@ import { assert } from '../../base/outcome.js';
 import { formatCount, quoted } from '../../base/printable.js';
 import { binary, type Conflicts, type Loss, type Operation, type Stamp } from '../../client/library.js';
 import type { RequestOf, Resolved, SkipReason } from '../../console/calls.js';
-import { hasSameStamp, nameStamp, nameWrite } from '../../kv/core/write.js';
+import { hasSameStamp, nameStamp, nameWrite } from '../../kv/core/model/write.js';
 import { isWholeValue } from '../../kv/machine/kv-restoring.js';
 import type { Probe } from './probe.js';
 import { newSession, readHistory, readKey, served, write } from './store-calls.js';

@@ -8,7 +8,7 @@ import { type Copy, type HistoryRow, PAGE_ROWS, type Page } from '../../console/
 import { isCounter } from '../../console/value-kind.js';
 import type { ReadAttachmentReply } from '../../kv/core/messages/attachment.js';
 import type { FoundValue } from '../../kv/core/messages/read.js';
-import { nameStamp } from '../../kv/core/write.js';
+import { nameStamp } from '../../kv/core/model/write.js';
 import { integerOf, membersOf } from '../../kv/machine/kv-folding.js';
 import { needsOf } from '../../server/access/needs.js';
 import type { Answers } from './answers.js';

@@ -9,7 +9,7 @@ import type { Status } from '../../kv/core/messages/admin.js';
 import type { HistoryReply, HistoryRequest } from '../../kv/core/messages/history.js';
 import type { ReadReply } from '../../kv/core/messages/messages.js';
 import type { FoundValue } from '../../kv/core/messages/read.js';
-import { nameStamp } from '../../kv/core/write.js';
+import { nameStamp } from '../../kv/core/model/write.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import { needsOf } from '../../server/access/needs.js';
 import type { Probe } from './probe.js';

@@ -5,9 +5,9 @@ import type { Author, Dated, Dismissal, Operation } from '../../client/library.j
 import { millisecondsOf } from '../../client/session/stamp.js';
 import type { Authored, Stored, ValueView, WriteView } from '../../console/calls.js';
 import { kindOfText } from '../../console/value-kind.js';
-import type { ClockKind } from '../../kv/core/clock.js';
 import type { FoundValue } from '../../kv/core/messages/read.js';
-import { nameStamp } from '../../kv/core/write.js';
+import { nameStamp } from '../../kv/core/model/write.js';
+import type { ClockKind } from '../../kv/core/time/clock.js';
 
 /* Converts values and writes to what the page shows. */
 

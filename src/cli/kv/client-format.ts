@@ -7,9 +7,9 @@ import { formatCount, printable } from '../../base/printable.js';
 import type { Change, Dated, Stamp } from '../../client/library.js';
 import { millisecondsOf } from '../../client/session/stamp.js';
 import { exactFields } from '../../formats/entry-json.js';
-import { clockNotices } from '../../kv/core/clock-notices.js';
 import { retiredPeersOf } from '../../kv/core/membership/retired-peers.js';
 import type { Progress, Status } from '../../kv/core/messages/admin.js';
+import { clockNotices } from '../../kv/core/time/clock-notices.js';
 import { printableLines } from '../printable-lines.js';
 
 /** Formats the output of client commands. `barista status --help` documents both status formats. */

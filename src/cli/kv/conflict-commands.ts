@@ -2,7 +2,7 @@ import { type Command, Option } from 'commander';
 import { BaristaError } from '../../base/errors.js';
 import type { ConflictSelection } from '../../client/session/calls.js';
 import { readStamp } from '../../client/session/stamp.js';
-import type { AcceptStamp } from '../../kv/core/write.js';
+import type { AcceptStamp } from '../../kv/core/model/write.js';
 import { SIGNED_CA_HELP, signedByOption } from '../admin/bundle-commands.js';
 import type { BundleReadFlags } from '../admin/bundle-run.js';
 import { id, memory, RepeatedOption, stamp } from '../option-values.js';

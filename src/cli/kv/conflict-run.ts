@@ -10,8 +10,8 @@ import {
 } from '../../client/library.js';
 import { readStamp } from '../../client/session/stamp.js';
 import type { WriteReply } from '../../kv/core/messages/messages.js';
-import type { AcceptStamp } from '../../kv/core/write.js';
-import { nameStamp, nameWrite } from '../../kv/core/write.js';
+import type { AcceptStamp } from '../../kv/core/model/write.js';
+import { nameStamp, nameWrite } from '../../kv/core/model/write.js';
 import { showLines } from '../standard-streams.js';
 import type { ClientRequest } from './client-request.js';
 import { formatConflict, formatConflictJson, formatPastBase, formatPastWrite } from './conflict-format.js';

@@ -4,7 +4,7 @@ import { assert, fail, succeed } from '../../base/outcome.js';
 import { Failover, UNTIMED } from '../../base/retry/failover.js';
 import { isUnreachable } from '../../base/retry/failures.js';
 import type { WriteReply } from '../../kv/core/messages/messages.js';
-import type { VersionVector } from '../../kv/core/version-vector.js';
+import type { VersionVector } from '../../kv/core/model/version-vector.js';
 import { type SecureDialer, secureDialer } from '../../net/secure-dialer.js';
 import { ReplicaConnection } from '../../rpc/client.js';
 import type { ClientRequest } from './client-request.js';

@@ -4,7 +4,7 @@ import { Command, CommanderError, Option } from 'commander';
 import type { ClusterOptions } from '../../../master/cluster.js';
 import type { WorldName } from '../../../master/open-cluster.js';
 import { BaristaError } from '../../base/errors.js';
-import { DEFAULT_GUARANTEES, GUARANTEES, type Guarantee } from '../../kv/core/session.js';
+import { DEFAULT_GUARANTEES, GUARANTEES, type Guarantee } from '../../kv/core/sessions/session.js';
 import {
   duration,
   durationOrOff,

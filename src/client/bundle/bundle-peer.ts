@@ -1,11 +1,11 @@
 import { BaristaError } from '../../base/errors.js';
 import { compareKeys, type Origin } from '../../base/ids.js';
 import { type Done, fail, succeed } from '../../base/outcome.js';
-import { firstWhole } from '../../kv/core/anti-entropy/batch.js';
+import { firstWhole } from '../../kv/core/log/batch.js';
 import type { PullBatch, PullRequest, SnapshotPage, UpdateNotice } from '../../kv/core/messages/messages.js';
-import type { PeerConnection } from '../../kv/core/ports.js';
-import { VersionVector } from '../../kv/core/version-vector.js';
-import type { Write } from '../../kv/core/write.js';
+import { VersionVector } from '../../kv/core/model/version-vector.js';
+import type { Write } from '../../kv/core/model/write.js';
+import type { PeerConnection } from '../../kv/core/ports/connections.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import { type Bundle, type Part, readPart } from './bundle.js';
 import type { BlockPosition } from './format.js';
@@ -141,12 +141,12 @@ export class BundlePeer implements PeerConnection<KvOperation> {
   ): Batch {
     const { head, end } = this.#bundle;
     // `shared` holds the fields that a batch takes from the end block unchanged.
-    const { entries, replaced, ...shared } = end;
+    const { entries, formerStamps, ...shared } = end;
     const given = store?.entries.length ?? writes.length;
     const left = more && request.resume === null ? Math.max(entries - given, 0) : null;
     const report = request.report ? end.report : null;
     const batch = { ...shared, from: head.from, resumed, writes, seen: end.seen.clone(), more, store, left, report };
-    return replaced === undefined ? batch : { ...batch, replaced: replaced.clone() };
+    return formerStamps === undefined ? batch : { ...batch, formerStamps: formerStamps.clone() };
   }
 
   #advance({ writes, store }: Part, position: BlockPosition): void {

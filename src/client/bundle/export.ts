@@ -9,8 +9,8 @@ import type {
   SectionChunk,
 } from '../../kv/core/messages/bundle.js';
 import type { SnapshotCursor, SnapshotPage } from '../../kv/core/messages/messages.js';
-import type { BundleService } from '../../kv/core/ports.js';
-import { VersionVector } from '../../kv/core/version-vector.js';
+import { VersionVector } from '../../kv/core/model/version-vector.js';
+import type { BundleService } from '../../kv/core/ports/connections.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import { bundleEnd, bundleHead, bundlePart, encoded } from '../../rpc/kv/bundle-codec.js';
 import { type BlockKind, type BlockPosition, makeBlock, START } from './format.js';
@@ -152,7 +152,7 @@ class Export {
   }
 
   #writePart({ batch }: ExportReply<KvOperation>): void {
-    const { writes, store, seen, standing, report, more, replaced, edition } = batch;
+    const { writes, store, seen, standing, report, more, formerStamps, edition } = batch;
     const { horizon, corrections, starts, forks, gaps, wall, skip } = batch;
     if (store === null) this.#recordWrites(writes, seen);
     else this.#recordPage(store, seen);
@@ -173,7 +173,7 @@ class Export {
         skip,
       };
       const optional = {
-        ...(replaced === undefined ? {} : { replaced }),
+        ...(formerStamps === undefined ? {} : { formerStamps }),
         ...(edition === undefined ? {} : { edition }),
       };
       const end = encoded(bundleEnd, { ...made, ...optional });

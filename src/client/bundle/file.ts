@@ -4,7 +4,7 @@ import { type BaristaError, toBaristaError } from '../../base/errors.js';
 import { fileError, newFileError } from '../../base/file-error.js';
 import { type Done, fail, type Outcome, promised, succeed } from '../../base/outcome.js';
 import { flushFile } from '../../disk/node/flush.js';
-import type { VersionVector } from '../../kv/core/version-vector.js';
+import type { VersionVector } from '../../kv/core/model/version-vector.js';
 import type { Signer, SignerName } from '../../net/tls/signer.js';
 import { describePath, finalPathOf, isStream } from '../files/paths.js';
 import { OutputStream, openSpool, readStream, spoolError } from '../files/streams.js';

@@ -1,6 +1,6 @@
 import type { Done } from '../../base/outcome.js';
 import type { BundleOffer } from '../../kv/core/messages/bundle.js';
-import type { BundleService } from '../../kv/core/ports.js';
+import type { BundleService } from '../../kv/core/ports/connections.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import type { Bundle } from './bundle.js';
 import { BundlePeer } from './bundle-peer.js';

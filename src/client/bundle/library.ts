@@ -9,8 +9,8 @@ import type {
   ImportReply,
 } from '../../kv/core/messages/bundle.js';
 import type { PullBatch } from '../../kv/core/messages/messages.js';
-import type { BundleConnection } from '../../kv/core/ports.js';
-import { parseVector } from '../../kv/core/version-vector.js';
+import { parseVector } from '../../kv/core/model/version-vector.js';
+import type { BundleConnection } from '../../kv/core/ports/connections.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import type { TlsOptions } from '../../net/tls/options.js';
 import { loadSigner } from '../../net/tls/signer.js';

@@ -1,7 +1,7 @@
 import type { Done } from '../../base/outcome.js';
 import { reversePull } from '../../kv/core/anti-entropy/reverse-pull.js';
 import type { BundleOffer, ExportReply, ExportRequest } from '../../kv/core/messages/bundle.js';
-import type { BundleConnection, PeerConnection } from '../../kv/core/ports.js';
+import type { BundleConnection, PeerConnection } from '../../kv/core/ports/connections.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import type { BundleSource } from './export.js';
 import type { BundleTarget } from './import.js';

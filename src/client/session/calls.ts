@@ -2,8 +2,8 @@ import type { BaristaError } from '../../base/errors.js';
 import type { Concurrent, LossRule } from '../../kv/core/messages/conflict.js';
 import type { Fate, Stage } from '../../kv/core/messages/history.js';
 import type { WriteState } from '../../kv/core/messages/read.js';
-import type { Guarantee } from '../../kv/core/session.js';
-import type { AcceptStamp } from '../../kv/core/write.js';
+import type { AcceptStamp } from '../../kv/core/model/write.js';
+import type { Guarantee } from '../../kv/core/sessions/session.js';
 import type { ValueCodec } from './value-codec.js';
 
 /**

@@ -9,8 +9,8 @@ export type { SqlColumn, SqlFailure, SqlParams, SqlValue } from '../../group/mac
 export type { Concurrent, LossRule } from '../../kv/core/messages/conflict.js';
 export type { Fate, NoEffect, Stage, WriteName } from '../../kv/core/messages/history.js';
 export type { WriteState } from '../../kv/core/messages/read.js';
-export type { Guarantee } from '../../kv/core/session.js';
-export type { AcceptStamp } from '../../kv/core/write.js';
+export type { AcceptStamp } from '../../kv/core/model/write.js';
+export type { Guarantee } from '../../kv/core/sessions/session.js';
 export type { AcquireOptions, Lease } from '../coordination/contender.js';
 export { Election, type ElectionOptions, type Leader } from '../coordination/election.js';
 export { Lock, type LockOptions } from '../coordination/lock.js';

@@ -1,7 +1,7 @@
 import { BaristaError, toBaristaError } from '../../base/errors.js';
 import { type Done, fail, type Outcome } from '../../base/outcome.js';
 import { type GroupCallName, type GroupService, isGroupCall, NO_GROUP } from '../../group/host/calls.js';
-import { type Answering, answerCall, Caller, type CallName } from '../../kv/core/calls.js';
+import { type Answering, answerCall, Caller, type CallName } from '../../kv/core/messages/calls.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import type { Queries } from '../query/queries.js';
 import { CALLS_MAX } from './limits.js';

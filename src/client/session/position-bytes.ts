@@ -3,7 +3,7 @@ import { BaristaError } from '../../base/errors.js';
 import { hashText } from '../../base/hash.js';
 import { incarnationOf, type Origin, originOf, type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import { DEFAULT_LIMITS, ORIGINS_MAX } from '../../base/limits.js';
-import { VersionVector } from '../../kv/core/version-vector.js';
+import { VersionVector } from '../../kv/core/model/version-vector.js';
 import { type Kind, readList, readText } from './checksummed-text.js';
 
 /*

@@ -3,7 +3,7 @@ import { REFERENCES } from '../../attachments/reference.js';
 import { BaristaError, type ErrorCode, toBaristaError } from '../../base/errors.js';
 import type { ClientId } from '../../base/ids.js';
 import { fail, succeed } from '../../base/outcome.js';
-import { partsOf, type Submission } from '../../kv/core/calls.js';
+import { partsOf, type Submission } from '../../kv/core/messages/calls.js';
 import type { Conflict as CoreConflict } from '../../kv/core/messages/conflict.js';
 import type { Fate, HistoryReply } from '../../kv/core/messages/history.js';
 import type { BatchPart as CorePart, ReadReply, WriteReply } from '../../kv/core/messages/messages.js';
@@ -18,9 +18,9 @@ import {
   type WriteState,
 } from '../../kv/core/messages/read.js';
 import type { Change as CoreChange, WatchFrom, WatchReply } from '../../kv/core/messages/watch.js';
-import { DEFAULT_GUARANTEES, GUARANTEES, type Guarantee, Session as Needs } from '../../kv/core/session.js';
-import { VersionVector } from '../../kv/core/version-vector.js';
-import { nameStamp } from '../../kv/core/write.js';
+import { VersionVector } from '../../kv/core/model/version-vector.js';
+import { nameStamp } from '../../kv/core/model/write.js';
+import { DEFAULT_GUARANTEES, GUARANTEES, type Guarantee, Session as Needs } from '../../kv/core/sessions/session.js';
 import { type KvOperation, kvMachine } from '../../kv/machine/kv.js';
 import {
   checkCollectionPrefix,

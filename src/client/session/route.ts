@@ -1,7 +1,7 @@
 import type { Done } from '../../base/outcome.js';
 import type { Pin, RoutingRules } from '../../base/retry/routing.js';
 import type { GroupCallName } from '../../group/host/calls.js';
-import type { BundleConnection, SessionConnection } from '../../kv/core/ports.js';
+import type { BundleConnection, SessionConnection } from '../../kv/core/ports/connections.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import type { RestoreWatch } from '../group/fencing.js';
 import type { Queries } from '../query/queries.js';

@@ -1,5 +1,5 @@
 import { replicaIdOf } from '../../base/ids.js';
-import { nameStamp } from '../../kv/core/write.js';
+import { nameStamp } from '../../kv/core/model/write.js';
 import type { Queries } from '../query/queries.js';
 import { QueryableCollection } from '../query/queryable.js';
 import { checkOptions, checkPrefix, checkText, fullKey } from './arguments.js';

@@ -6,7 +6,7 @@ import {
   type Conflict as CoreConflict,
   cursorBehindLoser,
 } from '../../kv/core/messages/conflict.js';
-import { hasSameStamp } from '../../kv/core/write.js';
+import { hasSameStamp } from '../../kv/core/model/write.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import { allOf } from './async-loop.js';
 import type { Conflicts, Loss } from './calls.js';

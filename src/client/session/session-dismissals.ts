@@ -1,7 +1,7 @@
 import { BaristaError, toBaristaError } from '../../base/errors.js';
 import { BATCH_PARTS_MAX } from '../../base/limits.js';
 import type { BatchPart } from '../../kv/core/messages/messages.js';
-import { nameStamp, nameWrite } from '../../kv/core/write.js';
+import { nameStamp, nameWrite } from '../../kv/core/model/write.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import { dismissal } from '../../kv/machine/kv-conflicts.js';
 import { checkOptions, checkPrefix, checkText } from './arguments.js';

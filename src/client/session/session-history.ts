@@ -6,8 +6,8 @@ import type {
   HistoryRequest,
   NoEffect,
 } from '../../kv/core/messages/history.js';
-import { VersionVector } from '../../kv/core/version-vector.js';
-import { nameStamp } from '../../kv/core/write.js';
+import { VersionVector } from '../../kv/core/model/version-vector.js';
+import { nameStamp } from '../../kv/core/model/write.js';
 import { asSent, type KvOperation, kvMachine } from '../../kv/machine/kv.js';
 import { dismissal, dismissed, isPatch } from '../../kv/machine/kv-conflicts.js';
 import { isWholeValue } from '../../kv/machine/kv-restoring.js';

@@ -1,6 +1,6 @@
 import { BaristaError } from '../../base/errors.js';
 import type { ScanReply, ScanRequest } from '../../kv/core/messages/read.js';
-import { nameStamp } from '../../kv/core/write.js';
+import { nameStamp } from '../../kv/core/model/write.js';
 import { AsyncLoop, allOf } from './async-loop.js';
 import type { Missing, Scan, ScanEntry } from './calls.js';
 import { missingWrites } from './missing-writes.js';

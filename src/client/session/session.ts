@@ -1,4 +1,4 @@
-import type { Guarantee } from '../../kv/core/session.js';
+import type { Guarantee } from '../../kv/core/sessions/session.js';
 import type { Attachments } from './attachments.js';
 import type {
   Batch,

@@ -2,7 +2,7 @@ import { checkId } from '../../base/checks.js';
 import { BaristaError } from '../../base/errors.js';
 import { incarnationOf, originOf, type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import { TIME_MAX } from '../../base/limits.js';
-import { HYBRID_TICKS_PER_MS } from '../../kv/core/clock.js';
+import { HYBRID_TICKS_PER_MS } from '../../kv/core/time/clock.js';
 import type { Dated, Stamp } from './calls.js';
 
 /**

@@ -3,8 +3,8 @@ import { BaristaError } from '../../base/errors.js';
 import { hashText } from '../../base/hash.js';
 import type { Origin } from '../../base/ids.js';
 import { DEFAULT_LIMITS, ORIGINS_MAX } from '../../base/limits.js';
-import { GUARANTEES, type SessionState } from '../../kv/core/session.js';
-import { VersionVector } from '../../kv/core/version-vector.js';
+import { VersionVector } from '../../kv/core/model/version-vector.js';
+import { GUARANTEES, type SessionState } from '../../kv/core/sessions/session.js';
 import { fromChecksummedText, readList, readText, toChecksummedText } from './checksummed-text.js';
 import { readOrigin, writeOrigin } from './position-bytes.js';
 

@@ -1,7 +1,7 @@
 import { ByteWriter } from '../../base/byte-codec.js';
 import { DEFAULT_LIMITS } from '../../base/limits.js';
 import { START, type WatchCursor, type WatchFrom } from '../../kv/core/messages/watch.js';
-import { VersionVector } from '../../kv/core/version-vector.js';
+import { VersionVector } from '../../kv/core/model/version-vector.js';
 import { checkPrefix } from './arguments.js';
 import type { WatchOptions } from './calls.js';
 import { fromChecksummedText, kindOf, readText, toChecksummedText } from './checksummed-text.js';

@@ -3,7 +3,7 @@ import { MARK_TTL_MS, markKeyOf, writerOfClient } from '../../base/device-id.js'
 import type { ClientId } from '../../base/ids.js';
 import { isRefused } from '../../base/outcome.js';
 import type { BatchPart } from '../../kv/core/messages/messages.js';
-import type { AcceptStamp } from '../../kv/core/write.js';
+import type { AcceptStamp } from '../../kv/core/model/write.js';
 import type { Claimed } from '../../kv/feed/feed.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import type { Mark, MarkReport, Refusal } from '../protocol/messages.js';

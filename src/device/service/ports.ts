@@ -2,7 +2,7 @@ import type { BaristaError } from '../../base/errors.js';
 import type { Log } from '../../base/log.js';
 import type { Done } from '../../base/outcome.js';
 import type { Clock, Timers } from '../../base/time.js';
-import type { Answering } from '../../kv/core/calls.js';
+import type { Answering } from '../../kv/core/messages/calls.js';
 import type { BatchPart, BatchRequest } from '../../kv/core/messages/messages.js';
 import type { Feeds } from '../../kv/feed/feeds.js';
 import type { KvOperation } from '../../kv/machine/kv.js';

@@ -1,7 +1,7 @@
 import { BaristaError } from '../../base/errors.js';
 import type { Cancel } from '../../base/time.js';
-import type { Rewind } from '../../kv/core/claimed-state.js';
-import type { VersionVector } from '../../kv/core/version-vector.js';
+import type { VersionVector } from '../../kv/core/model/version-vector.js';
+import type { Rewind } from '../../kv/core/reads/claimed-state.js';
 import { PROGRESS_WAIT_MS } from '../protocol/limits.js';
 import type { Channel } from '../protocol/messages.js';
 import { type ConnectionContext, DeviceConnection } from './connection.js';

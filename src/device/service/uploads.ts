@@ -5,10 +5,9 @@ import type { Origin } from '../../base/ids.js';
 import { isRefused } from '../../base/outcome.js';
 import { isReservedKey } from '../../base/reserved-keys.js';
 import { type Task, until } from '../../base/task.js';
-import { MADE_MIN } from '../../kv/core/log/overruling.js';
 import type { BatchPart, BatchRequest } from '../../kv/core/messages/messages.js';
-import { VersionVector } from '../../kv/core/version-vector.js';
-import { nameWrite } from '../../kv/core/write.js';
+import { VersionVector } from '../../kv/core/model/version-vector.js';
+import { MADE_MIN, nameWrite } from '../../kv/core/model/write.js';
 import { checkOperation, type KvOperation, kvMachine } from '../../kv/machine/kv.js';
 import { checkParts } from '../../kv/machine/kv-batch.js';
 import { SEEN_MAX } from '../protocol/limits.js';
@@ -70,7 +69,7 @@ export class Uploads<G extends Grant> {
       const { core } = host.feeds;
       // During a snapshot transfer the mark may be ahead of the writes that it stands for.
       if (!core.reader.claimed.isReadable) throw behind('the replica is catching up');
-      if (core.membership.isMixed) {
+      if (core.editions.isMixed) {
         const message = 'the cluster accepts writes of devices once all its replicas are upgraded';
         throw new BaristaError('ERR_VERSION_MISMATCH', message);
       }

@@ -351,8 +351,8 @@ export class MongoEngine implements Engine {
 
   send(feed: string, entries: readonly Entry[], expected?: number): Promise<boolean> {
     // Writers of one feed conflict on its document, so numbers become visible in order.
-    const floor = { $max: ['$head', { $multiply: [{ $toLong: '$$NOW' }, 1_000] }] };
-    const raise = [{ $set: { previous: '$head', head: { $add: [floor, entries.length] } } }];
+    const least = { $max: ['$head', { $multiply: [{ $toLong: '$$NOW' }, 1_000] }] };
+    const raise = [{ $set: { previous: '$head', head: { $add: [least, entries.length] } } }];
     const filter = { _id: feed, ...(expected !== undefined && { head: expected }) };
     return this.#persistently(async (inSession) => {
       if (entries.length === 0) return (await this.#feeds.findOne(filter, inSession)) !== null;

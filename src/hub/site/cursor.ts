@@ -1,7 +1,7 @@
 import { BaristaError } from '../../base/errors.js';
 import type { Origin } from '../../base/ids.js';
 import type { ClusterTerms } from '../../kv/core/messages/messages.js';
-import { VersionVector } from '../../kv/core/version-vector.js';
+import { VersionVector } from '../../kv/core/model/version-vector.js';
 import type { Walked } from '../../kv/feed/feed.js';
 
 /** Release 63b92299 reads this format too. It ignores the optional fields, and omits them from its own cursors. */

@@ -3,7 +3,7 @@ import { checkKey, checkValue } from '../../base/checks.js';
 import { BaristaError } from '../../base/errors.js';
 import { BATCH_BYTES_MAX, BATCH_PARTS_MAX } from '../../base/limits.js';
 import { isReservedKey } from '../../base/reserved-keys.js';
-import { stampsOf } from '../../kv/core/compaction/summary.js';
+import { stampsOf } from '../../kv/core/keys/summary.js';
 import type { Entry, Report } from '../engine.js';
 import { LIST_BYTES_MAX, LIST_ENTRIES_MAX } from '../limits.js';
 import { malformed } from '../protocol.js';

@@ -1,10 +1,10 @@
 import { bytesOf, lossyTextOf } from '../../base/byte-codec.js';
 import type { Origin } from '../../base/ids.js';
 import { HUB_KEYS } from '../../base/reserved-keys.js';
-import type { Rename } from '../../kv/core/membership/branch-names.js';
-import { decodeStarts, encodeStarts, type Start } from '../../kv/core/membership/starts.js';
+import type { Rename } from '../../kv/core/forks/branch-names.js';
 import type { Fork } from '../../kv/core/messages/messages.js';
-import { VersionVector } from '../../kv/core/version-vector.js';
+import { decodeStarts, encodeStarts, type Start } from '../../kv/core/model/starts.js';
+import { VersionVector } from '../../kv/core/model/version-vector.js';
 import type { Row } from '../engine.js';
 import { malformed } from '../protocol.js';
 

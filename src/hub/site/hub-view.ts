@@ -1,13 +1,13 @@
 import { MARK_KEYS } from '../../base/device-id.js';
 import type { Origin } from '../../base/ids.js';
 import { HUB_KEYS, isReservedKey } from '../../base/reserved-keys.js';
-import { stampsOf } from '../../kv/core/compaction/summary.js';
-import { type Rename, renamedVector, renamesOf } from '../../kv/core/membership/branch-names.js';
-import { branchOf } from '../../kv/core/membership/lineage.js';
-import { divergence, extended, indexAt, isSameStart, type Timeline } from '../../kv/core/membership/starts.js';
+import { type Rename, renamedVector, renamesOf } from '../../kv/core/forks/branch-names.js';
+import { stampsOf } from '../../kv/core/keys/summary.js';
+import { branchOf } from '../../kv/core/log/timelines.js';
 import type { Fork } from '../../kv/core/messages/messages.js';
-import { VersionVector } from '../../kv/core/version-vector.js';
-import type { AcceptStamp } from '../../kv/core/write.js';
+import { divergence, extended, indexAt, isSameStart, type Timeline } from '../../kv/core/model/starts.js';
+import { VersionVector } from '../../kv/core/model/version-vector.js';
+import type { AcceptStamp } from '../../kv/core/model/write.js';
 import type { Position } from '../engine.js';
 import { decodeCursor, type Merged, type SiteCursor } from './cursor.js';
 import type { SiteHistory } from './history.js';
@@ -108,7 +108,7 @@ export class HubView {
     const isHeld = (stamp: AcceptStamp): boolean =>
       exchange.holds(stamp) && seen.includes(stamp) === reader.claimed.seen.includes(stamp);
     // A total from release 63b92299 does not say which writes it includes, and its cursor may not cover a row.
-    const isUnnamed = (state.summary?.legacy ?? 0) > 0 || !this.cursor.reached.has(state.origin);
+    const isUnnamed = (state.summary?.opaqueUpTo ?? 0) > 0 || !this.cursor.reached.has(state.origin);
     if (isUnnamed && lacking.size > 0) return true;
     const stamps = [...stampsOf(state), ...(state.summary?.repeats ?? [])];
     return stamps.some((stamp) => lacking.has(stamp.origin) && !isHeld(stamp));
@@ -138,20 +138,22 @@ export class HubView {
     }
     const { core } = this.#store;
     const isReverted = !core.exchange.holds({ origin: core.origin, acceptTime: this.cursor.reached.get(core.origin) });
-    if (!core.hasLeft && (isReverted || core.copied !== null)) {
-      driver.exchange(() => core.fence(`its disk went back: the hub has writes of ${core.origin} that it has lost`));
+    if (!core.incarnation.hasLeft && (isReverted || core.incarnation.copied !== null)) {
+      driver.exchange(() =>
+        core.incarnation.fence(`its disk went back: the hub has writes of ${core.origin} that it has lost`),
+      );
     }
-    return !core.hasLeft && core.copied === null;
+    return !core.incarnation.hasLeft && core.incarnation.copied === null;
   }
 
   /** Adds the replica's starts and forks to the history, for a page with writes up to `reached`. */
   extendHistory(reached: VersionVector): SiteHistory {
-    const { lineage } = this.#store.core.exchange;
+    const { timelines } = this.#store.core.exchange;
     const starts = new Map(this.history.starts);
-    let isChanged = lineage.forks.length !== this.history.forks.length;
+    let isChanged = timelines.forks.length !== this.history.forks.length;
     for (const [origin, reach] of reached.entries()) {
       const hubs = this.timelineOf(origin);
-      const own = lineage.timelineOf(origin);
+      const own = timelines.timelineOf(origin);
       const sent = { starts: own.starts.filter(({ first }) => first <= reach), reach: Math.min(own.reach, reach) };
       const known = hubs.starts.length === 0 && sent.reach >= hubs.reach ? sent.starts : extended(hubs, sent);
       // A replica may have recovered writes from a peer, without their runs. The last known run must not claim them.
@@ -162,25 +164,25 @@ export class HubView {
       starts.set(origin, all);
       isChanged = true;
     }
-    return isChanged ? { ...this.history, starts, forks: lineage.forks } : this.history;
+    return isChanged ? { ...this.history, starts, forks: timelines.forks } : this.history;
   }
 
   /** Renames the hub's branches by the replica's forks, and returns a fork that the replica does not know. */
   #nextFork(): Fork | undefined {
     const { core } = this.#store;
-    const { lineage } = core.exchange;
-    const unknown = this.history.forks.find((fork) => !lineage.forks.some((known) => isSameStart(known, fork)));
+    const { timelines } = core.exchange;
+    const unknown = this.history.forks.find((fork) => !timelines.forks.some((known) => isSameStart(known, fork)));
     if (unknown !== undefined) return unknown;
-    if (lineage.forks.length > 0) {
+    if (timelines.forks.length > 0) {
       const { reached } = this.cursor;
       const starts = [...reached.entries()].map(([origin]) => ({ origin, ...this.timelineOf(origin), isWhole: true }));
-      for (const rename of renamesOf({ starts, seen: reached }, lineage.forks)) this.#rename(rename);
+      for (const rename of renamesOf({ starts, seen: reached }, timelines.forks)) this.#rename(rename);
     }
     for (const [origin] of this.cursor.reached.entries()) {
       // A correction ends its origin where no write need be.
-      if (core.corrections.some((it) => it.origin === origin && it.by === undefined)) continue;
-      const start = divergence(lineage.timelineOf(origin), this.timelineOf(origin));
-      if (start !== null && !lineage.forks.some((known) => isSameStart(known, start))) return { origin, ...start };
+      if (core.status.corrections.some((it) => it.origin === origin && it.by === undefined)) continue;
+      const start = divergence(timelines.timelineOf(origin), this.timelineOf(origin));
+      if (start !== null && !timelines.forks.some((known) => isSameStart(known, start))) return { origin, ...start };
     }
     return undefined;
   }

@@ -1,9 +1,9 @@
 import { BaristaError } from '../../base/errors.js';
-import { joinBases, settledBase } from '../../kv/core/compaction/bases.js';
-import { exactReplay } from '../../kv/core/compaction/exact-replay.js';
-import { trailBytesOf } from '../../kv/core/compaction/trail.js';
-import { CORE_LIMITS } from '../../kv/core/limits.js';
-import { missingProcedureMessage } from '../../kv/core/log/key-history.js';
+import { joinBases, settledBase } from '../../kv/core/bases/bases.js';
+import { exactReplay } from '../../kv/core/bases/exact-replay.js';
+import { missingProcedureMessage } from '../../kv/core/keys/key-history.js';
+import { trailBytesOf } from '../../kv/core/keys/trail.js';
+import { CORE_LIMITS } from '../../kv/core/model/limits.js';
 import type { Core } from '../../kv/driver/watch-handler.js';
 import { COUNTER_TRAIL_BYTES_MAX, TRAIL_BYTES_MAX } from '../limits.js';
 import type { State } from './state-codec.js';
@@ -34,7 +34,7 @@ export class KeyStates {
     const { exchange, rules } = this.#core;
     const { isBlind, lacks, reads } = rules.machine;
     const claimed = exchange.claimedOn(key);
-    const open = claimed.slice(claimed.findLastIndex((it) => isBlind(it.operation) && it.replaced !== true) + 1);
+    const open = claimed.slice(claimed.findLastIndex((it) => isBlind(it.operation) && it.valueDropped !== true) + 1);
     for (const { operation } of open) {
       const name = lacks(operation);
       if (name !== null)
@@ -64,7 +64,7 @@ export class KeyStates {
   /** Shortens the trail of a state to the size that a row keeps. */
   shortened(state: State): State {
     const trailBytesMax = state.summary?.kind === 'sum' ? COUNTER_TRAIL_BYTES_MAX : TRAIL_BYTES_MAX;
-    if (trailBytesOf(state) <= trailBytesMax || state.replaced === true) return state;
+    if (trailBytesOf(state) <= trailBytesMax || state.valueDropped === true) return state;
     return settledBase(state, 0, { ...this.#core.rules, limits: { ...CORE_LIMITS, trailBytesMax } }) ?? state;
   }
 }

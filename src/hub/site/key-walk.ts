@@ -1,7 +1,7 @@
 import { compareKeys } from '../../base/ids.js';
-import { stampsOf } from '../../kv/core/compaction/summary.js';
-import type { KeyEntry } from '../../kv/core/ports.js';
-import type { VersionVector } from '../../kv/core/version-vector.js';
+import { stampsOf } from '../../kv/core/keys/summary.js';
+import type { VersionVector } from '../../kv/core/model/version-vector.js';
+import type { KeyEntry } from '../../kv/core/ports/storage.js';
 import type { Core } from '../../kv/driver/watch-handler.js';
 import type { Walked } from '../../kv/feed/feed.js';
 import type { KvOperation } from '../../kv/machine/kv.js';

@@ -1,7 +1,7 @@
 import type { Origin } from '../../base/ids.js';
 import { latestTimeOf } from '../../kv/core/anti-entropy/key-exchange.js';
-import { isIncluded, stampsOf } from '../../kv/core/compaction/summary.js';
-import { VersionVector } from '../../kv/core/version-vector.js';
+import { isIncluded, stampsOf } from '../../kv/core/keys/summary.js';
+import { VersionVector } from '../../kv/core/model/version-vector.js';
 import type { Core } from '../../kv/driver/watch-handler.js';
 import type { Row } from '../engine.js';
 import type { HubView } from './hub-view.js';
@@ -10,7 +10,7 @@ import { isPlain, rowOf, type State, stateOf } from './state-codec.js';
 
 /** True for the tombstone that compaction has made of an expired value. */
 function hasExpired(state: State): boolean {
-  return state.replaced === true;
+  return state.valueDropped === true;
 }
 
 /** Turns the states of a replica's keys into the rows of one page. No row loses a write that the hub has. */

@@ -3,9 +3,9 @@ import { BaristaError } from '../../base/errors.js';
 import type { Origin } from '../../base/ids.js';
 import { isReservedKey } from '../../base/reserved-keys.js';
 import { latestTimeOf } from '../../kv/core/anti-entropy/key-exchange.js';
-import { stampsOf } from '../../kv/core/compaction/summary.js';
-import { divergence, type Timeline } from '../../kv/core/membership/starts.js';
-import { VersionVector } from '../../kv/core/version-vector.js';
+import { stampsOf } from '../../kv/core/keys/summary.js';
+import { divergence, type Timeline } from '../../kv/core/model/starts.js';
+import { VersionVector } from '../../kv/core/model/version-vector.js';
 import type { Core } from '../../kv/driver/watch-handler.js';
 import type { Position, Row } from '../engine.js';
 import { EXPIRED_KEPT_MS } from '../limits.js';
@@ -41,7 +41,7 @@ export class Recovery {
     this.#lacking = view.lacking();
     this.#timelines = new Map([...this.#lacking].map((origin) => [origin, view.timelineOf(origin)]));
     store.driver.exchange(({ exchange }) => exchange.expect(this.#timelines));
-    this.#forks = core.forks.length;
+    this.#forks = core.status.forks.length;
     this.#claimed = [...this.#lacking].map((origin) => [origin, core.reader.claimed.seen.get(origin)]);
     this.since = [...this.#lacking].reduce((since, origin) => {
       const recovered = view.recoveredOf(origin);
@@ -55,11 +55,11 @@ export class Recovery {
    * view. The engine may have been restored since.
    */
   accepts({ cursor, copy }: Position): boolean {
-    const isCurrent = this.#core === this.#store.core && this.#core.forks.length === this.#forks;
+    const isCurrent = this.#core === this.#store.core && this.#core.status.forks.length === this.#forks;
     const [now, then] = [cursor, this.#view.position.cursor].map((text) => (text === null ? null : decodeCursor(text)));
     const isSameHistory = now != null && now.history === this.#view.cursor.history;
     const hasAll = then?.seen == null || now?.seen?.dominates(then.seen) === true;
-    const isOpen = this.#core.reader.claimed.isReadable && !this.#core.hasLeft;
+    const isOpen = this.#core.reader.claimed.isReadable && !this.#core.incarnation.hasLeft;
     return isCurrent && isOpen && isSameHistory && hasAll && copy === this.#view.position.copy;
   }
 
@@ -78,8 +78,8 @@ export class Recovery {
       throw new BaristaError('ERR_CLOCK_DRIFT', message);
     }
     const later = this.#laterTimelines(states);
-    const { lineage } = this.#core.exchange;
-    if ([...later].some(([origin, hubs]) => divergence(lineage.timelineOf(origin), hubs) !== null)) return false;
+    const { timelines } = this.#core.exchange;
+    if ([...later].some(([origin, hubs]) => divergence(timelines.timelineOf(origin), hubs) !== null)) return false;
     // The hub may have a feed's marker without all the entries before it.
     const isPartial = view.prefixes !== null || !view.seen.dominates(view.cursor.reached);
     const markers = states.map(({ key }) => key).filter((key) => key.startsWith(FEED_KEYS));

@@ -1,7 +1,7 @@
 import { type Origin, replicaIdOf } from '../../base/ids.js';
 import { assert } from '../../base/outcome.js';
-import { stampsOf } from '../../kv/core/compaction/summary.js';
-import { VersionVector } from '../../kv/core/version-vector.js';
+import { stampsOf } from '../../kv/core/keys/summary.js';
+import { VersionVector } from '../../kv/core/model/version-vector.js';
 import { type Engine, kindOf, type Row, type Site } from '../engine.js';
 import { adoptMarkers, appliedOf } from './feeds.js';
 import { HISTORY_KEY, historyOf } from './history.js';

@@ -1,7 +1,7 @@
 import { BaristaError } from '../../base/errors.js';
 import type { Origin } from '../../base/ids.js';
-import { trailBytesOf } from '../../kv/core/compaction/trail.js';
-import { VersionVector } from '../../kv/core/version-vector.js';
+import { trailBytesOf } from '../../kv/core/keys/trail.js';
+import { VersionVector } from '../../kv/core/model/version-vector.js';
 import type { Core } from '../../kv/driver/watch-handler.js';
 import type { Feed, Walked } from '../../kv/feed/feed.js';
 import type { Position, Report, Row } from '../engine.js';
@@ -101,7 +101,7 @@ export class Sender {
     this.#states = new KeyStates(core);
     this.#walk = new KeyWalk(core, view, this.#replaces?.since ?? null);
     this.#known = view.position.cursor === null ? claimed.forgotten.clone() : (seen ?? walked?.since ?? view.seen);
-    this.#unwalked = Math.max(1, seen === null ? core.counts.keys : claimed.writesBeyond(seen));
+    this.#unwalked = Math.max(1, seen === null ? core.status.counts.keys : claimed.writesBeyond(seen));
     const { onChange } = parts;
     this.#feed = driver.feeds.follow({
       prefixes: [''],
@@ -347,5 +347,5 @@ export class Sender {
 }
 
 function renamingsOf(core: Core): number {
-  return core.forks.length + core.corrections.length;
+  return core.status.forks.length + core.status.corrections.length;
 }

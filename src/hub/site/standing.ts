@@ -1,6 +1,6 @@
 import { BaristaError } from '../../base/errors.js';
 import { type Origin, replicaIdOf } from '../../base/ids.js';
-import type { VersionVector } from '../../kv/core/version-vector.js';
+import type { VersionVector } from '../../kv/core/model/version-vector.js';
 import type { Peer } from '../protocol.js';
 import { appliedOf, type Heads, needsUpdate } from './feeds.js';
 import type { HubView } from './hub-view.js';

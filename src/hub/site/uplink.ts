@@ -2,8 +2,8 @@ import { lossyTextOf } from '../../base/byte-codec.js';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
 import type { Log } from '../../base/log.js';
 import type { Cancel } from '../../base/time.js';
-import { stampsOf } from '../../kv/core/compaction/summary.js';
-import { startOf } from '../../kv/core/log/key-history.js';
+import { startOf } from '../../kv/core/keys/key-history.js';
+import { stampsOf } from '../../kv/core/keys/summary.js';
 import type { Driver } from '../../kv/driver/driver.js';
 import type { Position, Report } from '../engine.js';
 import { EXPIRED_KEPT_MS, type Pace, PROBLEM_LENGTH_MAX } from '../limits.js';
@@ -213,7 +213,7 @@ export class Uplink {
     const { core } = this.#store;
     const own = this.#view === null ? null : this.#report();
     const caughtUpWith = this.#standing.isCaughtUp ? this.#view?.position.page : undefined;
-    const report = own && { ...own, caughtUpWith, seen: core.seen().sorted(), members: core.members };
+    const report = own && { ...own, caughtUpWith, seen: core.seen().sorted(), members: core.status.members };
     const wantsPeers = this.#standing.isLacking;
     const askedAt = system.steady();
     const { head } = await link.call({ call: 'state', report, wantsPeers });
@@ -383,7 +383,7 @@ export class Uplink {
     if (this.#sender !== null) return this.#sender.backlog;
     const { core } = this.#store;
     const view = this.#view as HubView;
-    if (view.cursor.seen === null) return Math.max(1, core.counts.keys);
+    if (view.cursor.seen === null) return Math.max(1, core.status.counts.keys);
     return view.seen.dominates(core.seen()) ? 0 : Math.max(1, core.reader.claimed.writesBeyond(view.seen));
   }
 

@@ -1,23 +1,25 @@
 import type { ReplicaId } from '../../base/ids.js';
-import type { VersionVector } from '../core/version-vector.js';
-import type { Link } from './link.js';
+import type { VersionVector } from '../core/model/version-vector.js';
+import type { Pulls } from './link/pulls.js';
 
-type Announcer = Pick<Link<never>, 'announced' | 'pulling' | 'expects' | 'forgetAnnounced' | 'pull'>;
+interface Announcer {
+  readonly pulls: Pick<Pulls<never>, 'announced' | 'isRunning' | 'expects' | 'forgetAnnounced' | 'pull'>;
+}
 
 /** Pulls announced writes, unless a pull in flight from another neighbour should deliver the same ones. */
 export function pullAnnounced(
   links: ReadonlyMap<ReplicaId, Announcer>,
   missing: (vector: VersionVector) => VersionVector | null,
 ): void {
-  for (const link of links.values()) {
-    if (link.announced === null || link.pulling) continue;
-    const lacking = missing(link.announced);
-    if (lacking === null) link.forgetAnnounced();
-    else if (!isExpected(links, lacking)) link.pull(() => undefined);
+  for (const { pulls } of links.values()) {
+    if (pulls.announced === null || pulls.isRunning) continue;
+    const lacking = missing(pulls.announced);
+    if (lacking === null) pulls.forgetAnnounced();
+    else if (!isExpected(links, lacking)) pulls.pull(() => undefined);
   }
 }
 
 function isExpected(links: ReadonlyMap<ReplicaId, Announcer>, vector: VersionVector): boolean {
-  for (const link of links.values()) if (link.expects(vector)) return true;
+  for (const { pulls } of links.values()) if (pulls.expects(vector)) return true;
   return false;
 }

@@ -1,19 +1,19 @@
 import { BaristaError, toBaristaError } from '../../base/errors.js';
 import { compareIds, type ReplicaId } from '../../base/ids.js';
 import { type Done, fail, outcomeOf, succeed } from '../../base/outcome.js';
-import type { Answering } from '../core/calls.js';
-import { acceptTimeSpan } from '../core/clock.js';
 import { PAGE_BYTES_MAX, type StoreReply } from '../core/messages/admin.js';
+import type { Answering } from '../core/messages/calls.js';
 import type { PastBase } from '../core/messages/history.js';
 import type { FoundValue, HoldsReply } from '../core/messages/read.js';
-import type { Heard } from '../core/reader.js';
-import { type AcceptStamp, hasSameStamp, type Write, withDate } from '../core/write.js';
+import { type AcceptStamp, hasSameStamp, type Write, withDate } from '../core/model/write.js';
+import type { Heard } from '../core/reads/reader.js';
+import { acceptTimeSpan } from '../core/time/clock.js';
 import { Feeds } from '../feed/feeds.js';
 import { type KvOperation, kvMachine } from '../machine/kv.js';
 import { restorable } from '../machine/kv-restoring.js';
 import type { ReadContext } from './context.js';
 import { DigestHandler } from './digest-handler.js';
-import type { Link } from './link.js';
+import type { Link } from './link/link.js';
 import type { Waiting } from './observation.js';
 import { AwaitedStates, Waits } from './waits.js';
 import { type Core, WatchHandler } from './watch-handler.js';
@@ -86,7 +86,7 @@ export class Answers {
     this.#waits.changed();
     this.watches.changed();
     this.feeds.changed();
-    for (const procedure of this.#core.lacks) {
+    for (const procedure of this.#core.status.lacks) {
       if (this.#lacks.has(procedure)) continue;
       this.#lacks.add(procedure);
       const what = `the replica lacks merge procedure ${procedure}: values that need it cannot be read, and compaction stops there. Start it with --procedures`;
@@ -181,15 +181,16 @@ export class Answers {
   readonly status: Calls['status'] = (done) => {
     if (this.#refuses(done, null)) return;
     const links = [...this.#parts.links.values()]
-      .map(({ peer, address, lastError, drift, progress, oneWay }) => {
+      .map(({ peer, address, contact: { lastError, drift, oneWay }, pulls: { progress } }) => {
         return { peer, address, lastError, drift, progress, ...(oneWay === null ? {} : { oneWay }) };
       })
       .sort((a, b) => compareIds(a.peer, b.peer));
-    const { origin, terms, logSize: writes, base, stable, lacks, horizon, membership } = this.#core;
+    const { origin, terms, status, membership } = this.#core;
+    const { logSize: writes, base, stable, lacks, horizon } = status;
     const { unmet, retired } = membership;
     const seen = this.#core.seen();
     const rest = { waitsFor: membership.waitsFor(), unmet, retired, lacks, horizon, notices: this.#parts.notices() };
-    const { unclaimed } = this.#core;
+    const { unclaimed } = status;
     const optional = {
       ...(terms.clock === 'hybrid' && { clocks: this.#core.clocks(this.#parts.clock.now()) }),
       ...(unclaimed !== null && { unclaimed }),
@@ -271,6 +272,6 @@ function takePage<T>(
 
 /** Yields the log after `after`, without the writes that their own client has overwritten. */
 function* listed(replica: Core, after: AcceptStamp | null): Generator<Write<KvOperation>, undefined> {
-  for (const write of replica.log(after)) if (!replica.isEvidence(write)) yield write;
+  for (const write of replica.log(after)) if (!replica.status.isEvidence(write)) yield write;
   return undefined;
 }

@@ -10,8 +10,8 @@ import {
   NOBODY,
 } from '../core/messages/bundle.js';
 import type { PullBatch, PullRequest } from '../core/messages/messages.js';
-import type { BundleService, PeerConnection } from '../core/ports.js';
-import type { Replica } from '../core/replica.js';
+import type { BundleService, PeerConnection } from '../core/ports/connections.js';
+import type { Replica } from '../core/replica/replica.js';
 import { BundleImportQueue, type BundleImportQueueParts } from './bundle-import-queue.js';
 import { ImportHandler } from './import-handler.js';
 
@@ -78,7 +78,7 @@ export function checkOffer<Op>(
   // The writes of an ended incarnation are valid.
   const isEnded = replica.membership.hasEnded(from) && ['ERR_RETIRED', 'ERR_IDENTITY'].includes(refusal?.code ?? '');
   // A replica that syncs only by bundle must learn from the import that its disk went back.
-  const isReverted = refusal?.code === 'ERR_FORGED_STAMPS' && !isOwn && replica.copied === null;
+  const isReverted = refusal?.code === 'ERR_FORGED_STAMPS' && !isOwn && replica.incarnation.copied === null;
   if (refusal !== null && !isEnded && !isReverted)
     return BaristaError.of(refusal.code, `the bundle of ${from} is refused: ${refusal.message}`);
   const lacking = replica.seen().missing(since);

@@ -2,11 +2,12 @@ import { BaristaError } from '../../base/errors.js';
 import { type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import { type Done, fail, type Outcome } from '../../base/outcome.js';
 import type { BundleOffer } from '../core/messages/bundle.js';
-import type { PeerConnection } from '../core/ports.js';
-import type { Replica } from '../core/replica.js';
+import type { PeerConnection } from '../core/ports/connections.js';
+import type { Replica } from '../core/replica/replica.js';
 import { BundleView, MUST_CATCH_UP } from './bundle-view.js';
 import type { DriverContext } from './context.js';
-import { Link, type LinkSteps, NO_CONNECTION } from './link.js';
+import { Link } from './link/link.js';
+import { type LinkSteps, NO_CONNECTION } from './link/ports.js';
 
 /** The attempts to import a bundle. Only those that end with a new incarnation of the replica count. */
 const ATTEMPTS_MAX = 4;
@@ -60,14 +61,14 @@ export class BundleImportQueue<Op> {
 
   #attempt(offer: BundleOffer, way: PeerConnection<Op>, attempt: number, done: Done<void>): void {
     const { link, replica, settle, onIdle } = this.#parts;
-    const origin = (): Origin | null => (replica().hasLeft ? null : replica().origin);
+    const origin = (): Origin | null => (replica().incarnation.hasLeft ? null : replica().origin);
     const peer = replicaIdOf(offer.from);
     const before = origin();
-    const forks = replica().forks.length;
-    (link(peer) ?? this.#ownLink(peer)).pullThrough(way, offer.live === true, (outcome) => {
+    const forks = replica().status.forks.length;
+    (link(peer) ?? this.#ownLink(peer)).pulls.pullThrough(way, offer.live === true, (outcome) => {
       // The checks below need a pull that has ended and writes that are durable.
       settle((settled) => {
-        if (link(peer) === undefined && this.#ownLinks.get(peer)?.isBusy !== true) {
+        if (link(peer) === undefined && this.#ownLinks.get(peer)?.pulls.isBusy !== true) {
           this.cut(peer);
           onIdle(peer);
         }
@@ -75,7 +76,7 @@ export class BundleImportQueue<Op> {
         if (isReincarnated && attempt < ATTEMPTS_MAX) return this.#attempt(offer, way, attempt + 1, done);
         const isBundle = way instanceof BundleView;
         // The attempt found a fork, so the next one reads the bundle's branch under its new name.
-        if (isBundle && !outcome.ok && outcome.error.code === 'ERR_BEHIND' && replica().forks.length > forks)
+        if (isBundle && !outcome.ok && outcome.error.code === 'ERR_BEHIND' && replica().status.forks.length > forks)
           return this.#attempt(offer, way, attempt, done);
         const ended: Outcome<void> = outcome.ok ? settled : outcome;
         if (!ended.ok && ended.error.code === 'ERR_NOT_LINKED') {

@@ -1,13 +1,13 @@
 import { BaristaError } from '../../base/errors.js';
 import { replicaIdOf } from '../../base/ids.js';
 import { type Done, fail, type Outcome, succeed } from '../../base/outcome.js';
-import { formerRequest, type Rename, renamedBatch, renamedVector, renamesOf } from '../core/membership/branch-names.js';
-import { UNKNOWN } from '../core/membership/starts.js';
+import { formerRequest, type Rename, renamedBatch, renamedVector, renamesOf } from '../core/forks/branch-names.js';
 import type { BundleOffer } from '../core/messages/bundle.js';
 import type { Correction, OriginStarts, PullBatch, PullRequest, UpdateNotice } from '../core/messages/messages.js';
-import type { PeerConnection } from '../core/ports.js';
-import type { Replica } from '../core/replica.js';
-import type { VersionVector } from '../core/version-vector.js';
+import { UNKNOWN } from '../core/model/starts.js';
+import type { VersionVector } from '../core/model/version-vector.js';
+import type { PeerConnection } from '../core/ports/connections.js';
+import type { Replica } from '../core/replica/replica.js';
 
 /** How often an import may read the same batch. A fork, a correction or a new incarnation each repeat it once. */
 const READS_MAX = 100;
@@ -38,9 +38,9 @@ export class BundleView<Op> implements PeerConnection<Op> {
   get shortfall(): string | null {
     const replica = this.#replica();
     for (const [origin, time] of replica.seen().missing(this.#seen)?.entries() ?? []) {
-      const corrections = replica.corrections.filter((it) => it.origin === origin && time > it.after);
+      const corrections = replica.status.corrections.filter((it) => it.origin === origin && time > it.after);
       const exporter = replicaIdOf(this.#offer.from);
-      if (replica.limitsOf(exporter)?.isTrustedFor(origin) === false)
+      if (replica.restrictions.of(exporter)?.isTrustedFor(origin) === false)
         return `replica ${exporter} is restricted, so only its own writes were imported, and not those of ${replicaIdOf(origin)}. To import all, first run \`barista limit ${exporter} --accept\` against this replica`;
       if (corrections.length === 0) return MUST_CATCH_UP;
       if (corrections.some((it) => this.#isRestamped(it, time))) continue;
@@ -56,7 +56,7 @@ export class BundleView<Op> implements PeerConnection<Op> {
         const message = `the import of the bundle of ${this.#offer.from} makes no progress, and was stopped after reading the same batch ${READS_MAX} times: sync the other way, then export a new bundle`;
         return done(fail(new BaristaError('ERR_BEHIND', message)));
       }
-      const renames = renamesOf(outcome.value, this.#replica().forks);
+      const renames = renamesOf(outcome.value, this.#replica().status.forks);
       if (renames.length === this.#renames.length) return done(this.#renamed(outcome.value));
       // The request had the wrong names, so the batch may lack writes.
       this.#renames = renames;
@@ -104,7 +104,7 @@ export class BundleView<Op> implements PeerConnection<Op> {
 
   #isStuck({ store, writes: [first] }: PullBatch<Op>): boolean {
     // Each request installs a part of the snapshot, which is progress too.
-    if (this.#replica().isInstalling) return false;
+    if (this.#replica().status.isInstalling) return false;
     const position = store === null ? `write ${first?.origin} ${first?.acceptTime}` : `page ${store.after}`;
     const reads = (this.#reads.get(position) ?? 0) + 1;
     this.#reads.set(position, reads);

@@ -4,9 +4,9 @@ import { compareKeys } from '../../base/ids.js';
 import { assert, type Done, fail, isRefused, type Refused, succeed } from '../../base/outcome.js';
 import { type DigestReply, type DigestRequest, RANGES_MAX, type RangeDigest } from '../core/messages/digest.js';
 import type { FoundValue } from '../core/messages/read.js';
-import type { KeyEntry } from '../core/ports.js';
-import type { Replica } from '../core/replica.js';
-import { VersionVector } from '../core/version-vector.js';
+import { VersionVector } from '../core/model/version-vector.js';
+import type { KeyEntry } from '../core/ports/storage.js';
+import type { Replica } from '../core/replica/replica.js';
 import type { KvOperation } from '../machine/kv.js';
 import type { ReadContext } from './context.js';
 
@@ -42,7 +42,7 @@ export class DigestHandler {
       if (this.#isClosed) return done(fail(new BaristaError('ERR_CLOSED', 'the replica is shutting down')));
       const gone = outage();
       if (gone !== null) return done(fail(gone));
-      if (core().isBehind) {
+      if (core().status.isBehind) {
         const message = `${core().origin} is catching up, and cannot be compared until it is done`;
         return done(fail(new BaristaError('ERR_BEHIND', message)));
       }

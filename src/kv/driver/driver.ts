@@ -4,9 +4,9 @@ import type { Metrics } from '../../base/metrics.js';
 import { type Done, fail, isRefused, outcomeOf, type Refused, succeed } from '../../base/outcome.js';
 import type { Cancel } from '../../base/time.js';
 import { reversePull } from '../core/anti-entropy/reverse-pull.js';
-import type { AuthenticateReply, AuthenticateRequest, Submission } from '../core/calls.js';
 import type { KeepsExpired } from '../core/compaction/compact.js';
 import type { ClockRepair, LinkRequest, RetireRequest, UnlinkRequest } from '../core/messages/admin.js';
+import type { AuthenticateReply, AuthenticateRequest, Submission } from '../core/messages/calls.js';
 import type { Conflict } from '../core/messages/conflict.js';
 import type {
   DeferredPull,
@@ -17,9 +17,10 @@ import type {
   UpdateNotice,
   WriteReply,
 } from '../core/messages/messages.js';
-import type { FlushedStorage, ImportConnection, PeerDialer, ReplicaService } from '../core/ports.js';
-import type { Replica } from '../core/replica.js';
-import { VersionVector } from '../core/version-vector.js';
+import { VersionVector } from '../core/model/version-vector.js';
+import type { ImportConnection, PeerDialer, ReplicaService } from '../core/ports/connections.js';
+import type { FlushedStorage } from '../core/ports/storage.js';
+import type { Replica } from '../core/replica/replica.js';
 import type { Feeds } from '../feed/feeds.js';
 import type { KvOperation } from '../machine/kv.js';
 import { pullAnnounced } from './announced.js';
@@ -29,7 +30,8 @@ import { BundleHandler } from './bundle-handler.js';
 import { Compactor } from './compactor.js';
 import type { DriverContext } from './context.js';
 import { DuplicateSuppression } from './duplicate-suppression.js';
-import { Link, type LinkSteps, type PullOptions } from './link.js';
+import { Link } from './link/link.js';
+import type { LinkSteps, PullOptions } from './link/ports.js';
 import { FlushGate, Outage } from './loop/flush-gate.js';
 import { type Arrival, Pace } from './loop/pace.js';
 import { awaitedLinks, isRetiredPeer, type Observation, observe } from './observation.js';
@@ -53,10 +55,7 @@ function withoutAttachments(_request: unknown, done: Done<never>): void {
 }
 
 /** The part of a link that others than the driver use. */
-export type LinkView = Pick<
-  Link<KvOperation>,
-  'address' | 'held' | 'lastError' | 'oneWay' | 'works' | 'wasAsked' | 'pull'
->;
+export type LinkView = Pick<Link<KvOperation>, 'address' | 'held' | 'contact' | 'pulls'>;
 
 export interface DriverConfig extends DriverContext {
   /** Opens the core on the storage: at the start, and after a rollback. */
@@ -120,7 +119,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
       },
       // The flush that failed may still have stored that this incarnation ended.
       ended: () => {
-        if (this.#replica.hasLeft) this.#reincarnate();
+        if (this.#replica.incarnation.hasLeft) this.#reincarnate();
       },
     });
     this.#gate = new FlushGate(
@@ -172,12 +171,12 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
       isRetired: (peer) => this.isRetired(peer),
       pullFrom: (peer, done) => this.#pullFrom(peer, done),
       accept: (peer) => {
-        this.#replica.acceptFrom(peer, config.clock.now());
+        this.#replica.restrictions.acceptFrom(peer, config.clock.now());
         // The peer must pull too: only its request shows that this replica was retired or superseded.
-        this.#links.get(peer)?.wake();
+        this.#links.get(peer)?.schedule.wake();
       },
-      isAccepting: (peer) => this.#replica.accepted.includes(peer),
-      isPushing: (peer) => this.#links.get(peer)?.oneWay === 'in',
+      isAccepting: (peer) => this.#replica.restrictions.accepted.includes(peer),
+      isPushing: (peer) => this.#links.get(peer)?.contact.oneWay === 'in',
       answer: (done, outcomes) => this.#gate.answer(done, succeed({ outcomes, seen: this.#replica.seen() })),
     });
     this.#surveys = new SurveyHandler({
@@ -203,7 +202,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
       },
       notices: () => this.#notices.list(),
     });
-    if (this.#replica.hasLeft) this.#reincarnate();
+    if (this.#replica.incarnation.hasLeft) this.#reincarnate();
   }
 
   get feeds(): Feeds {
@@ -221,7 +220,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
   }
 
   #revoked(peer: ReplicaId): BaristaError | null {
-    const revoked = this.#replica.revoked(peer);
+    const revoked = this.#replica.restrictions.revoked(peer);
     return revoked === null ? null : BaristaError.of(revoked.code, revoked.message);
   }
 
@@ -271,7 +270,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
 
   /** The conflicts that are retained outside the log. */
   retainedConflicts(): readonly Conflict<KvOperation>[] {
-    return this.#replica.retainedConflicts;
+    return this.#replica.status.retainedConflicts;
   }
 
   write(request: Submission<KvOperation>, done: Done<WriteReply>): void {
@@ -332,12 +331,12 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
     }
     link.asked();
     if (request.ahead === true) {
-      const next = link.following(request);
+      const next = link.served.following(request);
       if (next !== null)
-        return this.#serve(next.request, done, (batch) => link.numbered(batch, next.request, next.number));
+        return this.#serve(next.request, done, (batch) => link.served.numbered(batch, next.request, next.number));
       return done(fail(new BaristaError('ERR_BEHIND', 'there is no batch to pipeline after the last reply')));
     }
-    this.#serve(request, done, (batch) => link.numbered(batch, request, null));
+    this.#serve(request, done, (batch) => link.served.numbered(batch, request, null));
     link.holds(request.from, request.seen);
     this.#answers.changed();
     // A pull request says what the peer holds, as an update notice does.
@@ -351,7 +350,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
     name = (batch: PullBatch<KvOperation>): PullBatch<KvOperation> => batch,
   ): void {
     if (this.#outage.ofReads !== null) return done(fail(this.#outage.ofReads));
-    const { lastOwn } = this.#replica;
+    const { lastOwn } = this.#replica.status;
     const reply = this.#replica.serve(request, this.#config.clock.now());
     this.#noteRelayed(lastOwn);
     if (isRefused(reply)) this.#leaveCopy(replicaIdOf(request.from));
@@ -362,7 +361,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
 
   /** A step of a sync may write signed records again, under this replica's origin. */
   #noteRelayed(lastOwnBefore: number): void {
-    if (this.#replica.lastOwn <= lastOwnBefore) return;
+    if (this.#replica.status.lastOwn <= lastOwnBefore) return;
     this.#gate.changed('own writes');
     this.#notifyNeighbours();
   }
@@ -376,9 +375,9 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
     if (link instanceof BaristaError) return done(fail(link));
     // A replica that sends no notices holds no heartbeats, so that the peer keeps pulling.
     const heldMs = this.#isEager ? Math.min(notice.budgetMs ?? 0, this.#config.settings.heartbeatMs ?? 0) : 0;
-    if (heldMs > 0) return link.holdHeartbeat(heldMs, done);
+    if (heldMs > 0) return link.contact.heartbeat.hold(heldMs, done);
     done(succeed(undefined));
-    const news = this.#replica.trustedNews(notice);
+    const news = this.#replica.restrictions.trustedNews(notice);
     this.#duplicates.heard(news, this.#missing(news.fresh));
     this.#noteVector(link, news.from, news.fresh);
     if (news.surveys !== undefined && this.#isEager) this.#surveys.take(link.peer, news.surveys, news.told);
@@ -407,7 +406,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
       this.#surveys.forget(peer);
       this.peers.add(peer);
       this.#links.set(peer, new Link(peer, address, dialer.dial(peer, address), this, this.#config));
-    } else old.retry();
+    } else old.schedule.retry();
     this.#gate.answer(done, succeed(undefined));
   }
 
@@ -488,15 +487,15 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
         fail(new BaristaError('ERR_STORAGE', 'the replica rolled back to its durable state during the pull')),
       );
     }
-    const { isBehind: wasBehind, lastOwn } = this.#replica;
-    const { repaired } = this.#replica.comparisons;
+    const { isBehind: wasBehind, lastOwn } = this.#replica.status;
+    const { repaired } = this.#replica.status.comparisons;
     const outcome = this.#replica.integrate(peer, request, batch, this.#config.clock.now(), askedAt);
     this.#noteRelayed(lastOwn);
-    if (outcome.kind === 'renew') this.#replica.noteSuccessor(batch.seen);
+    if (outcome.kind === 'renew') this.#replica.incarnation.noteSuccessor(batch.seen);
     // Only a report says that a distant member was upgraded, which lifts the drift limit.
-    if (outcome.kind === 'deferred' && this.#replica.membership.undated.length > 0)
+    if (outcome.kind === 'deferred' && this.#replica.editions.undated.length > 0)
       this.#compactor.ask([peer], REPORT_HOPS);
-    if (this.#replica.comparisons.repaired > repaired) {
+    if (this.#replica.status.comparisons.repaired > repaired) {
       this.#config.log.warn(
         { peer, key: batch.comparison?.page?.entries[0]?.key ?? null },
         `a value differed from that of replica ${peer}, and was repaired`,
@@ -513,7 +512,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
     );
     const link = this.#links.get(peer);
     // A bundle shows what its exporter held then, not what it holds now.
-    if (outcome.kind !== 'refused' && link?.isAlternate !== true) link?.holds(batch.from, batch.seen);
+    if (outcome.kind !== 'refused' && link?.pulls.isAlternate !== true) link?.holds(batch.from, batch.seen);
     this.#answers.changed();
     if (outcome.kind !== 'integrated') return;
     const { log } = this.#config;
@@ -526,18 +525,18 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
     this.#noteMembers();
     // The peer has seen the request, and with it what this replica holds, unless a bundle answered it.
     const known = batch.seen.clone();
-    if (link?.isAlternate !== true) known.merge(request.seen);
+    if (link?.pulls.isAlternate !== true) known.merge(request.seen);
     link?.heardFrom(batch.from, known);
     if (outcome.fresh || wasBehind) this.#notifyNeighbours();
     const isNew = this.#replica.mayEnter(request, batch);
-    const isLocating = batch.comparison !== undefined && this.#replica.isComparing(peer);
-    if (link?.isAlternate === false && (isNew || isLocating)) link.pull(() => undefined);
+    const isLocating = batch.comparison !== undefined && this.#replica.status.isComparing(peer);
+    if (link?.pulls.isAlternate === false && (isNew || isLocating)) link.pulls.pull(() => undefined);
   }
 
   /** Wakes idle links if the membership has changed. */
   #noteMembers(): void {
-    if (this.#members !== this.#replica.members) for (const link of this.#links.values()) link.wake();
-    this.#members = this.#replica.members;
+    if (this.#members !== this.#replica.status.members) for (const link of this.#links.values()) link.schedule.wake();
+    this.#members = this.#replica.status.members;
   }
 
   /** Prunes in steps, so that no call waits long. */
@@ -580,16 +579,17 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
 
   /** True if the holder of `vector` has some of the writes that this replica accepted, or if there are none. */
   isKnownIn(vector: VersionVector): boolean {
-    const { origin, lastOwn } = this.#replica;
+    const { origin } = this.#replica;
+    const { lastOwn } = this.#replica.status;
     return lastOwn === 0 || vector.get(origin) > 0;
   }
 
   /** Records a linked peer's vector. If it has a later incarnation of this replica, this replica supersedes that. */
   heardOf(peer: ReplicaId, vector: VersionVector): void {
-    if (!this.#links.has(peer) || this.#outage.ofWrites !== null || this.#replica.hasLeft) return;
-    if (this.#replica.limitsOf(peer) !== null) return;
-    this.#replica.noteSuccessor(vector);
-    if (this.#replica.successor !== null) this.#leave(peer);
+    if (!this.#links.has(peer) || this.#outage.ofWrites !== null || this.#replica.incarnation.hasLeft) return;
+    if (this.#replica.restrictions.of(peer) !== null) return;
+    this.#replica.incarnation.noteSuccessor(vector);
+    if (this.#replica.incarnation.successor !== null) this.#leave(peer);
   }
 
   /** Begins a new incarnation that keeps all data. */
@@ -600,14 +600,14 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
   /** `peer` is the replica that showed the need, if any. */
   #leave(peer: ReplicaId | null): void {
     // A restricted peer cannot end another replica's incarnation.
-    if (!this.#mayRenew || (peer !== null && this.#replica.limitsOf(peer) !== null)) return;
+    if (!this.#mayRenew || (peer !== null && this.#replica.restrictions.of(peer) !== null)) return;
     this.#renewedAt = [...this.#renewedAt, this.#config.clock.now()];
-    if (this.#replica.successor !== null) this.#superseded += 1;
+    if (this.#replica.incarnation.successor !== null) this.#superseded += 1;
     this.#replica.leave(this.#config.clock.now());
     this.#gate.changed('claims');
     this.#gate.answer((outcome) => {
       if (outcome.ok) this.#reincarnate();
-      if (this.#isEager && peer !== null) this.#links.get(peer)?.pull(() => undefined);
+      if (this.#isEager && peer !== null) this.#links.get(peer)?.pulls.pull(() => undefined);
     }, succeed(undefined));
   }
 
@@ -619,14 +619,15 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
   }
 
   copied(request: PullRequest, error: BaristaError): void {
-    if (!this.#requests.has(request) || this.#replica.limitsOf(request.to) !== null) return;
-    this.#replica.fence(error.message);
+    if (!this.#requests.has(request) || this.#replica.restrictions.of(request.to) !== null) return;
+    this.#replica.incarnation.fence(error.message);
     this.#leaveCopy(request.to);
   }
 
   /** Takes a new incarnation, with all accepted writes, if another process issues stamps under this origin. */
   #leaveCopy(peer: ReplicaId | null): void {
-    const { copied, hasLeft, origin } = this.#replica;
+    const { origin } = this.#replica;
+    const { copied, hasLeft } = this.#replica.incarnation;
     if (copied === null || hasLeft || !this.#config.settings.leavesCopies) return;
     if (this.#outage.ofWrites !== null || !this.#mayRenew) return;
     this.#config.log.warn(
@@ -640,15 +641,16 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
 
   /** Opens a new core on the data in the storage. */
   #open(): void {
-    const { accepted } = this.#replica;
+    const { accepted } = this.#replica.restrictions;
     this.#replica = this.#config.openReplica(this.peers);
     // An accepted pull may force a new incarnation, which reopens the core. The acceptance must survive that.
-    for (const peer of accepted) this.#replica.acceptFrom(peer, this.#config.clock.now());
+    for (const peer of accepted) this.#replica.restrictions.acceptFrom(peer, this.#config.clock.now());
     this.#answers.open(this.#replica);
   }
 
   #reincarnate(): void {
-    const { origin: formerly, successor, id } = this.#replica;
+    const { origin: formerly, id } = this.#replica;
+    const { successor } = this.#replica.incarnation;
     const isShared = this.#superseded > OVERTAKEN_MAX;
     const next = isShared ? nextSuffixedId(id) : id;
     this.#requests = new WeakSet();
@@ -718,9 +720,9 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
     const { askedMax } = this.#config.settings;
     for (let i = 0; i < Math.min(links.length, askedMax); i++) {
       const link = links[(this.#asked + i) % links.length] as Link<KvOperation>;
-      if (!link.mayAsk) continue;
+      if (!link.schedule.mayAsk) continue;
       if (hops !== null) this.#compactor.ask([link.peer], hops);
-      link.pull(() => undefined);
+      link.pulls.pull(() => undefined);
     }
     this.#asked += askedMax;
   }
@@ -738,9 +740,9 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
   #noteVector(link: Link<KvOperation>, from: Origin, vector: VersionVector): void {
     if (!this.#isEager) return;
     link.heardFrom(from, vector);
-    const lacking = this.#missing(this.#replica.trusted(link.peer, vector));
+    const lacking = this.#missing(this.#replica.restrictions.trusted(link.peer, vector));
     if (lacking === null) return;
-    link.announce(lacking);
+    link.pulls.announce(lacking);
     pullAnnounced(this.#links, this.#missing);
   }
 
@@ -770,7 +772,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
   #pullFrom(peer: ReplicaId, done: Done<void>): void {
     const link = this.#links.get(peer);
     if (link === undefined) return done(fail(this.#notLinked(peer)));
-    link.pull(done);
+    link.pulls.pull(done);
   }
 
   #notLinked(peer: ReplicaId): BaristaError {

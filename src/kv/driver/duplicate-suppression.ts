@@ -2,16 +2,17 @@ import { type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import { ORIGINS_MAX } from '../../base/limits.js';
 import type { UpdateNotice } from '../core/messages/messages.js';
 import type { SurveyNews } from '../core/messages/survey.js';
-import type { Replica } from '../core/replica.js';
-import { VersionVector } from '../core/version-vector.js';
-import type { Link } from './link.js';
+import { VersionVector } from '../core/model/version-vector.js';
+import type { Replica } from '../core/replica/replica.js';
+import type { Link } from './link/link.js';
+import type { Pulls } from './link/pulls.js';
 
 /** The maximum number of notified neighbours that a notice names, so that the names do not dominate it. */
 const NAMED_MAX = 16;
 /** The same for notices with a survey, since each unnamed neighbour forwards the survey to all the others. */
 const ASKED_NAMED_MAX = 256;
 
-type Neighbour = Pick<Link<never>, 'isNotified' | 'notify' | 'announce'>;
+type Neighbour = Pick<Link<never>, 'isNotified' | 'notify'> & { readonly pulls: Pick<Pulls<never>, 'announce'> };
 type NoticeSource = Pick<Replica<never, never>, 'terms' | 'origin' | 'nextNews'>;
 
 /** A neighbour that notifies others. */
@@ -59,7 +60,7 @@ export class DuplicateSuppression {
     const lacking = missing(notifying.first);
     for (const other of notifying.told) {
       const neighbour = this.#neighbours.get(other);
-      if (lacking !== null) neighbour?.announce(lacking);
+      if (lacking !== null) neighbour?.pulls.announce(lacking);
       neighbour?.notify();
     }
   }

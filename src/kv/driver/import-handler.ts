@@ -4,7 +4,7 @@ import { type Done, fail, type Outcome, succeed } from '../../base/outcome.js';
 import type { Cancel, Timers } from '../../base/time.js';
 import type { BundleOffer, ImportBatch, ImportReply } from '../core/messages/bundle.js';
 import type { PullBatch, PullRequest, UpdateNotice } from '../core/messages/messages.js';
-import type { PeerConnection } from '../core/ports.js';
+import type { PeerConnection } from '../core/ports/connections.js';
 import type { DriverContext } from './context.js';
 
 /** Pulls through `way` what a bundle offers, and answers once everything is taken. */

@@ -5,10 +5,10 @@ import type { Log } from '../../base/log.js';
 import { type Done, fail, succeed } from '../../base/outcome.js';
 import type { Cancel, Clock, Timers } from '../../base/time.js';
 import type { LinkAsker, LinkRequest, LinkStatus, Status, UnlinkRequest } from '../core/messages/admin.js';
-import type { AdminConnection, LinkStore } from '../core/ports.js';
+import type { AdminConnection, LinkStore } from '../core/ports/connections.js';
 import type { KvOperation } from '../machine/kv.js';
 import type { Driver } from './driver.js';
-import { BACKOFF_MS_MAX } from './link.js';
+import { BACKOFF_MS_MAX } from './link/schedule.js';
 
 /** How long a peer may take to answer, in milliseconds. */
 const TIMEOUT_MS = 15_000;
@@ -159,7 +159,7 @@ export class LinkKeeper {
     }
     const link = this.#parts.driver.linkTo(peer);
     // A working link keeps its address, which may go through a forwarded port.
-    if (link?.lastError === null) this.#parts.driver.link({ peer, address: link.address, incarnation }, done);
+    if (link?.contact.lastError === null) this.#parts.driver.link({ peer, address: link.address, incarnation }, done);
     else this.#take(request, 'peer', done);
   }
 
@@ -236,12 +236,15 @@ export class LinkKeeper {
     const { driver, reach } = this.#parts;
     if (kept.reached !== null) return;
     const link = kept.id === null ? undefined : driver.linkTo(kept.id);
-    if (link?.oneWay === 'in' || (link?.works === true && (link.oneWay === 'out' || link.wasAsked(ASKED_MS)))) {
+    if (
+      link?.contact.oneWay === 'in' ||
+      (link?.contact.works === true && (link.contact.oneWay === 'out' || link.contact.wasAsked(ASKED_MS)))
+    ) {
       kept.failures = kept.calm = kept.unknown = 0;
       return this.#lookAfter(kept, CHECK_MS);
     }
     const { addresses, failures } = kept;
-    const address = link?.works === true ? link.address : (addresses[failures % addresses.length] as Address);
+    const address = link?.contact.works === true ? link.address : (addresses[failures % addresses.length] as Address);
     const reached = reach(address);
     kept.reached = reached;
     reached.status(TIMEOUT_MS, (outcome) => {
@@ -270,7 +273,7 @@ export class LinkKeeper {
       return driver.unlink({ peer }, () => void this.#save());
     }
     const link = driver.linkTo(peer);
-    const works = link?.works === true;
+    const works = link?.contact.works === true;
     driver.link({ peer, address: works ? link.address : address, incarnation: incarnationOf(origin) }, (linked) => {
       if (!linked.ok) return this.#looked(kept, linked.error);
       for (const known of kept.addresses) driver.peers.delete(formatAddress(known));
@@ -284,7 +287,7 @@ export class LinkKeeper {
         if (kept.reached !== reached) return;
         if (!found.ok) return this.#looked(kept, found.error);
         if (theirs !== undefined && isSame(theirs.address, found.value)) {
-          if (driver.linkTo(peer)?.oneWay !== 'out') driver.startPushing(peer);
+          if (driver.linkTo(peer)?.contact.oneWay !== 'out') driver.startPushing(peer);
           return this.#looked(kept, null);
         }
         const own = this.#parts.origin();
@@ -300,7 +303,7 @@ export class LinkKeeper {
           kept.calm = 0;
           this.#looked(kept, answer.ok ? null : answer.error);
           // The peer refused earlier pulls, so the replica pulls again immediately.
-          if (answer.ok && !works && this.#parts.probes) driver.linkTo(peer)?.pull(() => undefined);
+          if (answer.ok && !works && this.#parts.probes) driver.linkTo(peer)?.pulls.pull(() => undefined);
         });
       });
     });
@@ -346,7 +349,9 @@ export class LinkKeeper {
     const { driver, clock, timers, probes } = this.#parts;
     const link = driver.linkTo(peer);
     const isLooking = [...this.#kept].some(({ id, reached }) => id === peer && reached !== null);
-    const isKnown = probes ? link === undefined || link.works || (!isThere && link.lastError !== null) : !isLooking;
+    const isKnown = probes
+      ? link === undefined || link.contact.works || (!isThere && link.contact.lastError !== null)
+      : !isLooking;
     if (isKnown || clock.now() >= until) return done();
     timers.after(POLL_MS, () => this.#awaitLink(peer, isThere, until, done));
   }

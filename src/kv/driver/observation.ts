@@ -1,13 +1,14 @@
 import type { ErrorCode } from '../../base/errors.js';
 import { incarnationOf, type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';
-import { HYBRID_TICKS_PER_MS } from '../core/clock.js';
 import { retiredPeers } from '../core/membership/retired-peers.js';
-import type { ReplicaStorage } from '../core/ports.js';
-import type { Replica } from '../core/replica.js';
-import type { Clocks } from '../core/time-of-day.js';
-import { VersionVector } from '../core/version-vector.js';
-import { dateOf } from '../core/write.js';
-import type { Link, PullCounts } from './link.js';
+import { VersionVector } from '../core/model/version-vector.js';
+import { dateOf } from '../core/model/write.js';
+import type { ReplicaStorage } from '../core/ports/storage.js';
+import type { Replica } from '../core/replica/replica.js';
+import { HYBRID_TICKS_PER_MS } from '../core/time/clock.js';
+import type { Clocks } from '../core/time/time-of-day.js';
+import type { Link } from './link/link.js';
+import type { PullCounts } from './link/pulls.js';
 
 /** The number of links, and of members that compaction waits for, that an observation names. */
 const NAMED_MAX = 256;
@@ -97,13 +98,15 @@ export function observe<Op>({ core, storage, links, refusal, waiting, now }: Obs
   const isHybrid = core.terms.clock === 'hybrid';
   const today = core.timeOfDay(now);
   const ageOf = (date: number): number | null => (isHybrid ? Math.max((today - date) / HYBRID_TICKS_PER_MS, 0) : null);
-  const { stable, members } = core;
+  const { stable, members } = core.status;
   const everywhere = new VersionVector([...seen.entries()].map(([origin]) => [origin, stable]));
   const unstable = lagOf(storage, everywhere, seen, ageOf);
   const peers = awaitedLinks(core, links.values())
     .slice(0, NAMED_MAX)
     .map((link): PeerObservation => {
-      const { peer, lastError: error, counts: pulls, currentAt, progress, drift, held } = link;
+      const { peer, held } = link;
+      const { lastError: error, currentAt, drift } = link.contact;
+      const { counts: pulls, progress } = link.pulls;
       return {
         peer,
         error,
@@ -117,14 +120,14 @@ export function observe<Op>({ core, storage, links, refusal, waiting, now }: Obs
     });
   return {
     origin: core.origin,
-    refusal: refusal ?? core.copied,
+    refusal: refusal ?? core.incarnation.copied,
     storageFails: refusal !== null,
     oldestMember: members.reduce(older, core.origin),
     isAlone: members.every((member) => member === core.origin),
-    isBehind: core.isBehind,
+    isBehind: core.status.isBehind,
     logWrites: storage.size,
-    ...core.counts,
-    ...core.comparisons,
+    ...core.status.counts,
+    ...core.status.comparisons,
     unstableMs: unstable.ms,
     waitsFor: unstable.writes === 0 ? [] : core.membership.waitsFor().slice(0, NAMED_MAX).map(replicaIdOf),
     clockAheadMs: Math.max((core.reader.claimed.utc(now) ?? 0) - Math.floor(now), 0),
@@ -145,20 +148,20 @@ function errorOf(own: number, { agreed, peers }: Clocks): number | null {
   return errors.sort((a, b) => Math.abs(a) - Math.abs(b))[0] ?? null;
 }
 
-type Members = Pick<Replica<unknown, unknown>, 'members' | 'membership'>;
+type Members = Pick<Replica<unknown, unknown>, 'membership'>;
 
 /** The links, except those to retired replicas that have not returned. */
 export function awaitedLinks<L extends { readonly peer: ReplicaId }>(
-  { members, membership }: Members,
+  { membership }: Members,
   links: Iterable<L>,
 ): readonly L[] {
-  const gone = retiredPeers(membership.retired, members);
+  const gone = retiredPeers(membership.retired, membership.view());
   return [...links].filter(({ peer }) => !gone.has(peer));
 }
 
 /** True if the replica was retired, and has not returned. */
-export function isRetiredPeer({ members, membership }: Members, peer: ReplicaId): boolean {
-  return !membership.hasMember(peer) && retiredPeers(membership.retired, members).has(peer);
+export function isRetiredPeer({ membership }: Members, peer: ReplicaId): boolean {
+  return !membership.hasMember(peer) && retiredPeers(membership.retired, membership.view()).has(peer);
 }
 
 /** The writes in `seen` that the holder of `held` lacks. Writes that have left the log are held by all. */

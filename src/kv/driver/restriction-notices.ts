@@ -2,8 +2,8 @@ import { formatAddress } from '../../base/address.js';
 import { baseIdOf, type ReplicaId } from '../../base/ids.js';
 import { formatCount } from '../../base/printable.js';
 import { STRANDED_AT } from '../core/messages/admin.js';
-import type { Replica } from '../core/replica.js';
-import type { Link } from './link.js';
+import type { Replica } from '../core/replica/replica.js';
+import type { Link } from './link/link.js';
 
 /** The most replicas that a notice names. */
 const NAMED_MAX = 8;
@@ -11,10 +11,10 @@ const NAMED_MAX = 8;
 /** The notices, by topic, for writes that a restriction keeps from one side of a link. */
 export function restrictionNotices<Op>(
   core: Replica<Op, unknown>,
-  { peer, address, lastError }: Link<Op>,
+  { peer, address, contact: { lastError } }: Link<Op>,
   now: number,
 ): readonly (readonly [topic: string, text: string])[] {
-  const { strandedHere, strandedThere, cutOff } = core.blockedWith(peer, now);
+  const { strandedHere, strandedThere, cutOff } = core.restrictions.blockedWith(peer, now);
   const acceptHere = `run \`${acceptance(peer)}\` against replica ${core.id}`;
   const notices: (readonly [string, string])[] = [];
   if (strandedHere > 0) {
@@ -37,7 +37,7 @@ export function restrictionNotices<Op>(
       `writes of ${names} do not reach this replica: replica ${peer} has them, but is restricted, and no other link delivers them. Link this replica to them, or to an unrestricted replica that has their writes`,
     ]);
   }
-  if ((lastError === 'ERR_RETIRED' || lastError === 'ERR_IDENTITY') && core.limitsOf(peer) !== null) {
+  if ((lastError === 'ERR_RETIRED' || lastError === 'ERR_IDENTITY') && core.restrictions.of(peer) !== null) {
     notices.push([
       `ended at ${peer}`,
       `replica ${peer} refuses this replica with ${lastError}, but is restricted, so it cannot make it take a new incarnation. If its address is right, sync with an unrestricted replica, or ${acceptHere}`,

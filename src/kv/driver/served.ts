@@ -2,7 +2,7 @@ import { BaristaError } from '../../base/errors.js';
 import { baseIdOf, type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import { fail } from '../../base/outcome.js';
 import { ANYBODY, type Principal } from '../../base/principal.js';
-import { type Answering, withAnswers } from '../core/calls.js';
+import { type Answering, withAnswers } from '../core/messages/calls.js';
 import type { KvOperation } from '../machine/kv.js';
 import type { Driver } from './driver.js';
 import type { LinkKeeper } from './link-keeper.js';

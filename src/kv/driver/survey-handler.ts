@@ -1,18 +1,18 @@
 import type { Origin, ReplicaId } from '../../base/ids.js';
 import { succeed } from '../../base/outcome.js';
 import type { Clock } from '../../base/time.js';
-import { SurveyRelay } from '../core/anti-entropy/survey-relay.js';
-import { type Awaited, Surveyor } from '../core/anti-entropy/surveyor.js';
+import { SurveyRelay } from '../core/membership/survey-relay.js';
+import { type Awaited, Surveyor } from '../core/membership/surveyor.js';
 import type { UpdateNotice } from '../core/messages/messages.js';
 import type { SurveyAnswer, SurveyNews } from '../core/messages/survey.js';
-import type { Heard } from '../core/reader.js';
-import type { Replica } from '../core/replica.js';
-import type { VersionVector } from '../core/version-vector.js';
-import type { Link } from './link.js';
+import type { VersionVector } from '../core/model/version-vector.js';
+import type { Heard } from '../core/reads/reader.js';
+import type { ReplicaStatus } from '../core/replica/status.js';
+import type { Link } from './link/link.js';
 import type { FlushGate } from './loop/flush-gate.js';
 
 export interface SurveyHandlerParts {
-  readonly core: () => Pick<Replica<never, never>, 'standpoint'>;
+  readonly core: () => { readonly status: Pick<ReplicaStatus<never, never>, 'standpoint'> };
   readonly clock: Clock;
   readonly gate: FlushGate;
   readonly links: ReadonlyMap<ReplicaId, Pick<Link<never>, 'held' | 'notify'>>;
@@ -40,7 +40,7 @@ export class SurveyHandler {
 
   /** Starts a survey if a caller waits for something that only a survey can show. */
   ask(): void {
-    const self = this.#parts.core().standpoint;
+    const self = this.#parts.core().status.standpoint;
     const awaited = self === null ? null : this.#parts.awaited(self.seen);
     if (self === null || awaited === null) return;
     const now = this.#parts.clock.now();
@@ -61,7 +61,7 @@ export class SurveyHandler {
   /** Answers open surveys again, because the replica or a neighbour may hold more than before. */
   changed(): void {
     if (this.#relay.size === 0 || this.#isAnswering) return;
-    const self = this.#parts.core().standpoint;
+    const self = this.#parts.core().status.standpoint;
     const answers = self === null ? [] : this.#relay.answers(self, this.#neighbours, this.#parts.clock.now());
     if (answers.length > 0) this.#answer(answers);
   }
@@ -95,7 +95,7 @@ export class SurveyHandler {
 
   /** Takes answers to surveys of this replica. */
   #learn(answers: readonly SurveyAnswer[]): void {
-    const self = this.#parts.core().standpoint;
+    const self = this.#parts.core().status.standpoint;
     if (answers.length === 0 || self === null) return;
     for (const answer of answers) this.#surveyor.take(answer, self);
     this.#parts.learned();

@@ -1,9 +1,9 @@
 import { BaristaError } from '../../base/errors.js';
 import type { Cancel, Timers } from '../../base/time.js';
-import type { Awaited } from '../core/anti-entropy/surveyor.js';
+import type { Awaited } from '../core/membership/surveyor.js';
 import type { WriteState, WriteStateRequest } from '../core/messages/read.js';
-import { VersionVector } from '../core/version-vector.js';
-import type { AcceptStamp } from '../core/write.js';
+import { VersionVector } from '../core/model/version-vector.js';
+import type { AcceptStamp } from '../core/model/write.js';
 import type { DriverContext } from './context.js';
 
 /** The current value that a caller waits for, and whether it is enough. */

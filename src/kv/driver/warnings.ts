@@ -1,13 +1,13 @@
 import { adviceOf, type BaristaError, type ErrorCode } from '../../base/errors.js';
 import { baseIdOf, type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import { isUnreachable } from '../../base/retry/failures.js';
-import { isWithheld } from '../core/anti-entropy/gaps.js';
-import { clockNotices, spanOf } from '../core/clock-notices.js';
+import { isWithheld } from '../core/log/gaps.js';
 import { CATCHING_UP } from '../core/messages/admin.js';
-import type { Replica } from '../core/replica.js';
+import type { Replica } from '../core/replica/replica.js';
+import { clockNotices, spanOf } from '../core/time/clock-notices.js';
 import type { KvOperation } from '../machine/kv.js';
 import type { DriverContext } from './context.js';
-import type { Link } from './link.js';
+import type { Link } from './link/link.js';
 import { awaitedLinks } from './observation.js';
 import { restrictionNotices } from './restriction-notices.js';
 
@@ -56,7 +56,8 @@ export class Notices {
     const all = this.#all();
     for (const [topic, text] of all) if (!this.#logged.has(topic)) this.#parts.log.warn({ topic }, text);
     this.#logged = new Set(all.keys());
-    const { origin, lastOwn: time } = this.#parts.core();
+    const { origin, status } = this.#parts.core();
+    const time = status.lastOwn;
     this.#lastSeen = { origin, time };
   }
 
@@ -81,20 +82,24 @@ export class Notices {
     add('trails', trailsNotice(core));
     add('outdated', outdatedNotice(core));
     add('namesakes', namesakesNotice(core));
-    const [failing] = awaitedLinks(core, this.#parts.links.values()).filter(({ lastError }) => lastError !== null);
+    const [failing] = awaitedLinks(core, this.#parts.links.values()).filter(
+      ({ contact }) => contact.lastError !== null,
+    );
     // The error is a part of the topic, so that another reason is logged too.
-    add(`unsent ${failing?.lastError ?? ''}`.trim(), this.#unsent(core));
+    add(`unsent ${failing?.contact.lastError ?? ''}`.trim(), this.#unsent(core));
     return notices;
   }
 
   #unsent(core: Core): string | null {
     const links = awaitedLinks(core, this.#parts.links.values());
-    const held = Math.max(core.delivered, ...links.map((link) => link.held?.[1].get(core.origin) ?? 0));
-    if (links.length + core.membership.unmet.length === 0 || core.lastOwn <= held) return null;
+    const held = Math.max(core.status.delivered, ...links.map((link) => link.held?.[1].get(core.origin) ?? 0));
+    if (links.length + core.membership.unmet.length === 0 || core.status.lastOwn <= held) return null;
     const isOld = this.#lastSeen?.origin === core.origin && this.#lastSeen.time > held;
-    const failing = links.flatMap(({ peer, lastError }) => (lastError === null ? [] : [{ peer, lastError }]));
+    const failing = links.flatMap(({ peer, contact: { lastError } }) =>
+      lastError === null ? [] : [{ peer, lastError }],
+    );
     if (!isOld && (links.length === 0 || failing.length < links.length)) return null;
-    const count = core.ownWritesAfter(held, COUNTED_MAX);
+    const count = core.status.ownWritesAfter(held, COUNTED_MAX);
     if (count === 0) return null;
     const many =
       count === 1 ? '1 write that was' : `${count === COUNTED_MAX ? `${count} or more` : count} writes that were`;
@@ -108,7 +113,7 @@ export class Notices {
         ? this.#unmetReason([failing.peer], failing)
         : failureReason(failing);
     }
-    const asking = [...this.#parts.links.values()].find((link) => link.wasAsked(ASKED_MS));
+    const asking = [...this.#parts.links.values()].find((link) => link.contact.wasAsked(ASKED_MS));
     if (asking !== undefined) {
       return `replica ${asking.peer} requests them, but has accepted none. If that persists, run \`barista status\` there: its disk may be full, or its drift limit exceeded`;
     }
@@ -134,21 +139,21 @@ function failureReason({ peer, lastError }: Failing): string {
 }
 
 /** The notice for a link whose pulls are refused whole, because of a drift limit. */
-function driftNotice(core: Core, { peer, drift }: Link<KvOperation>): string | null {
+function driftNotice(core: Core, { peer, contact: { drift } }: Link<KvOperation>): string | null {
   if (drift === null) return null;
-  const limitMs = core.driftLimitMs(peer);
+  const limitMs = core.status.driftLimitMs(peer);
   const ahead = `a timestamp of ${replicaIdOf(drift.origin)} is ${spanOf(drift.aheadMs)} ahead of the time of day here`;
   const state = `nothing is taken from replica ${peer}, because ${ahead}`;
   // Accepting it would use up much of the range of timestamps.
   if (limitMs === null || drift.aheadMs > ADVISED_MS_MAX) return `${state}. Its writes are kept there. Check its clock`;
   const remedy =
-    core.membership.undated.length > 0
+    core.editions.undated.length > 0
       ? 'upgrade all replicas'
       : `and if you trust replica ${peer}, start replica ${core.id} once with --max-drift ${Math.ceil(drift.aheadMs / 3_600_000) + 1}h`;
   return `${state}, and the limit is ${spanOf(limitMs)}. Its writes are kept there. Set any clock that is wrong. To sync without waiting, ${remedy}`;
 }
 
-function behindNotice({ id, awaitedSource }: Core): string | null {
+function behindNotice({ id, status: { awaitedSource } }: Core): string | null {
   if (awaitedSource === null) return null;
   const state = `${CATCHING_UP}, and serves only single-key reads`;
   const source = replicaIdOf(awaitedSource);
@@ -159,7 +164,7 @@ function behindNotice({ id, awaitedSource }: Core): string | null {
 
 /** The notice for writes that an interrupted transfer has left. A replica that is catching up has its own. */
 function unclaimedNotice(core: Core): string | null {
-  const unclaimed = core.isBehind || core.isReceiving ? null : core.unclaimed;
+  const unclaimed = core.status.isBehind || core.status.isReceiving ? null : core.status.unclaimed;
   if (unclaimed === null) return null;
   const origins = unclaimed.sorted().map(([origin]) => origin);
   const names = (some: readonly Origin[]): string => [...new Set(some.map(replicaIdOf))].slice(0, NAMED_MAX).join(', ');
@@ -172,21 +177,21 @@ function unclaimedNotice(core: Core): string | null {
 }
 
 /** Only a gap whose replica may return is worth a notice: nothing can be done about the others. */
-function gapsNotice({ gaps, membership }: Core): string | null {
-  const origins = gaps.filter((gap) => !isWithheld(gap)).map(({ origin }) => origin);
+function gapsNotice({ status, membership }: Core): string | null {
+  const origins = status.gaps.filter((gap) => !isWithheld(gap)).map(({ origin }) => origin);
   const awaited = new Set(origins.filter((origin) => membership.isMember(origin)));
   if (awaited.size === 0) return null;
   return `a sync of the writes of ${[...awaited].map(replicaIdOf).join(', ')} was never completed, so some values may be outdated. Bring that replica back, or retire it`;
 }
 
-function trailsNotice({ areTrailsFull, membership }: Core): string | null {
-  if (!areTrailsFull) return null;
+function trailsNotice({ status, membership }: Core): string | null {
+  if (!status.areTrailsFull) return null;
   const absent = membership.waitsFor().map(replicaIdOf).join(', ');
   return `the operations that are kept for absent replicas (${absent}) have used up their budget, so late writes of those may become conflicts. Bring them back, or retire them`;
 }
 
-function outdatedNotice({ membership }: Core): string | null {
-  const { undated, lacksTrails } = membership;
+function outdatedNotice({ editions }: Core): string | null {
+  const { undated, lacksTrails } = editions;
   if (undated.length === 0) return null;
   const why = lacksTrails
     ? 'an earlier version does not merge late writes exactly, and can lose those of a reverted disk'
@@ -194,13 +199,13 @@ function outdatedNotice({ membership }: Core): string | null {
   return `upgrade ${undated.map(replicaIdOf).join(', ')}: ${why}`;
 }
 
-function copiedNotice({ id, copied }: Core): string | null {
+function copiedNotice({ id, incarnation: { copied } }: Core): string | null {
   if (copied === null) return null;
   return `replica ${id} refuses writes, and its latest writes may not be replicated: ${copied}. ${adviceOf('ERR_COPIED')}`;
 }
 
 /** The notice for machines that were started under the same id. All but one of them continue under another id. */
-function namesakesNotice({ origin, id, members }: Core): string | null {
+function namesakesNotice({ origin, id, status: { members } }: Core): string | null {
   const name = baseIdOf(id);
   const others = members.filter((member) => member !== origin && baseIdOf(replicaIdOf(member)) === name);
   if (others.length === 0) return null;

@@ -4,7 +4,7 @@ import { type Done, fail, outcomeOf, type Refused } from '../../base/outcome.js'
 import { PrefixIndex } from '../../base/prefix-index.js';
 import type { Cancel } from '../../base/time.js';
 import type { WatchCursor, WatchReply, WatchRequest } from '../core/messages/watch.js';
-import type { Replica } from '../core/replica.js';
+import type { Replica } from '../core/replica/replica.js';
 import type { KvOperation } from '../machine/kv.js';
 import type { ReadContext } from './context.js';
 import { CoalescedTask } from './waits.js';

@@ -3,9 +3,9 @@ import { DIGEST_MODULUS } from '../../base/hash.js';
 import { compareKeys } from '../../base/ids.js';
 import { isRefused } from '../../base/outcome.js';
 import { isReservedKey } from '../../base/reserved-keys.js';
-import type { ClaimedState, ClaimedValue } from '../core/claimed-state.js';
-import type { KeyEntry } from '../core/ports.js';
-import type { VersionVector } from '../core/version-vector.js';
+import type { VersionVector } from '../core/model/version-vector.js';
+import type { KeyEntry } from '../core/ports/storage.js';
+import type { ClaimedState, ClaimedValue } from '../core/reads/claimed-state.js';
 import type { KvOperation } from '../machine/kv.js';
 
 /** The most keys that one page examines. */

@@ -3,7 +3,7 @@ import { hashText } from '../../base/hash.js';
 import type { Done } from '../../base/outcome.js';
 import { PrefixIndex } from '../../base/prefix-index.js';
 import type { Cancel, Clock, Timers } from '../../base/time.js';
-import type { Replica } from '../core/replica.js';
+import type { Replica } from '../core/replica/replica.js';
 import type { KvOperation } from '../machine/kv.js';
 import { Feed, type FeedRequest, type RecentChanges } from './feed.js';
 

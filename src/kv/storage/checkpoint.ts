@@ -1,7 +1,7 @@
 import type { BaristaError } from '../../base/errors.js';
 import { countBefore } from '../../base/maps.js';
 import type { StorageLimits } from '../../disk/limits.js';
-import { isEmpty } from '../core/log/key-history.js';
+import { isEmpty } from '../core/keys/key-history.js';
 import { type CheckpointMeta, encodeMeta, type StoredPart } from './checkpoint-meta.js';
 import { EntryArena } from './entry-arena.js';
 import type { Layer } from './layers.js';

@@ -7,10 +7,11 @@ import { originsOf } from '../../base/summary-codec.js';
 import { STORAGE_LIMITS, type StorageLimits } from '../../disk/limits.js';
 import type { LogDirectory } from '../../disk/log-directory.js';
 import { FIRST_SEGMENT, WriteAheadLog, type WriteAheadLogOptions } from '../../disk/write-ahead-log.js';
-import { isEmpty, withInserted } from '../core/log/key-history.js';
-import type { FlushedStorage, ReplicaState, Visit } from '../core/ports.js';
-import { VersionVector } from '../core/version-vector.js';
-import type { Write } from '../core/write.js';
+import { isEmpty, withInserted } from '../core/keys/key-history.js';
+import { VersionVector } from '../core/model/version-vector.js';
+import type { Write } from '../core/model/write.js';
+import type { ReplicaState } from '../core/ports/state.js';
+import type { FlushedStorage, Visit } from '../core/ports/storage.js';
 import { Checkpoint } from './checkpoint.js';
 import { type CheckpointMeta, decodeMeta, NO_CHECKPOINT, NO_STATE, type StoredPart } from './checkpoint-meta.js';
 import { EXPIRING, type Layer, Layers } from './layers.js';
@@ -185,7 +186,7 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
 
   saveState(state: ReplicaState): void {
     for (const origin of [...state.retired, ...(state.current ?? [])]) this.#register(origin);
-    for (const vector of [state.baseVector, state.replaced, state.resume?.received, state.resume?.target]) {
+    for (const vector of [state.baseVector, state.formerStamps, state.resume?.received, state.resume?.target]) {
       for (const [origin] of vector?.entries() ?? []) this.#register(origin);
     }
     const encoded = this.#format.encodeState(state);

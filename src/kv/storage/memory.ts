@@ -1,10 +1,11 @@
 import type { Origin } from '../../base/ids.js';
 import { SortedMap } from '../../base/maps.js';
 import { type Done, succeed } from '../../base/outcome.js';
-import { isEmpty, withInserted } from '../core/log/key-history.js';
-import type { FlushedStorage, ReplicaState, Visit } from '../core/ports.js';
-import { VersionVector } from '../core/version-vector.js';
-import { afterTime, compareRunPositions, type RunPosition, type Write } from '../core/write.js';
+import { isEmpty, withInserted } from '../core/keys/key-history.js';
+import { VersionVector } from '../core/model/version-vector.js';
+import { afterTime, compareRunPositions, type RunPosition, type Write } from '../core/model/write.js';
+import type { ReplicaState } from '../core/ports/state.js';
+import type { FlushedStorage, Visit } from '../core/ports/storage.js';
 import type { Entry, OperationCodec } from './record-format.js';
 import { SortedKeys } from './sorted-keys.js';
 
@@ -200,11 +201,11 @@ function* writesOf<Op>(
 
 /** Copies the state, because the caller keeps modifying its vectors. */
 function copyOf(state: ReplicaState): ReplicaState {
-  const { baseVector, replaced, retired, resume, store } = state;
+  const { baseVector, formerStamps, retired, resume, store } = state;
   return {
     ...state,
     baseVector: baseVector.clone(),
-    replaced: replaced.clone(),
+    formerStamps: formerStamps.clone(),
     retired: [...retired],
     resume: resume === null ? null : { received: resume.received.clone(), target: resume.target.clone() },
     store: store === null ? null : { ...store },

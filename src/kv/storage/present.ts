@@ -1,6 +1,6 @@
 import { compareKeys, compareKeysDescending } from '../../base/ids.js';
-import { isEmpty } from '../core/log/key-history.js';
-import type { Visit } from '../core/ports.js';
+import { isEmpty } from '../core/keys/key-history.js';
+import type { Visit } from '../core/ports/storage.js';
 import type { Layer } from './layers.js';
 import type { Entry, RecordFormat } from './record-format.js';
 import type { Table } from './table.js';

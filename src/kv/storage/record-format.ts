@@ -11,9 +11,9 @@ import {
   writeExtension,
   writeSummary,
 } from '../../base/summary-codec.js';
-import type { CompactionState, ReplicaState } from '../core/ports.js';
-import { VersionVector } from '../core/version-vector.js';
-import { type AcceptStamp, type Draft, type Write, withOperation } from '../core/write.js';
+import { VersionVector } from '../core/model/version-vector.js';
+import { type AcceptStamp, boundOf, type Draft, setBound, type Write, withOperation } from '../core/model/write.js';
+import type { CompactionState, ReplicaState } from '../core/ports/state.js';
 import type { EntryArena } from './entry-arena.js';
 
 /** The data that storage keeps for one key. */
@@ -72,7 +72,7 @@ const KIND_WORD_MAX = 255;
 /* Flags for the causality fields that follow. */
 const HAS_AFTER = 1;
 const HAS_OVER = 2;
-const REPLACED = 4;
+const VALUE_DROPPED = 4;
 const HAS_OVER_TOO = 8;
 const HAS_SUMMARY = 16;
 const HAS_EXTENSION = 32;
@@ -265,9 +265,9 @@ export class RecordFormat<Op> {
       writer.number(state.store.time);
       if (state.store.after !== null) writer.text(state.store.after);
     }
-    // Earlier versions stored the state of a rejoin here, and in the list after `replaced`.
+    // Earlier versions stored the state of a rejoin here, and in the list after `formerStamps`.
     writer.text('');
-    this.#writeVector(state.replaced);
+    this.#writeVector(state.formerStamps);
     this.#writeOrigins([]);
     // One is added, because 0 means that there is none.
     writer.number(state.delivered === undefined ? 0 : state.delivered + 1);
@@ -289,12 +289,12 @@ export class RecordFormat<Op> {
     const store = cursor === 0 ? null : { time: reader.number(), after: cursor === 1 ? null : reader.text() };
     reader.text();
     // Earlier versions end the state here, or after one of the next fields.
-    const replaced = reader.remaining > 0 ? this.#readVector(reader) : new VersionVector();
+    const formerStamps = reader.remaining > 0 ? this.#readVector(reader) : new VersionVector();
     if (reader.remaining > 0) this.#readOrigins(reader);
     const delivered = reader.remaining > 0 ? reader.number() - 1 : -1;
     const current = reader.remaining > 0 ? this.#readOrigins(reader) : null;
     const compaction = reader.remaining > 0 ? { compaction: compactionFrom(reader.uncachedText()) } : {};
-    const state = { baseTime, baseVector, replaced, retired, clock, resume, store, ...compaction };
+    const state = { baseTime, baseVector, formerStamps, retired, clock, resume, store, ...compaction };
     return { ...state, ...(delivered < 0 ? {} : { delivered }), ...(current === null ? {} : { current }) };
   }
 
@@ -303,18 +303,20 @@ export class RecordFormat<Op> {
     writer.time(write.acceptTime);
     writer.text(write.client);
     writer.time(write.clientTime);
-    const { after, over, overToo, spares, replaced, summary, date } = write;
+    const { over, overToo, spares, valueDropped, summary, date } = write;
+    const bound = boundOf(write);
     const hasOver = (over === undefined ? 0 : HAS_OVER) + (overToo === undefined ? 0 : HAS_OVER_TOO);
     const summarized = summary === undefined ? 0 : HAS_SUMMARY + (hasExtension(summary) ? HAS_EXTENSION : 0);
-    const times = (after === undefined ? 0 : HAS_AFTER) + (date === undefined ? 0 : HAS_DATE);
-    const knows = times + hasOver + (spares === undefined ? 0 : HAS_SPARES) + (replaced ? REPLACED : 0) + summarized;
+    const times = (bound === undefined ? 0 : HAS_AFTER) + (date === undefined ? 0 : HAS_DATE);
+    const knows =
+      times + hasOver + (spares === undefined ? 0 : HAS_SPARES) + (valueDropped ? VALUE_DROPPED : 0) + summarized;
     const marks = (write.resubmitted === true ? RESUBMITTED : 0) + (write.part === true ? PART : 0);
     writer.number(2 * this.#codec.kindOf(write.operation) + marks + (knows === 0 ? 0 : KNOWS));
     writer.bytes(this.#codec.bodyOf(write.operation));
     if (knows === 0) return;
     writer.number(knows);
     if (date !== undefined) writer.number(date);
-    if (after !== undefined) writer.number(write.acceptTime - after);
+    if (bound !== undefined) writer.number(write.acceptTime - bound);
     if (over !== undefined) this.#writeOver(writer, write.acceptTime, over);
     if (overToo !== undefined) writer.number(overToo.length);
     for (const stamp of overToo ?? []) this.#writeOver(writer, write.acceptTime, stamp);
@@ -333,11 +335,11 @@ export class RecordFormat<Op> {
     const { acceptTime } = write;
     const knows = reader.number();
     if ((knows & HAS_DATE) !== 0) write.date = reader.number();
-    if ((knows & HAS_AFTER) !== 0) write.after = acceptTime - reader.number();
+    if ((knows & HAS_AFTER) !== 0) setBound(write, write.client, acceptTime - reader.number());
     if ((knows & HAS_OVER) !== 0) write.over = this.#readOver(reader, acceptTime);
     if ((knows & HAS_OVER_TOO) !== 0) write.overToo = this.#readOverToo(reader, acceptTime);
     if ((knows & HAS_SPARES) !== 0) write.spares = acceptTime - reader.number();
-    if ((knows & REPLACED) !== 0) write.replaced = true;
+    if ((knows & VALUE_DROPPED) !== 0) write.valueDropped = true;
     if ((knows & HAS_SUMMARY) !== 0) write.summary = this.#readSummary(reader, (knows & HAS_EXTENSION) !== 0);
   }
 

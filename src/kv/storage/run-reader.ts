@@ -1,5 +1,5 @@
 import { compareKeys, type Origin } from '../../base/ids.js';
-import { compareRunPositions, minPosition, RUN_END, type RunPosition, type Write } from '../core/write.js';
+import { compareRunPositions, minPosition, RUN_END, type RunPosition, type Write } from '../core/model/write.js';
 import { IN_ENTRY, type Layers } from './layers.js';
 import type { RunWrites, Table } from './table.js';
 

@@ -56,8 +56,8 @@ export function findRemovals(recording: Recording, stamps: PossibleStamps, excus
       }
       const last = known.get(read.key);
       const isHeld = read.seen === null && last !== undefined && isFirm(last) && excuses.ofStale([last], read) === null;
-      const floor = (isHeld ? last : claimedAt(read))?.operation;
-      const operations = (floor && stamps.removalsOf(floor, momentOf(read))) ?? [];
+      const oldest = (isHeld ? last : claimedAt(read))?.operation;
+      const operations = (oldest && stamps.removalsOf(oldest, momentOf(read))) ?? [];
       const possible = operations.flatMap(({ stampedWrites }) => stampedWrites).sort(stamps.order);
       const [earliest] = possible;
       if (earliest !== undefined && possible.every(isFirm)) removals.set(read, { possible, earliest });

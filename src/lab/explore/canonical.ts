@@ -1,4 +1,4 @@
-import { VersionVector } from '../../kv/core/version-vector.js';
+import { VersionVector } from '../../kv/core/model/version-vector.js';
 
 /**
  * Returns a plain value, such as a message, as text, so that equal texts mean equal values. Vectors are sorted, since

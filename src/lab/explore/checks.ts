@@ -1,5 +1,5 @@
-import { VersionVector } from '../../kv/core/version-vector.js';
-import { type AcceptStamp, nameStamp } from '../../kv/core/write.js';
+import { VersionVector } from '../../kv/core/model/version-vector.js';
+import { type AcceptStamp, nameStamp } from '../../kv/core/model/write.js';
 import { type Accepted, effectiveStamp, type Ledger, lastEffective, order } from './ledger.js';
 import type { Facts } from './live-replica.js';
 
@@ -73,11 +73,11 @@ export function checkAnswer(
 ): string | null {
   const client = `${facts.origin} answered a client that had seen ${nameStamp(last)} of ${key}`;
   if (!facts.seen.covers(last.origin, last.acceptTime)) return `${client}, and does not claim it`;
-  const floor = effectiveStamp(ledger, last);
-  if (shown !== null) return order(shown, floor) < 0 ? `${client} with ${nameStamp(shown)}` : null;
+  const oldest = effectiveStamp(ledger, last);
+  if (shown !== null) return order(shown, oldest) < 0 ? `${client} with ${nameStamp(shown)}` : null;
   const integrated = ledger.filter((write) => isIntegrated(facts, write));
   const winner = lastEffective(integrated, key, yields);
-  return winner === null || !winner.isDelete || order(winner, floor) < 0 ? `${client} that it is absent` : null;
+  return winner === null || !winner.isDelete || order(winner, oldest) < 0 ? `${client} that it is absent` : null;
 }
 
 /** Checks convergence after all replicas have synced: equal vectors that cover every write, and equal values. */

@@ -1,8 +1,8 @@
 import type { ClientId } from '../../base/ids.js';
 import type { ReadRequest, WriteRequest } from '../../kv/core/messages/messages.js';
-import { type Guarantee, Session } from '../../kv/core/session.js';
-import { VersionVector } from '../../kv/core/version-vector.js';
-import type { AcceptStamp } from '../../kv/core/write.js';
+import { VersionVector } from '../../kv/core/model/version-vector.js';
+import type { AcceptStamp } from '../../kv/core/model/write.js';
+import { type Guarantee, Session } from '../../kv/core/sessions/session.js';
 import { type KvOperation, kvMachine } from '../../kv/machine/kv.js';
 import { canonical } from './canonical.js';
 import { Interner } from './interner.js';

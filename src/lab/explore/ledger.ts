@@ -1,6 +1,6 @@
 import type { ClientId } from '../../base/ids.js';
-import type { VersionVector } from '../../kv/core/version-vector.js';
-import { type AcceptStamp, nameStamp, type StampOrder, stampOrder } from '../../kv/core/write.js';
+import type { VersionVector } from '../../kv/core/model/version-vector.js';
+import { type AcceptStamp, nameStamp, type StampOrder, stampOrder } from '../../kv/core/model/write.js';
 import { canonical } from './canonical.js';
 import { Interner } from './interner.js';
 

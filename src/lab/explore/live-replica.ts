@@ -7,10 +7,11 @@ import type {
   ReadRequest,
   WriteRequest,
 } from '../../kv/core/messages/messages.js';
-import type { ReplicaStorage } from '../../kv/core/ports.js';
-import type { Replica, ReplicaConfig } from '../../kv/core/replica.js';
-import type { VersionVector } from '../../kv/core/version-vector.js';
-import type { AcceptStamp, Write } from '../../kv/core/write.js';
+import type { VersionVector } from '../../kv/core/model/version-vector.js';
+import type { AcceptStamp, Write } from '../../kv/core/model/write.js';
+import type { ReplicaStorage } from '../../kv/core/ports/storage.js';
+import type { ReplicaConfig } from '../../kv/core/replica/config.js';
+import type { Replica } from '../../kv/core/replica/replica.js';
 import { type KvOperation, kvMachine, kvOperationCodec } from '../../kv/machine/kv.js';
 import { MemoryStorage } from '../../kv/storage/memory.js';
 import { canonical } from './canonical.js';
@@ -28,7 +29,7 @@ export type Steps = Pick<
   | 'compact'
   | 'seen'
   | 'log'
-  | 'base'
+  | 'status'
   | 'fingerprint'
 >;
 
@@ -139,7 +140,7 @@ export class LiveReplica {
       origin: this.#origin,
       seen: this.#steps.seen(),
       log: [...this.#steps.log(null)],
-      base: this.#steps.base,
+      base: this.#steps.status.base,
       shown: new Map(shown),
     };
   }

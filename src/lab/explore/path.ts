@@ -1,4 +1,4 @@
-import { nameStamp } from '../../kv/core/write.js';
+import { nameStamp } from '../../kv/core/model/write.js';
 import { wordOf } from './actions.js';
 import { Expansion } from './expansion.js';
 import type { Facts } from './live-replica.js';

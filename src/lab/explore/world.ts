@@ -1,7 +1,7 @@
 import type { ReplicaId } from '../../base/ids.js';
 import { PROTOCOL_VERSION, type PullBatch, type PullRequest } from '../../kv/core/messages/messages.js';
-import { Replica } from '../../kv/core/replica.js';
-import type { Guarantee } from '../../kv/core/session.js';
+import { Replica } from '../../kv/core/replica/replica.js';
+import type { Guarantee } from '../../kv/core/sessions/session.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import { type FaultKind, REPLICAS_MAX } from './bounds.js';
 import { ClientStates, type Line } from './client-states.js';

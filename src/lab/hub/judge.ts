@@ -3,7 +3,7 @@ import { isRefused } from '../../base/outcome.js';
 import { isReservedKey } from '../../base/reserved-keys.js';
 import type { Row } from '../../hub/engine.js';
 import { isBehind, readStatus, type SiteStatus } from '../../hub/status.js';
-import { VersionVector } from '../../kv/core/version-vector.js';
+import { VersionVector } from '../../kv/core/model/version-vector.js';
 import { type Item, timesIn } from './items.js';
 import type { ModelEngine } from './model-engine.js';
 import { DELAY_MS_MAX, PACE, type Till } from './till.js';

@@ -1,7 +1,7 @@
 import { type Origin, originOf, type ReplicaId } from '../../base/ids.js';
 import { type Random, seededRandom } from '../../base/random.js';
 import { PROTOCOL_VERSION } from '../../kv/core/messages/messages.js';
-import { type AcceptStamp, stampOrder } from '../../kv/core/write.js';
+import { type AcceptStamp, stampOrder } from '../../kv/core/model/write.js';
 import type { Driver } from '../../kv/driver/driver.js';
 import { DEFAULT_SETTINGS } from '../../kv/driver/settings.js';
 import { type KvOperation, kvOperationCodec } from '../../kv/machine/kv.js';

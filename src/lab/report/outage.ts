@@ -1,5 +1,5 @@
 import type { Status } from '../../kv/core/messages/admin.js';
-import { VersionVector } from '../../kv/core/version-vector.js';
+import { VersionVector } from '../../kv/core/model/version-vector.js';
 import { Fleet, type FleetSpec } from './fleet.js';
 import { quantile } from './propagation.js';
 import { noObservations, Visitors, type VisitorsSpec } from './visitors.js';

@@ -1,6 +1,6 @@
 import type { ClientId } from '../../base/ids.js';
-import { Session } from '../../kv/core/session.js';
-import type { AcceptStamp } from '../../kv/core/write.js';
+import type { AcceptStamp } from '../../kv/core/model/write.js';
+import { Session } from '../../kv/core/sessions/session.js';
 import type { Driver } from '../../kv/driver/driver.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import { Fleet, type FleetSpec, Spread } from './fleet.js';

@@ -1,7 +1,7 @@
 import type { ClientId } from '../../base/ids.js';
 import type { Random } from '../../base/random.js';
-import { Session } from '../../kv/core/session.js';
-import type { AcceptStamp } from '../../kv/core/write.js';
+import type { AcceptStamp } from '../../kv/core/model/write.js';
+import { Session } from '../../kv/core/sessions/session.js';
 import type { Driver } from '../../kv/driver/driver.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import { Fleet, type FleetSpec, order } from './fleet.js';

@@ -1,7 +1,7 @@
 import { type ClientId, type Origin, originOf, type ReplicaId } from '../../base/ids.js';
 import { pickOf, type Random } from '../../base/random.js';
 import type { PullBatch, PullRequest } from '../../kv/core/messages/messages.js';
-import type { Write } from '../../kv/core/write.js';
+import type { Write } from '../../kv/core/model/write.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 
 /*

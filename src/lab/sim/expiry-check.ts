@@ -1,8 +1,8 @@
 import { CLOCK_ERROR_MS, LATEST_CLOCK_MS } from '../../base/limits.js';
-import { HYBRID_TICKS_PER_MS } from '../../kv/core/clock.js';
-import { droppedAt } from '../../kv/core/compaction/trail.js';
-import type { Replica } from '../../kv/core/replica.js';
-import { dateOf, type Write } from '../../kv/core/write.js';
+import { droppedAt } from '../../kv/core/keys/trail.js';
+import { dateOf, type Write } from '../../kv/core/model/write.js';
+import type { Replica } from '../../kv/core/replica/replica.js';
+import { HYBRID_TICKS_PER_MS } from '../../kv/core/time/clock.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import type { DurableStorage } from '../../kv/storage/durable.js';
 import { KnownClocks, type Told } from './known-clocks.js';
@@ -129,7 +129,7 @@ export class ExpiryCheck {
 
   #accepted(id: string, write: Write<KvOperation>, clocks: KnownClocks): void {
     const { operation, summary } = write;
-    if (summary !== undefined || write.replaced === true) return;
+    if (summary !== undefined || write.valueDropped === true) return;
     // An operation on a dropped value takes the date of its expiry.
     const isRaised = write.date !== undefined && write.date <= this.droppedUpTo;
     const most = isRaised ? Number.POSITIVE_INFINITY : clocks.errorMsMax;

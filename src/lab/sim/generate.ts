@@ -1,5 +1,5 @@
 import { pickOf, type Random, seededRandom } from '../../base/random.js';
-import { GUARANTEES, type Guarantee } from '../../kv/core/session.js';
+import { GUARANTEES, type Guarantee } from '../../kv/core/sessions/session.js';
 import { drawDeviceWorkload } from './device/workload.js';
 import { drawFaults } from './draw-faults.js';
 import {

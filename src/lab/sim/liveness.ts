@@ -83,7 +83,7 @@ function ageWrites({ scheduler }: World, { retryWindowMs, antiEntropyMs, compact
 }
 
 function hasUnclaimedWrites({ replica }: SimMachine): boolean {
-  return replica?.received.some((received) => !replica.seen().dominates(received)) ?? false;
+  return replica?.status.received.some((received) => !replica.seen().dominates(received)) ?? false;
 }
 
 /** Runs until the devices have sent their writes, and have the state on which the replicas agree. */
@@ -127,7 +127,7 @@ function roundsMax(world: World, { antiEntropyMs }: Plan): number {
 function transferMs({ machines, network }: World): number {
   let most = 0;
   for (const { replica, wallMs } of machines.values()) {
-    let bytes = (replica?.logSize ?? 0) * WRITE_BYTES;
+    let bytes = (replica?.status.logSize ?? 0) * WRITE_BYTES;
     for (const { key, value } of replica?.reader.entries(null, wallMs) ?? [])
       bytes += key.length + value.length + WRITE_BYTES;
     // The log also holds values that no key shows any more, such as the losers of conflicts.
@@ -143,8 +143,9 @@ function divergence(world: World): string | null {
   const machines = [...world.machines.values()];
   for (const machine of machines) {
     if (machine.replica === null) return `${machine.id} does not run`;
-    if (machine.replica.isBehind) return `${machine.id} takes over what it missed`;
-    if (machine.replica.copied !== null) return `${machine.id} is refused: ${machine.replica.copied}`;
+    if (machine.replica.status.isBehind) return `${machine.id} takes over what it missed`;
+    if (machine.replica.incarnation.copied !== null)
+      return `${machine.id} is refused: ${machine.replica.incarnation.copied}`;
   }
   // If all linked pairs are equal, so are all replicas.
   const pairs = machines.flatMap((a) => world.peersOf(a.id).map((b) => [a, b] as const));

@@ -1,6 +1,6 @@
 import { assert, type Refused } from '../../base/outcome.js';
 import type { Conflict, ConflictsFrom, ConflictsReply } from '../../kv/core/messages/conflict.js';
-import { VersionVector } from '../../kv/core/version-vector.js';
+import { VersionVector } from '../../kv/core/model/version-vector.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import type { StateEvent } from '../check/history.js';
 import { loggedOf, shownOf, stampOf, vectorOf } from './observe.js';
@@ -13,7 +13,7 @@ import { isDeviceKey } from './witness.js';
  */
 export function stateOf(machine: SimMachine, at: number, final: boolean, hasDevices: boolean): StateEvent | null {
   const { replica, wallMs } = machine;
-  if (replica === null || replica.isBehind || replica.isJoining || !machine.isSettled) return null;
+  if (replica === null || replica.status.isBehind || replica.status.isJoining || !machine.isSettled) return null;
   // The checks of devices judge their keys.
   const isShown = ({ key }: { readonly key: string }): boolean => !hasDevices || !isDeviceKey(key);
   const [seen, log] = [replica.seen(), [...replica.log(null)]];
@@ -37,9 +37,9 @@ export function stateOf(machine: SimMachine, at: number, final: boolean, hasDevi
     replica: machine.id,
     incarnation: machine.incarnation,
     seen: vectorOf(seen),
-    received: replica.received.map(vectorOf),
-    base: replica.base,
-    stable: replica.stable,
+    received: replica.status.received.map(vectorOf),
+    base: replica.status.base,
+    stable: replica.status.stable,
     log: log.filter(isShown).map((write) => loggedOf(write, replica.terms.clock)),
     store,
     asOf: machine.readingFor(0),

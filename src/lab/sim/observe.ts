@@ -1,9 +1,9 @@
 import { textOf } from '../../base/byte-codec.js';
 import { incarnationOf, type Origin, replicaIdOf } from '../../base/ids.js';
 import { assert } from '../../base/outcome.js';
-import { acceptTimeSpan, type ClockKind } from '../../kv/core/clock.js';
-import type { VersionVector } from '../../kv/core/version-vector.js';
-import type { AcceptStamp, Write } from '../../kv/core/write.js';
+import type { VersionVector } from '../../kv/core/model/version-vector.js';
+import type { AcceptStamp, Write } from '../../kv/core/model/write.js';
+import { acceptTimeSpan, type ClockKind } from '../../kv/core/time/clock.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import type { LoggedWrite, Stamp, Vector, WriteEvent } from '../check/history.js';
 
@@ -30,8 +30,8 @@ export function vectorOf(vector: VersionVector): Vector {
 }
 
 export function loggedOf(write: Write<KvOperation>, clock: ClockKind): LoggedWrite {
-  const { client, clientTime, key, operation, part, replaced, date } = write;
-  if (replaced === true) return { stamp: stampOf(write), client, clientTime, key, value: null, replaced };
+  const { client, clientTime, key, operation, part, valueDropped, date } = write;
+  if (valueDropped === true) return { stamp: stampOf(write), client, clientTime, key, value: null, replaced: true };
   const isPlain = operation.kind === 'put' && operation.ttlMs === undefined && operation.expires === undefined;
   if (isPlain && part !== true && date === undefined) {
     return { stamp: stampOf(write), client, clientTime, key, value: shownOf(operation.value) };

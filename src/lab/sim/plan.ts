@@ -1,5 +1,5 @@
-import type { Guarantee } from '../../kv/core/session.js';
-import type { TieBreak } from '../../kv/core/write.js';
+import type { TieBreak } from '../../kv/core/model/write.js';
+import type { Guarantee } from '../../kv/core/sessions/session.js';
 import type { Action } from './actions.js';
 
 /*

@@ -1,7 +1,14 @@
 import { BaristaError } from '../../base/errors.js';
 import { type Done, fail, succeed } from '../../base/outcome.js';
 import { type GroupCallName, type GroupService, isGroupCall, NO_GROUP } from '../../group/host/calls.js';
-import { type Answering, answerCall, Caller, type CallName, isBatch, type Submission } from '../../kv/core/calls.js';
+import {
+  type Answering,
+  answerCall,
+  Caller,
+  type CallName,
+  isBatch,
+  type Submission,
+} from '../../kv/core/messages/calls.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import { FRAME_BYTES_MAX } from '../../net/limits.js';
 import { BinaryWriter } from '../../net/thrift.js';

@@ -1,11 +1,11 @@
 import { incarnationOf, type Origin, originOf } from '../../base/ids.js';
 import { type Log, SILENT_LOG } from '../../base/log.js';
 import { succeed, unwrap } from '../../base/outcome.js';
-import { withAnswers } from '../../kv/core/calls.js';
-import type { CoreLimits } from '../../kv/core/limits.js';
+import { withAnswers } from '../../kv/core/messages/calls.js';
 import type { ClusterTerms } from '../../kv/core/messages/messages.js';
-import type { FlushedStorage } from '../../kv/core/ports.js';
-import { Replica } from '../../kv/core/replica.js';
+import type { CoreLimits } from '../../kv/core/model/limits.js';
+import type { FlushedStorage } from '../../kv/core/ports/storage.js';
+import { Replica } from '../../kv/core/replica/replica.js';
 import { Driver } from '../../kv/driver/driver.js';
 import type { DriverSettings } from '../../kv/driver/settings.js';
 import { type KvOperation, kvMachineWith } from '../../kv/machine/kv.js';

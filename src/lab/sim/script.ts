@@ -1,7 +1,7 @@
 import { checkId } from '../../base/checks.js';
 import { BaristaError } from '../../base/errors.js';
 import { COMPACT_PERIOD_MS, RETRY_WINDOW_MS_DEFAULT } from '../../base/limits.js';
-import { GUARANTEES } from '../../kv/core/session.js';
+import { GUARANTEES } from '../../kv/core/sessions/session.js';
 import { ACTION, CLIENT, DISK_FAULT, MS, REPLICA } from './actions.js';
 import { DEVICE } from './device/actions.js';
 import { GROUP_ORDERS, type Plan, type PlannedAction } from './plan.js';

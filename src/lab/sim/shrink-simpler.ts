@@ -1,4 +1,4 @@
-import type { Guarantee } from '../../kv/core/session.js';
+import type { Guarantee } from '../../kv/core/sessions/session.js';
 import type { Action, NetworkConditions } from './actions.js';
 import type { Plan, PlannedClient } from './plan.js';
 

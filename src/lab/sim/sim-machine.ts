@@ -8,12 +8,13 @@ import type { Random } from '../../base/random.js';
 import type { StateMachine } from '../../base/state-machine.js';
 import type { GroupStatus } from '../../group/host/calls.js';
 import type { ServedGroup } from '../../group/host/served-group.js';
-import { withAnswers } from '../../kv/core/calls.js';
-import { acceptTimeSpan } from '../../kv/core/clock.js';
+import { withAnswers } from '../../kv/core/messages/calls.js';
 import type { ClusterTerms, PullBatch, PullRequest, ReadRequest } from '../../kv/core/messages/messages.js';
-import type { StoredLinks } from '../../kv/core/ports.js';
-import { Replica, type ReplicaConfig } from '../../kv/core/replica.js';
-import type { VersionVector } from '../../kv/core/version-vector.js';
+import type { VersionVector } from '../../kv/core/model/version-vector.js';
+import type { StoredLinks } from '../../kv/core/ports/connections.js';
+import type { ReplicaConfig } from '../../kv/core/replica/config.js';
+import { Replica } from '../../kv/core/replica/replica.js';
+import { acceptTimeSpan } from '../../kv/core/time/clock.js';
 import { Driver } from '../../kv/driver/driver.js';
 import { LinkKeeper, type Peer } from '../../kv/driver/link-keeper.js';
 import { StallWatch } from '../../kv/driver/loop/flush-gate.js';
@@ -641,7 +642,7 @@ export class SimMachine {
   #claimsNow({ asOf: known = 0 }: Pick<ReadRequest, 'asOf'>): Claims {
     const replica = this.#replica;
     const asOf = this.readingFor(known);
-    if (replica === null || replica.isBehind) return { seen: null, asOf };
+    if (replica === null || replica.status.isBehind) return { seen: null, asOf };
     const seen = replica.seen();
     if (this.#shown === null || !this.#shown.seen.equals(seen)) this.#shown = { seen, vector: vectorOf(seen) };
     return { seen: this.#shown.vector, asOf };
@@ -714,5 +715,5 @@ export class SimMachine {
 
 /** Returns the state that a falsified batch could change beyond its own transfer. */
 function stateOf(replica: Core): string {
-  return `${replica.seen()} base ${replica.base} writes ${replica.logSize} retired ${replica.membership.retired}`;
+  return `${replica.seen()} base ${replica.status.base} writes ${replica.status.logSize} retired ${replica.membership.retired}`;
 }

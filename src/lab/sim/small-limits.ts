@@ -1,5 +1,5 @@
 import type { StorageLimits } from '../../disk/limits.js';
-import type { CoreLimits } from '../../kv/core/limits.js';
+import type { CoreLimits } from '../../kv/core/model/limits.js';
 import type { Plan } from './plan.js';
 
 /**
@@ -15,7 +15,7 @@ const SMALL_CORE: Partial<CoreLimits> = {
   pruningKeysMax: 3,
   lateWritesMin: 1,
   longWritesMin: 3,
-  markGap: 2,
+  savePointGap: 2,
   clientTimesMax: 1,
   longBytesMax: 3_000,
   foldedKeysMax: 2,

@@ -1,6 +1,6 @@
 import { BaristaError, messageOf } from '../../base/errors.js';
-import { acceptTimeSpan } from '../../kv/core/clock.js';
-import { CORE_LIMITS } from '../../kv/core/limits.js';
+import { CORE_LIMITS } from '../../kv/core/model/limits.js';
+import { acceptTimeSpan } from '../../kv/core/time/clock.js';
 import type { Procedures } from '../../kv/machine/procedures.js';
 import { HistoryChecker } from '../check/check.js';
 import type { Header, HistoryEvent } from '../check/history.js';

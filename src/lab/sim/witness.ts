@@ -1,15 +1,18 @@
 import { MARK_KEYS } from '../../base/device-id.js';
 import { isQuarantineId, type Origin, replicaIdOf } from '../../base/ids.js';
-import { branchOf } from '../../kv/core/membership/lineage.js';
-import type { Replica } from '../../kv/core/replica.js';
-import { VersionVector } from '../../kv/core/version-vector.js';
-import type { AcceptStamp, Write } from '../../kv/core/write.js';
+import { branchOf } from '../../kv/core/log/timelines.js';
+import { VersionVector } from '../../kv/core/model/version-vector.js';
+import type { AcceptStamp, Write } from '../../kv/core/model/write.js';
+import type { Replica } from '../../kv/core/replica/replica.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import type { DurableStorage } from '../../kv/storage/durable.js';
 import type { AcceptEvent, LoggedWrite, Vector } from '../check/history.js';
 import { DEVICE_KEYS } from './device/actions.js';
 import { loggedOf, stampOf, vectorOf } from './observe.js';
 import type { Recorder } from './recorder.js';
+
+/** A replica is audited after this many steps of compaction. An audit reads every key. */
+const AUDIT_STEPS = 8;
 
 type Core = Replica<KvOperation, Uint8Array>;
 type Batch = readonly Write<KvOperation>[];
@@ -68,7 +71,7 @@ export class Witness {
     if (this.#isReverted) {
       this.#isReverted = false;
       this.release();
-      const last = stampOf({ origin: replica.origin, acceptTime: replica.lastOwn });
+      const last = stampOf({ origin: replica.origin, acceptTime: replica.status.lastOwn });
       recorder.history({ type: 'revert', at: recorder.now, last });
     }
     this.#forks = 0;
@@ -91,17 +94,19 @@ export class Witness {
       this.#recordForks(replica);
       return reply;
     };
+    let steps = 0;
     replica.compact = (...step) => {
       const before = replica.seen();
       const more = compact.apply(replica, step);
       this.#compacted(replica, before);
+      if (++steps % AUDIT_STEPS === 0) replica.audit();
       return more;
     };
     replica.leave = (now) => {
       const before = replica.seen();
       leave.call(replica, now);
       // The writes of a renamed branch keep their accept times, so they have not moved.
-      if (replica.forks.length === this.#forks) this.#left(replica, storage, before);
+      if (replica.status.forks.length === this.#forks) this.#left(replica, storage, before);
       else this.#recordForks(replica);
     };
   }
@@ -128,7 +133,7 @@ export class Witness {
     this.#hasChanged = true;
   }
 
-  #recordForks({ forks }: Core): void {
+  #recordForks({ status: { forks } }: Core): void {
     const { recorder } = this.#parts;
     for (const fork of forks.slice(this.#forks)) {
       const from = stampOf({ origin: fork.origin, acceptTime: fork.first });
@@ -140,8 +145,8 @@ export class Witness {
 
   #compacted(replica: Core, before: VersionVector): void {
     const { recorder } = this.#parts;
-    const { id, base, stable } = replica;
-    const [head, seen] = [{ at: recorder.now, replica: id }, replica.seen()];
+    const { base, stable } = replica.status;
+    const [head, seen] = [{ at: recorder.now, replica: replica.id }, replica.seen()];
     // No peer takes part in this step, so whatever the vector gains is the rest of an interrupted transfer.
     for (const [origin, acceptTime] of before.missing(seen)?.entries() ?? []) {
       this.#hasChanged = true;
@@ -178,9 +183,9 @@ function hasSurvived(
   replica: Core,
   storage: DurableStorage<KvOperation>,
 ): boolean {
-  const branches = replica.forks.filter((it) => it.origin === origin && it.first <= acceptTime).map(branchOf);
+  const branches = replica.status.forks.filter((it) => it.origin === origin && it.first <= acceptTime).map(branchOf);
   if ([origin, ...branches].some((it) => replica.seen().covers(it, acceptTime))) return true;
-  return storage.loadState()?.replaced.covers(origin, acceptTime) === true;
+  return storage.loadState()?.formerStamps.covers(origin, acceptTime) === true;
 }
 
 function writesOf(storage: DurableStorage<KvOperation>, origin: Origin, after: number): Batch {

@@ -213,7 +213,7 @@ export class World {
   /** Records the state of the replicas whose logs are no longer than `logSizeMax`. */
   observe(logSizeMax: number): void {
     for (const machine of this.machines.values()) {
-      if (machine.replica === null || machine.replica.logSize > logSizeMax) continue;
+      if (machine.replica === null || machine.replica.status.logSize > logSizeMax) continue;
       const state = stateOf(machine, this.scheduler.now, false, this.fleet !== null);
       if (state !== null) this.recorder.history(state);
     }
@@ -477,12 +477,12 @@ export class World {
   }
 
   #handleFenced(machine: SimMachine): void {
-    if (machine.replica?.copied == null || this.#fenced.has(machine)) return;
+    if (machine.replica?.incarnation.copied == null || this.#fenced.has(machine)) return;
     this.recorder.fault('condemned');
     this.#fenced.add(machine);
     this.#later(() => {
       this.#fenced.delete(machine);
-      if (machine.isRunning && machine.replica?.copied == null) return;
+      if (machine.isRunning && machine.replica?.incarnation.copied == null) return;
       this.end(machine, 'kill');
       this.#startNewIncarnation(machine);
     });

@@ -19,8 +19,8 @@ import type {
 } from '../../kv/core/messages/admin.js';
 import { type DigestReply, type DigestRequest, RANGES_MAX, type RangeDigest } from '../../kv/core/messages/digest.js';
 import type { Drift } from '../../kv/core/messages/messages.js';
-import type { Clocks } from '../../kv/core/time-of-day.js';
-import { marked, type Write } from '../../kv/core/write.js';
+import { marked, type Write } from '../../kv/core/model/write.js';
+import type { Clocks } from '../../kv/core/time/time-of-day.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import { malformed } from '../../net/field-error.js';
 import {
@@ -243,7 +243,7 @@ const logEntry: Codec<Write<KvOperation>> = structOf<Write<KvOperation>>('LogEnt
   .required(5, 'operation', operation, (write) => write.operation)
   .optional(6, 'resubmitted', bool, (write) => write.resubmitted ?? null)
   .optional(7, 'part', bool, (write) => write.part ?? null)
-  .optional(8, 'replaced', bool, (write) => write.replaced ?? null)
+  .optional(8, 'replaced', bool, (write) => write.valueDropped ?? null)
   .buildWith(
     { date: optional(9, time) },
     ({ origin, acceptTime }, client, clientTime, key, operation, resubmitted, part, replaced) => {
@@ -252,7 +252,7 @@ const logEntry: Codec<Write<KvOperation>> = structOf<Write<KvOperation>>('LogEnt
         resubmitted === true,
         part === true,
       );
-      return replaced === true ? { ...write, replaced } : write;
+      return replaced === true ? { ...write, valueDropped: true } : write;
     },
   );
 

@@ -1,4 +1,3 @@
-import { decodeStarts, encodeStarts, type Start } from '../../kv/core/membership/starts.js';
 import type {
   ClockSkip,
   Correction,
@@ -11,7 +10,8 @@ import type {
   RestampedRun,
   Restamping,
 } from '../../kv/core/messages/messages.js';
-import type { WallReport } from '../../kv/core/time-of-day.js';
+import { decodeStarts, encodeStarts, type Start } from '../../kv/core/model/starts.js';
+import type { WallReport } from '../../kv/core/time/time-of-day.js';
 import { malformed } from '../../net/field-error.js';
 import { bool, type Codec, list, nullable, optional, recordOf, required } from '../codec.js';
 import { bytes, origin, time, versionVector } from '../schema.js';

@@ -108,7 +108,7 @@ export const bundleEnd: Codec<BundleEnd> = recordOf<BundleEnd>('BundleEnd', {
   standing: required(2, standing),
   report: required(3, report),
   entries: required(4, time),
-  replaced: optional(5, versionVector),
+  formerStamps: optional(5, versionVector, 'replaced'),
   edition: optional(6, count),
   horizon: optional(7, horizon),
   corrections: optional(8, corrections),

@@ -12,21 +12,24 @@ import {
 } from '../../base/summary-codec.js';
 import {
   type AcceptStamp,
+  boundOf,
   type Causality,
+  type Draft,
   hasMetadata,
+  setBound,
   type Write,
   withCausality,
   withDate,
-} from '../../kv/core/write.js';
+} from '../../kv/core/model/write.js';
 import { type KvOperation, kvMachine } from '../../kv/machine/kv.js';
 import { malformed } from '../../net/field-error.js';
 
 /* Flags for the fields that follow for a write; see PackedWrites.known in barista.thrift. */
 const HAS_AFTER = 1;
 const HAS_OVER = 2;
-const REPLACED = 4;
+const VALUE_DROPPED = 4;
 const HAS_OVER_TOO = 8;
-const FLAGS_MAX = HAS_AFTER + HAS_OVER + REPLACED + HAS_OVER_TOO;
+const FLAGS_MAX = HAS_AFTER + HAS_OVER + VALUE_DROPPED + HAS_OVER_TOO;
 
 /** An operation that changes nothing, whatever the value. */
 const NOTHING: KvOperation = { kind: 'setRemove', member: '\u0000' };
@@ -37,7 +40,7 @@ const NOTHING: KvOperation = { kind: 'setRemove', member: '\u0000' };
  * resubmitted write may come after the write that overwrote it, so it must be sent as a no-op.
  */
 export function asSent(write: Write<KvOperation>): Write<KvOperation> {
-  return write.replaced === true && write.resubmitted === true ? { ...write, operation: NOTHING } : write;
+  return write.valueDropped === true && write.resubmitted === true ? { ...write, operation: NOTHING } : write;
 }
 
 /** Packs the causality of the writes: their knowledge of other writes to their keys. Null if none has any. */
@@ -198,10 +201,12 @@ class Packer {
   readonly bytes = new ByteWriter();
   readonly #origins = new Map<Origin, number>();
 
-  write({ acceptTime, after, over, overToo, replaced }: Write<unknown>): void {
+  write(write: Write<unknown>): void {
+    const { acceptTime, over, overToo, valueDropped } = write;
+    const bound = boundOf(write);
     const hasOver = (over === undefined ? 0 : HAS_OVER) + (overToo === undefined ? 0 : HAS_OVER_TOO);
-    this.bytes.number((after === undefined ? 0 : HAS_AFTER) + hasOver + (replaced ? REPLACED : 0));
-    if (after !== undefined) this.bytes.number(acceptTime - after);
+    this.bytes.number((bound === undefined ? 0 : HAS_AFTER) + hasOver + (valueDropped ? VALUE_DROPPED : 0));
+    if (bound !== undefined) this.bytes.number(acceptTime - bound);
     if (over !== undefined) this.#over(acceptTime, over);
     if (overToo === undefined) return;
     this.bytes.number(overToo.length);
@@ -238,8 +243,8 @@ export function withPackedKnowledge(
     index += reader.number();
     const write = known[index];
     if (write === undefined) throw malformed(`causality for write ${index}, but there are only ${known.length} writes`);
-    const knowledge = reader.knowledge(write.acceptTime);
-    const left = knowledge.replaced ? { ...write, operation: kvMachine.emptied(write.operation) } : write;
+    const knowledge = reader.knowledge(write);
+    const left = knowledge.valueDropped ? { ...write, operation: kvMachine.emptied(write.operation) } : write;
     known[index] = withCausality(left, knowledge);
   }
   return known;
@@ -253,15 +258,15 @@ class Reader {
     this.bytes = new ByteReader(bytes);
   }
 
-  knowledge(acceptTime: number): Causality {
+  knowledge({ acceptTime, client }: Write<unknown>): Causality {
     const flags = this.number();
     if (flags < 1 || flags > FLAGS_MAX) throw malformed(`invalid causality flags ${flags}`);
-    return {
-      ...((flags & HAS_AFTER) === 0 ? {} : { after: this.#timeBefore(acceptTime) }),
-      ...((flags & HAS_OVER) === 0 ? {} : { over: this.#over(acceptTime) }),
-      ...((flags & HAS_OVER_TOO) === 0 ? {} : { overToo: this.#overToo(acceptTime) }),
-      ...((flags & REPLACED) === 0 ? {} : { replaced: true }),
-    };
+    const known: Pick<Draft<never>, keyof Causality> = {};
+    if ((flags & HAS_AFTER) !== 0) setBound(known, client, this.#timeBefore(acceptTime));
+    if ((flags & HAS_OVER) !== 0) known.over = this.#over(acceptTime);
+    if ((flags & HAS_OVER_TOO) !== 0) known.overToo = this.#overToo(acceptTime);
+    if ((flags & VALUE_DROPPED) !== 0) known.valueDropped = true;
+    return known;
   }
 
   summary(): Summary {

@@ -2,7 +2,7 @@ import { isUtf8 } from 'node:buffer';
 import { checkId } from '../../base/checks.js';
 import { type ClientId, type Origin, originOf, type ReplicaId } from '../../base/ids.js';
 import { DEFAULT_LIMITS } from '../../base/limits.js';
-import { marked, type Write } from '../../kv/core/write.js';
+import { marked, type Write } from '../../kv/core/model/write.js';
 import { type KvOperation, kvOperationCodec } from '../../kv/machine/kv.js';
 import { FieldError, located, malformed } from '../../net/field-error.js';
 import { FRAME_BYTES_MAX, LIST_SIZE_MAX } from '../../net/limits.js';

@@ -3,7 +3,7 @@ import { checkId } from '../../base/checks.js';
 import { BaristaError } from '../../base/errors.js';
 import { type ClientId, incarnationOf, type Origin, replicaIdOf } from '../../base/ids.js';
 import { DEFAULT_LIMITS } from '../../base/limits.js';
-import type { Write } from '../../kv/core/write.js';
+import type { Write } from '../../kv/core/model/write.js';
 import { type KvOperation, kvMachine, kvOperationCodec } from '../../kv/machine/kv.js';
 import { FieldError, located, malformed } from '../../net/field-error.js';
 import { FRAME_BYTES_MAX, LIST_SIZE_MAX } from '../../net/limits.js';

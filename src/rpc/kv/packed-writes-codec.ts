@@ -1,5 +1,5 @@
 import { WireType } from '../../base/thrift-types.js';
-import type { Write } from '../../kv/core/write.js';
+import type { Write } from '../../kv/core/model/write.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import { deflated, inflated } from '../../net/compression.js';
 import { type Codec, enumeration, structOf } from '../codec.js';

@@ -1,5 +1,4 @@
 import type { Origin } from '../../base/ids.js';
-import type { ClockKind } from '../../kv/core/clock.js';
 import type {
   Attestation,
   ClusterTerms,
@@ -16,7 +15,8 @@ import type {
   UpdateNotice,
 } from '../../kv/core/messages/messages.js';
 import type { Survey, SurveyAnswer } from '../../kv/core/messages/survey.js';
-import type { TieBreak } from '../../kv/core/write.js';
+import type { TieBreak } from '../../kv/core/model/write.js';
+import type { ClockKind } from '../../kv/core/time/clock.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import { malformed } from '../../net/field-error.js';
 import { COLUMNS } from '../../net/origin-table.js';
@@ -162,10 +162,10 @@ export const pullRequest: Codec<PullRequest> = structOf<PullRequest>('PullReques
 
 export const standing: Codec<CompactionStatus> = structOf<CompactionStatus>('Standing')
   .required(1, 'base', time, (standing) => standing.base)
-  .required(2, 'floor', time, (standing) => standing.floor)
+  .required(2, 'floor', time, (standing) => standing.admitsAfter)
   .required(3, 'clock', time, (standing) => standing.clock)
   .required(4, 'members', count, (standing) => standing.members)
-  .build((base, floor, clock, members) => ({ base, floor, clock, members }));
+  .build((base, admitsAfter, clock, members) => ({ base, admitsAfter, clock, members }));
 
 export const storePage: Codec<SnapshotPage<KvOperation>> = structOf<SnapshotPage<KvOperation>>('StorePage')
   .required(1, 'time', time)
@@ -254,7 +254,7 @@ export const pullBatch: Codec<PullBatch<KvOperation>> = structOf<PullBatch<KvOpe
   .optional(9, 'report', report, (batch) => batch.report)
   .buildWith(
     {
-      replaced: optional(10, versionVector),
+      formerStamps: optional(10, versionVector, 'replaced'),
       edition: optional(11, count),
       number: optional(12, time),
       follows: optional(13, time),

@@ -3,9 +3,9 @@ import { baseIdOf, type Origin, type ReplicaId, replicaIdOf } from '../../base/i
 import { type Done, fail } from '../../base/outcome.js';
 import { isAuthority, type Principal } from '../../base/principal.js';
 import { printable } from '../../base/printable.js';
-import { type Answering, CALL_NAMES, type CallName, partsOf, type Submission } from '../../kv/core/calls.js';
 import type { LinkRequest, StabilizeRequest } from '../../kv/core/messages/admin.js';
 import type { BundleOffer, ImportBatch, ImportReply } from '../../kv/core/messages/bundle.js';
+import { type Answering, CALL_NAMES, type CallName, partsOf, type Submission } from '../../kv/core/messages/calls.js';
 import type { ScanRequest } from '../../kv/core/messages/read.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import { needsOf } from './needs.js';

@@ -8,7 +8,7 @@ import { AUTHORITY_NAME } from '../../base/principal.js';
 import { printable } from '../../base/printable.js';
 import type { WriteReply } from '../../kv/core/messages/messages.js';
 import type { ScanReply } from '../../kv/core/messages/read.js';
-import type { AcceptStamp } from '../../kv/core/write.js';
+import type { AcceptStamp } from '../../kv/core/model/write.js';
 import { authorityIn } from '../../net/tls/authority.js';
 import { loadCredentials } from '../../net/tls/credentials.js';
 import { type Issued, issue } from '../../net/tls/issue.js';

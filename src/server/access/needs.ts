@@ -1,7 +1,7 @@
 import type { GroupCallName, GroupCalls, ProposeRequest } from '../../group/host/calls.js';
 import type { Space } from '../../group/machine/group-codec.js';
 import type { NodeChange } from '../../group/machine/nodes.js';
-import { type CallName, partsOf, type RequestOf } from '../../kv/core/calls.js';
+import { type CallName, partsOf, type RequestOf } from '../../kv/core/messages/calls.js';
 import type { KeyRange } from '../../kv/core/messages/read.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import { covers, coversRange } from './prefixes.js';

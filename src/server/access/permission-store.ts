@@ -4,9 +4,9 @@ import type { Log } from '../../base/log.js';
 import type { Principal } from '../../base/principal.js';
 import { printable } from '../../base/printable.js';
 import type { Clock } from '../../base/time.js';
-import type { ReplicaStorage } from '../../kv/core/ports.js';
+import type { Write } from '../../kv/core/model/write.js';
+import type { ReplicaStorage } from '../../kv/core/ports/storage.js';
 import type { ReplicaRestrictions, SignedRecords, Trust } from '../../kv/core/restricted/trust.js';
-import type { Write } from '../../kv/core/write.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import { auditAuthorities, auditRecords, REISSUE_ADVICE } from './audit.js';
 import { currentRecords, needsReissue, type StoredRecord, storedRecord, subjectKey } from './current-records.js';
@@ -134,7 +134,7 @@ export class PermissionStore implements Trust<KvOperation> {
     return !covers(this.#prefixesOf(baseIdOf(replica)), '');
   }
 
-  limitsOf(replica: ReplicaId): ReplicaRestrictions | null {
+  restrictionsOf(replica: ReplicaId): ReplicaRestrictions | null {
     const name = baseIdOf(replica);
     const prefixes = this.#prefixesOf(name);
     if (covers(prefixes, '') || isWider(prefixes, this.#prefixesOf(this.self))) return null;

@@ -4,7 +4,7 @@ import { compareKeys } from '../../base/ids.js';
 import { type Done, fail, type Outcome, succeed } from '../../base/outcome.js';
 import { isAuthority } from '../../base/principal.js';
 import { isReservedKey, reservedPrefixOf } from '../../base/reserved-keys.js';
-import { type Answering, isBatch, withAnswers } from '../../kv/core/calls.js';
+import { type Answering, isBatch, withAnswers } from '../../kv/core/messages/calls.js';
 import type { BatchPart } from '../../kv/core/messages/messages.js';
 import type { ScanReply } from '../../kv/core/messages/read.js';
 import type { KvOperation } from '../../kv/machine/kv.js';

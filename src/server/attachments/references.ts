@@ -1,7 +1,7 @@
 import { referenceIn } from '../../attachments/reference.js';
 import { ARCHIVE_KEYS } from '../../base/limits.js';
 import type { AttachmentName } from '../../kv/core/messages/attachment.js';
-import type { ReplicaStorage } from '../../kv/core/ports.js';
+import type { ReplicaStorage } from '../../kv/core/ports/storage.js';
 import { type KvOperation, kvMachine } from '../../kv/machine/kv.js';
 import { SLICE_MS } from './limits.js';
 

@@ -5,11 +5,11 @@ import { isContent } from '../../attachments/reference.js';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
 import type { ReplicaId } from '../../base/ids.js';
 import { type Done, fail, succeed } from '../../base/outcome.js';
-import type { Answering, AttachmentCallName } from '../../kv/core/calls.js';
-import { Archive } from '../../kv/core/compaction/archive.js';
+import { Archive } from '../../kv/core/bases/archive.js';
 import type * as messages from '../../kv/core/messages/attachment.js';
-import type { FlushedStorage } from '../../kv/core/ports.js';
-import { VersionVector } from '../../kv/core/version-vector.js';
+import type { Answering, AttachmentCallName } from '../../kv/core/messages/calls.js';
+import { VersionVector } from '../../kv/core/model/version-vector.js';
+import type { FlushedStorage } from '../../kv/core/ports/storage.js';
 import type { Driver } from '../../kv/driver/driver.js';
 import { type KvOperation, kvMachine } from '../../kv/machine/kv.js';
 import { Collector } from './collector.js';
@@ -214,7 +214,9 @@ export class AttachmentService {
 function reachablePeers(driver: Driver): readonly ReachablePeer[] {
   return [...(driver.peers as Set<ReplicaId>)].flatMap((id) => {
     const link = driver.linkTo(id);
-    return link?.works === true ? [{ id, address: link.address, needsPushes: link.oneWay === 'out' }] : [];
+    return link?.contact.works === true
+      ? [{ id, address: link.address, needsPushes: link.contact.oneWay === 'out' }]
+      : [];
   });
 }
 

@@ -6,7 +6,7 @@ import { quoted } from '../../base/printable.js';
 import { type Bundle, readSection } from '../../client/bundle/bundle.js';
 import type { AttachmentName, ReadAttachmentRequest } from '../../kv/core/messages/attachment.js';
 import type { SectionChunk } from '../../kv/core/messages/bundle.js';
-import type { Write } from '../../kv/core/write.js';
+import type { Write } from '../../kv/core/model/write.js';
 import { type KvOperation, kvMachine } from '../../kv/machine/kv.js';
 import { type ContentStore, claimOf } from '../attachments/content-store.js';
 import { nameIn } from '../attachments/references.js';

@@ -10,7 +10,7 @@ import { type BundleWriteOptions, type CheckedBundle, exportBundleTo, readBundle
 import { finalPathOf, isStream } from '../../client/files/paths.js';
 import { syncDirectory } from '../../disk/node/directory.js';
 import { CATCHING_UP, STRANDED_AT, type Status } from '../../kv/core/messages/admin.js';
-import { VersionVector } from '../../kv/core/version-vector.js';
+import { VersionVector } from '../../kv/core/model/version-vector.js';
 import { monotonicMs } from '../../net/system.js';
 import type { ReplicaConnection } from '../../rpc/client.js';
 import { readAttachments } from './attachments.js';

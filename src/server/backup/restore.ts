@@ -13,7 +13,7 @@ import { describePath } from '../../client/files/paths.js';
 import { makeDirectory, syncDirectory } from '../../disk/node/directory.js';
 import { lockDirectory } from '../../disk/node/directory-lock.js';
 import type { PullBatch } from '../../kv/core/messages/messages.js';
-import type { PeerConnection } from '../../kv/core/ports.js';
+import type { PeerConnection } from '../../kv/core/ports/connections.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import { Procedures } from '../../kv/machine/procedures.js';
 import { systemClock } from '../../net/system.js';

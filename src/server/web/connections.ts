@@ -4,7 +4,7 @@ import { type Done, fail, succeed } from '../../base/outcome.js';
 import type { Channel } from '../../device/protocol/messages.js';
 import type { DeviceConnection } from '../../device/service/connection.js';
 import type { DeviceService } from '../../device/service/service.js';
-import type { Rewind } from '../../kv/core/claimed-state.js';
+import type { Rewind } from '../../kv/core/reads/claimed-state.js';
 import { ConnectionTable, type TableEntry } from '../../net/connection-table.js';
 import type { RequestHeaders } from './api.js';
 import type { Authenticate } from './authentication.js';

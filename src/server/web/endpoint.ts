@@ -7,7 +7,7 @@ import type { Clock, Timers } from '../../base/time.js';
 import { LocalRoute } from '../../client/session/local-route.js';
 import type { DeviceCounts } from '../../device/service/ports.js';
 import { DeviceService } from '../../device/service/service.js';
-import type { Answering } from '../../kv/core/calls.js';
+import type { Answering } from '../../kv/core/messages/calls.js';
 import type { Driver } from '../../kv/driver/driver.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import { offersWebSocket } from '../../net/upgrade.js';

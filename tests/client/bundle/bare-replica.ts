@@ -2,7 +2,7 @@ import { BaristaError } from '../../../src/base/errors.js';
 import { fail, succeed } from '../../../src/base/outcome.js';
 import type { BundleSource } from '../../../src/client/bundle/export.js';
 import { NOBODY } from '../../../src/kv/core/messages/bundle.js';
-import type { Replica } from '../../../src/kv/core/replica.js';
+import type { Replica } from '../../../src/kv/core/replica/replica.js';
 import type { KvOperation } from '../../../src/kv/machine/kv.js';
 
 /**

@@ -8,7 +8,7 @@ import { makeBlock, START } from '../../../src/client/bundle/format.js';
 import { importBundle, offerOf } from '../../../src/client/bundle/import.js';
 import type { ImportReply } from '../../../src/kv/core/messages/bundle.js';
 import type { PullBatch } from '../../../src/kv/core/messages/messages.js';
-import { VersionVector } from '../../../src/kv/core/version-vector.js';
+import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
 import type { KvOperation } from '../../../src/kv/machine/kv.js';
 import { bundleEnd, bundleHead, bundlePart, encoded } from '../../../src/rpc/kv/bundle-codec.js';
 import { type Node, TERMS, World } from '../../kv/driver/world.js';

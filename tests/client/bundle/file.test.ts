@@ -7,7 +7,7 @@ import type { Bundle } from '../../../src/client/bundle/bundle.js';
 import type { BundleSource, ExportResult } from '../../../src/client/bundle/export.js';
 import { exportBundleTo, importBundleFrom, inspectBundleIn } from '../../../src/client/bundle/file.js';
 import type { BundleTarget } from '../../../src/client/bundle/import.js';
-import { VersionVector } from '../../../src/kv/core/version-vector.js';
+import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
 import { World } from '../../kv/driver/world.js';
 import { made } from './memory.js';
 

@@ -7,7 +7,7 @@ import {
   exportBundle,
 } from '../../../src/client/bundle/export.js';
 import type { BundleBytes } from '../../../src/client/bundle/format.js';
-import { VersionVector } from '../../../src/kv/core/version-vector.js';
+import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
 
 /* Bundles in memory, made and read at once. */
 

@@ -5,7 +5,7 @@ import { afterAll, describe, expect, test } from 'vitest';
 import { promised, succeed } from '../../../src/base/outcome.js';
 import { seededRandom } from '../../../src/base/random.js';
 import { exportBundleTo, importBundleFrom, inspectBundleIn } from '../../../src/client/bundle/file.js';
-import { VersionVector } from '../../../src/kv/core/version-vector.js';
+import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
 import { World } from '../../kv/driver/world.js';
 import { isLong } from '../../support/length.js';
 

@@ -7,7 +7,7 @@ import { seededRandom } from '../../../src/base/random.js';
 import { exportBundleTo, importBundleFrom } from '../../../src/client/bundle/file.js';
 import { makeBlock, readBlock, START } from '../../../src/client/bundle/format.js';
 import { requiredSignatureOf } from '../../../src/client/bundle/signature.js';
-import { VersionVector } from '../../../src/kv/core/version-vector.js';
+import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
 import { issue } from '../../../src/net/tls/issue.js';
 import { loadSigner } from '../../../src/net/tls/signer.js';
 import { World } from '../../kv/driver/world.js';

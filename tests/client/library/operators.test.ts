@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { nameStamp } from '../../../src/kv/core/write.js';
+import { nameStamp } from '../../../src/kv/core/model/write.js';
 import {
   type Collection,
   type EmbeddedReplica,

@@ -8,7 +8,7 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 import { promised } from '../../../src/base/outcome.js';
 import { type Client, connect, type Watch } from '../../../src/client/library.js';
 import type { Status } from '../../../src/kv/core/messages/admin.js';
-import type { VersionVector } from '../../../src/kv/core/version-vector.js';
+import type { VersionVector } from '../../../src/kv/core/model/version-vector.js';
 import { ReplicaConnection } from '../../../src/rpc/client.js';
 import { CLI } from '../../support/barista.js';
 import { isLong } from '../../support/length.js';

@@ -5,7 +5,7 @@ import { Queries } from '../../../src/client/query/queries.js';
 import { json } from '../../../src/client/session/json-codec.js';
 import { LocalRoute } from '../../../src/client/session/local-route.js';
 import { openSession } from '../../../src/client/session/replica-session.js';
-import { withAnswers } from '../../../src/kv/core/calls.js';
+import { withAnswers } from '../../../src/kv/core/messages/calls.js';
 import { ReplicaSource } from '../../../src/server/query-source.js';
 import { World } from '../../device/world.js';
 import { isLong } from '../../support/length.js';

@@ -1,5 +1,5 @@
 import { compareIds } from '../../../src/base/ids.js';
-import type { Guarantee } from '../../../src/kv/core/session.js';
+import type { Guarantee } from '../../../src/kv/core/sessions/session.js';
 import type { HistoryEvent } from '../../../src/lab/check/history.js';
 import { type Circumstance, HOME } from './circumstances.js';
 import type { SessionCluster } from './cluster.js';

@@ -5,7 +5,7 @@ import { incarnationOf, replicaIdOf } from '../../../src/base/ids.js';
 import { promised } from '../../../src/base/outcome.js';
 import type { LogReply, Status, StoreReply } from '../../../src/kv/core/messages/admin.js';
 import type { ReadReply } from '../../../src/kv/core/messages/messages.js';
-import type { AcceptStamp, Write } from '../../../src/kv/core/write.js';
+import type { AcceptStamp, Write } from '../../../src/kv/core/model/write.js';
 import type { KvOperation } from '../../../src/kv/machine/kv.js';
 import type { LoggedWrite, StateEvent } from '../../../src/lab/check/history.js';
 import { readingSince, stampOf, ttlOf, vectorOf } from './recorded-client.js';
@@ -116,11 +116,12 @@ function logged({
   operation,
   resubmitted,
   part,
-  replaced,
+  valueDropped,
   ...stamp
 }: Write<KvOperation>): LoggedWrite {
   const named = { stamp: stampOf(stamp), client, clientTime, key };
-  if (replaced === true) return { ...named, value: null, replaced, ...(resubmitted === true ? { resubmitted } : {}) };
+  if (valueDropped === true)
+    return { ...named, value: null, replaced: true, ...(resubmitted === true ? { resubmitted } : {}) };
   return {
     ...named,
     value: operation.kind === 'put' ? text(operation.value) : null,

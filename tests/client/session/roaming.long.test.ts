@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { type Random, seededRandom } from '../../../src/base/random.js';
-import { GUARANTEES } from '../../../src/kv/core/session.js';
+import { GUARANTEES } from '../../../src/kv/core/sessions/session.js';
 import { checkHistory } from '../../../src/lab/check/check.js';
 import type { ReadEvent, WriteEvent } from '../../../src/lab/check/history.js';
 import { SessionCluster } from './cluster.js';

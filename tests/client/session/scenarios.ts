@@ -1,4 +1,4 @@
-import { DEFAULT_GUARANTEES, GUARANTEES, type Guarantee } from '../../../src/kv/core/session.js';
+import { DEFAULT_GUARANTEES, GUARANTEES, type Guarantee } from '../../../src/kv/core/sessions/session.js';
 import type { ReadEvent, WriteEvent } from '../../../src/lab/check/history.js';
 import type { RecordedClient } from './recorded-client.js';
 

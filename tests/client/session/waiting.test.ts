@@ -2,7 +2,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { succeed } from '../../../src/base/outcome.js';
 import { LocalRoute } from '../../../src/client/session/local-route.js';
 import { openSession } from '../../../src/client/session/replica-session.js';
-import { VersionVector } from '../../../src/kv/core/version-vector.js';
+import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
 import { openReplica } from '../../../src/server/library.js';
 
 test('a call that an embedded replica cannot serve yet lets its timers run', async () => {

@@ -93,7 +93,7 @@ describe('a merge that reads other keys', () => {
     for (let i = 41; i <= 120; i++) a.accept(add(1 + i), 0);
     expect(get(a, 'order')).toBe('absent');
     fold(a);
-    expect(a.logSize).toBe(80);
+    expect(a.status.logSize).toBe(80);
     expect(get(a, 'sum')).toBe('120');
   });
 

@@ -18,11 +18,11 @@ describe.each([
     sites.run([hub, shop]);
     if (isCompacted) for (const other of [hub, shop]) till.retire(other);
     if (isCompacted) sites.run([till]);
-    expect([hub.replica.logSize, till.replica.logSize === 0]).toEqual([0, isCompacted]);
+    expect([hub.replica.status.logSize, till.replica.status.logSize === 0]).toEqual([0, isCompacted]);
     sites.exchange(...all);
     const values = all.map((site) => site.get('k'));
     sites.run(all);
-    expect(all.map((site) => [site.get('k'), site.replica.logSize])).toEqual(values.map((value) => [value, 0]));
+    expect(all.map((site) => [site.get('k'), site.replica.status.logSize])).toEqual(values.map((value) => [value, 0]));
     return all;
   }
 
@@ -95,7 +95,7 @@ test('the counters of separately initialized clusters add up, however often they
     for (const [i, site] of all.entries()) site.write('sales', increment(10 ** i));
     for (const site of all) site.replica.setHorizon(1_000, site.now);
     for (const cluster of clusters) sites.run(cluster);
-    expect(all.map(({ replica }) => replica.logSize)).toEqual([0, 0, 0, 0]);
+    expect(all.map(({ replica }) => replica.status.logSize)).toEqual([0, 0, 0, 0]);
     sites.run(all);
     for (const site of all) expect([site.get('sales'), site.conflicts]).toEqual([`${round * 1_111}`, []]);
   }

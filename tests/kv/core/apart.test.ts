@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { ClientId } from '../../../src/base/ids.js';
-import { Session } from '../../../src/kv/core/session.js';
+import { Session } from '../../../src/kv/core/sessions/session.js';
 import { type KvOperation, kvMachine } from '../../../src/kv/machine/kv.js';
 import { fold, get, type Home, homeOf, introduce, meetUp, put, remove, settle, store } from './replicas.js';
 
@@ -38,7 +38,7 @@ test.each([0, 1])(
         settle(replicas(other), now);
       }
       for (const { replica } of group) fold(replica, now);
-      expect(first.replica.logSize).toBe(0);
+      expect(first.replica.status.logSize).toBe(0);
       meetUp(all, now);
       const stores = all.map(({ replica }) => store(replica));
       for (const it of stores) expect(it).toEqual(stores[0]);
@@ -65,7 +65,7 @@ test('a session that wrote at an isolated replica is served by all once that rep
     fold(replica, NOW + MINUTE);
     write('later', { kind: 'put', value }, NOW + MINUTE);
     write(own, { kind: 'increment', by: 3 }, NOW + MINUTE);
-    expect([replica.logSize, replica.base > 0]).toEqual([2, true]);
+    expect([replica.status.logSize, replica.status.base > 0]).toEqual([2, true]);
     return { session, own };
   });
   meetUp(homes, NOW + 2 * MINUTE);

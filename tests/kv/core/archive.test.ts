@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest';
 import { ARCHIVE_KEYS } from '../../../src/base/limits.js';
-import { Archive } from '../../../src/kv/core/compaction/archive.js';
-import type { CoreLimits } from '../../../src/kv/core/limits.js';
-import { VersionVector } from '../../../src/kv/core/version-vector.js';
-import { nameStamp } from '../../../src/kv/core/write.js';
+import { Archive } from '../../../src/kv/core/bases/archive.js';
+import type { CoreLimits } from '../../../src/kv/core/model/limits.js';
+import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
+import { nameStamp } from '../../../src/kv/core/model/write.js';
 import { kvMachine, kvOperationCodec } from '../../../src/kv/machine/kv.js';
 import { dismissal } from '../../../src/kv/machine/kv-conflicts.js';
 import { MemoryStorage } from '../../../src/kv/storage/memory.js';
@@ -27,7 +27,7 @@ describe('a conflict', () => {
     const added = new Site(sites, 'added');
     added.pull(a);
     for (const site of [a, b, added]) {
-      expect([site.replica.logSize, site.conflicts, store(site.replica)]).toEqual([
+      expect([site.replica.status.logSize, site.conflicts, store(site.replica)]).toEqual([
         0,
         ['k overwritten lost'],
         ['k=won'],
@@ -43,7 +43,7 @@ describe('a conflict', () => {
     sites.run([a, b], 29 * DAY);
     expect([a.conflicts, b.conflicts]).toEqual([['k overwritten lost'], ['k overwritten lost']]);
     sites.run([a, b], 2 * DAY);
-    expect([a.conflicts, b.conflicts, a.replica.counts]).toMatchObject([[], [], { keys: 1, conflicts: 0 }]);
+    expect([a.conflicts, b.conflicts, a.replica.status.counts]).toMatchObject([[], [], { keys: 1, conflicts: 0 }]);
   });
 
   test.each(['before', 'after'])('that is dismissed %s compaction is gone on every replica', (when) => {
@@ -65,7 +65,7 @@ describe('a conflict', () => {
     const { sites, a, b } = conflicting(['k1', 'k2', 'k3', 'k4'], limits, 'x'.repeat(10_000));
     sites.run([a, b]);
     expect(a.conflicts.map((line) => line.slice(0, 2))).toEqual(['k3', 'k4']);
-    expect(a.replica.counts).toEqual({ keys: 4, tombstones: 0, conflicts: 2, evicted: 2 });
+    expect(a.replica.status.counts).toEqual({ keys: 4, tombstones: 0, conflicts: 2, evicted: 2 });
   });
 
   test.each([
@@ -117,7 +117,7 @@ describe('tombstones', () => {
   test('stay within their limit, also after a restart', () => {
     const { hub } = deleted();
     hub.restart();
-    const { tombstones } = hub.replica.counts;
+    const { tombstones } = hub.replica.status.counts;
     expect(tombstones).toBeGreaterThanOrEqual(4);
     expect(tombstones).toBeLessThanOrEqual(8);
     // The other entries are one key, and the starts of one origin.
@@ -142,7 +142,7 @@ describe('tombstones', () => {
 test('a dropped tombstone counts as forgotten with the later operations that it stands for', () => {
   const archive = new Archive(new MemoryStorage(kvOperationCodec), kvMachine, {}, new VersionVector());
   const deleted = { origin: 'a#1', acceptTime: 5, client: 'c', clientTime: 1 };
-  const summary = { anchor: deleted, shares: [{ origin: 'b#1', acceptTime: 9 }], legacy: 0 };
+  const summary = { anchor: deleted, shares: [{ origin: 'b#1', acceptTime: 9 }], opaqueUpTo: 0 };
   archive.bury('k', { ...deleted, key: 'k', operation: DELETE, summary });
   while (archive.sweep(0, 10, 20));
   expect([archive.tombstones, `${archive.forgotten}`]).toEqual([0, 'a#1:5 b#1:9']);

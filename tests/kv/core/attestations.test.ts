@@ -27,9 +27,9 @@ describe("a member's attestation", () => {
     const outcome = b.integrate(a.id, request, serve(a, request), 0);
     expect(outcome).toMatchObject({ kind: 'integrated', more: true });
     b.compact(0);
-    expect([b.stable, b.base]).toEqual([0, 0]);
+    expect([b.status.stable, b.status.base]).toEqual([0, 0]);
     expect(tryPull(b, a)).toMatchObject({ kind: 'integrated' });
-    expect(b.logSize).toBe(12);
+    expect(b.status.logSize).toBe(12);
   });
 
   test('still binds the member after it is reopened', () => {
@@ -53,8 +53,8 @@ describe("a member's attestation", () => {
       tryPull(a, other);
     }
     a.compact(0);
-    expect([a.stable, a.base, a.logSize]).toEqual([0, 0, 11]);
+    expect([a.status.stable, a.status.base, a.status.logSize]).toEqual([0, 0, 11]);
     pull(b, a);
-    expect(b.logSize).toBe(11);
+    expect(b.status.logSize).toBe(11);
   });
 });

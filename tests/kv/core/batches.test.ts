@@ -4,8 +4,8 @@ import { BATCH_PARTS_MAX } from '../../../src/base/limits.js';
 import type { BatchPart, BatchRequest, PullBatch } from '../../../src/kv/core/messages/messages.js';
 import type { ScanRequest } from '../../../src/kv/core/messages/read.js';
 import { cursorBehind, START, type WatchCursor } from '../../../src/kv/core/messages/watch.js';
-import { VersionVector } from '../../../src/kv/core/version-vector.js';
-import type { Write } from '../../../src/kv/core/write.js';
+import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
+import type { Write } from '../../../src/kv/core/model/write.js';
 import { type KvOperation, kvOperationCodec } from '../../../src/kv/machine/kv.js';
 import { MemoryStorage } from '../../../src/kv/storage/memory.js';
 import {
@@ -212,7 +212,7 @@ describe('while a snapshot is being received', () => {
     settle(replicas);
     const late = replicaOf('late', { retryWindowMs: 0 });
     pullOne(late, a);
-    expect(late.isBehind).toBe(true);
+    expect(late.status.isBehind).toBe(true);
     expect([get(late, 'x'), together(late, 'x'), together(late, 'y')]).toEqual(['absent', '-', '-']);
     expect([together(late, 'x', 'y'), scanned(late)]).toEqual(['ERR_BEHIND', 'ERR_BEHIND']);
     expect(together(late, 'y', 'z')).toBe('ERR_BEHIND');
@@ -228,7 +228,7 @@ describe('while a snapshot is being received', () => {
     a.setHorizon(0, 0);
     fold(a);
     pullOne(away, a);
-    expect([away.isBehind, get(away, 'x'), together(away, 'x', 'y')]).toEqual([false, '0', '0 0']);
+    expect([away.status.isBehind, get(away, 'x'), together(away, 'x', 'y')]).toEqual([false, '0', '0 0']);
     pull(away, a);
     expect(together(away, 'x', 'y')).toBe('1 1');
   });
@@ -267,7 +267,7 @@ describe('a batch of an incarnation that has ended', () => {
     const { acceptTime } = reply.kind === 'accepted' ? reply.stamp : expect.fail(reply.kind);
     a.replica.accept(put('w', 2, 'y', '2', acceptTime), NOW);
     pull(c.replica, a.replica, LIMITS, NOW);
-    expect(c.replica.logSize).toBe(3);
+    expect(c.replica.status.logSize).toBe(3);
     a.replica.accept(put('z', 1, 'y', 'newer'), NOW);
     a.replica.retire(c.replica.id);
     fold(a.replica, LATER);
@@ -400,7 +400,7 @@ describe('a peer that sends invalid batches', () => {
       writes,
       seen: new VersionVector([[LIAR, seen]]),
       more: true,
-      standing: { base: 0, floor: 0, clock: 0, members: 2 },
+      standing: { base: 0, admitsAfter: 0, clock: 0, members: 2 },
       store: null,
       left: null,
       report: null,

@@ -49,12 +49,12 @@ beforeEach(() => {
   pull(behind, ahead, MANY);
   exchange([ahead, behind]);
   fold(ahead);
-  expect([ahead.logSize, behind.logSize]).toEqual([0, KEYS]);
+  expect([ahead.status.logSize, behind.status.logSize]).toEqual([0, KEYS]);
   for (let i = 0; i < 4; i++) ahead.accept(put('y', i + 1, `t${i}`, 'tail'), 0);
   late = homeOf('late', NO_WINDOW);
   step(ahead, MANY.writesMax);
   step(ahead, 2);
-  expect(late.replica.base).toBe(ahead.base);
+  expect(late.replica.status.base).toBe(ahead.status.base);
   late.replica.interrupted(ahead.id);
 });
 
@@ -65,7 +65,7 @@ for (const steps of [1, 2]) {
     const rest = serve(ahead, request);
     expect(rest.more).toBe(false);
     for (let i = 0; i < steps; i++) step(behind, 100);
-    expect(late.replica.base).toBe(ahead.base);
+    expect(late.replica.status.base).toBe(ahead.status.base);
     late.replica.integrate(ahead.id, request, rest, 0);
     expectAll();
   });

@@ -42,13 +42,13 @@ describe('compaction', () => {
     expect(log(a)).toEqual([]);
     expect(store(a)).toHaveLength(10);
     expect([store(b), store(c)]).toEqual([store(a), store(a)]);
-    expect(a.base).toBeGreaterThanOrEqual(5);
+    expect(a.status.base).toBeGreaterThanOrEqual(5);
   });
 
   test('waits while one member has never been heard from', () => {
     a.accept(put('x', 1, 'k', 'v'), 0);
     settle([a, b]);
-    expect([a.base, b.base, a.stable]).toEqual([0, 0, 0]);
+    expect([a.status.base, b.status.base, a.status.stable]).toEqual([0, 0, 0]);
     expect(sizes([a, b])).toEqual([1, 1]);
     expect(a.membership.waitsFor()).toContain(c.origin);
     // What it holds may also come by way of another.
@@ -81,10 +81,10 @@ describe('compaction', () => {
     exchange([a, d]);
     expect(a.seen().has(d.origin)).toBe(true);
     fold(a);
-    expect([a.logSize, a.stable]).toEqual([1, 0]);
+    expect([a.status.logSize, a.status.stable]).toEqual([1, 0]);
     // The others do not know of it yet, and its write follows everything that they have compacted.
     fold(b);
-    expect(b.logSize).toBe(0);
+    expect(b.status.logSize).toBe(0);
     d.accept(put('z', 1, 'k', 'late'), 0);
     settle([a, b, c, d]);
     expect([sizes([a, b, c, d]), get(b, 'k')]).toEqual([[0, 0, 0, 0], 'late']);
@@ -93,7 +93,7 @@ describe('compaction', () => {
   test('anywhere precedes the next write of any member', () => {
     a.accept(put('x', 1, 'k', 'v', 40), 0);
     settle([a, b, c]);
-    const highest = Math.max(a.base, b.base, c.base);
+    const highest = Math.max(a.status.base, b.status.base, c.status.base);
     expect(highest).toBeGreaterThanOrEqual(41);
     for (const [i, replica] of [a, b, c].entries()) {
       const reply = replica.accept(put('z', i + 1, 'k', 'late'), 0);
@@ -117,7 +117,7 @@ describe('compaction', () => {
     for (const replica of writers) {
       fold(replica);
       expect(store(replica)).toEqual(before);
-      expect(replica.logSize).toBe(0);
+      expect(replica.status.logSize).toBe(0);
     }
   });
 
@@ -126,7 +126,7 @@ describe('compaction', () => {
     alone.accept(put('x', 1, 'k', 'v'), 0);
     alone.accept(put('x', 2, 'l', 'w'), 0);
     fold(alone);
-    expect([alone.logSize, alone.base, alone.stable]).toEqual([0, 2, 2]);
+    expect([alone.status.logSize, alone.status.base, alone.status.stable]).toEqual([0, 2, 2]);
     expect(store(alone)).toEqual(['k=v', 'l=w']);
     const reply = alone.read({ key: 'k', needs: alone.seen() }, 0);
     expect(reply).toMatchObject({ kind: 'found', stamp: { origin: alone.origin, acceptTime: 1 } });
@@ -136,9 +136,9 @@ describe('compaction', () => {
     const home = homeOf('home', NO_WINDOW);
     home.replica.accept(put('x', 1, 'k', 'v'), 0);
     fold(home.replica);
-    const { base } = home.replica;
+    const { base } = home.replica.status;
     home.replica = openOver(home.storage, 'home', NO_WINDOW);
-    expect([home.replica.base, home.replica.logSize, store(home.replica)]).toEqual([base, 0, ['k=v']]);
+    expect([home.replica.status.base, home.replica.status.logSize, store(home.replica)]).toEqual([base, 0, ['k=v']]);
     expect(home.replica.accept(put('x', 2, 'k', 'w'), 0)).toMatchObject({ stamp: { acceptTime: base + 1 } });
   });
 });
@@ -149,12 +149,12 @@ describe('the retry window', () => {
     const [a, b] = replicas as [KvReplica, KvReplica];
     for (let i = 1; i <= 30; i++) a.accept(put('x', i, `k${i}`, 'v'), 0);
     settle(replicas);
-    expect(a.base).toBe(a.stable - 20);
-    expect(a.stable).toBeGreaterThanOrEqual(30);
+    expect(a.status.base).toBe(a.status.stable - 20);
+    expect(a.status.stable).toBeGreaterThanOrEqual(30);
     expect(log(a).map((line) => Number(line.split('@')[0]))).toEqual(
-      Array.from({ length: 30 }, (_, i) => i + 1).filter((time) => time > a.base),
+      Array.from({ length: 30 }, (_, i) => i + 1).filter((time) => time > a.status.base),
     );
-    expect(b.logSize).toBe(30 - b.base);
+    expect(b.status.logSize).toBe(30 - b.status.base);
   });
 
   test('is in milliseconds with a hybrid clock, and elapses without writes', () => {
@@ -180,12 +180,12 @@ describe('the retry window', () => {
     expect([get(a, 'k'), get(b, 'k')]).toEqual(['theirs', 'theirs']);
     // Only the first two are due, and the duplicate is younger than the base.
     a.accept(put('z', 1, 'l', 'clock', 22), 0);
-    for (let upTo = 0; upTo < 20 && a.base < 2; upTo++) {
+    for (let upTo = 0; upTo < 20 && a.status.base < 2; upTo++) {
       exchange(replicas, 0, 1);
       a.compact(0);
     }
-    expect(a.base).toBeGreaterThanOrEqual(2);
-    expect(a.base).toBeLessThan(6);
+    expect(a.status.base).toBeGreaterThanOrEqual(2);
+    expect(a.status.base).toBeLessThan(6);
     expect(get(a, 'k')).toBe('theirs');
     settle(replicas);
     expect([get(a, 'k'), get(b, 'k')]).toEqual(['theirs', 'theirs']);
@@ -217,7 +217,7 @@ describe('the retry window', () => {
     fold(alone);
     expect(alone.accept(put('x', 1, 'k', 'v'), 0)).toEqual(first);
     expect(alone.accept(put('x', 1, 'k', 'other'), 0)).toMatchObject({ code: 'ERR_CLIENT_TIME' });
-    expect(alone.logSize).toBe(0);
+    expect(alone.status.logSize).toBe(0);
   });
 });
 
@@ -230,10 +230,10 @@ describe('a tombstone', () => {
     a.accept(put('x', 1, 'k', 'v'), 0);
     a.accept(remove('y', 1, 'k'), 0);
     exchange(replicas);
-    expect(homes.map(({ replica }) => replica.counts.keys)).toEqual([1, 1]);
+    expect(homes.map(({ replica }) => replica.status.counts.keys)).toEqual([1, 1]);
     settle(replicas);
     for (const { storage, replica } of homes) {
-      expect([storage.base('k'), replica.counts]).toMatchObject([null, { keys: 0, tombstones: 1 }]);
+      expect([storage.base('k'), replica.status.counts]).toMatchObject([null, { keys: 0, tombstones: 1 }]);
     }
     expect(get(a, 'k')).toBe('absent');
   });
@@ -245,8 +245,8 @@ describe('a tombstone', () => {
     other.accept(put('y', 1, 'k', 'older'), 0);
     home.replica.accept(remove('x', 2, 'k'), 0);
     fold(home.replica);
-    expect(home.replica.counts).toMatchObject({ keys: 0, tombstones: 1 });
-    expect([get(home.replica, 'k'), home.replica.logSize]).toEqual(['absent', 0]);
+    expect(home.replica.status.counts).toMatchObject({ keys: 0, tombstones: 1 });
+    expect([get(home.replica, 'k'), home.replica.status.logSize]).toEqual(['absent', 0]);
     exchange([home.replica, other]);
     expect([store(home.replica), store(other)]).toEqual([[], []]);
   });

@@ -88,7 +88,7 @@ describe.each(['pruned', 'whole'])(
         conflictsOf(replica).map(({ lost, rule }) => `${lost.client} ${lost.stamp.acceptTime} ${rule}`);
       expect(replicas.map(listOf)).toEqual([expected, expected, expected]);
       for (const replica of replicas) fold(replica);
-      expect(replicas.map(({ logSize }) => logSize)).toEqual([0, 0, 0]);
+      expect(replicas.map(({ status }) => status.logSize)).toEqual([0, 0, 0]);
       expect(replicas.map(listOf)).toEqual([expected, expected, expected]);
     });
   },
@@ -101,7 +101,7 @@ test('the writes of a conflict stay in the log, and the later ones of their clie
   pull(a, b);
   for (let time = 2; time <= 100; time++) for (const client of ['ana', 'ben']) a.accept(put(client, time, 'k', 'v'), 0);
   expect(log(a)).toEqual(['1@a#1 k', '2@b#1 k', '199@a#1 k', '200@a#1 k']);
-  expect([...a.log(null)].map((write) => a.isEvidence(write))).toEqual([true, true, false, false]);
+  expect([...a.log(null)].map((write) => a.status.isEvidence(write))).toEqual([true, true, false, false]);
 });
 
 test('a peer prunes the updates of clients that take turns as their own replica does', () => {
@@ -110,7 +110,7 @@ test('a peer prunes the updates of clients that take turns as their own replica 
     a.accept(put(`client-${(time * time) % 23}`, time, 'k', 'v'), 0);
     if (time % 50 === 0) pull(b, a);
   }
-  expect([a.logSize, log(b), conflictsOf(b)]).toEqual([12, log(a), []]);
+  expect([a.status.logSize, log(b), conflictsOf(b)]).toEqual([12, log(a), []]);
 });
 
 test('a new replica knows that an overwritten write was concurrent, before it has met the replica of the winner', () => {

@@ -53,7 +53,7 @@ test('the conflicts in the log of an earlier release, or from before a crash, ar
 test('the names of the keys with conflicts are not counted as keys', () => {
   const { replica } = shop();
   fold(replica);
-  expect(replica.counts.keys).toBe(7_003);
+  expect(replica.status.counts.keys).toBe(7_003);
 });
 
 test('the operations at the end of a long history are judged without changing the earlier conflicts', () => {

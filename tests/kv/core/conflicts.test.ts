@@ -7,8 +7,8 @@ import {
   type ConflictsReply,
   cursorBehindLoser,
 } from '../../../src/kv/core/messages/conflict.js';
-import { VersionVector } from '../../../src/kv/core/version-vector.js';
-import type { AcceptStamp } from '../../../src/kv/core/write.js';
+import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
+import type { AcceptStamp } from '../../../src/kv/core/model/write.js';
 import type { KvOperation } from '../../../src/kv/machine/kv.js';
 import { onlyLong } from '../../support/length.js';
 import {
@@ -323,7 +323,7 @@ describe('conflicts read from a cursor', () => {
     a.accept(put('ana', 1, 'k', 'a'), 0);
     a.accept(put('ben', 1, 'k', 'b'), 0);
     settle([a, b]);
-    expect(a.logSize).toBe(0);
+    expect(a.status.logSize).toBe(0);
     expect(drain(a, on(begun)).told).toEqual([]);
     expect(drain(a, { kind: 'stamp', stamp: { origin: a.origin, acceptTime: 1 } }).told).toEqual([]);
     expect(drain(a, START).told).toEqual([]);

@@ -17,7 +17,7 @@ describe('a copied disk', () => {
     const [one, other] = first === 'copy' ? [copy, till] : [till, copy];
     sites.run([hub, one]);
     sites.run([hub, other]);
-    expect([hub.get('n'), other.get('n'), hub.replica.forks.length]).toEqual(['54321', '54321', 1]);
+    expect([hub.get('n'), other.get('n'), hub.replica.status.forks.length]).toEqual(['54321', '54321', 1]);
   });
 
   test('counts every increment once if both were restarted before they synced with a peer', () => {

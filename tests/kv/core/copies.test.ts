@@ -38,7 +38,7 @@ test('a replica sends the writes that a copy of it has hidden from its peer, and
   copy.accept(put('d', 1, 'of the copy', 'w'), NOW + 20);
   pull(hub.replica, copy, LIMITS, NOW + 20);
   expect(tryPull(till.replica, hub.replica, NOW + 30)).toMatchObject({ kind: 'refused', code: 'ERR_FORGED_STAMPS' });
-  expect(till.replica.copied).not.toBeNull();
+  expect(till.replica.incarnation.copied).not.toBeNull();
   till.replica.leave(NOW + 30);
   till.replica = openOver(till.storage, 'till', TERMS, { incarnation: 2, life: 2 });
   // The hub holds the later branch, which it renames when it hears of the fork.
@@ -62,7 +62,7 @@ test('a peer that claims part of an interrupted transfer does not make its sourc
   fold(hub.replica);
   expect(hub.replica.seen().get(till.replica.origin)).toBe(1);
   pull(hub.replica, till.replica);
-  expect([till.replica.copied, store(hub.replica)]).toEqual([null, ['k=v', 'l=w', 'm=v']]);
+  expect([till.replica.incarnation.copied, store(hub.replica)]).toEqual([null, ['k=v', 'l=w', 'm=v']]);
 });
 
 test('names for machines that share an id differ from it, and are valid ids', () => {

@@ -4,8 +4,8 @@ import type { ClientId } from '../../../src/base/ids.js';
 import { decodeToken, encodeToken } from '../../../src/client/session/token.js';
 import type { KeyRange } from '../../../src/kv/core/messages/read.js';
 import { START } from '../../../src/kv/core/messages/watch.js';
-import { GUARANTEES, type Guarantee, Session } from '../../../src/kv/core/session.js';
-import { VersionVector } from '../../../src/kv/core/version-vector.js';
+import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
+import { GUARANTEES, type Guarantee, Session } from '../../../src/kv/core/sessions/session.js';
 import type { KvOperation } from '../../../src/kv/machine/kv.js';
 import { searchLength } from '../../support/length.js';
 import { NOTHING_HEARD } from './replicas.js';
@@ -86,7 +86,7 @@ const REMOVALS: Record<string, [remove: (shop: Shop) => void, limits?: object]> 
       a.write('k', DELETE);
       compact();
       a.restart();
-      expect([a.replica.logSize, a.storage.base('k')]).toEqual([0, null]);
+      expect([a.replica.status.logSize, a.storage.base('k')]).toEqual([0, null]);
     },
   ],
   'a delete among more than a reply names': [

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { originOf, type ReplicaId } from '../../../src/base/ids.js';
 import type { DeferredPull, Integrated } from '../../../src/kv/core/messages/messages.js';
-import { VersionVector } from '../../../src/kv/core/version-vector.js';
+import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
 import { get, type KvReplica, LIMITS, log, put, replicaOf, serve, TERMS } from './replicas.js';
 import { DAY, HOUR, increment, lasting, MINUTE, Site, Sites, YEAR } from './sites.js';
 
@@ -22,7 +22,7 @@ function pullAt(now: number, to: KvReplica, from: KvReplica, limits = LIMITS): I
 
 /** The accept time of a new write. */
 function stampAt(now: number, replica: KvReplica, after = 0): number {
-  const reply = replica.accept(put('probe', replica.logSize + 1, 'probe', 'x', after), now);
+  const reply = replica.accept(put('probe', replica.status.logSize + 1, 'probe', 'x', after), now);
   if (reply.kind !== 'accepted') throw new Error(`not accepted: ${JSON.stringify(reply)}`);
   return reply.stamp.acceptTime;
 }

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { withoutTrail } from '../../../src/kv/core/compaction/trail.js';
+import { withoutTrail } from '../../../src/kv/core/keys/trail.js';
 import { append, DAY, increment, put, putIfAbsent, Site, Sites, setAdd, setRemove } from './sites.js';
 
 /* A peer of edition 3 relays no starts, and compacts without trails. */
@@ -52,7 +52,7 @@ test('writes that such a peer relays may be of runs that it has not named', () =
   till.write('sold', increment(100));
   const all = [office, fresh, till, hub];
   sites.run(all);
-  for (const site of all) expect([site.get('sold'), site.replica.forks]).toEqual(['111', []]);
+  for (const site of all) expect([site.get('sold'), site.replica.status.forks]).toEqual(['111', []]);
 });
 
 test('a replica that had merged half of a batch before its upgrade does not show that half', () => {

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
-import { buildBase } from '../../../src/kv/core/compaction/bases.js';
-import { exactReplay } from '../../../src/kv/core/compaction/exact-replay.js';
-import { Session } from '../../../src/kv/core/session.js';
-import { VersionVector } from '../../../src/kv/core/version-vector.js';
+import { buildBase } from '../../../src/kv/core/bases/bases.js';
+import { exactReplay } from '../../../src/kv/core/bases/exact-replay.js';
+import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
+import { Session } from '../../../src/kv/core/sessions/session.js';
 import { restamp, skip } from './earlier-repairs.js';
 import { append, DAY, DELETE, HOUR, increment, lasting, MINUTE, put, Site, Sites, YEAR } from './sites.js';
 
@@ -51,7 +51,7 @@ describe('a member that holds writes which their replica has restamped', () => {
     b.pull(a);
     b.replica.setHorizon(HOUR, b.now);
     sites.run([b], 2 * HOUR);
-    expect(b.replica.logSize).toBe(0);
+    expect(b.replica.status.logSize).toBe(0);
   }
 
   test('moves a compacted one by its own shift, if the error of the clock had grown', () => {
@@ -173,7 +173,7 @@ describe('a disk that went back to before its correction, and was corrected agai
       office.write('price', put('new'));
       office.write('card', DELETE);
       settle(sites, [office, till]);
-      expect(office.replica.logSize).toBe(0);
+      expect(office.replica.status.logSize).toBe(0);
     });
     settle(sites, [office, till]);
     for (const site of [office, till])
@@ -183,7 +183,7 @@ describe('a disk that went back to before its correction, and was corrected agai
   test('keeps the second copies until all of the first have arrived', () => {
     const { office, till } = reverted(({ sites, office, till }) => sites.exchange(office, till));
     for (let i = 0; i < 3; i++) till.pullSome(office, 1);
-    expect(till.replica.corrections).toHaveLength(2);
+    expect(till.replica.status.corrections).toHaveLength(2);
     expect(['sold', 'price', 'card'].map((key) => till.get(key))).toEqual(['5', 'old', 'valid']);
   });
 

@@ -1,6 +1,6 @@
+import { dropWrites, freshOrigin, restamped } from '../../../src/kv/core/forks/moves.js';
 import { WriteLog } from '../../../src/kv/core/log/write-log.js';
-import { dropWrites, freshOrigin, restamped } from '../../../src/kv/core/membership/moves.js';
-import { type AcceptStamp, withOperation } from '../../../src/kv/core/write.js';
+import { type AcceptStamp, withOperation } from '../../../src/kv/core/model/write.js';
 import { MINUTE, type Site } from './sites.js';
 
 /* The two repairs of release 0.3.0, applied to the storage of a site whose clock is ahead. Both set that clock right. */
@@ -17,7 +17,7 @@ export function restamp(site: Site, grownMs = 0): void {
   const { origin, rules } = replica;
   const log = new WriteLog(storage, rules);
   const [by, upTo] = [skewMs * TICKS_PER_MS, replica.reading(site.now)];
-  const [at, starts, claimed] = [upTo - by, log.lineage.startsOf(origin), log.seen.get(origin)];
+  const [at, starts, claimed] = [upTo - by, log.timelines.startsOf(origin), log.seen.get(origin)];
   const after = starts.find(({ first }) => first > at)?.after ?? at;
   const least = log.first(origin, after).acceptTime - MINUTE * TICKS_PER_MS;
   const runs = starts
@@ -32,7 +32,7 @@ export function restamp(site: Site, grownMs = 0): void {
     log.insert(copy, storage.history(copy.key).filter((it) => rules.order(it, copy) < 0).length);
     log.raiseSeen(to, copy.acceptTime);
   }
-  log.replaced.raise(origin, claimed);
+  log.formerStamps.raise(origin, claimed);
   const state = storage.loadState();
   const shifts = grownMs === 0 ? undefined : [{ first: least, last: claimed, by }];
   const correction = {
@@ -46,12 +46,12 @@ export function restamp(site: Site, grownMs = 0): void {
   storage.saveState({
     ...state,
     clock: 0,
-    replaced: log.replaced,
+    formerStamps: log.formerStamps,
     retired: [...state.retired, origin, to],
     compaction: {
       ...state.compaction,
-      corrections: [...replica.corrections, correction],
-      lineage: log.lineage.state,
+      corrections: [...replica.status.corrections, correction],
+      lineage: log.timelines.state,
       records: log.archive.records,
       clocks: NO_CLOCKS,
     },

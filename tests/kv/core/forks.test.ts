@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { decodeStarts, divergence, encodeStarts } from '../../../src/kv/core/membership/starts.js';
-import { VersionVector } from '../../../src/kv/core/version-vector.js';
+import { decodeStarts, divergence, encodeStarts } from '../../../src/kv/core/model/starts.js';
+import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
 import { Feed } from '../../../src/kv/feed/feed.js';
 import { conflictsOf } from './replicas.js';
 import { DAY, DELETE, increment, MINUTE, put, Site, Sites } from './sites.js';
@@ -41,7 +41,7 @@ function expectAll(...sites) {
       'soup',
       'absent',
     ]);
-    expect([site.conflicts, site.replica.comparisons.repaired]).toEqual([[], 0]);
+    expect([site.conflicts, site.replica.status.comparisons.repaired]).toEqual([[], 0]);
   }
 }
 
@@ -145,7 +145,7 @@ test('a replica remembers a limited number of starts of each origin', () => {
   }
   sites.run([till, office]);
   const record = office.storage.base('\u0000barista-archive/still#1').summary.trail.bytes;
-  expect([office.get('n'), office.replica.forks, decodeStarts(record).length]).toEqual(['20', [], 4]);
+  expect([office.get('n'), office.replica.status.forks, decodeStarts(record).length]).toEqual(['20', [], 4]);
 });
 
 describe('two timelines', () => {
@@ -246,7 +246,7 @@ test('a retained conflict names its write under the origin of the renamed branch
   office.write('price', put('4'));
   b.write('price', put('5'));
   sites.run([office, b], 40 * DAY);
-  expect(b.replica.logSize).toBe(0);
+  expect(b.replica.status.logSize).toBe(0);
   // A replica counts its uptime when it compacts, and 40 days at once would expire the conflict.
   a.compact();
   sites.run([office, a, b]);

@@ -38,13 +38,13 @@ describe('a replica that knows of no other', () => {
     const a = founderOf('a');
     for (let i = 1; i <= 3; i++) a.accept(put('x', i, `k${i}`, 'v'), 0);
     fold(a);
-    expect([a.base, a.logSize]).toEqual([0, 3]);
+    expect([a.status.base, a.status.logSize]).toEqual([0, 3]);
     a.accept(put('x', 4, 'k4', 'v'), 0);
     fold(a);
-    expect([a.base > 0, a.logSize]).toEqual([true, 0]);
+    expect([a.status.base > 0, a.status.logSize]).toEqual([true, 0]);
     a.accept(put('x', 5, 'k5', 'v'), 0);
     fold(a);
-    expect(a.logSize).toBe(0);
+    expect(a.status.logSize).toBe(0);
     expect(store(a)).toHaveLength(5);
   });
 
@@ -73,15 +73,15 @@ describe('a replica with peers that it has never heard from', () => {
     const b = replicaOf('b', NO_WINDOW);
     a.accept(put('x', 1, 'k', 'v'), 0);
     fold(a);
-    expect([a.base, a.stable, a.membership.unmet]).toEqual([0, 0, ['b', 'hub.example:7070']]);
+    expect([a.status.base, a.status.stable, a.membership.unmet]).toEqual([0, 0, ['b', 'hub.example:7070']]);
     exchange([a, b]);
     for (const replica of [a, b]) fold(replica);
-    expect([a.base, b.base, a.stable, b.stable]).toEqual([0, 0, 0, 0]);
+    expect([a.status.base, b.status.base, a.status.stable, b.status.stable]).toEqual([0, 0, 0, 0]);
     expect([a.membership.unmet, b.membership.waitsFor()]).toEqual([['hub.example:7070'], [a.origin]]);
     // It turned out not to be a member.
     peers.delete('hub.example:7070');
     settle([a, b]);
-    expect([a.logSize, b.logSize, a.membership.unmet]).toEqual([0, 0, []]);
+    expect([a.status.logSize, b.status.logSize, a.membership.unmet]).toEqual([0, 0, []]);
   });
 
   test('promises nothing meanwhile, so that it can still accept much older writes', () => {
@@ -160,7 +160,7 @@ describe('a replica with peers that it has never heard from', () => {
     expect(a.membership.unmet).toEqual([]);
     a.accept(put('x', 2, 'l', 'v'), 0);
     fold(a);
-    expect(a.logSize).toBe(0);
+    expect(a.status.logSize).toBe(0);
   });
 
   test('keeps its incarnation and its writes if all members that knew it have ended', () => {

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { Session } from '../../../src/kv/core/session.js';
+import { Session } from '../../../src/kv/core/sessions/session.js';
 import { DAY, DELETE, increment, MINUTE, put, Site, Sites } from './sites.js';
 
 /* A sync that is interrupted for good leaves no claim to a missing write, and no half of a batch. */
@@ -52,7 +52,7 @@ describe('writes whose transfer was never completed', () => {
   test('are complete again once their replica returns', () => {
     const { sites, office, till, b, reader } = interrupted();
     sites.run([office, till, b]);
-    expect([office.replica.gaps, b.replica.gaps, b.get('basket')]).toEqual([[], [], 'tea,soup']);
+    expect([office.replica.status.gaps, b.replica.status.gaps, b.get('basket')]).toEqual([[], [], 'tea,soup']);
     expect(b.replica.read(reader.read('basket'), sites.now).kind).toBe('found');
   });
 });
@@ -91,7 +91,7 @@ describe('a snapshot transfer that is interrupted', () => {
     const { office, fresh } = cut(MOVE);
     fresh.restart();
     fresh.pull(office);
-    expect([fresh.get('cellar'), fresh.get('shelf'), fresh.replica.counts.keys]).toEqual(['70', '130', 2]);
+    expect([fresh.get('cellar'), fresh.get('shelf'), fresh.replica.status.counts.keys]).toEqual(['70', '130', 2]);
   });
 });
 
@@ -109,7 +109,7 @@ test('a put that its lost replica had pruned stays, although the snapshot has no
   sites.now += 10 * MINUTE;
   write('basket', 'tea,soup');
   till.compact();
-  expect(till.replica.logSize).toBe(1);
+  expect(till.replica.status.logSize).toBe(1);
   office.pullSome(till, 100);
   office.retire(till);
   for (let round = 0; round < 2; round++) sites.run([office]);

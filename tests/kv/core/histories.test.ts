@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import type { ClientId } from '../../../src/base/ids.js';
 import type { HistoryReply, HistoryRequest } from '../../../src/kv/core/messages/history.js';
-import { VersionVector } from '../../../src/kv/core/version-vector.js';
-import { nameStamp } from '../../../src/kv/core/write.js';
+import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
+import { nameStamp } from '../../../src/kv/core/model/write.js';
 import type { KvOperation } from '../../../src/kv/machine/kv.js';
 import {
   clusterOf,
@@ -118,7 +118,7 @@ describe('the history of a key', () => {
     a.accept(increment('ana', 2), 0);
     a.accept(increment('ben', 1), 0);
     settle([a, b]);
-    expect(a.logSize).toBe(0);
+    expect(a.status.logSize).toBe(0);
     const stamp = { origin: a.origin, acceptTime: 1 };
     const base = ask(a, { key: 'one' }).base;
     expect(base).toMatchObject({ stamp, client: 'ana', operation: { kind: 'put' }, fate: { kind: 'stands' } });

@@ -8,9 +8,9 @@ test('an absent member delays compaction for 30 days, and returns under its inca
   away.write('n', increment(1));
   a.write('n', increment(20));
   sites.run([a, b], 29 * DAY);
-  expect([a.replica.logSize, b.replica.logSize]).toEqual([1, 1]);
+  expect([a.replica.status.logSize, b.replica.status.logSize]).toEqual([1, 1]);
   sites.run([a, b], 3 * DAY);
-  expect([a.replica.logSize, b.replica.logSize]).toEqual([0, 0]);
+  expect([a.replica.status.logSize, b.replica.status.logSize]).toEqual([0, 0]);
   sites.run([a, b, away]);
   expect([a.get('n'), b.get('n'), away.get('n'), away.replica.origin]).toEqual(['21', '21', '21', 'away#1']);
 });
@@ -22,7 +22,7 @@ test('with the horizon "never" an append is applied at its place after years', (
   away.write('k', append('1'));
   a.write('k', append('2'));
   sites.run([a, b], 1_000 * DAY);
-  expect([a.replica.logSize, b.replica.logSize]).toEqual([1, 1]);
+  expect([a.replica.status.logSize, b.replica.status.logSize]).toEqual([1, 1]);
   sites.run([a, b, away]);
   for (const site of [a, b, away]) expect([site.get('k'), site.conflicts]).toEqual(['12', []]);
 });
@@ -34,7 +34,7 @@ test('the horizon that was set last reaches every member, and survives a restart
   b.replica.setHorizon(DAY, b.now + 1);
   sites.exchange(a, b);
   a.restart();
-  expect([a.replica.horizon.ms, b.replica.horizon.ms]).toEqual([DAY, DAY]);
+  expect([a.replica.status.horizon.ms, b.replica.status.horizon.ms]).toEqual([DAY, DAY]);
 });
 
 test('data of an earlier edition has no horizon, and a new member inherits that', () => {
@@ -45,9 +45,9 @@ test('data of an earlier edition has no horizon, and a new member inherits that'
   old.storage.saveState(earlier);
   old.restart();
   const added = new Site(sites, 'added');
-  expect(added.replica.horizon.ms).toBe(30 * DAY);
+  expect(added.replica.status.horizon.ms).toBe(30 * DAY);
   sites.exchange(old, added);
-  expect([old.replica.horizon.ms, added.replica.horizon.ms]).toEqual([null, null]);
+  expect([old.replica.status.horizon.ms, added.replica.status.horizon.ms]).toEqual([null, null]);
   expect(openOver(added.storage, 'added').horizon.ms).toBeNull();
 });
 
@@ -58,9 +58,9 @@ test('the horizon counts uptime, over restarts, and not the time for which a rep
   sites.run([a], 20 * DAY);
   a.restart(100 * DAY);
   sites.run([a]);
-  expect(a.replica.logSize).toBe(1);
+  expect(a.replica.status.logSize).toBe(1);
   sites.run([a], 12 * DAY);
-  expect(a.replica.logSize).toBe(0);
+  expect(a.replica.status.logSize).toBe(0);
 });
 
 test('a minority compacts increments and appends after the horizon, and they still merge exactly', () => {
@@ -75,7 +75,7 @@ test('a minority compacts increments and appends after the horizon, and they sti
     site.write('k', append(text));
   sites.run([away], 32 * DAY);
   sites.run([a, b], 32 * DAY);
-  expect([a.replica.logSize, away.replica.logSize]).toEqual([0, 0]);
+  expect([a.replica.status.logSize, away.replica.status.logSize]).toEqual([0, 0]);
   sites.run([a, b, away]);
   expect([away.get('n'), away.get('k'), a.get('k')]).toEqual(['2', 'xyz', 'xyz']);
 });
@@ -88,8 +88,8 @@ test('a write stays in the log for two retry windows after it arrived, however o
   sites.exchange(a, b);
   sites.now += 1_900;
   a.compact();
-  expect(a.replica.logSize).toBe(1);
+  expect(a.replica.status.logSize).toBe(1);
   sites.now += 300;
   a.compact();
-  expect(a.replica.logSize).toBe(0);
+  expect(a.replica.status.logSize).toBe(0);
 });

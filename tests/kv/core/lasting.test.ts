@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import type { ClientId } from '../../../src/base/ids.js';
 import type { WriteRequest } from '../../../src/kv/core/messages/messages.js';
-import { GUARANTEES, type Guarantee, Session } from '../../../src/kv/core/session.js';
-import { VersionVector } from '../../../src/kv/core/version-vector.js';
+import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
+import { GUARANTEES, type Guarantee, Session } from '../../../src/kv/core/sessions/session.js';
 import { checkOperation, type KvOperation } from '../../../src/kv/machine/kv.js';
 import {
   clusterOf,
@@ -125,7 +125,7 @@ describe('a value with a time to live', () => {
       // write.
       const after = first.kind === 'accepted' ? first.stamp.acceptTime : 0;
       a.accept(put('z', 1, 'k', 'new', after), 1_020);
-      expect([...a.log(null)].map(({ replaced }) => replaced)).toEqual([true, undefined]);
+      expect([...a.log(null)].map(({ valueDropped }) => valueDropped)).toEqual([true, undefined]);
       const asked = d.nextPull(a.id, { ...LIMITS, writesMax: 1 });
       expect(d.integrate(a.id, asked, serve(a, asked, 1_020), 1_020)).toMatchObject({ more: true });
       d.interrupted(a.id);
@@ -202,7 +202,7 @@ describe('an expired value', () => {
     a.accept(put('y', 1, 'other', '1'), 1_000);
     pull(b, a, undefined, 1_100);
     settle(cluster, 2_000);
-    expect([a.logSize, b.logSize, at(a, 2_000), a.hasToCompact(2_000)]).toEqual([0, 0, 'v', false]);
+    expect([a.status.logSize, b.status.logSize, at(a, 2_000), a.hasToCompact(2_000)]).toEqual([0, 0, 'v', false]);
     expect(a.hasToCompact(61_001)).toBe(true);
     settle(cluster, 62_000);
     for (const replica of cluster) {
@@ -217,7 +217,7 @@ describe('an expired value', () => {
     const [a, b] = cluster;
     a.accept(write('k', putFor(60_000, '7')), 1_000);
     settle(cluster, 2_000);
-    expect(a.logSize).toBe(0);
+    expect(a.status.logSize).toBe(0);
     fold(a, 100_000);
     b.accept(write('k', { kind: 'increment', by: 1 }), 50_000);
     pull(a, b, undefined, 55_000);
@@ -230,7 +230,7 @@ describe('an expired value', () => {
     a.accept(write('k', putFor(60_000, '7')), 1_000);
     b.accept(write('k', { kind: 'increment', by: 1 }), 1_500);
     settle(cluster, 2_000);
-    expect([a.logSize, at(a, 60_999), at(a, 61_000)]).toEqual([0, '8', 'absent']);
+    expect([a.status.logSize, at(a, 60_999), at(a, 61_000)]).toEqual([0, '8', 'absent']);
   });
 
   test('leaves a session no dependency on its expiry, which no write has as its stamp', () => {
@@ -243,7 +243,7 @@ describe('an expired value', () => {
     const session = new Session('reader' as ClientId);
     for (const replica of [a, b, a]) {
       const reply = replica.read(session.read('k'), 72_000);
-      expect([replica.logSize, reply]).toMatchObject([0, { kind: 'found', value: encoder.encode('1') }]);
+      expect([replica.status.logSize, reply]).toMatchObject([0, { kind: 'found', value: encoder.encode('1') }]);
       session.found('k', reply.stamp, undefined, reply.basis);
     }
   });
@@ -254,7 +254,7 @@ describe('an expired value', () => {
     fold(replica, 1_500);
     expect(storage.base('k')?.operation.kind).toBe('put');
     fold(replica, 3_000);
-    expect([storage.base('k'), replica.counts]).toMatchObject([null, { keys: 0, tombstones: 1 }]);
+    expect([storage.base('k'), replica.status.counts]).toMatchObject([null, { keys: 0, tombstones: 1 }]);
     expect(replica.hasToCompact(9_000)).toBe(false);
   });
 
@@ -264,7 +264,7 @@ describe('an expired value', () => {
     for (let i = 0; i < 3_000; i++) a.accept(write(`k${i}`, putFor(1_000)), 1_000);
     pull(b, a, undefined, 1_100);
     settle(cluster, 1_500);
-    expect(a.logSize).toBe(0);
+    expect(a.status.logSize).toBe(0);
     for (const to of cluster) for (const from of cluster) if (to !== from) settle([to, from], 9_000);
     expect([a.hasToCompact(9_000), b.hasToCompact(9_000)]).toEqual([false, false]);
     expect([store(a), store(b)]).toEqual([[], []]);

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { WriteLog } from '../../../src/kv/core/log/write-log.js';
-import { stampOrder } from '../../../src/kv/core/write.js';
+import { stampOrder } from '../../../src/kv/core/model/write.js';
 import { kvMachine, kvOperationCodec } from '../../../src/kv/machine/kv.js';
 import { MemoryStorage } from '../../../src/kv/storage/memory.js';
 

@@ -2,8 +2,8 @@ import { describe, expect, test } from 'vitest';
 import { type ClientId, type Origin, originOf, type ReplicaId } from '../../../src/base/ids.js';
 import { ORIGINS_MAX } from '../../../src/base/limits.js';
 import type { PullBatch } from '../../../src/kv/core/messages/messages.js';
-import { VersionVector } from '../../../src/kv/core/version-vector.js';
-import type { Write } from '../../../src/kv/core/write.js';
+import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
+import type { Write } from '../../../src/kv/core/model/write.js';
 import type { KvOperation } from '../../../src/kv/machine/kv.js';
 import { get, type KvReplica, LIMITS, log, put, replicaOf } from './replicas.js';
 
@@ -25,7 +25,7 @@ function answer(replica: KvReplica, parts: Partial<PullBatch<KvOperation>>): str
     writes: [],
     seen: new VersionVector(),
     more: false,
-    standing: { base: 0, floor: 0, clock: 0, members: 2 },
+    standing: { base: 0, admitsAfter: 0, clock: 0, members: 2 },
     store: null,
     left: null,
     report: null,

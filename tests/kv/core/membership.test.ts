@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { originOf, type ReplicaId } from '../../../src/base/ids.js';
 import type { PullRequest } from '../../../src/kv/core/messages/messages.js';
-import { VersionVector } from '../../../src/kv/core/version-vector.js';
+import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
 import {
   conflictsOf,
   exchange,
@@ -41,7 +41,7 @@ function foldedCluster(ids: readonly string[]): Home[] {
   replicas[0]?.accept(put('founder', 1, 'old', 'of the cluster'), NOW);
   exchange(replicas, NOW);
   settle(replicas, LATER);
-  expect(replicas.map(({ logSize }) => logSize)).toEqual(ids.map(() => 0));
+  expect(replicas.map(({ status }) => status.logSize)).toEqual(ids.map(() => 0));
   return homes;
 }
 
@@ -74,7 +74,7 @@ describe('a member that is retired', () => {
     // While time stands still, all attest the same clock, and nothing tells which of them is absent.
     for (const { replica } of [a, b]) tryPull(replica, c.replica, NOW + 1);
     settle([a.replica, b.replica], LATER);
-    expect([a.replica.logSize, a.replica.membership.waitsFor()]).toEqual([1, [c.replica.origin]]);
+    expect([a.replica.status.logSize, a.replica.membership.waitsFor()]).toEqual([1, [c.replica.origin]]);
     expect(a.replica.retire(c.replica.id)).toBeNull();
     const d = replicaOf('d', SHORT_WINDOW);
     settle([a.replica, b.replica], LATER);
@@ -82,7 +82,7 @@ describe('a member that is retired', () => {
     expect([a.replica, b.replica, d].map(({ membership }) => membership.retired)).toEqual([['c#1'], ['c#1'], ['c#1']]);
     // The new replica has taken the snapshot, which pauses compaction for a minute.
     settle([a.replica, b.replica, d], LATER + 60_000);
-    expect([a.replica, b.replica, d].map(({ logSize }) => logSize)).toEqual([0, 0, 0]);
+    expect([a.replica, b.replica, d].map(({ status }) => status.logSize)).toEqual([0, 0, 0]);
     expect(store(d)).toEqual(['k=w']);
   });
 
@@ -101,7 +101,7 @@ describe('a member that is retired', () => {
     if (news === null) throw new Error('there is news');
     expect(a.replica.refusalOf(news)).toMatchObject({ kind: 'refused', code: 'ERR_RETIRED' });
     expect(tryPull(a.replica, c.replica, LATER)).toMatchObject({ kind: 'integrated' });
-    expect(a.replica.members).not.toContain(c.replica.origin);
+    expect(a.replica.status.members).not.toContain(c.replica.origin);
     expect(get(a.replica, 'mine')).toBe('v');
   });
 
@@ -144,7 +144,7 @@ describe('a member that is retired', () => {
         expect(own.map((line) => line.split('@')[1]).sort()).toEqual(['c#1 k', 'c#1 other', 'c#1 own']);
         meetUp([a, b, c], LATER);
         expectEqual([a, b, c]);
-        expect([a.replica.logSize, store(b.replica)]).toEqual([0, ['other=3', 'own=2']]);
+        expect([a.replica.status.logSize, store(b.replica)]).toEqual([0, ['other=3', 'own=2']]);
       });
 
       test('keeps a write that one of the others had received', () => {
@@ -193,7 +193,7 @@ describe('a member that is retired', () => {
     const request = late.replica.nextPull(one.replica.id, LIMITS);
     late.replica.integrate(one.replica.id, request, serve(one.replica, request, LATER), LATER);
     late.replica.interrupted(one.replica.id);
-    expect([late.replica.base > 0, late.replica.seen().get(one.replica.origin)]).toEqual([true, 0]);
+    expect([late.replica.status.base > 0, late.replica.seen().get(one.replica.origin)]).toEqual([true, 0]);
     late.replica.accept(put('y', 1, 'l', 'w'), LATER);
     expect(late.replica.retire(one.replica.id)).toBeNull();
     meetUp([one, late], LATER);
@@ -202,11 +202,11 @@ describe('a member that is retired', () => {
   });
 
   test('reports that it has left, even if it is reopened before it has a new incarnation', () => {
-    expect(c.replica.hasLeft).toBe(false);
+    expect(c.replica.incarnation.hasLeft).toBe(false);
     c.replica.leave(0);
-    expect(c.replica.hasLeft).toBe(true);
-    expect(openOver(c.storage, 'c', SHORT_WINDOW).hasLeft).toBe(true);
-    expect(openOver(c.storage, 'c', SHORT_WINDOW, { incarnation: 2 }).hasLeft).toBe(false);
+    expect(c.replica.incarnation.hasLeft).toBe(true);
+    expect(openOver(c.storage, 'c', SHORT_WINDOW).incarnation.hasLeft).toBe(true);
+    expect(openOver(c.storage, 'c', SHORT_WINDOW, { incarnation: 2 }).incarnation.hasLeft).toBe(false);
   });
 });
 
@@ -220,7 +220,7 @@ describe('a replica that wrote alone', () => {
     expectEqual([a, b, loner]);
     expect([loner.replica.origin, a.replica.origin, b.replica.origin]).toEqual(['loner#1', 'a#1', 'b#1']);
     expect(store(a.replica)).toEqual(['old=of the loner', 'own1=v1', 'own2=v2', 'own3=v3', 'own4=v4', 'own5=v5']);
-    expect(a.replica.logSize).toBe(0);
+    expect(a.replica.status.logSize).toBe(0);
   });
 
   test('replicates its delete of a key to another replica that wrote alone', () => {
@@ -245,7 +245,7 @@ describe('a replica that wrote alone', () => {
       const loner = homeOf('loner', SHORT_WINDOW);
       for (let i = 1; i <= 3; i++) loner.replica.accept(put('y', i, `own${i}`, `v${i}`), NOW);
       fold(loner.replica, LATER + aheadMs);
-      expect(loner.replica.logSize).toBe(0);
+      expect(loner.replica.status.logSize).toBe(0);
       meetUp([a, b, loner], LATER);
       expect(store(a.replica)).toEqual(['old=of the cluster', 'own1=v1', 'own2=v2', 'own3=v3']);
       expectEqual([a, b, loner]);
@@ -271,7 +271,7 @@ describe('a replica that wrote alone', () => {
       y.replica.accept(put('q', 6, 'both', 'of y'), NOW);
       fold(x.replica, LATER);
       fold(y.replica, LATER + aheadMs);
-      expect([x.replica.logSize, y.replica.logSize]).toEqual([0, 0]);
+      expect([x.replica.status.logSize, y.replica.status.logSize]).toEqual([0, 0]);
       meetUp([x, y], LATER);
       expectEqual([x, y]);
       expect([x.replica.origin, y.replica.origin]).toEqual(['x#1', 'y#1']);
@@ -279,7 +279,7 @@ describe('a replica that wrote alone', () => {
         expect(conflictsOf(replica)).toMatchObject([{ key: 'both', lost: { client: 'q' } }]);
       const each = ['x', 'y'].flatMap((id) => [1, 2, 3].map((i) => `${id}${i}=v${i}`));
       expect(store(x.replica)).toEqual(['both=of x', ...each]);
-      expect(x.replica.logSize).toBe(0);
+      expect(x.replica.status.logSize).toBe(0);
     });
   }
 
@@ -331,7 +331,7 @@ describe('a newer incarnation', () => {
     // Only the newer one is waited for, and the writes of the older one remain.
     exchange([a.replica, young], LATER);
     settle([a.replica, young], 2 * LATER);
-    expect([a.replica.logSize, young.logSize]).toEqual([0, 0]);
+    expect([a.replica.status.logSize, young.status.logSize]).toEqual([0, 0]);
     expect([store(a.replica), store(young)]).toEqual([['k=w'], ['k=w']]);
   });
 });
@@ -377,7 +377,7 @@ describe('copy detection', () => {
     expect(get(older.replica, 'here')).toBe('v');
     const asks = a.nextPull(older.replica.id, LIMITS);
     expect(older.replica.serve(asks, 0)).toMatchObject({ kind: 'refused', code: 'ERR_FORGED_STAMPS' });
-    expect(older.replica.logSize).toBe(1);
+    expect(older.replica.status.logSize).toBe(1);
   });
 
   test('works in the replica itself even if the first revealing reply is lost', () => {

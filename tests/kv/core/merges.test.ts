@@ -86,12 +86,12 @@ describe('a merge', () => {
     for (let i = 8; i <= 20; i++) a.accept(put('x', i, 'other', ''), 0);
     settle([a, b]);
     settle([a, b]);
-    expect(a.base).toBeGreaterThan(7);
+    expect(a.status.base).toBeGreaterThan(7);
     expect(store(a)).toEqual(['even=vvvvvv', 'odd=vvvvv', 'one=v', 'other=']);
     const late = openOver(new MemoryStorage(kvOperationCodec), 'c', WINDOW);
     exchange([a, b, late]);
     expect(store(late)).toEqual(store(a));
-    expect(late.lacks).toEqual([]);
+    expect(late.status.lacks).toEqual([]);
   });
 });
 
@@ -111,8 +111,8 @@ describe('a replica without the procedure', () => {
   test('stores replicated writes that use it, and reports it as missing', () => {
     pull(b, a);
     expect(b.seen().equals(a.seen())).toBe(true);
-    expect(b.lacks).toEqual(['longest@1']);
-    expect(a.lacks).toEqual([]);
+    expect(b.status.lacks).toEqual(['longest@1']);
+    expect(a.status.lacks).toEqual([]);
   });
 
   test('refuses new writes that use it, and reads that depend on one', () => {
@@ -145,23 +145,23 @@ describe('a replica without the procedure', () => {
     for (let i = 5; i <= 20; i++) a.accept(put('x', i, 'later', `${i}`), 0);
     pull(c, b);
     expect(get(c, 'before')).toBe('1');
-    expect(c.lacks).toEqual(['longest@1']);
+    expect(c.status.lacks).toEqual(['longest@1']);
     exchange([a, b, c]);
     fold(b);
-    expect(b.base).toBe(2);
+    expect(b.status.base).toBe(2);
     fold(a);
-    expect(a.base).toBeGreaterThan(4);
+    expect(a.status.base).toBeGreaterThan(4);
     expect(sizes([b])[0]).toBeGreaterThan(sizes([a])[0] as number);
   });
 
   test('resumes normally once the procedure is registered', () => {
     for (const { give } of made) give();
-    expect(b.lacks).toEqual([]);
+    expect(b.status.lacks).toEqual([]);
     expect(get(b, 'k')).toBe('longer one');
     expect(b.accept(merge(['y', 1], 'k', 'longest@1', 'the longest of all'), 0)).toMatchObject({ kind: 'accepted' });
     settle([a, b, c]);
     settle([a, b, c]);
-    expect(Math.min(b.base, c.base)).toBeGreaterThanOrEqual(a.base);
+    expect(Math.min(b.status.base, c.status.base)).toBeGreaterThanOrEqual(a.status.base);
     for (const replica of [b, c]) expect(store(replica)).toEqual(store(a));
   });
 });

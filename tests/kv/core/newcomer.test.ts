@@ -30,7 +30,7 @@ test('a new replica that just wrote alone has compacted nothing, and every membe
   const newcomer = replicaOf('new', TERMS);
   newcomer.accept(put('y', 1, 'fresh', 'w'), LATER);
   fold(newcomer, LATER);
-  expect(newcomer.base).toBe(0);
+  expect(newcomer.status.base).toBe(0);
   for (let round = 0; round < 3; round++) {
     for (const [to, from] of [
       [a, newcomer],
@@ -50,13 +50,13 @@ test('a new replica joins at a restarted member while another is offline and eve
   introduce(members);
   for (const each of members) each.accept(put(each.id, 1, `of ${each.id}`, 'v'), 0);
   settle(members);
-  for (const each of members) expect([each.logSize, each.base > 0]).toEqual([0, true]);
+  for (const each of members) expect([each.status.logSize, each.status.base > 0]).toEqual([0, true]);
   // The member has forgotten what it heard from the others, and has nothing left to compact that would make it ask
   // them.
   a.replica = openOver(a.storage, 'a', NO_WINDOW, { life: 1 });
   const newcomer = replicaOf('new', NO_WINDOW);
   expect(tryPull(newcomer, a.replica)).toMatchObject({ kind: 'integrated' });
-  expect(newcomer.isBehind).toBe(false);
+  expect(newcomer.status.isBehind).toBe(false);
   expect(store(newcomer)).toEqual(['of a=v', 'of away=v', 'of b=v']);
 });
 

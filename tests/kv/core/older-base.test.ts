@@ -12,7 +12,7 @@ test('an older snapshot does not replace a newer one during a transfer', () => {
   }
   exchange(members);
   fold(ahead);
-  expect([ahead.base > behind.base, behind.base > 0]).toEqual([true, true]);
+  expect([ahead.status.base > behind.status.base, behind.status.base > 0]).toEqual([true, true]);
   for (let i = 0; i < 4; i++) ahead.accept(put('y', i + 1, `t${i}`, 'tail'), 0);
 
   const { replica: late } = homeOf('late', NO_WINDOW);
@@ -24,14 +24,14 @@ test('an older snapshot does not replace a newer one during a transfer', () => {
   };
   step(ahead, 100);
   step(ahead, 2);
-  expect(late.base).toBe(ahead.base);
+  expect(late.status.base).toBe(ahead.status.base);
   late.interrupted(ahead.id);
   // Both are asked to resume the interrupted transfer. The one that is behind cannot, and sends its own snapshot.
   const request = late.nextPull(ahead.id, LIMITS);
   const rest = serve(ahead, request);
   expect(rest.more).toBe(false);
   step(behind, 100);
-  expect(late.base).toBe(ahead.base);
+  expect(late.status.base).toBe(ahead.status.base);
   late.integrate(ahead.id, request, rest, 0);
   for (let steps = 0; step(ahead, 100); steps++) expect(steps).toBeLessThan(10);
   expect(late.seen().dominates(ahead.seen())).toBe(true);

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import type { ClientId } from '../../../src/base/ids.js';
 import type { WriteRequest } from '../../../src/kv/core/messages/messages.js';
 import { START, type WatchCursor } from '../../../src/kv/core/messages/watch.js';
-import { Session } from '../../../src/kv/core/session.js';
+import { Session } from '../../../src/kv/core/sessions/session.js';
 import { type KvOperation, kvMachine } from '../../../src/kv/machine/kv.js';
 import {
   clusterOf,

@@ -1,10 +1,10 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { type ClientId, originOf, type ReplicaId } from '../../../src/base/ids.js';
-import { foldHistory } from '../../../src/kv/core/log/key-history.js';
-import { outcomesOf } from '../../../src/kv/core/log/outcomes.js';
+import { foldHistory } from '../../../src/kv/core/keys/key-history.js';
+import { outcomesOf } from '../../../src/kv/core/keys/outcomes.js';
 import type { Fate, WriteName } from '../../../src/kv/core/messages/history.js';
-import { nameStamp, stampOrder, type Write } from '../../../src/kv/core/write.js';
+import { nameStamp, stampOrder, type Write } from '../../../src/kv/core/model/write.js';
 import { type KvOperation, kvMachine } from '../../../src/kv/machine/kv.js';
 
 type KvWrite = Write<KvOperation>;

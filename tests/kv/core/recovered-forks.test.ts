@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { VersionVector } from '../../../src/kv/core/version-vector.js';
+import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
 import { increment, put, Sites } from './sites.js';
 
 /* Writes that were recovered from a hub are in no vector. A replica on the other branch must still find the fork. */
@@ -10,7 +10,7 @@ const KEYS = ['sold', 'order/1', 'order/2'];
 function recover(to, from) {
   const [{ exchange, origin }, own] = [from.replica, to.replica.exchange];
   const states = KEYS.flatMap((key) => exchange.fold(key, exchange.claimedOn(key), 1_000) ?? []);
-  const timelines = new Map([[origin, exchange.lineage.timelineOf(origin)]]);
+  const timelines = new Map([[origin, exchange.timelines.timelineOf(origin)]]);
   own.expect(timelines);
   own.merge(states, from.replica.seen());
   own.publish(timelines, to.now);
@@ -35,7 +35,7 @@ test.each([
   b.pull(a);
 
   copy.pull(how === 'directly' ? a : b);
-  expect(copy.replica.forks).toHaveLength(1);
+  expect(copy.replica.status.forks).toHaveLength(1);
   sites.run([copy, a, b]);
   for (const site of [copy, a, b]) {
     expect(KEYS.map((key) => site.get(key))).toEqual(['16', 'tea', 'tea']);

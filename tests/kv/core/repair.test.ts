@@ -21,10 +21,10 @@ describe('the comparison of digests', () => {
     sites.now += 10_000;
     sites.exchange(a, b);
     a.replica.compact(a.now);
-    expect([a.replica.logSize, b.replica.logSize]).toEqual([0, 1]);
-    const { equal } = b.replica.comparisons;
+    expect([a.replica.status.logSize, b.replica.status.logSize]).toEqual([0, 1]);
+    const { equal } = b.replica.status.comparisons;
     compare();
-    expect(b.replica.comparisons).toEqual({ equal: equal + 40, repaired: 0 });
+    expect(b.replica.status.comparisons).toEqual({ equal: equal + 40, repaired: 0 });
   });
 
   test('restores a key that one replica has lost, and does not delete it on the other', () => {
@@ -33,7 +33,7 @@ describe('the comparison of digests', () => {
     b.restart();
     compare();
     expect([a.get('k33'), b.get('k33')]).toEqual(['33', '33']);
-    expect([a.replica.comparisons.repaired, b.replica.comparisons.repaired]).toEqual([0, 1]);
+    expect([a.replica.status.comparisons.repaired, b.replica.status.comparisons.repaired]).toEqual([0, 1]);
   });
 
   test('replaces an outdated base', () => {
@@ -72,7 +72,7 @@ describe('the comparison of digests', () => {
     sites.exchange(a, b, apart);
     expect([a, b, apart].map((site) => site.get('k'))).toEqual(Array(3).fill('first;second;'));
     sites.run([a, b, apart]);
-    expect([a.replica.logSize, a.get('k')]).toEqual([0, 'first;second;']);
+    expect([a.replica.status.logSize, a.get('k')]).toEqual([0, 'first;second;']);
   });
 
   test('restores a write that is missing from the log', () => {
@@ -82,6 +82,6 @@ describe('the comparison of digests', () => {
     b.storage.remove('k33', 0);
     b.restart();
     compare();
-    expect([a.get('k33'), b.get('k33'), b.replica.comparisons.repaired]).toEqual(['new', 'new', 1]);
+    expect([a.get('k33'), b.get('k33'), b.replica.status.comparisons.repaired]).toEqual(['new', 'new', 1]);
   });
 });

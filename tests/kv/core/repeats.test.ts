@@ -21,7 +21,7 @@ describe('a duplicate of a write that is compacted elsewhere', () => {
     a.accept(put('z', 1, 'late', 'w', 420), 0);
     exchange([a, b]);
     fold(a);
-    expect([a.base, b.base]).toEqual([expect.toSatisfy((base) => base > 1 && base < 150), 0]);
+    expect([a.status.base, b.status.base]).toEqual([expect.toSatisfy((base) => base > 1 && base < 150), 0]);
     expect(log(a)).not.toContain('150@b#1 k');
     expect(log(b)).toEqual(['1@a#1 k', '150@b#1 k', '151@b#1 other', '421@a#1 late']);
     newcomer = replicaOf('n', TERMS);
@@ -54,7 +54,7 @@ describe('a duplicate of a write that is compacted elsewhere', () => {
       more = outcome.kind === 'integrated' && outcome.more;
     }
     newcomer.interrupted(a.id);
-    expect(newcomer.base).toBe(a.base);
+    expect(newcomer.status.base).toBe(a.status.base);
     const request = newcomer.nextPull(b.id, LIMITS);
     expect(newcomer.integrate(b.id, request, serve(b, request), 0)).toMatchObject({ more: false });
     expect(log(newcomer)).not.toContain('150@b#1 k');

@@ -2,7 +2,7 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import { type Origin, originOf, type ReplicaId } from '../../../src/base/ids.js';
 import { TIME_MAX } from '../../../src/base/limits.js';
 import type { PullBatch, PullRequest, UpdateNotice } from '../../../src/kv/core/messages/messages.js';
-import { VersionVector } from '../../../src/kv/core/version-vector.js';
+import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
 import type { KvOperation } from '../../../src/kv/machine/kv.js';
 import { get, type KvReplica, LIMITS, log, pull, put, remove, replicaOf, serve, TERMS } from './replicas.js';
 
@@ -26,7 +26,7 @@ describe('a replica accepts writes', () => {
     a.accept(put('d', 1, 'k', 'y'), 0);
     expect(a.accept(put('c', 1, 'k', 'x'), 0)).toEqual(first);
     expect(get(a, 'k')).toBe('y');
-    expect(a.logSize).toBe(2);
+    expect(a.status.logSize).toBe(2);
   });
 
   test('a client time that a later write has overtaken is refused: its client lost its counter', () => {
@@ -48,7 +48,7 @@ describe('a replica accepts writes', () => {
     b.accept(put('c', 1, 'k', 'x'), 0);
     const request = { ...put('c', 2, 'l', 'y'), needs: b.seen() };
     expect(a.accept(request, 0)).toMatchObject({ kind: 'missing' });
-    expect(a.logSize).toBe(0);
+    expect(a.status.logSize).toBe(0);
     pull(a, b);
     expect(a.accept(request, 0)).toMatchObject({ kind: 'accepted', stamp: { acceptTime: 2 } });
   });
@@ -140,7 +140,7 @@ describe('anti-entropy', () => {
     expect(b.integrate(a.id, request, serve(a, request), 0)).toEqual({ kind: 'integrated', more: true, fresh: false });
     expect(b.seen().get(a.origin)).toBe(0);
     pull(c, b);
-    expect(c.logSize).toBe(0);
+    expect(c.status.logSize).toBe(0);
     pull(b, a);
     expect(b.seen().get(a.origin)).toBe(3);
   });
@@ -285,7 +285,7 @@ describe('a replica refuses', () => {
   ];
   test.each(batches)('%s', (_what, change, code) => {
     expect(b.integrate(a.id, request, { ...batch, ...change }, 0)).toMatchObject({ kind: 'refused', code });
-    expect(b.logSize).toBe(0);
+    expect(b.status.logSize).toBe(0);
     expect(b.seen().get(a.origin)).toBe(0);
   });
 });

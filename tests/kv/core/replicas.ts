@@ -10,8 +10,8 @@ import type {
   Renewal,
   WriteRequest,
 } from '../../../src/kv/core/messages/messages.js';
-import { Replica } from '../../../src/kv/core/replica.js';
-import type { VersionVector } from '../../../src/kv/core/version-vector.js';
+import type { VersionVector } from '../../../src/kv/core/model/version-vector.js';
+import { Replica } from '../../../src/kv/core/replica/replica.js';
 import { type KvOperation, kvMachine, kvOperationCodec } from '../../../src/kv/machine/kv.js';
 import { MemoryStorage } from '../../../src/kv/storage/memory.js';
 
@@ -207,7 +207,7 @@ export function clusterOf(ids: readonly string[], terms: Partial<ClusterTerms> =
 
 /** How many writes each has in its log. */
 export function sizes(replicas: readonly KvReplica[]): number[] {
-  return replicas.map(({ logSize }) => logSize);
+  return replicas.map(({ status }) => status.logSize);
 }
 
 /** All conflicts that the replica lists. */

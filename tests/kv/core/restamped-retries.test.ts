@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { buildBase } from '../../../src/kv/core/compaction/bases.js';
-import { foldHistory } from '../../../src/kv/core/log/key-history.js';
-import { stampOrder } from '../../../src/kv/core/write.js';
+import { buildBase } from '../../../src/kv/core/bases/bases.js';
+import { foldHistory } from '../../../src/kv/core/keys/key-history.js';
+import { stampOrder } from '../../../src/kv/core/model/write.js';
 import { kvMachine } from '../../../src/kv/machine/kv.js';
 import { append, DAY } from './sites.js';
 

@@ -42,12 +42,12 @@ function restored(prepare: (homes: readonly [Home, Home]) => void = () => undefi
   b.replica.accept(put('y', 3, 'later', 'v'), 0);
   settle();
   b.replica.accept(put('y', 4, 'tail', 'v'), 0);
-  expect([b.replica.base > (backup.loadState()?.baseTime ?? 0), store(b.replica)]).toEqual([
+  expect([b.replica.status.base > (backup.loadState()?.baseTime ?? 0), store(b.replica)]).toEqual([
     true,
     ['kept=v', 'later=v', 'tail=v'],
   ]);
   const back = { storage: backup, replica: openOver(backup, 'a', NO_WINDOW, { incarnation: 2, life: 1 }) };
-  expect([back.replica.base > 0, get(back.replica, 'deleted')]).toEqual([true, 'v']);
+  expect([back.replica.status.base > 0, get(back.replica, 'deleted')]).toEqual([true, 'v']);
   return [back, b];
 }
 

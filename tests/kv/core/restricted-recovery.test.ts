@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { NO_WRITES } from '../../../src/kv/core/compaction/summary.js';
-import { VersionVector } from '../../../src/kv/core/version-vector.js';
+import { NO_WRITES } from '../../../src/kv/core/keys/summary.js';
+import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
 import { recordKey, Shop, SIGNED } from './shop.js';
 import { append, increment, put, setAdd, setRemove } from './sites.js';
 
@@ -20,7 +20,10 @@ function restricted(links?) {
   return all;
 }
 
-const strandedOf = (depot, till) => [depot.blockedWith(till).strandedThere, till.blockedWith(depot).strandedHere];
+const strandedOf = (depot, till) => [
+  depot.restrictions.blockedWith(till).strandedThere,
+  till.restrictions.blockedWith(depot).strandedHere,
+];
 
 describe.each([
   ['in its log', (shop) => shop.sync()],
@@ -39,8 +42,8 @@ describe.each([
     expect([depot.get('a'), depot.get('shop/sale'), till.get('a')]).toEqual([null, 'tea', 'tea']);
     depot.accept(till);
     shop.settle();
-    expect([depot.get('a'), strandedOf(depot, till), depot.replica.logSize]).toEqual(['tea', [0, 0], 0]);
-    expect(depot.replica.limitsOf('till')).not.toBeNull();
+    expect([depot.get('a'), strandedOf(depot, till), depot.replica.status.logSize]).toEqual(['tea', [0, 0], 0]);
+    expect(depot.replica.restrictions.of('till')).not.toBeNull();
   });
 
   test('its share of a counter and of a set arrives without that of the lost depot', () => {
@@ -76,7 +79,10 @@ describe.each([
     const needs = new VersionVector([[early.origin, early.acceptTime]]);
     expect([depot.replica.read({ key: 'plan', needs }, shop.now).kind, till.get('plan')]).toEqual(['missing', 'early']);
     depot.accept(till);
-    expect([depot.replica.read({ key: 'plan', needs }, shop.now).kind, depot.replica.gaps]).toEqual(['found', []]);
+    expect([depot.replica.read({ key: 'plan', needs }, shop.now).kind, depot.replica.status.gaps]).toEqual([
+      'found',
+      [],
+    ]);
   });
 
   test("appends among the lost depot's arrive whole with the acceptance", () => {
@@ -142,18 +148,22 @@ test('an acceptance that no pull completes ends after an hour', () => {
   shop.sync();
   depot.replace();
   shop.sync();
-  depot.replica.acceptFrom('till', shop.now);
+  depot.replica.restrictions.acceptFrom('till', shop.now);
   shop.now += 3_600_000;
   shop.sync();
-  expect([depot.get('price'), depot.replica.accepted, strandedOf(depot, till)]).toEqual([null, [], [2, 2]]);
+  expect([depot.get('price'), depot.replica.restrictions.accepted, strandedOf(depot, till)]).toEqual([
+    null,
+    [],
+    [2, 2],
+  ]);
 });
 
 test('an acceptance ends with a change of the limits', () => {
   const { shop, depot } = restricted();
-  depot.replica.acceptFrom('till', shop.now);
-  expect(depot.replica.accepted).toEqual(['till']);
+  depot.replica.restrictions.acceptFrom('till', shop.now);
+  expect(depot.replica.restrictions.accepted).toEqual(['till']);
   depot.limit('till', 'shop/1');
-  expect(depot.replica.accepted).toEqual([]);
+  expect(depot.replica.restrictions.accepted).toEqual([]);
 });
 
 test('a record returns to a depot whose disk went back, although that has written since', () => {
@@ -173,7 +183,7 @@ test('a restriction that is lifted during a pull leaves no write claimed that wa
   till.pull(kiosk);
   depot.pull(till);
   const request = depot.replica.nextPull('till', { writesMax: 100, bytesMax: 1_000 });
-  depot.replica.acceptFrom('till', shop.now);
+  depot.replica.restrictions.acceptFrom('till', shop.now);
   depot.replica.nextPull('till', { writesMax: 100, bytesMax: 1_000 });
   depot.replica.integrate('till', request, till.replica.serve(request, shop.now), shop.now);
   depot.pull(till);
@@ -207,16 +217,19 @@ describe('a replica behind a restricted one', () => {
     shop.settle();
     const got = [kiosk.get(recordKey('bob', 'x')), depot.get(recordKey('ann', 'x')), kiosk.get(recordKey('eve', 'x'))];
     expect([got, kiosk.get('price')]).toEqual([['signed', 'signed', null], null]);
-    expect([kiosk.blockedWith(till).cutOff, depot.blockedWith(till).cutOff]).toEqual([['depot'], ['kiosk']]);
-    const { lastOwn } = till.replica;
+    expect([kiosk.restrictions.blockedWith(till).cutOff, depot.restrictions.blockedWith(till).cutOff]).toEqual([
+      ['depot'],
+      ['kiosk'],
+    ]);
+    const { lastOwn } = till.replica.status;
     shop.settle();
-    expect([till.replica.lastOwn, till.replica.counts.conflicts]).toEqual([lastOwn, 0]);
+    expect([till.replica.status.lastOwn, till.replica.status.counts.conflicts]).toEqual([lastOwn, 0]);
   });
 
   test('is not cut off if another link delivers the writes', () => {
     const { shop, depot, till, kiosk } = restricted(['depot till', 'till kiosk', 'depot kiosk']);
     depot.write({ price: put('3') });
     shop.settle();
-    expect([kiosk.get('price'), kiosk.blockedWith(till).cutOff]).toEqual(['3', []]);
+    expect([kiosk.get('price'), kiosk.restrictions.blockedWith(till).cutOff]).toEqual(['3', []]);
   });
 });

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
 import { type ClientId, type Origin, originOf, type ReplicaId } from '../../../src/base/ids.js';
-import { foldHistory } from '../../../src/kv/core/log/key-history.js';
+import { foldHistory } from '../../../src/kv/core/keys/key-history.js';
 import { WriteLog } from '../../../src/kv/core/log/write-log.js';
-import { VersionVector } from '../../../src/kv/core/version-vector.js';
-import { stampOrder } from '../../../src/kv/core/write.js';
+import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
+import { stampOrder } from '../../../src/kv/core/model/write.js';
 import { type KvOperation, kvMachine, kvOperationCodec } from '../../../src/kv/machine/kv.js';
 import { MemoryStorage } from '../../../src/kv/storage/memory.js';
 
@@ -40,7 +40,7 @@ test('an overwritten write that was resubmitted hides no other: replicas show th
     clientTime,
     key: 'k',
     ...(text === null
-      ? ({ operation: { kind: 'delete' }, replaced: true } as const)
+      ? ({ operation: { kind: 'delete' }, valueDropped: true } as const)
       : ({ operation: { kind: 'put', value: new TextEncoder().encode(text) } } as const)),
   });
   const original = write(10, 'c', 2, null);

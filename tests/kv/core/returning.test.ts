@@ -2,8 +2,8 @@ import { describe, expect, test } from 'vitest';
 import { type ClientId, type Origin, originOf, type ReplicaId } from '../../../src/base/ids.js';
 import { compactLog } from '../../../src/kv/core/compaction/compact.js';
 import { WriteLog } from '../../../src/kv/core/log/write-log.js';
-import type { AcceptStamp } from '../../../src/kv/core/write.js';
-import { stampOrder } from '../../../src/kv/core/write.js';
+import type { AcceptStamp } from '../../../src/kv/core/model/write.js';
+import { stampOrder } from '../../../src/kv/core/model/write.js';
 import { type KvOperation, kvMachine, kvOperationCodec } from '../../../src/kv/machine/kv.js';
 import { MemoryStorage } from '../../../src/kv/storage/memory.js';
 import {
@@ -57,7 +57,7 @@ function accept(replica: KvReplica, ...[request, now]: Parameters<KvReplica['acc
 function foldUpTo(homes: readonly Home[], stamp: AcceptStamp): number {
   const replicas = homes.map(({ replica }) => replica);
   let now = NOW + WINDOW_MS;
-  for (; replicas.some(({ base }) => base < stamp.acceptTime); now += 50) {
+  for (; replicas.some(({ status }) => status.base < stamp.acceptTime); now += 50) {
     exchange(replicas, now, 2);
     for (const replica of replicas) fold(replica, now);
   }
@@ -131,7 +131,7 @@ describe.each([
     a.replica.retire(c.replica.id);
     // B attests, and does not compact.
     let now = NOW + WINDOW_MS;
-    for (; a.replica.base < first.acceptTime; now += 50) {
+    for (; a.replica.status.base < first.acceptTime; now += 50) {
       exchange([a.replica, b.replica], now, 2);
       fold(a.replica, now);
     }
@@ -151,7 +151,7 @@ test('a replica that received a snapshot continues if the equally compacted memb
   accept(b.replica, put('y', 1, 'l', 'v'), NOW);
   a.replica.retire(c.replica.id);
   let now = NOW + WINDOW_MS;
-  for (; a.replica.base < first.acceptTime; now += 50) {
+  for (; a.replica.status.base < first.acceptTime; now += 50) {
     exchange([a.replica, b.replica], now, 2);
     fold(a.replica, now);
   }
@@ -160,9 +160,9 @@ test('a replica that received a snapshot continues if the equally compacted memb
   const request = c.replica.nextPull(a.replica.id, LIMITS);
   c.replica.integrate(a.replica.id, request, serve(a.replica, request, now), now);
   c.replica.interrupted(a.replica.id);
-  expect([c.replica.base > b.replica.base, c.replica.isJoining]).toEqual([true, true]);
+  expect([c.replica.status.base > b.replica.status.base, c.replica.status.isJoining]).toEqual([true, true]);
   pull(c.replica, b.replica, LIMITS, now);
-  expect(c.replica.isJoining).toBe(false);
+  expect(c.replica.status.isJoining).toBe(false);
   pull(b.replica, c.replica, LIMITS, now);
   for (const { replica } of [b, c]) expect(store(replica)).toEqual(['k=2', 'l=v']);
 });
@@ -174,7 +174,7 @@ test('increments count once if they come in a page of one peer, and then in the 
   const first = accept(a.replica, { ...INCREMENT, key: 'l', clientTime: 2 }, NOW);
   accept(a.replica, { ...INCREMENT, client: 'y' as ClientId, clientTime: 1 }, NOW);
   let now = NOW + WINDOW_MS;
-  for (; a.replica.base < first.acceptTime; now += 50) {
+  for (; a.replica.status.base < first.acceptTime; now += 50) {
     exchange(
       homes.map(({ replica }) => replica),
       now,
@@ -187,9 +187,9 @@ test('increments count once if they come in a page of one peer, and then in the 
   const request = late.replica.nextPull(a.replica.id, { ...LIMITS, writesMax: 1 });
   late.replica.integrate(a.replica.id, request, serve(a.replica, request, now), now);
   late.replica.interrupted(a.replica.id);
-  expect([get(late.replica, 'k'), late.replica.isBehind, b.replica.base]).toEqual(['3', true, 0]);
+  expect([get(late.replica, 'k'), late.replica.status.isBehind, b.replica.status.base]).toEqual(['3', true, 0]);
   pull(late.replica, b.replica, LIMITS, now);
-  expect(late.replica.isBehind).toBe(false);
+  expect(late.replica.status.isBehind).toBe(false);
   pull(b.replica, late.replica, LIMITS, now);
   for (const { replica } of [b, late]) expect(store(replica)).toEqual(['k=3', 'l=1']);
 });

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { VersionVector } from '../../../src/kv/core/version-vector.js';
+import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
 import { AwaitedStates } from '../../../src/kv/driver/waits.js';
 import { put, Sites } from './sites.js';
 

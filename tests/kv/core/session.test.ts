@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { type ClientId, originOf, type ReplicaId } from '../../../src/base/ids.js';
-import { GUARANTEES, type Guarantee, Session } from '../../../src/kv/core/session.js';
+import { GUARANTEES, type Guarantee, Session } from '../../../src/kv/core/sessions/session.js';
 
 const A = originOf('a' as ReplicaId, 1);
 const B = originOf('b' as ReplicaId, 1);

@@ -1,5 +1,5 @@
 import { baseIdOf, originOf, replicaIdOf } from '../../../src/base/ids.js';
-import { Replica } from '../../../src/kv/core/replica.js';
+import { Replica } from '../../../src/kv/core/replica/replica.js';
 import { kvMachine, kvOperationCodec } from '../../../src/kv/machine/kv.js';
 import { MemoryStorage } from '../../../src/kv/storage/memory.js';
 import { copyOf, TERMS } from './replicas.js';
@@ -39,7 +39,7 @@ function trustOver(self: string, storage: MemoryStorage<never>) {
           isTrustedFor: (origin) => baseIdOf(replicaIdOf(origin)) === baseIdOf(id) || isWider(id, replicaIdOf(origin)),
         };
   return {
-    limitsOf: (id) => (isWider(id, self) ? null : restrictionsOf(id)),
+    restrictionsOf: (id) => (isWider(id, self) ? null : restrictionsOf(id)),
     isRestricted: (id) => prefixOf(id) !== '',
     own: () => restrictionsOf(self),
     refusalOf: (key) => (restrictionsOf(self)?.mayWrite(key) === false ? 'forbidden' : null),
@@ -133,13 +133,13 @@ export class Machine {
   }
 
   blockedWith({ id }: Machine) {
-    return this.replica.blockedWith(id, this.#shop.now);
+    return this.replica.restrictions.blockedWith(id, this.#shop.now);
   }
 
   /** Does what `barista limit --accept` does. */
   accept(peer: Machine): void {
-    this.replica.acceptFrom(peer.id, this.#shop.now);
-    for (let tries = 0; tries < 8 && this.replica.accepted.length > 0; tries++) {
+    this.replica.restrictions.acceptFrom(peer.id, this.#shop.now);
+    for (let tries = 0; tries < 8 && this.replica.restrictions.accepted.length > 0; tries++) {
       peer.pull(this);
       this.pull(peer);
     }
@@ -163,26 +163,27 @@ export class Machine {
   revert({ storage, origin }): void {
     this.storage = copyOf(storage);
     this.open(origin);
-    if (this.replica.hasLeft) this.open();
+    if (this.replica.incarnation.hasLeft) this.open();
   }
 
   /** Pulls as a driver does. It stops after `batches`, and `tamper` changes the peer's replies. */
   pull(peer: Machine, { batches = 1_000, writesMax = 100, tamper = (batch) => batch } = {}): void {
     const [to, from, { now }] = [this.replica, peer.replica, this.#shop];
-    const isTrusted = () => to.limitsOf(peer.id) === null;
+    const isTrusted = () => to.restrictions.of(peer.id) === null;
     this.errors.set(peer.id, null);
     for (let left = batches; left > 0; left--) {
       const request = to.nextPull(peer.id, { writesMax, bytesMax: 1_000_000, report: true, compare: true });
-      if (from.limitsOf(this.id) === null) from.noteSuccessor(request.seen);
-      const served = from.successor === null ? from.serve(request, now) : null;
-      if (from.successor !== null || from.copied !== null) return this.#interrupted(peer, () => peer.renew());
+      if (from.restrictions.of(this.id) === null) from.incarnation.noteSuccessor(request.seen);
+      const served = from.incarnation.successor === null ? from.serve(request, now) : null;
+      if (from.incarnation.successor !== null || from.incarnation.copied !== null)
+        return this.#interrupted(peer, () => peer.renew());
       const outcome = 'kind' in served ? served : to.integrate(peer.id, request, tamper(served), now);
       if (outcome.kind === 'refused') this.errors.set(peer.id, outcome.code);
-      if (outcome.kind === 'renew') to.noteSuccessor(served.seen);
+      if (outcome.kind === 'renew') to.incarnation.noteSuccessor(served.seen);
       const isRetired = outcome.code === 'ERR_RETIRED' && isTrusted();
-      if (outcome.kind === 'renew' || isRetired || to.copied !== null) return this.renew();
+      if (outcome.kind === 'renew' || isRetired || to.incarnation.copied !== null) return this.renew();
       if (outcome.kind !== 'integrated') break;
-      if (!outcome.more && !(served.comparison && to.isComparing(peer.id))) return;
+      if (!outcome.more && !(served.comparison && to.status.isComparing(peer.id))) return;
       if (left === 1 && batches >= 1_000) throw new Error(`the pull of ${this.id} from ${peer.id} does not end`);
     }
     to.interrupted(peer.id);
@@ -194,10 +195,10 @@ export class Machine {
   }
 
   renew(): void {
-    const { accepted } = this.replica;
+    const { accepted } = this.replica.restrictions;
     this.replica.leave(this.#shop.now);
     this.open();
-    for (const peer of accepted) this.replica.acceptFrom(peer, this.#shop.now);
+    for (const peer of accepted) this.replica.restrictions.acceptFrom(peer, this.#shop.now);
   }
 
   /** Starts on the present disk. Without an origin, it takes a new incarnation. */

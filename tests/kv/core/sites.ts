@@ -1,9 +1,9 @@
 import { type ClientId, originOf, type ReplicaId, replicaIdOf } from '../../../src/base/ids.js';
 import { EARLIEST_CLOCK_MS } from '../../../src/base/limits.js';
-import type { CoreLimits } from '../../../src/kv/core/limits.js';
 import type { ClusterTerms } from '../../../src/kv/core/messages/messages.js';
-import { Replica } from '../../../src/kv/core/replica.js';
-import type { AcceptStamp } from '../../../src/kv/core/write.js';
+import type { CoreLimits } from '../../../src/kv/core/model/limits.js';
+import type { AcceptStamp } from '../../../src/kv/core/model/write.js';
+import { Replica } from '../../../src/kv/core/replica/replica.js';
 import { type KvOperation, kvMachine, kvOperationCodec } from '../../../src/kv/machine/kv.js';
 import { MemoryStorage } from '../../../src/kv/storage/memory.js';
 import { conflictsOf, copyOf, fold, type KvReplica, serve, TERMS, tryPull } from './replicas.js';
@@ -195,9 +195,9 @@ export class Site {
       serve: (request: never, now: number) => from.replica.serve(request, now + skew),
     };
     const outcome = tryPull(this.replica, peer as KvReplica, this.now);
-    if (outcome.kind === 'refused' && outcome.code === 'ERR_COPIED') this.replica.fence(outcome.message);
+    if (outcome.kind === 'refused' && outcome.code === 'ERR_COPIED') this.replica.incarnation.fence(outcome.message);
     const isRetired = outcome.kind === 'refused' && outcome.code === 'ERR_RETIRED';
-    if (outcome.kind === 'renew' || isRetired || this.replica.copied !== null) this.#renew();
+    if (outcome.kind === 'renew' || isRetired || this.replica.incarnation.copied !== null) this.#renew();
     return outcome;
   }
 
@@ -227,14 +227,14 @@ export class Site {
 
   #open(): KvReplica {
     const { restricted } = this.#sites;
-    const limitsOf = (id: string) =>
+    const restrictionsOf = (id: string) =>
       restricted.has(id)
         ? { isRevoked: false, mayWrite: () => true, isTrustedFor: (origin) => replicaIdOf(origin) === id }
         : null;
     const trust = {
-      limitsOf,
+      restrictionsOf,
       isRestricted: (id) => restricted.has(id),
-      own: () => limitsOf(this.#id),
+      own: () => restrictionsOf(this.#id),
       refusalOf: () => null,
       isValid: () => true,
       changing: () => undefined,

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { SnapshotPin } from '../../../src/kv/core/anti-entropy/snapshot-transfer.js';
+import { SnapshotPin } from '../../../src/kv/core/anti-entropy/snapshot-pin.js';
 
 const MINUTE = 60_000;
 const NOW = 1_800_000_000_000;

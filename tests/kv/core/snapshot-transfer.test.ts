@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { NOBODY } from '../../../src/kv/core/messages/bundle.js';
 import type { PullBatch, SnapshotPage } from '../../../src/kv/core/messages/messages.js';
-import { VersionVector } from '../../../src/kv/core/version-vector.js';
+import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
 import type { KvOperation } from '../../../src/kv/machine/kv.js';
 import {
   clusterOf,
@@ -64,7 +64,7 @@ describe('a replica that lacks the snapshot', () => {
     settle(replicas);
     expect(sizes(replicas)).toEqual([0, 0]);
     // The same snapshot, and the same tail.
-    expect(a.base).toBe(b.base);
+    expect(a.status.base).toBe(b.status.base);
     for (let i = 0; i < 4; i++) a.accept(put('y', i + 1, `t${i}`, 'tail'), 0);
     pull(b, a);
     late = homeOf('late', NO_WINDOW);
@@ -72,7 +72,7 @@ describe('a replica that lacks the snapshot', () => {
 
   const expectAll = (): void => {
     expect(store(late.replica)).toEqual(store(a));
-    expect(late.replica.base).toBe(a.base);
+    expect(late.replica.status.base).toBe(a.status.base);
     expect(log(late.replica)).toEqual(log(a));
     expect(late.replica.seen().dominates(a.seen())).toBe(true);
   };
@@ -116,24 +116,24 @@ describe('a replica that lacks the snapshot', () => {
     // As a member it would delay compaction by itself.
     a.retire(late.replica.id);
     exchange([a, b]);
-    expect(a.stable).toBeGreaterThan(a.base);
-    expect([a.compact(0), a.compact(MINUTE - 1), a.logSize]).toEqual([false, false, 4]);
+    expect(a.status.stable).toBeGreaterThan(a.status.base);
+    expect([a.compact(0), a.compact(MINUTE - 1), a.status.logSize]).toEqual([false, false, 4]);
     fold(a, MINUTE);
-    expect(a.logSize).toBe(0);
+    expect(a.status.logSize).toBe(0);
   });
 
   test('holds off further compaction for at most an hour', () => {
-    const { base } = a;
+    const { base } = a.status;
     exchange([a, b]);
     for (let minute = 0; minute < 60; minute++) {
       // The export of a bundle makes nobody a member.
       const request = { ...late.replica.nextPull(a.id, { ...LIMITS, writesMax: 1 }), from: NOBODY };
       serve(a, request, minute * MINUTE);
       fold(a, minute * MINUTE);
-      expect(a.base).toBe(base);
+      expect(a.status.base).toBe(base);
     }
     fold(a, 60 * MINUTE);
-    expect(a.base).toBeGreaterThan(base);
+    expect(a.status.base).toBeGreaterThan(base);
   });
 
   for (const at of [1, 2, 3, 4, 5]) {
@@ -173,11 +173,15 @@ describe('a replica that lacks the snapshot', () => {
     fold(b);
     step(late.replica, a, 3);
     late.replica.interrupted(a.id);
-    expect(b.logSize).toBe(0);
+    expect(b.status.logSize).toBe(0);
     a.accept(put('z', 1, 'tail', 'v'), 0);
     pull(b, a);
     expect(takeRest(late.replica, b, 3)).toEqual([...KEYS, 't0', 't1', 't2', 't3', 'tail']);
-    expect([store(late.replica), late.replica.base, log(late.replica)]).toEqual([store(b), b.base, log(b)]);
+    expect([store(late.replica), late.replica.status.base, log(late.replica)]).toEqual([
+      store(b),
+      b.status.base,
+      log(b),
+    ]);
   });
 
   test('gets no page again if the peer has merely compacted further', () => {
@@ -186,7 +190,7 @@ describe('a replica that lacks the snapshot', () => {
     a.accept(put('z', 1, 'new', 'v'), 0);
     exchange([a, b, late.replica], MINUTE);
     fold(a, MINUTE);
-    expect([a.logSize, late.replica.logSize]).toEqual([0, 1]);
+    expect([a.status.logSize, late.replica.status.logSize]).toEqual([0, 1]);
     const batch = serve(a, late.replica.nextPull(a.id, LIMITS));
     expect([batch.store, batch.writes, batch.more]).toEqual([null, [], false]);
   });
@@ -250,7 +254,7 @@ describe('a snapshot page is refused', () => {
   test.each(batches)('%s', (_what, change) => {
     const outcome = late.integrate(a.id, request, { ...batch, ...change }, 0);
     expect(outcome).toMatchObject({ kind: 'refused', code: 'ERR_PROTOCOL' });
-    expect([store(late), late.base, late.logSize]).toEqual([[], 0, 0]);
+    expect([store(late), late.status.base, late.status.logSize]).toEqual([[], 0, 0]);
   });
 
   test('only if it is invalid: the unmodified page is accepted', () => {

@@ -4,7 +4,7 @@ import { type ClientId, compareKeys, originOf, type ReplicaId } from '../../../s
 import { seededRandom } from '../../../src/base/random.js';
 import { PROTOCOL_VERSION } from '../../../src/kv/core/messages/messages.js';
 import type { ScanRequest } from '../../../src/kv/core/messages/read.js';
-import { Replica } from '../../../src/kv/core/replica.js';
+import { Replica } from '../../../src/kv/core/replica/replica.js';
 import { kvMachine, kvOperationCodec } from '../../../src/kv/machine/kv.js';
 import { MemoryStorage } from '../../../src/kv/storage/memory.js';
 

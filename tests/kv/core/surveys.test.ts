@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest';
 import { type Origin, originOf, type ReplicaId } from '../../../src/base/ids.js';
-import { SURVEY_MS, SurveyRelay } from '../../../src/kv/core/anti-entropy/survey-relay.js';
-import { Surveyor } from '../../../src/kv/core/anti-entropy/surveyor.js';
+import { SURVEY_MS, SurveyRelay } from '../../../src/kv/core/membership/survey-relay.js';
+import { Surveyor } from '../../../src/kv/core/membership/surveyor.js';
 import type { Survey, SurveyState } from '../../../src/kv/core/messages/survey.js';
-import { VersionVector } from '../../../src/kv/core/version-vector.js';
+import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
 
 const [left, right, far] = ['left', 'right', 'far'] as ReplicaId[] as [ReplicaId, ReplicaId, ReplicaId];
 const origin = (id: string): Origin => originOf(id as ReplicaId, 1);

@@ -129,7 +129,7 @@ describe('a write', () => {
     a.write('cart', increment(1));
     expect([a.leadHours, datesOf(a)]).toEqual([720, [sites.now * 2_048]]);
     sites.run(all, 10 * MINUTE);
-    expect(all.map((site) => [site.get('cart'), site.minutesLeft('cart'), site.replica.logSize])).toEqual(
+    expect(all.map((site) => [site.get('cart'), site.minutesLeft('cart'), site.replica.status.logSize])).toEqual(
       all.map(() => ['2', 20, 0]),
     );
     sites.now += 20 * MINUTE;

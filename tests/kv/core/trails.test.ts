@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { decodeWrites, encodeWrites } from '../../../src/kv/core/compaction/write-codec.js';
+import { decodeWrites, encodeWrites } from '../../../src/kv/core/keys/write-codec.js';
 import { kvMachine } from '../../../src/kv/machine/kv.js';
 import { LIMITS } from './replicas.js';
 import {
@@ -40,11 +40,15 @@ function apart(absence, shared, steps, limits = {}) {
   for (const [at, operation] of steps) ({ office, ship })[at].write('k', operation);
   sites.run([office], 5 * MINUTE);
   if (absence.endsWith('compact') || isSeparate) sites.run([ship], 5 * MINUTE);
-  expect(office.replica.logSize).toBe(0);
+  expect(office.replica.status.logSize).toBe(0);
   sites.exchange(office, ship);
   const atOnce = [office.get('k'), ship.get('k')];
   for (let round = 0; round < 2; round++) sites.run([office, ship]);
-  expect([office.get('k'), ship.get('k'), office.replica.logSize, ship.replica.logSize]).toEqual([...atOnce, 0, 0]);
+  expect([office.get('k'), ship.get('k'), office.replica.status.logSize, ship.replica.status.logSize]).toEqual([
+    ...atOnce,
+    0,
+    0,
+  ]);
   expect(atOnce[1]).toBe(atOnce[0]);
   return { office, ship, value: atOnce[0] };
 }
@@ -222,7 +226,7 @@ describe('the budget', () => {
     const sizes = ['a', 'b', 'c', 'd'].map((text) => {
       office.write('k', append(text));
       sites.run([office, b], 5 * MINUTE);
-      return office.replica.logSize;
+      return office.replica.status.logSize;
     });
     expect([sizes, office.get('k')]).toEqual([[0, 1, 2, 0], 'abcd']);
   });
@@ -277,7 +281,7 @@ test('expiries do not push out the tombstone of a delete', () => {
   office.write('customer', DELETE);
   for (let i = 0; i < 40; i++) office.write(`scan/${i}`, lasting('x', 1_000));
   for (let round = 0; round < 3; round++) sites.run([office]);
-  expect(office.replica.counts.tombstones).toBeLessThanOrEqual(5);
+  expect(office.replica.status.counts.tombstones).toBeLessThanOrEqual(5);
   sites.run([office, ship]);
   expect([office.get('customer'), ship.get('customer')]).toEqual(['absent', 'absent']);
 });
@@ -310,7 +314,7 @@ test('the trails stop growing once their budget is spent', () => {
     office.write(`k${i}`, increment(1));
     sites.run([office], 5 * MINUTE);
   }
-  expect([office.replica.logSize, office.storage.loadState().compaction.trailBytes < 300]).toEqual([0, true]);
+  expect([office.replica.status.logSize, office.storage.loadState().compaction.trailBytes < 300]).toEqual([0, true]);
 });
 
 test.each([
@@ -339,7 +343,7 @@ test.each([
     { ...batch, store: { ...batch.store, entries } },
     sites.now,
   );
-  expect([outcome.message, replica.counts.keys]).toEqual([expect.stringContaining('invalid trail'), 0]);
+  expect([outcome.message, replica.status.counts.keys]).toEqual([expect.stringContaining('invalid trail'), 0]);
 });
 
 test('two sets that were compacted without trails are united', () => {

@@ -1,9 +1,9 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { baseIdOf, originOf, type ReplicaId, replicaIdOf } from '../../../src/base/ids.js';
-import { Replica } from '../../../src/kv/core/replica.js';
+import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
+import type { AcceptStamp } from '../../../src/kv/core/model/write.js';
+import { Replica } from '../../../src/kv/core/replica/replica.js';
 import type { ReplicaRestrictions } from '../../../src/kv/core/restricted/trust.js';
-import { VersionVector } from '../../../src/kv/core/version-vector.js';
-import type { AcceptStamp } from '../../../src/kv/core/write.js';
 import { type KvOperation, kvMachine, kvOperationCodec } from '../../../src/kv/machine/kv.js';
 import { MemoryStorage } from '../../../src/kv/storage/memory.js';
 import { conflictsOf, fold, get, introduce, type KvReplica, LIMITS, put, serve, TERMS, tryPull } from './replicas.js';
@@ -59,7 +59,7 @@ class Site {
   }
 
   accept(from: Site): void {
-    this.replica.acceptFrom(from.replica.id, now);
+    this.replica.restrictions.acceptFrom(from.replica.id, now);
     this.pull(from);
   }
 
@@ -78,7 +78,7 @@ class Site {
       storage: this.#storage,
       limits: { aloneWritesMax: 0 },
       trust: {
-        limitsOf: (id) => (isUpstream(baseIdOf(id), this.#id) ? null : restrictionsOf(baseIdOf(id))),
+        restrictionsOf: (id) => (isUpstream(baseIdOf(id), this.#id) ? null : restrictionsOf(baseIdOf(id))),
         isRestricted: (id) => baseIdOf(id) in prefixes,
         own: () => restrictionsOf(this.#id),
         refusalOf: () => null,
@@ -141,12 +141,15 @@ describe('a write that the unrestricted replica claims without having it', () =>
     }
     converge([[shore, ship]], isCompacted);
     expect([get(shore.replica, 'plan'), get(ship.replica, 'plan')]).toEqual(['first', 'second']);
-    expect(shore.replica.blockedWith(ship.replica.id, now).strandedThere).toBe(1);
+    expect(shore.replica.restrictions.blockedWith(ship.replica.id, now).strandedThere).toBe(1);
     shore.accept(ship);
     converge([[shore, ship]]);
     for (const { replica } of [shore, ship])
       expect([get(replica, 'plan'), get(replica, 'menu')]).toEqual(['second', 'soup']);
-    expect([conflictsOf(ship.replica), shore.replica.blockedWith(ship.replica.id, now).strandedThere]).toEqual([[], 0]);
+    expect([
+      conflictsOf(ship.replica),
+      shore.replica.restrictions.blockedWith(ship.replica.id, now).strandedThere,
+    ]).toEqual([[], 0]);
   });
 });
 

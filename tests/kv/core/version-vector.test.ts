@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { type Origin, originOf, type ReplicaId } from '../../../src/base/ids.js';
 import { seededRandom } from '../../../src/base/random.js';
-import { VersionVector } from '../../../src/kv/core/version-vector.js';
+import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
 
 type Model = Map<Origin, number>;
 

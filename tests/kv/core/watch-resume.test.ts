@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
 import { type ClientId, originOf, type ReplicaId } from '../../../src/base/ids.js';
-import type { CoreLimits } from '../../../src/kv/core/limits.js';
 import type { ClusterTerms } from '../../../src/kv/core/messages/messages.js';
 import { cursorBehind, START, type WatchCursor } from '../../../src/kv/core/messages/watch.js';
-import { Replica } from '../../../src/kv/core/replica.js';
-import { VersionVector } from '../../../src/kv/core/version-vector.js';
+import type { CoreLimits } from '../../../src/kv/core/model/limits.js';
+import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
+import { Replica } from '../../../src/kv/core/replica/replica.js';
 import { type KvOperation, kvMachine, kvOperationCodec } from '../../../src/kv/machine/kv.js';
 import { MemoryStorage } from '../../../src/kv/storage/memory.js';
 import {
@@ -141,7 +141,7 @@ describe('a cursor that precedes compacted writes', () => {
     const begun = now(a);
     a.accept(put('c', 2, 'theirs/1', 'wine'), 0);
     settle([a, b]);
-    expect(a.logSize).toBe(0);
+    expect(a.status.logSize).toBe(0);
     a.accept(put('c', 3, 'mine/2', 'water'), 0);
     expect(drain(a, begun, 'mine/').told).toEqual(['mine/2=water']);
   });
@@ -168,7 +168,7 @@ describe('a cursor that precedes compacted writes', () => {
     a.accept(remove('e', 1, 'k/1'), 0);
     a.accept(put('e', 2, 'k/3', 'w'), 0);
     settle([a, b], LATER);
-    expect(b.logSize).toBe(0);
+    expect(b.status.logSize).toBe(0);
     expect(drain(b, left, 'k/').told).toEqual(['k/4=v', 'k/1', 'k/3=w']);
   });
 
@@ -216,7 +216,7 @@ describe('a cursor that precedes compacted writes', () => {
     for (let i = 1; i <= 3; i++) a.accept(put('c', i, `k/${i}`, 'v'), 0);
     settle([a, b]);
     const target = new VersionVector([[a.origin, 3]]);
-    const stored = { told: new VersionVector(), target, store: { time: a.base, after: 'k/1' } };
+    const stored = { told: new VersionVector(), target, store: { time: a.status.base, after: 'k/1' } };
     a.accept(remove('c', 4, 'k/1'), 0);
     settle([a, b]);
     expect(drain(a, stored, 'k/').told).toEqual(['k/2=v', 'k/3=v', 'k/1']);
@@ -243,7 +243,7 @@ describe('a cursor that precedes compacted writes', () => {
     pull(a, b);
     fill(a, 'other', 50);
     settle([a, b], LATER);
-    expect(a.base).toBeGreaterThan(3);
+    expect(a.status.base).toBeGreaterThan(3);
     expect(drain(a, begun, 'k').told).toEqual(['~k=between(retried)']);
   });
 
@@ -272,7 +272,7 @@ describe('a cursor that precedes compacted writes', () => {
     fold(b);
     renew(home);
     pull(home.replica, b);
-    expect(home.replica.logSize).toBe(0);
+    expect(home.replica.status.logSize).toBe(0);
     expect(code(() => ask(home.replica, on(begun), 'k'))).toBe('ERR_FOLDED');
   });
 
@@ -290,7 +290,7 @@ describe('a cursor that precedes compacted writes', () => {
     b.accept(put('c', 2, 'k', 'new'), 0);
     fill(b, 'more', 7);
     fold(b);
-    expect(b.base).toBeGreaterThan(3);
+    expect(b.status.base).toBeGreaterThan(3);
     expect([...b.log(null)].map(({ key }) => key)).toContain('k');
     renew(home);
     pull(home.replica, b);

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import type { ClientId } from '../../../src/base/ids.js';
 import { type Change, cursorBehind, START } from '../../../src/kv/core/messages/watch.js';
-import { VersionVector } from '../../../src/kv/core/version-vector.js';
-import { nameStamp } from '../../../src/kv/core/write.js';
+import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
+import { nameStamp } from '../../../src/kv/core/model/write.js';
 import { kvOperationCodec } from '../../../src/kv/machine/kv.js';
 import { dismissal } from '../../../src/kv/machine/kv-conflicts.js';
 import { MemoryStorage } from '../../../src/kv/storage/memory.js';
@@ -105,7 +105,7 @@ describe('a watch', () => {
     const first = isDelivered ? drain(b, START).cursor : START;
     b.accept(put('c', 3, 'y', ''), 0);
     b.accept(put('d', 1, 'k', 'new', 2), 0);
-    expect([...b.log(null)].filter(({ replaced }) => replaced)).toMatchObject([{ key: 'k', client: 'c' }]);
+    expect([...b.log(null)].filter(({ valueDropped }) => valueDropped)).toMatchObject([{ key: 'k', client: 'c' }]);
     const { changes, cursor } = ask(b, on(first), '', isDelivered ? 1 : 2);
     expect(changes.map(nameOf)).toEqual(isDelivered ? ['y='] : ['x=', 'y=']);
     pull(b, a);
@@ -161,7 +161,7 @@ describe('a watch of compacted data', () => {
     a.accept(remove('c', 7, 'k/deleted'), 0);
     a.accept(put('c', 8, 'other', ''), 0);
     settle(replicas);
-    expect(replicas.map(({ logSize }) => logSize)).toEqual([0, 0]);
+    expect(replicas.map(({ status }) => status.logSize)).toEqual([0, 0]);
     return replicas;
   }
 
@@ -171,7 +171,7 @@ describe('a watch of compacted data', () => {
     const reply = ask(a, on(START), 'k/', 3);
     expect(reply.changes.map(nameOf)).toEqual(['k/1=1', 'k/2=new(2)', 'k/3=3']);
     const left = cursorBehind(START, reply.cursor, reply.changes[1] as Change<Uint8Array>, reply.changes[2]);
-    expect(left.store).toEqual({ time: a.base, after: 'k/2' });
+    expect(left.store).toEqual({ time: a.status.base, after: 'k/2' });
     pull(b, a);
     expect(drain(b, left, 'k/').told).toEqual(['k/3=3', 'k/4=4', 'k/5=5', 'k/2=new']);
     expect(drain(a, START, '').told).toHaveLength(7);
@@ -219,14 +219,14 @@ describe('a watch of compacted data', () => {
   test('holds off compaction while it reads the snapshot, and continues if compaction happens anyway', () => {
     const replicas = folded();
     const [a, b] = replicas as [KvReplica, KvReplica];
-    const { base } = a;
+    const { base } = a.status;
     const { cursor } = ask(a, on(START), 'k/', 2);
     a.accept(put('d', 1, 'k/9', 'v'), 0);
     exchange(replicas);
     expect(a.compact(1_000)).toBe(false);
-    expect(a.base).toBe(base);
+    expect(a.status.base).toBe(base);
     while (b.compact(1_000));
-    expect(b.base).toBeGreaterThan(base);
+    expect(b.status.base).toBeGreaterThan(base);
     for (const replica of replicas) {
       expect(drain(replica, cursor, 'k/').told).toEqual(['k/3=3', 'k/4=4', 'k/5=5', 'k/9=v']);
     }
@@ -240,7 +240,7 @@ describe('a watch of compacted data', () => {
     const begun = now(c);
     const request = c.nextPull(a.id, { ...LIMITS, writesMax: 2 });
     c.integrate(a.id, request, serve(a, request), 0);
-    expect(c.isBehind).toBe(true);
+    expect(c.status.isBehind).toBe(true);
     expect(ask(c, on(begun))).toMatchObject({ changes: [], cursor: begun, more: false });
     pull(c, a);
     expect(drain(c, begun, 'k/').told).toEqual(['k/1=1', 'k/2=2', 'k/3=3', 'k/4=4', 'k/5=5']);

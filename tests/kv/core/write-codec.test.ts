@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { decodeWrites, encodeWrites, NO_REFERENCE } from '../../../src/kv/core/compaction/write-codec.js';
+import { decodeWrites, encodeWrites, NO_REFERENCE } from '../../../src/kv/core/keys/write-codec.js';
 import { kvMachine } from '../../../src/kv/machine/kv.js';
 import * as arbitrary from '../../rpc/arbitraries.js';
 import '../../rpc/equality.js';
@@ -20,7 +20,7 @@ function annotated(write) {
     after: earlier,
     over: stamp,
     overToo: fc.array(stamp, { maxLength: 3 }),
-    replaced: fc.constant(true),
+    valueDropped: fc.constant(true),
     summary: arbitrary.summaryOf(origins),
   };
   return fc.record(fields, { requiredKeys: [] }).map((more) => ({ ...write, ...more }));

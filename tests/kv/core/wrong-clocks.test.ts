@@ -23,7 +23,7 @@ describe.each(ERRORS)('a clock that stays wrong by %i ms', (skewMs) => {
       expect([office.get('sold'), till.get('price')]).toEqual([`${sold}`, `${sold}`]);
     }
     settle(sites, [office, till]);
-    expect([office.replica.logSize, till.replica.logSize, till.replica.origin]).toEqual([0, 0, 'till#1']);
+    expect([office.replica.status.logSize, till.replica.status.logSize, till.replica.origin]).toEqual([0, 0, 'till#1']);
   });
 
   test('changes no time to live among three', () => {
@@ -99,7 +99,7 @@ describe('a shop', () => {
         all[1].write(`cart/${week}/${day}`, lasting('tea', HOUR));
         sites.run(all, 8 * HOUR);
       }
-      for (const { replica } of all) expect([replica.logSize, replica.counts.keys]).toEqual([0, 0]);
+      for (const { replica } of all) expect([replica.status.logSize, replica.status.counts.keys]).toEqual([0, 0]);
       // Each is stopped for half of the time, and is idle for the other.
       for (const site of all) site.restart(64 * HOUR);
     }
@@ -189,9 +189,9 @@ describe('a merge that reads an expired value under a clock that was set back', 
     expect(till.get('order')).toBe('tea');
     till.skewMs = 0;
     sites.run([till]);
-    expect([till.get('order'), till.replica.logSize]).toEqual(['tea', 1]);
+    expect([till.get('order'), till.replica.status.logSize]).toEqual(['tea', 1]);
     sites.run([till], HOUR);
-    expect([till.get('order'), till.replica.logSize, till.replica.counts.keys]).toEqual(['tea', 0, 1]);
+    expect([till.get('order'), till.replica.status.logSize, till.replica.status.counts.keys]).toEqual(['tea', 0, 1]);
   });
 
   test('finds a dropped value absent, also at a replica that still has it', () => {
@@ -224,7 +224,7 @@ describe('an operation that two replicas accept, on both sides of a jump of the 
     sites.exchange(office, till);
     expect([office.get('notes'), till.get('notes')]).toEqual(['once;', 'once;']);
     settle(sites, [office, till]);
-    expect([office.get('notes'), till.get('notes'), office.replica.logSize]).toEqual(['once;', 'once;', 0]);
+    expect([office.get('notes'), till.get('notes'), office.replica.status.logSize]).toEqual(['once;', 'once;', 0]);
   });
 
   test('counts once if the first copy is a base', () => {
@@ -241,7 +241,7 @@ describe('an operation that two replicas accept, on both sides of a jump of the 
     office.write('notes', append('later;'));
     office.replica.setHorizon(MINUTE, 2);
     sites.run([office]);
-    expect(office.replica.logSize).toBe(0);
+    expect(office.replica.status.logSize).toBe(0);
     office.pull(till);
     expect(office.get('notes')).toBe('once;later;');
     settle(sites, [office, till]);
@@ -256,7 +256,7 @@ describe('an operation that two replicas accept, on both sides of a jump of the 
     till.boot(30 * DAY);
     till.write('sold', increment(1));
     sites.run([office, till], 50_000);
-    expect(till.replica.stable).toBeGreaterThan(stamp.acceptTime + DAY * 2_048);
+    expect(till.replica.status.stable).toBeGreaterThan(stamp.acceptTime + DAY * 2_048);
     expect(till.replica.accept(request, till.now)).toEqual({ kind: 'accepted', stamp });
   });
 

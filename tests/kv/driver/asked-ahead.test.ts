@@ -2,8 +2,9 @@ import { expect, test } from 'vitest';
 import type { ReplicaId } from '../../../src/base/ids.js';
 import { SILENT_LOG } from '../../../src/base/log.js';
 import { succeed } from '../../../src/base/outcome.js';
-import type { LinkConnection } from '../../../src/kv/core/ports.js';
-import { Link, type LinkSteps, NO_CONNECTION } from '../../../src/kv/driver/link.js';
+import type { LinkConnection } from '../../../src/kv/core/ports/connections.js';
+import { Link } from '../../../src/kv/driver/link/link.js';
+import { type LinkSteps, NO_CONNECTION } from '../../../src/kv/driver/link/ports.js';
 import { DEFAULT_SETTINGS } from '../../../src/kv/driver/settings.js';
 import type { KvOperation } from '../../../src/kv/machine/kv.js';
 import { type KvReplica, LIMITS, put, replicaOf, serve, store } from '../core/replicas.js';
@@ -55,7 +56,7 @@ function pullFive(isTaken: (batch: number) => boolean): { readonly events: reado
     clock: { now: () => 0 },
     log: SILENT_LOG,
   });
-  link.pull(() => events.push('done'));
+  link.pulls.pull(() => events.push('done'));
   for (let next = soon.shift(); next !== undefined; next = soon.shift()) next();
   expect(to.seen().equals(from.seen())).toBe(true);
   return { events, to };

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { clockNotices } from '../../../src/kv/core/clock-notices.js';
+import { clockNotices } from '../../../src/kv/core/time/clock-notices.js';
 import { DAY, HOUR, MINUTE, YEAR } from '../core/sites.js';
 import { type Node, TERMS, World } from './world.js';
 

@@ -37,7 +37,7 @@ test('a write that is in flight between two steps causes no warning', () => {
   const { compact } = till.driver.feeds.core;
   till.driver.feeds.core.compact = function (...words) {
     const more = compact.apply(this, words);
-    const request = { client: `during ${this.logSize}`, clientTime: 1, after: 0, needs: null };
+    const request = { client: `during ${this.status.logSize}`, clientTime: 1, after: 0, needs: null };
     if (more) till.driver.accept({ ...request, key: 'busy', operation: { kind: 'increment', by: 1 } });
     return more;
   };

@@ -2,7 +2,7 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import { type ClientId, type Origin, originOf, type ReplicaId } from '../../../src/base/ids.js';
 import type { Outcome } from '../../../src/base/outcome.js';
 import type { UpdateNotice } from '../../../src/kv/core/messages/messages.js';
-import { VersionVector } from '../../../src/kv/core/version-vector.js';
+import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
 import { type Node, TERMS, World } from './world.js';
 
 const HOUR = 3_600_000;

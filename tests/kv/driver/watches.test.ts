@@ -2,7 +2,7 @@ import { beforeEach, describe, expect, test, vi } from 'vitest';
 import type { ClientId } from '../../../src/base/ids.js';
 import type { Outcome } from '../../../src/base/outcome.js';
 import type { WatchCursor, WatchReply, WatchRequest } from '../../../src/kv/core/messages/watch.js';
-import { Watches } from '../../../src/kv/core/watches.js';
+import { Watches } from '../../../src/kv/core/reads/watches.js';
 import { type Node, World } from './world.js';
 
 const HOUR = 3_600_000;

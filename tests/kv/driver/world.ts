@@ -3,15 +3,15 @@ import { type ClientId, originOf, type ReplicaId } from '../../../src/base/ids.j
 import type { LogFields } from '../../../src/base/log.js';
 import type { Done, Outcome } from '../../../src/base/outcome.js';
 import { seededRandom } from '../../../src/base/random.js';
-import type { CallName } from '../../../src/kv/core/calls.js';
 import type { StabilizeReply, Status } from '../../../src/kv/core/messages/admin.js';
+import type { CallName } from '../../../src/kv/core/messages/calls.js';
 import {
   type ClusterTerms,
   PROTOCOL_VERSION,
   type ReadReply,
   type WriteReply,
 } from '../../../src/kv/core/messages/messages.js';
-import type { FlushedStorage } from '../../../src/kv/core/ports.js';
+import type { FlushedStorage } from '../../../src/kv/core/ports/storage.js';
 import type { Driver } from '../../../src/kv/driver/driver.js';
 import { DEFAULT_SETTINGS, type DriverSettings } from '../../../src/kv/driver/settings.js';
 import { type KvOperation, kvOperationCodec } from '../../../src/kv/machine/kv.js';

@@ -1,7 +1,7 @@
 import { crc32 } from 'node:zlib';
 import { expect, test } from 'vitest';
 import { type ClientId, originOf, type ReplicaId } from '../../../src/base/ids.js';
-import type { Write } from '../../../src/kv/core/write.js';
+import type { Write } from '../../../src/kv/core/model/write.js';
 import { type KvOperation, kvOperationCodec } from '../../../src/kv/machine/kv.js';
 import { DurableStorage } from '../../../src/kv/storage/durable.js';
 import { FaultyDirectory } from '../../../src/lab/sim/disk/faulty-directory.js';

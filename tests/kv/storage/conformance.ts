@@ -1,9 +1,10 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { type ClientId, originOf, type ReplicaId } from '../../../src/base/ids.js';
 import { promised } from '../../../src/base/outcome.js';
-import type { FlushedStorage, ReplicaState } from '../../../src/kv/core/ports.js';
-import { VersionVector } from '../../../src/kv/core/version-vector.js';
-import type { Write } from '../../../src/kv/core/write.js';
+import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
+import type { Write } from '../../../src/kv/core/model/write.js';
+import type { ReplicaState } from '../../../src/kv/core/ports/state.js';
+import type { FlushedStorage } from '../../../src/kv/core/ports/storage.js';
 import type { KvOperation } from '../../../src/kv/machine/kv.js';
 import '../../rpc/equality.js';
 import { EDGE_KEYS } from './edge-keys.js';
@@ -427,7 +428,7 @@ export function runStorageConformance(
         kind: 'sum',
         isSeeded: false,
         isInexact: true,
-        legacy: 0,
+        opaqueUpTo: 0,
       } as const;
       const base = { ...write(A, 5, 'k'), summary };
       storage.setBase('k', base);
@@ -440,7 +441,7 @@ export function runStorageConformance(
       const first: ReplicaState = {
         baseTime: 4,
         baseVector: vector,
-        replaced: new VersionVector([[B, 3]]),
+        formerStamps: new VersionVector([[B, 3]]),
         retired: [B],
         clock: 9,
         delivered: 2,
@@ -468,7 +469,7 @@ export function runStorageConformance(
       const second = {
         baseTime: 0,
         baseVector: new VersionVector(),
-        replaced: new VersionVector(),
+        formerStamps: new VersionVector(),
         retired: [],
         clock: 0,
         resume: null,

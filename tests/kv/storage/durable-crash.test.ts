@@ -2,9 +2,9 @@ import { crc32 } from 'node:zlib';
 import { expect, test } from 'vitest';
 import { type ClientId, type Origin, originOf, type ReplicaId } from '../../../src/base/ids.js';
 import { type Random, seededRandom } from '../../../src/base/random.js';
-import type { FlushedStorage } from '../../../src/kv/core/ports.js';
-import { VersionVector } from '../../../src/kv/core/version-vector.js';
-import type { Write } from '../../../src/kv/core/write.js';
+import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
+import type { Write } from '../../../src/kv/core/model/write.js';
+import type { FlushedStorage } from '../../../src/kv/core/ports/storage.js';
 import { type KvOperation, kvOperationCodec } from '../../../src/kv/machine/kv.js';
 import { DurableStorage } from '../../../src/kv/storage/durable.js';
 import { MemoryStorage } from '../../../src/kv/storage/memory.js';
@@ -121,7 +121,7 @@ function randomChange(random: Random, now: Storage, clock: number): (storage: St
     const state = {
       baseTime: clock,
       baseVector: vector,
-      replaced: new VersionVector(),
+      formerStamps: new VersionVector(),
       retired: [origin],
       clock,
       resume,

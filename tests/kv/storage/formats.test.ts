@@ -2,8 +2,8 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { ByteReader, ByteWriter } from '../../../src/base/byte-codec.js';
 import { type ClientId, type Origin, originOf, type ReplicaId } from '../../../src/base/ids.js';
-import type { CompactionState, ReplicaState } from '../../../src/kv/core/ports.js';
-import { VersionVector } from '../../../src/kv/core/version-vector.js';
+import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
+import type { CompactionState, ReplicaState } from '../../../src/kv/core/ports/state.js';
 import { kvOperationCodec } from '../../../src/kv/machine/kv.js';
 import { decodeMeta, encodeMeta } from '../../../src/kv/storage/checkpoint-meta.js';
 import { EntryArena } from '../../../src/kv/storage/entry-arena.js';
@@ -34,7 +34,7 @@ const vector = fc.array(fc.tuple(origin, time)).map((entries) => new VersionVect
 const earlierState: fc.Arbitrary<ReplicaState> = fc.record({
   baseTime: time,
   baseVector: vector,
-  replaced: vector,
+  formerStamps: vector,
   retired: fc.array(origin),
   clock: time,
   resume: fc.option(fc.record({ received: vector, target: vector })),

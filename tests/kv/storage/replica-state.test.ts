@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { promised } from '../../../src/base/outcome.js';
 import { PROTOCOL_VERSION } from '../../../src/kv/core/messages/messages.js';
-import { VersionVector } from '../../../src/kv/core/version-vector.js';
+import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
 import { kvOperationCodec } from '../../../src/kv/machine/kv.js';
 import { DataDirectory } from '../../../src/kv/storage/node/data-directory.js';
 import { restoreData } from '../../../src/server/backup/restore.js';
@@ -168,7 +168,7 @@ describe.each([
     office.write('stock', increment(-3));
     office.write('blocked', setAdd('card'));
     sites.run([office], 5 * MINUTE);
-    expect(office.replica.logSize).toBe(0);
+    expect(office.replica.status.logSize).toBe(0);
     await reopen(office);
     office.pull(ship);
     expect([office.get('stock'), office.get('blocked')]).toEqual(['47', '["card"]']);
@@ -197,7 +197,7 @@ describe.each([
     sites.run([office], 5 * MINUTE);
     office.write('logged', lasting('1', HOUR));
     office.write('logged', increment(1));
-    expect([office.replica.logSize, office.leadHours]).toEqual([2, 720]);
+    expect([office.replica.status.logSize, office.leadHours]).toEqual([2, 720]);
     await reopen(office);
     // A replay of the trail judges each operation by its date again.
     office.pull(ship);

@@ -6,10 +6,10 @@ import { type ClientId, type Origin, originOf } from '../../../src/base/ids.js';
 import { ARCHIVE_KEYS } from '../../../src/base/limits.js';
 import { promised } from '../../../src/base/outcome.js';
 import { encodeToken } from '../../../src/client/session/token.js';
-import { decodeStarts } from '../../../src/kv/core/membership/starts.js';
-import type { FlushedStorage } from '../../../src/kv/core/ports.js';
-import { Replica } from '../../../src/kv/core/replica.js';
-import { GUARANTEES, Session } from '../../../src/kv/core/session.js';
+import { decodeStarts } from '../../../src/kv/core/model/starts.js';
+import type { FlushedStorage } from '../../../src/kv/core/ports/storage.js';
+import { Replica } from '../../../src/kv/core/replica/replica.js';
+import { GUARANTEES, Session } from '../../../src/kv/core/sessions/session.js';
 import { type KvOperation, kvMachine, kvOperationCodec } from '../../../src/kv/machine/kv.js';
 import { MemoryStorage } from '../../../src/kv/storage/memory.js';
 import { DataDirectory } from '../../../src/kv/storage/node/data-directory.js';
@@ -66,7 +66,7 @@ test.each([
         for (const replica of [till, hub]) fold(replica, at);
       }
       if (isMeasured) {
-        expect([till.logSize, get(hub, 'n')]).toEqual([0, `${start + 1}`]);
+        expect([till.status.logSize, get(hub, 'n')]).toEqual([0, `${start + 1}`]);
         const starts = storage.base(`${ARCHIVE_KEYS}s${origin}`).summary.trail.bytes;
         expect(decodeStarts(starts)).toHaveLength(Math.min(start + 1, 1_024));
         const { summary } = storage.base('n') ?? expect.fail('the counter is not compacted');

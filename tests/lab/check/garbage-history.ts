@@ -1,5 +1,5 @@
 import { seededRandom } from '../../../src/base/random.js';
-import { GUARANTEES } from '../../../src/kv/core/session.js';
+import { GUARANTEES } from '../../../src/kv/core/sessions/session.js';
 import type { History, HistoryEvent, LoggedWrite, Reading, Stamp, Vector } from '../../../src/lab/check/history.js';
 
 interface Made {

@@ -1,12 +1,12 @@
 import { type ClientId, incarnationOf, type ReplicaId, replicaIdOf } from '../../../src/base/ids.js';
 import type { Refused } from '../../../src/base/outcome.js';
 import { type Random, seededRandom } from '../../../src/base/random.js';
-import { isBatch, partsOf, type Submission } from '../../../src/kv/core/calls.js';
+import { isBatch, partsOf, type Submission } from '../../../src/kv/core/messages/calls.js';
 import { type ClusterTerms, PROTOCOL_VERSION } from '../../../src/kv/core/messages/messages.js';
 import type { FoundValue } from '../../../src/kv/core/messages/read.js';
-import { GUARANTEES, Session } from '../../../src/kv/core/session.js';
-import type { VersionVector } from '../../../src/kv/core/version-vector.js';
-import type { AcceptStamp, Write } from '../../../src/kv/core/write.js';
+import type { VersionVector } from '../../../src/kv/core/model/version-vector.js';
+import type { AcceptStamp, Write } from '../../../src/kv/core/model/write.js';
+import { GUARANTEES, Session } from '../../../src/kv/core/sessions/session.js';
 import { type KvOperation, kvMachine } from '../../../src/kv/machine/kv.js';
 import type {
   History,
@@ -226,7 +226,7 @@ class Player {
 
   #show(node: Node, final: boolean): void {
     const { replica } = node;
-    if (replica.isBehind || replica.isJoining) return;
+    if (replica.status.isBehind || replica.status.isJoining) return;
     this.#now += 1;
     this.#events.push({
       type: 'state',
@@ -234,9 +234,9 @@ class Player {
       replica: node.id,
       incarnation: incarnationOf(replica.origin),
       seen: vectorOf(replica.seen()),
-      received: replica.received.map(vectorOf),
-      base: replica.base,
-      stable: replica.stable,
+      received: replica.status.received.map(vectorOf),
+      base: replica.status.base,
+      stable: replica.status.stable,
       log: Array.from(replica.log(null), loggedOf),
       store: Array.from(replica.reader.entries(null, 0), ({ key, value }) => {
         const reply = replica.read({ key, needs: null }, 0);
@@ -352,7 +352,7 @@ type Core = Node['replica'];
 function claimsOf(replica: Core, { reading }: Session<KvOperation>): Pick<ReadEvent, 'asOf' | 'seen'> {
   const time = Math.max(replica.reading(0), reading.asOf ?? 0);
   const asOf = [time, time] as const;
-  return replica.isBehind ? { asOf } : { asOf, seen: vectorOf(replica.seen()) };
+  return replica.status.isBehind ? { asOf } : { asOf, seen: vectorOf(replica.seen()) };
 }
 
 function readingOf(replica: Core): Reading {

@@ -1,8 +1,8 @@
 import { Session as Inspector } from 'node:inspector';
 import { afterAll, expect, test } from 'vitest';
-import { Replica } from '../../../src/kv/core/replica.js';
-import { DEFAULT_GUARANTEES } from '../../../src/kv/core/session.js';
-import { VersionVector } from '../../../src/kv/core/version-vector.js';
+import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
+import { Replica } from '../../../src/kv/core/replica/replica.js';
+import { DEFAULT_GUARANTEES } from '../../../src/kv/core/sessions/session.js';
 import type { KvOperation } from '../../../src/kv/machine/kv.js';
 import type { LiveReplica } from '../../../src/lab/explore/live-replica.js';
 import { Search } from '../../../src/lab/explore/search.js';

@@ -1,8 +1,9 @@
 import type { PullBatch, PullRequest, WriteRequest } from '../../../src/kv/core/messages/messages.js';
-import type { ReplicaStorage } from '../../../src/kv/core/ports.js';
-import { Replica, type ReplicaConfig } from '../../../src/kv/core/replica.js';
-import { VersionVector } from '../../../src/kv/core/version-vector.js';
-import type { Write } from '../../../src/kv/core/write.js';
+import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
+import type { Write } from '../../../src/kv/core/model/write.js';
+import type { ReplicaStorage } from '../../../src/kv/core/ports/storage.js';
+import type { ReplicaConfig } from '../../../src/kv/core/replica/config.js';
+import { Replica } from '../../../src/kv/core/replica/replica.js';
 import type { KvOperation } from '../../../src/kv/machine/kv.js';
 import type { OpenReplica } from '../../../src/lab/explore/live-replica.js';
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { Replica } from '../../../src/kv/core/replica.js';
-import { DEFAULT_GUARANTEES, GUARANTEES, type Guarantee } from '../../../src/kv/core/session.js';
+import { Replica } from '../../../src/kv/core/replica/replica.js';
+import { DEFAULT_GUARANTEES, GUARANTEES, type Guarantee } from '../../../src/kv/core/sessions/session.js';
 import { canonical } from '../../../src/lab/explore/canonical.js';
 import type { Line } from '../../../src/lab/explore/client-states.js';
 import type { OpenReplica } from '../../../src/lab/explore/live-replica.js';
@@ -79,7 +79,8 @@ describeLong('every run of a small world keeps all guarantees', () => {
     const { replicas, ids } = search.world;
     let folded = 0;
     search.forEachState((state) => {
-      if (ids.some((_, i) => replicas.facts(search.world.node(state[i] as number).replica).base > 0)) folded += 1;
+      if (ids.some((_, i) => replicas.facts(search.world.node(state[i] as number).replica).status.base > 0))
+        folded += 1;
     });
     expect(search.result()).toMatchObject({ complete: true, violations: [] });
     expect(folded).toBeGreaterThan(10);

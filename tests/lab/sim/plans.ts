@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { argumentsOf, commandNamed, restAt } from '../../../master/commands.js';
 import { lexLine } from '../../../master/script.js';
 import { TTL_MS_MAX } from '../../../src/base/limits.js';
-import { GUARANTEES } from '../../../src/kv/core/session.js';
+import { GUARANTEES } from '../../../src/kv/core/sessions/session.js';
 import type { Action, DiskFault } from '../../../src/lab/sim/actions.js';
 import { GROUP_ORDERS, type Plan } from '../../../src/lab/sim/plan.js';
 import { withoutUnknownIds } from '../../../src/lab/sim/plan-names.js';

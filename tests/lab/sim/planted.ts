@@ -1,6 +1,6 @@
 import { vi } from 'vitest';
 import { succeed } from '../../../src/base/outcome.js';
-import { Session } from '../../../src/kv/core/session.js';
+import { Session } from '../../../src/kv/core/sessions/session.js';
 import { DurableStorage } from '../../../src/kv/storage/durable.js';
 import type { GenerateOptions } from '../../../src/lab/sim/generate.js';
 

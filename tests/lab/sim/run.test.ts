@@ -1,7 +1,7 @@
 import { crc32 } from 'node:zlib';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { succeed } from '../../../src/base/outcome.js';
-import { Replica } from '../../../src/kv/core/replica.js';
+import { Replica } from '../../../src/kv/core/replica/replica.js';
 import { DurableStorage } from '../../../src/kv/storage/durable.js';
 import { FAULT_NAMES, FAULTS, type FaultName } from '../../../src/lab/sim/faults.js';
 import { type GenerateOptions, generatePlan } from '../../../src/lab/sim/generate.js';

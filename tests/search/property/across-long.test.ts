@@ -3,7 +3,7 @@ import { searchLength } from '../../support/length.js';
 import { runAcross } from './across.js';
 
 /** The index of long histories is then kept of every one. */
-const LIMITS = { longWritesMin: 3, markGap: 2 };
+const LIMITS = { longWritesMin: 3, savePointGap: 2 };
 
 /** More by BARISTA_ACROSS=100000. */
 const SEEDS = searchLength('BARISTA_ACROSS', 5, 300);

@@ -2,8 +2,8 @@ import { expect } from 'vitest';
 import { deviceClientOf, MARK_KEYS, TAGS } from '../../../src/base/device-id.js';
 import { losersOf } from '../../../src/kv/core/conflicts/losers.js';
 import { cursorBehindLoser } from '../../../src/kv/core/messages/conflict.js';
-import { VersionVector } from '../../../src/kv/core/version-vector.js';
-import { nameOperation, nameStamp, nameWrite, stampOrder } from '../../../src/kv/core/write.js';
+import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
+import { nameOperation, nameStamp, nameWrite, stampOrder } from '../../../src/kv/core/model/write.js';
 import { kvMachine } from '../../../src/kv/machine/kv.js';
 import { dismissal, dismissed } from '../../../src/kv/machine/kv-conflicts.js';
 import {
@@ -111,7 +111,7 @@ export class World {
   storeClocks(at): void {
     const { replica } = this.#homes[at];
     replica.read({ key: 'k', needs: null }, this.#now);
-    replica.setHorizon(replica.horizon.ms + 1, this.#now);
+    replica.setHorizon(replica.status.horizon.ms + 1, this.#now);
   }
 
   step(step): void {
@@ -263,7 +263,7 @@ export class World {
     const keys = this.#exactKeys;
     // A write is compared with the base of its key when it arrives, before it is claimed.
     const isEarly = (key) =>
-      replica.base > 0 && [...replica.log(null)].some((it) => it.key === key && !seen.includes(it));
+      replica.status.base > 0 && [...replica.log(null)].some((it) => it.key === key && !seen.includes(it));
     for (const key of keys.filter((it) => !isEarly(it))) {
       const losers = losersOf(
         null,
@@ -274,7 +274,7 @@ export class World {
       const whole = losers.map(({ write }) => nameWrite(write)).filter((name) => !dismissals.has(name));
       // A compacted patch stays listed if its device replaces only the fields that its compacted patches had left.
       const isKept = (it) =>
-        replica.base > 0 &&
+        replica.status.base > 0 &&
         kvMachine.isPatch(it.operation) &&
         !whole.includes(nameOf(it)) &&
         this.#isReplacedByDevice(it);

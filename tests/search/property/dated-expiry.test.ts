@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
 import { pickOf, seededRandom } from '../../../src/base/random.js';
 import { compactLog } from '../../../src/kv/core/compaction/compact.js';
-import { CORE_LIMITS } from '../../../src/kv/core/limits.js';
 import { WriteLog } from '../../../src/kv/core/log/write-log.js';
-import { VersionVector } from '../../../src/kv/core/version-vector.js';
-import { dateOf, stampOrder } from '../../../src/kv/core/write.js';
+import { CORE_LIMITS } from '../../../src/kv/core/model/limits.js';
+import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
+import { dateOf, stampOrder } from '../../../src/kv/core/model/write.js';
 import { kvMachine, kvOperationCodec } from '../../../src/kv/machine/kv.js';
 import { MemoryStorage } from '../../../src/kv/storage/memory.js';
 import { searchLength } from '../../support/length.js';

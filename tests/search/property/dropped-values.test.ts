@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { originOf } from '../../../src/base/ids.js';
 import { seededRandom } from '../../../src/base/random.js';
-import { foldHistory } from '../../../src/kv/core/log/key-history.js';
-import { stampOrder } from '../../../src/kv/core/write.js';
+import { foldHistory } from '../../../src/kv/core/keys/key-history.js';
+import { stampOrder } from '../../../src/kv/core/model/write.js';
 import { kvMachine } from '../../../src/kv/machine/kv.js';
 import { searchLength } from '../../support/length.js';
 
@@ -19,7 +19,7 @@ function draw(random, acceptTime, client = `c${random.below(2)}`) {
 }
 
 function asName(write) {
-  return write.operation.kind === 'put' ? { ...write, operation: { kind: 'delete' }, replaced: true } : write;
+  return write.operation.kind === 'put' ? { ...write, operation: { kind: 'delete' }, valueDropped: true } : write;
 }
 
 test('replicas converge on a key, whichever overwritten values each has dropped', () => {

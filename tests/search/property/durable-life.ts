@@ -2,11 +2,12 @@ import { crc32 } from 'node:zlib';
 import { type ClientId, type Origin, originOf, type ReplicaId } from '../../../src/base/ids.js';
 import type { Done } from '../../../src/base/outcome.js';
 import { type Random, seededRandom } from '../../../src/base/random.js';
-import type { KeyEntry, ReplicaState, ReplicaStorage, Visit } from '../../../src/kv/core/ports.js';
-import { Replica } from '../../../src/kv/core/replica.js';
-import { Session } from '../../../src/kv/core/session.js';
-import { VersionVector } from '../../../src/kv/core/version-vector.js';
-import type { Write } from '../../../src/kv/core/write.js';
+import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
+import type { Write } from '../../../src/kv/core/model/write.js';
+import type { ReplicaState } from '../../../src/kv/core/ports/state.js';
+import type { KeyEntry, ReplicaStorage, Visit } from '../../../src/kv/core/ports/storage.js';
+import { Replica } from '../../../src/kv/core/replica/replica.js';
+import { Session } from '../../../src/kv/core/sessions/session.js';
 import { type KvOperation, kvMachine, kvOperationCodec } from '../../../src/kv/machine/kv.js';
 import { DurableStorage } from '../../../src/kv/storage/durable.js';
 import { MemoryStorage } from '../../../src/kv/storage/memory.js';
@@ -303,7 +304,7 @@ const isSameStamp = (a, b) => a?.acceptTime === b?.acceptTime && a?.origin === b
 function isSameWrite(a: Write<KvOperation> | null, b: Write<KvOperation> | null): boolean {
   if (a === null || b === null) return a === b;
   const isNamedAlike = isSameStamp(a, b) && a.client === b.client && a.clientTime === b.clientTime && a.key === b.key;
-  const knowsAlike = a.after === b.after && a.replaced === b.replaced && isSameStamp(a.over, b.over);
+  const knowsAlike = a.after === b.after && a.valueDropped === b.valueDropped && isSameStamp(a.over, b.over);
   return (
     isNamedAlike && knowsAlike && sizeOf(a) === sizeOf(b) && areAlike(a.overToo ?? [], b.overToo ?? [], isSameStamp)
   );
@@ -313,8 +314,8 @@ const sizeOf = ({ operation }: Write<KvOperation>) => (operation.kind === 'put' 
 
 function nameWrite(write: Write<KvOperation> | null): string {
   if (write === null) return 'no base';
-  const { origin, acceptTime, client, clientTime, key, after, over, overToo = [], replaced } = write;
-  const knows = `${after} ${[over, ...overToo].map((it) => `${it?.acceptTime}@${it?.origin}`)} ${replaced}`;
+  const { origin, acceptTime, client, clientTime, key, after, over, overToo = [], valueDropped } = write;
+  const knows = `${after} ${[over, ...overToo].map((it) => `${it?.acceptTime}@${it?.origin}`)} ${valueDropped}`;
   return `${acceptTime}@${origin} ${client}:${clientTime} ${key} ${sizeOf(write)} ${knows}`;
 }
 

@@ -1,5 +1,5 @@
 import { seededRandom } from '../../../src/base/random.js';
-import { stampOrder } from '../../../src/kv/core/write.js';
+import { stampOrder } from '../../../src/kv/core/model/write.js';
 import { type Machine, Shop } from '../../kv/core/shop.js';
 import { increment, put, setAdd } from '../../kv/core/sites.js';
 
@@ -53,7 +53,7 @@ export function playRecovery(seed: number, tally: Tally = {}, trace?: (step: str
   shop.sync();
   // A replica that has not heard of its restriction discards its forbidden writes, which the other search covers.
   const mayWrite = (machine: Machine): boolean =>
-    !(machine.id in PREFIXES) || machine.replica.limitsOf(machine.id) !== null;
+    !(machine.id in PREFIXES) || machine.replica.restrictions.of(machine.id) !== null;
 
   for (let step = 0; step < STEPS; step++) {
     shop.now += random.below(40);
@@ -66,7 +66,7 @@ export function playRecovery(seed: number, tally: Tally = {}, trace?: (step: str
     else if (dice < 85) shop.settle(1);
     else if (dice < 88) machine.open(machine.replica.origin);
     else if (dice < 94) backups.push([machine, machine.backup()]);
-    else if (dice < 96) to.replica.acceptFrom(from.id, shop.now);
+    else if (dice < 96) to.replica.restrictions.acceptFrom(from.id, shop.now);
     else {
       const lost = random.below(4) === 0 ? machine : pick(machines.filter(({ id }) => !(id in PREFIXES)));
       const [source, backup] = backups.length === 0 || random.below(3) === 0 ? [] : pick(backups);
@@ -88,7 +88,7 @@ export function playRecovery(seed: number, tally: Tally = {}, trace?: (step: str
   if (early) return `before any acceptance, ${early}`;
   for (let turn = 0; turn < TURNS_MAX; turn++) {
     const isEnded = (to, from) => ['ERR_RETIRED', 'ERR_IDENTITY'].includes(to.errors.get(from.id));
-    const due = pairs.filter(([to, from]) => to.blockedWith(from).strandedThere > 0 || isEnded(to, from));
+    const due = pairs.filter(([to, from]) => to.restrictions.blockedWith(from).strandedThere > 0 || isEnded(to, from));
     for (const [to, from] of due.slice(0, 1 + random.below(3))) {
       trace?.(`${to.id} accepts ${from.id}`);
       to.accept(from);
@@ -100,10 +100,13 @@ export function playRecovery(seed: number, tally: Tally = {}, trace?: (step: str
     if (due.length === 0 && history.divergence() === null) break;
   }
   for (const event of events) tally[event] = (tally[event] ?? 0) + 1;
-  const left = pairs.find(([to, from]) => to.errors.get(from.id) || Object.values(to.blockedWith(from)).some(isAny));
+  const left = pairs.find(
+    ([to, from]) => to.errors.get(from.id) || Object.values(to.restrictions.blockedWith(from)).some(isAny),
+  );
   const [to, from] = left ?? [];
   const blocked =
-    left && `${to.id} has ${to.errors.get(from.id)} ${JSON.stringify(to.blockedWith(from))} with ${from.id}`;
+    left &&
+    `${to.id} has ${to.errors.get(from.id)} ${JSON.stringify(to.restrictions.blockedWith(from))} with ${from.id}`;
   return history.divergence() ?? blocked ?? null;
 }
 
@@ -154,7 +157,8 @@ class History {
   /** Checks that a neighbour has the writes that a restricted replica made under its prefix, and still shows. */
   ownArrived(to: Machine, from: Machine): string | null {
     // A replica whose disk went back to an ended incarnation is refused, and only a trusted peer can renew it.
-    if (from.replica.limitsOf(to.id) !== null || from.replica.membership.hasEnded(to.replica.origin)) return null;
+    if (from.replica.restrictions.of(to.id) !== null || from.replica.membership.hasEnded(to.replica.origin))
+      return null;
     for (const key of KEYS) {
       if (!key.startsWith(PREFIXES[from.id])) continue;
       const there = this.#counted(to, key);

@@ -9,10 +9,10 @@ import {
 } from '../../../src/base/ids.js';
 import { type Random, seededRandom } from '../../../src/base/random.js';
 import type { PullBatch } from '../../../src/kv/core/messages/messages.js';
-import { Replica } from '../../../src/kv/core/replica.js';
+import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
+import { type AcceptStamp, nameStamp, stampOrder } from '../../../src/kv/core/model/write.js';
+import { Replica } from '../../../src/kv/core/replica/replica.js';
 import type { ReplicaRestrictions, Trust } from '../../../src/kv/core/restricted/trust.js';
-import { VersionVector } from '../../../src/kv/core/version-vector.js';
-import { type AcceptStamp, nameStamp, stampOrder } from '../../../src/kv/core/write.js';
 import { type KvOperation, kvMachine, kvOperationCodec } from '../../../src/kv/machine/kv.js';
 import { MemoryStorage } from '../../../src/kv/storage/memory.js';
 
@@ -67,19 +67,19 @@ function isAbove(view: View, id: string, other: string): boolean {
 /** Says how far `self` trusts the others. */
 function trustOf(self: string, view: () => View): Trust<KvOperation> {
   return {
-    limitsOf: (id) => {
+    restrictionsOf: (id) => {
       const name = nameOf(id);
-      return view()[name] === null || isAbove(view(), name, self) ? null : limitsOf(view(), name);
+      return view()[name] === null || isAbove(view(), name, self) ? null : restrictionsOf(view(), name);
     },
     isRestricted: (id) => view()[nameOf(id)] !== null,
-    own: () => (view()[self] === null ? null : limitsOf(view(), self)),
+    own: () => (view()[self] === null ? null : restrictionsOf(view(), self)),
     refusalOf: () => null,
     isValid: (key) => key !== 'forbidden',
     changing: () => undefined,
   };
 }
 
-function limitsOf(view: View, name: string): ReplicaRestrictions {
+function restrictionsOf(view: View, name: string): ReplicaRestrictions {
   const prefix = view[name];
   return {
     isRevoked: false,
@@ -133,7 +133,7 @@ export function playLimited(
   const isExcused = (key: string, stamp: AcceptStamp): boolean =>
     [...views.values()].includes(LATER) &&
     replicaIdOf(stamp.origin) === 'office' &&
-    !limitsOf(LATER, 'office').mayWrite(key) &&
+    !restrictionsOf(LATER, 'office').mayWrite(key) &&
     !delivered.has(nameStamp(stamp));
   /** The writes that the office claimed when it last believed that it was unrestricted, and so pruned. */
   let pruning = new VersionVector();
@@ -145,7 +145,7 @@ export function playLimited(
     if (![...views.values()].includes(LATER)) return false;
     const isOfOffice = ({ origin }: AcceptStamp): boolean => replicaIdOf(origin) === 'office';
     const isAtShore = delivered.has(nameStamp(stamp)) && core('shore').seen().includes(stamp);
-    if (isOfOffice(stamp) && !isAtShore && !limitsOf(LATER, 'office').mayWrite(key)) return true;
+    if (isOfOffice(stamp) && !isAtShore && !restrictionsOf(LATER, 'office').mayWrite(key)) return true;
     const since = writes.filter((it) => it.key === key && ORDER(stamp, it.stamp) <= 0).map((it) => it.stamp);
     const own = since.find(isOfOffice);
     return own !== undefined && since.some((later) => ORDER(own, later) < 0 && pruning.includes(later));
@@ -155,7 +155,7 @@ export function playLimited(
   /** Acts like the driver, which ignores restricted peers here. */
   const renew = (id: string, peer: string): null => {
     const left = core(id);
-    if (left.limitsOf(peer as ReplicaId) !== null) return null;
+    if (left.restrictions.of(peer as ReplicaId) !== null) return null;
     left.leave(now);
     const storage = storages.get(id) as MemoryStorage<KvOperation>;
     cores.set(id, open(id, incarnationOf(left.origin) + 1, storage, viewOf(id)));
@@ -246,7 +246,7 @@ export function playLimited(
       const client = pick(clients, random);
       const key = pick(KEYS, random);
       const at = pick([...cores.keys()], random);
-      if (!limitsOf(viewOf(at)(), at).mayWrite(key) || (at === 'thief' && !isHonest)) continue;
+      if (!restrictionsOf(viewOf(at)(), at).mayWrite(key) || (at === 'thief' && !isHonest)) continue;
       const value = `${client.id}-${client.time + 1}`;
       const after = Math.max(0, ...client.writes.map(({ stamp }) => stamp.acceptTime));
       client.time += 1;
@@ -293,8 +293,8 @@ export function playLimited(
     if (unsettled !== null) return unsettled;
     // The operator accepts the writes that are stranded at honest replicas.
     for (const [to, from] of LINKS.flatMap(([a, b]) => [[a, b] as const, [b, a] as const])) {
-      if ((isHonest || from !== 'thief') && core(to).blockedWith(from as ReplicaId, now).strandedThere > 0)
-        core(to).acceptFrom(from as ReplicaId, now);
+      if ((isHonest || from !== 'thief') && core(to).restrictions.blockedWith(from as ReplicaId, now).strandedThere > 0)
+        core(to).restrictions.acceptFrom(from as ReplicaId, now);
     }
     const wrong = time < SETTLING_MIN ? null : disagreement();
     if (time >= SETTLING_MIN && (wrong === null || time === (isChanged ? SETTLING_MAX : SETTLING_MIN))) return wrong;
@@ -358,7 +358,7 @@ function lie(batch: Batch, random: Random): Batch {
       return { ...batch, report: { attestations: [], retired: [shore, originOf('kiosk' as ReplicaId, 1)] } };
     case 7:
       seen.raise(originOf('office' as ReplicaId, 7), 0);
-      return { ...batch, seen, standing: { ...batch.standing, base: far, floor: far } };
+      return { ...batch, seen, standing: { ...batch.standing, base: far, admitsAfter: far } };
     default:
       return batch;
   }

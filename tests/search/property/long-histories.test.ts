@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
 import { type ClientId, originOf, type ReplicaId } from '../../../src/base/ids.js';
 import { type Random, seededRandom } from '../../../src/base/random.js';
-import { foldHistory, positionOf } from '../../../src/kv/core/log/key-history.js';
-import { LongHistories } from '../../../src/kv/core/log/long-histories.js';
-import { stampOrder, type Write } from '../../../src/kv/core/write.js';
+import { foldHistory, positionOf } from '../../../src/kv/core/keys/key-history.js';
+import { LongHistories } from '../../../src/kv/core/keys/long-histories.js';
+import { stampOrder, type Write } from '../../../src/kv/core/model/write.js';
 import { type KvOperation, kvMachine, kvOperationCodec } from '../../../src/kv/machine/kv.js';
 import { MemoryStorage } from '../../../src/kv/storage/memory.js';
 import { searchLength } from '../../support/length.js';

@@ -6,7 +6,7 @@ import { BundlePeer } from '../../../src/client/bundle/bundle-peer.js';
 import { type ExportResult, exportBundle } from '../../../src/client/bundle/export.js';
 import { offerOf } from '../../../src/client/bundle/import.js';
 import type { PullBatch, PullRequest } from '../../../src/kv/core/messages/messages.js';
-import { VersionVector } from '../../../src/kv/core/version-vector.js';
+import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
 import { checkOffer } from '../../../src/kv/driver/bundle-handler.js';
 import type { KvOperation } from '../../../src/kv/machine/kv.js';
 import { sourceOf } from '../../client/bundle/bare-replica.js';

@@ -1,5 +1,5 @@
 import type { ClientId } from '../../../src/base/ids.js';
-import { type AcceptStamp, nameWrite, stampOrder, type Write } from '../../../src/kv/core/write.js';
+import { type AcceptStamp, nameWrite, stampOrder, type Write } from '../../../src/kv/core/model/write.js';
 import type { KvOperation } from '../../../src/kv/machine/kv.js';
 import { conflictsOf } from '../../kv/core/replicas.js';
 import type { Node } from './membership-node.js';
@@ -57,7 +57,7 @@ export class Judge {
     const seen = replica.seen();
     const isHeld = ({ origin, acceptTime }: AcceptStamp): boolean => seen.covers(origin, acceptTime);
     for (const [name, { stamps }] of this.#operations) {
-      if (!stamps.every(isHeld) && stamps.some((it) => isHeld(it) && it.acceptTime <= replica.base))
+      if (!stamps.every(isHeld) && stamps.some((it) => isHeld(it) && it.acceptTime <= replica.status.base))
         this.#apart.add(name);
     }
   }
@@ -68,9 +68,9 @@ export class Judge {
   judgeEnds({ id, storage }: Node): string | null {
     if (this.#ends.size === 0) return null;
     for (const write of [...storage.keys()].flatMap((key) => storage.history(key))) {
-      const { operation, replaced } = write;
+      const { operation, valueDropped } = write;
       const end = this.#ends.get(nameWrite(write));
-      if (replaced === true || operation.kind !== 'put' || end === undefined || operation.expires === end) continue;
+      if (valueDropped === true || operation.kind !== 'put' || end === undefined || operation.expires === end) continue;
       return `${id} has ${nameWrite(write)} end at ${operation.expires}, and not at ${end}`;
     }
     return null;
@@ -204,7 +204,8 @@ export function stateOf({ replica, storage }: Node): string {
     const reply = replica.read({ key, needs: null }, 0);
     return `${key}=${value.join()}@${reply.kind === 'found' ? nameOf(reply.stamp) : ''}`;
   });
-  const { base, retired } = replica;
+  const { base } = replica.status;
+  const retired = replica.membership.retired.toSorted();
   return `${store.join(' ')} | seen ${replica.seen()} | base ${base} retired ${retired} | log ${storage.size}: ${log}`;
 }
 

@@ -11,9 +11,9 @@ import {
 import type { Random } from '../../../src/base/random.js';
 import type { BundlePeer } from '../../../src/client/bundle/bundle-peer.js';
 import type { ClusterTerms, PullBatch, PullRequest } from '../../../src/kv/core/messages/messages.js';
-import type { FlushedStorage } from '../../../src/kv/core/ports.js';
-import { Replica } from '../../../src/kv/core/replica.js';
-import type { Write } from '../../../src/kv/core/write.js';
+import type { Write } from '../../../src/kv/core/model/write.js';
+import type { FlushedStorage } from '../../../src/kv/core/ports/storage.js';
+import { Replica } from '../../../src/kv/core/replica/replica.js';
 import { OVERTAKEN_MAX } from '../../../src/kv/driver/settings.js';
 import { type KvOperation, kvMachineWith, kvOperationCodec } from '../../../src/kv/machine/kv.js';
 import type { Merge } from '../../../src/kv/machine/merge.js';
@@ -211,7 +211,7 @@ export class Node {
 
   /** Ends the current incarnation and starts the next, as a driver does, without restarting the process. */
   renew(now: number): void {
-    const overtaken = this.#overtaken + (this.#replica.successor === null ? 0 : 1);
+    const overtaken = this.#overtaken + (this.#replica.incarnation.successor === null ? 0 : 1);
     this.#replica.leave(now);
     if (!this.keep()) return this.restart();
     this.#end();
@@ -275,7 +275,7 @@ export class Node {
 
   #begin(origin: Origin): void {
     this.#replica = this.#open(origin);
-    if (!this.#replica.hasLeft) return;
+    if (!this.#replica.incarnation.hasLeft) return;
     const isShared = this.#overtaken > OVERTAKEN_MAX;
     const id = isShared ? nextSuffixedId(this.id) : this.id;
     if (isShared) this.#overtaken = 0;
@@ -313,7 +313,7 @@ export class Node {
     const insert = storage.insert.bind(storage);
     storage.insert = (write, position) => {
       insert(write, position);
-      if (baseIdOf(replicaIdOf(write.origin)) !== this.#parts.id || write.replaced === true) return;
+      if (baseIdOf(replicaIdOf(write.origin)) !== this.#parts.id || write.valueDropped === true) return;
       this.#stamped.push(write);
     };
     return storage;
@@ -343,6 +343,14 @@ export function heardByEarlier(batch: PullBatch<KvOperation>, isFrom: boolean): 
 }
 
 function withoutKnowledge(write: Write<KvOperation>): Write<KvOperation> {
-  const { after: _after, over: _over, overToo: _overToo, replaced: _replaced, ...rest } = asSent(write);
+  const {
+    after: _after,
+    madeAt: _madeAt,
+    overruled: _overruled,
+    over: _over,
+    overToo: _overToo,
+    valueDropped: _replaced,
+    ...rest
+  } = asSent(write);
   return rest;
 }

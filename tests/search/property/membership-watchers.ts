@@ -8,7 +8,7 @@ import {
   type WatchCursor,
   type WatchReply,
 } from '../../../src/kv/core/messages/watch.js';
-import { type AcceptStamp, stampOrder } from '../../../src/kv/core/write.js';
+import { type AcceptStamp, stampOrder } from '../../../src/kv/core/model/write.js';
 import { kvMachine } from '../../../src/kv/machine/kv.js';
 import { nameOf } from './membership-judge.js';
 import type { Node } from './membership-node.js';
@@ -63,7 +63,7 @@ class Watcher {
   /** From now on, with all existing writes counted as delivered. */
   beginNow(node: Node, now: number): void {
     this.#restart();
-    if (node.replica.isBehind || node.replica.lacks.length > 0) return;
+    if (node.replica.status.isBehind || node.replica.status.lacks.length > 0) return;
     const reply = node.replica.reader.watch(
       { prefix: this.#prefix, from: { kind: 'now' }, needs: null, changesMax: 1, budgetMs: 0, name: null },
       now,

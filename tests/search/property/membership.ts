@@ -10,13 +10,13 @@ import { TTL_MS_MAX } from '../../../src/base/limits.js';
 import type { Refused } from '../../../src/base/outcome.js';
 import { type Random, seededRandom } from '../../../src/base/random.js';
 import type { BundlePeer } from '../../../src/client/bundle/bundle-peer.js';
-import { partsOf, type Submission } from '../../../src/kv/core/calls.js';
-import { acceptTimeSpan } from '../../../src/kv/core/clock.js';
+import { partsOf, type Submission } from '../../../src/kv/core/messages/calls.js';
 import { type ClusterTerms, PROTOCOL_VERSION, type PullRequest } from '../../../src/kv/core/messages/messages.js';
 import type { ScanRequest } from '../../../src/kv/core/messages/read.js';
-import { Session } from '../../../src/kv/core/session.js';
-import { VersionVector } from '../../../src/kv/core/version-vector.js';
-import type { AcceptStamp } from '../../../src/kv/core/write.js';
+import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
+import type { AcceptStamp } from '../../../src/kv/core/model/write.js';
+import { Session } from '../../../src/kv/core/sessions/session.js';
+import { acceptTimeSpan } from '../../../src/kv/core/time/clock.js';
 import { type KvOperation, kvMachine } from '../../../src/kv/machine/kv.js';
 import { answerOf, Bundles } from './membership-bundles.js';
 import { Judge, type KeyUse, nameOf, stateOf, useOf } from './membership-judge.js';
@@ -418,7 +418,7 @@ class History {
     if (!this.#keeps(node)) return;
     if (outcome.kind === 'renew') {
       this.#failures.push(`${node.replica.origin}: ${outcome.message}`);
-      node.replica.noteSuccessor(sent.batch.seen);
+      node.replica.incarnation.noteSuccessor(sent.batch.seen);
       this.#renew(node);
     } else if (outcome.kind === 'deferred') throw new Error(`${node.id} from ${peer.id}: deferred`);
     else if (outcome.kind === 'refused') this.#failed(node, peer, outcome);
@@ -471,9 +471,9 @@ class History {
   /** What a driver does about a request of a peer that knows of a later incarnation of its id. */
   #heedSuccessor(node: Node, peer: Node, request: PullRequest): void {
     if (!node.replica.isAddressed(request)) return;
-    node.replica.noteSuccessor(request.seen);
-    if (node.replica.successor === null) return;
-    this.#failures.push(`${node.replica.origin}: ${peer.id} knows of ${node.replica.successor}`);
+    node.replica.incarnation.noteSuccessor(request.seen);
+    if (node.replica.incarnation.successor === null) return;
+    this.#failures.push(`${node.replica.origin}: ${peer.id} knows of ${node.replica.incarnation.successor}`);
     this.#renew(node);
   }
 
@@ -487,9 +487,11 @@ class History {
   /** A replica that lost its data continues from a backup. The others have all that it had. */
   #loseDisk(node: Node, backups: Bundles): void {
     const others = this.#nodes.filter((other) => other !== node);
-    const isKnown = others.every(({ replica }) => !replica.isBehind && replica.seen().dominates(node.replica.seen()));
+    const isKnown = others.every(
+      ({ replica }) => !replica.status.isBehind && replica.seen().dominates(node.replica.seen()),
+    );
     const backup = backups.whole();
-    if (!isKnown || node.replica.isBehind || backup === undefined) return;
+    if (!isKnown || node.replica.status.isBehind || backup === undefined) return;
     const disk = this.#onDisk ? new Disk(this.#mistaking) : null;
     const known = [...backup.bundle.end.seen.entries()].filter(([origin]) => replicaIdOf(origin) === node.givenId);
     const incarnation = Math.max(0, ...known.map(([origin]) => incarnationOf(origin))) + 1;
@@ -498,7 +500,7 @@ class History {
   }
 
   #backUp(node: Node, backups: Bundles): void {
-    if (node.replica.isBehind) return;
+    if (node.replica.status.isBehind) return;
     const keeps = (): boolean => this.#keeps(node);
     backups.make(
       node,
@@ -597,7 +599,8 @@ class History {
     const others = this.#nodes.filter((node) => node !== away);
     for (let round = 0; round < HEAL_ROUNDS; round++) this.#healRound(others);
     // The writes that they all miss are lost with it, so they are notified that it will not return.
-    if (others.every(({ replica }) => replica.isBehind)) for (const { replica } of others) replica.retire(away.id);
+    if (others.every(({ replica }) => replica.status.isBehind))
+      for (const { replica } of others) replica.retire(away.id);
     for (const node of others) this.#restart(node);
     const newcomer = this.#join();
     newcomer.learn();
@@ -605,9 +608,11 @@ class History {
     for (let round = 0; round < HEAL_ROUNDS; round++) this.#healRound(others, true);
     const [first] = others as [Node];
     for (const { replica } of others) {
-      const isSame = !replica.isBehind && replica.seen().equals(first.replica.seen());
+      const isSame = !replica.status.isBehind && replica.seen().equals(first.replica.seen());
       if (isSame) continue;
-      const states = others.map((node) => `${node.replica.origin} behind ${node.replica.isBehind} ${stateOf(node)}`);
+      const states = others.map(
+        (node) => `${node.replica.origin} behind ${node.replica.status.isBehind} ${stateOf(node)}`,
+      );
       return `without ${away.replica.origin}, ${replica.origin} never holds what the others do\n${this.#failures.join('\n')}\n${states.join('\n')}`;
     }
     return this.#return(away);
@@ -615,7 +620,7 @@ class History {
 
   /** True while a background repair bisects a range that differs. No store changes until it has found the key. */
   #isRepairing(): boolean {
-    return this.#nodes.some(({ replica }) => this.#nodes.some(({ id }) => replica.isComparing(id)));
+    return this.#nodes.some(({ replica }) => this.#nodes.some(({ id }) => replica.status.isComparing(id)));
   }
 
   #return(away: Node): null {
@@ -654,7 +659,7 @@ class History {
       if (steps > 3_000) throw new Error(`the pull of ${node.id} from ${peer.id} does not end`);
       this.#pullStep(node, peer, 3);
       // A snapshot that is being received mixes two states.
-      if (this.#batches && node.replica.isBehind) this.#wrong ??= this.#readTogether(node);
+      if (this.#batches && node.replica.status.isBehind) this.#wrong ??= this.#readTogether(node);
       if (steps >= 2 && !node.pulls.has(peer)) return;
     }
   }

@@ -120,7 +120,7 @@ function getsWhole(late: Home, peers: readonly KvReplica[], now: number): boolea
       else tryPull(peer, late.replica, now);
     }
   }
-  return !late.replica.isBehind;
+  return !late.replica.status.isBehind;
 }
 
 /** All replicas sync with each other; then all must show the same. */

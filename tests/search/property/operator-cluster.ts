@@ -1,10 +1,10 @@
 import { type ClientId, originOf, type ReplicaId } from '../../../src/base/ids.js';
 import { ARCHIVE_KEYS, EARLIEST_CLOCK_MS } from '../../../src/base/limits.js';
-import { droppedAt, unfold } from '../../../src/kv/core/compaction/trail.js';
-import { renamedStamp } from '../../../src/kv/core/membership/rewrite.js';
-import { Replica } from '../../../src/kv/core/replica.js';
-import { VersionVector } from '../../../src/kv/core/version-vector.js';
-import { type AcceptStamp, dateOf, hasSameStamp } from '../../../src/kv/core/write.js';
+import { renamedStamp } from '../../../src/kv/core/forks/rewrite.js';
+import { droppedAt, unfold } from '../../../src/kv/core/keys/trail.js';
+import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
+import { type AcceptStamp, dateOf, hasSameStamp } from '../../../src/kv/core/model/write.js';
+import { Replica } from '../../../src/kv/core/replica/replica.js';
 import { type KvOperation, kvMachine, kvOperationCodec } from '../../../src/kv/machine/kv.js';
 import { MemoryStorage } from '../../../src/kv/storage/memory.js';
 import { copyOf, type KvReplica, TERMS } from '../../kv/core/replicas.js';
@@ -173,7 +173,7 @@ export class OperatorCluster {
       for (const machine of this.machines) this.#compact(machine, Number.POSITIVE_INFINITY);
       // A logical clock does not pass the retry window while nobody writes.
       const isDone = ({ replica }: Machine): boolean =>
-        (replica.logSize === 0 || this.world.isLogical) && !replica.isBehind;
+        (replica.status.logSize === 0 || this.world.isLogical) && !replica.status.isBehind;
       if (round > 8 && this.machines.every(isDone) && new Set(this.machines.map(this.#stateOf)).size === 1) return null;
     }
     return 'the replicas do not come to hold the same, with empty logs';
@@ -193,7 +193,9 @@ export class OperatorCluster {
   }
 
   explained(wrong: string): string {
-    const states = this.machines.map((it) => `${it.replica.origin} log ${it.replica.logSize}: ${this.#stateOf(it)}`);
+    const states = this.machines.map(
+      (it) => `${it.replica.origin} log ${it.replica.status.logSize}: ${this.#stateOf(it)}`,
+    );
     const key = this.story.keys.find((it) => wrong.includes(it));
     return [wrong, ...states, ...(key === undefined ? [] : this.on(key).map(nameOf))].join('\n');
   }
@@ -255,7 +257,7 @@ export class OperatorCluster {
     const earlier = this.written.filter((it) => it.client === client).flatMap(({ copies }) => copies);
     const after = Math.max(0, ...earlier.map(({ acceptTime }) => acceptTime));
     const request = { client, clientTime: number, key, operation, after, needs: null };
-    const { isJoining } = machine.replica;
+    const { isJoining } = machine.replica.status;
     const write: Written = {
       key,
       client,
@@ -286,20 +288,21 @@ export class OperatorCluster {
     const limits = { writesMax: Number.isFinite(batches) ? 1 : 100, bytesMax: 1_000_000, report: true, compare: true };
     for (let left = Math.min(batches, 1_000); left > 0; left--) {
       const request = to.nextPull(from.id, limits);
-      from.noteSuccessor(request.seen);
-      const { repaired } = to.comparisons;
+      from.incarnation.noteSuccessor(request.seen);
+      const { repaired } = to.status.comparisons;
       const batch = from.serve(request, this.now + peer.skewMs);
       const outcome = 'kind' in batch ? batch : to.integrate(from.id, request, batch, this.now + machine.skewMs);
       this.wasRepaired ||=
-        to.comparisons.repaired > repaired && Math.max(0, ...this.dropped.values()) <= batch.comparison.asOf;
+        to.status.comparisons.repaired > repaired && Math.max(0, ...this.dropped.values()) <= batch.comparison.asOf;
       const code = outcome.kind === 'refused' ? outcome.code : null;
       if (code === 'ERR_PROTOCOL' || code === 'ERR_CLOCK_DRIFT') throw new Error(outcome.message);
       if (outcome.kind === 'deferred') throw new Error(`the pull of ${to.id} from ${from.id} waits for a clock`);
       // Merging two trails may exceed the limit of one.
       if (outcome.kind !== 'refused' && (batch.store ?? batch.comparison?.page)) this.#noteCompacted(machine);
-      if (outcome.kind === 'renew') to.noteSuccessor(batch.seen);
-      if (from.copied !== null || from.successor !== null) this.#renew(peer);
-      if (outcome.kind === 'renew' || code === 'ERR_RETIRED' || to.copied !== null) return this.#renew(machine);
+      if (outcome.kind === 'renew') to.incarnation.noteSuccessor(batch.seen);
+      if (from.incarnation.copied !== null || from.incarnation.successor !== null) this.#renew(peer);
+      if (outcome.kind === 'renew' || code === 'ERR_RETIRED' || to.incarnation.copied !== null)
+        return this.#renew(machine);
       if (outcome.kind !== 'integrated' || peer.replica !== from) break;
       if (!outcome.more) {
         if (batch.store === null) for (const copy of peer.has) machine.has.add(copy);
@@ -330,7 +333,8 @@ export class OperatorCluster {
     // A fork gives the copies on the machine's own branch another origin.
     const isCompacted = (copy: Copy): boolean =>
       baseVector.includes(copy) ||
-      (has.has(copy) && replica.forks.some((fork) => baseVector.includes(renamedStamp(copy, fork.origin, fork))));
+      (has.has(copy) &&
+        replica.status.forks.some((fork) => baseVector.includes(renamedStamp(copy, fork.origin, fork))));
     for (const copy of missing) {
       const { key, copies } = copy.write;
       const foldedUpTo = folded.get(key);
@@ -364,7 +368,7 @@ export class OperatorCluster {
     Object.assign(machine, { storage: copyOf(storage), has: new Set(has) });
     for (const copy of lost) if (!this.machines.some((other) => other.has.has(copy))) copy.isDoubtful = true;
     this.#open(machine, this.world.restores ? this.#newOrigin(id) : origin);
-    if (machine.replica.hasLeft) this.#renew(machine);
+    if (machine.replica.incarnation.hasLeft) this.#renew(machine);
     this.#noteCompacted(machine);
   }
 

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
-import { VersionVector } from '../../../src/kv/core/version-vector.js';
-import { stampOrder } from '../../../src/kv/core/write.js';
+import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
+import { stampOrder } from '../../../src/kv/core/model/write.js';
 import { kvMachine } from '../../../src/kv/machine/kv.js';
 import { conflictsOf } from '../../kv/core/replicas.js';
 import { type Copy, type Machine, nameOf, type OperatorCluster, useOf, type Written } from './operator-cluster.js';

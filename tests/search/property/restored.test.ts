@@ -40,13 +40,14 @@ function playRestored(seed: number): string | null {
   const pull = (to, from) => {
     const request = to.replica.nextPull(from.replica.id, LIMITS);
     to.replica.interrupted(from.replica.id);
-    if (from.replica.isAddressed(request)) from.replica.noteSuccessor(request.seen);
-    if (from.replica.successor !== null) renew(from);
+    if (from.replica.isAddressed(request)) from.replica.incarnation.noteSuccessor(request.seen);
+    if (from.replica.incarnation.successor !== null) renew(from);
     const outcome = tryPull(to.replica, from.replica, now);
     const isRefused = outcome.kind === 'refused';
-    const mustLeave = isRefused && (to.replica.successor !== null || to.replica.copied !== null);
+    const mustLeave =
+      isRefused && (to.replica.incarnation.successor !== null || to.replica.incarnation.copied !== null);
     if (outcome.kind === 'renew' || mustLeave || (isRefused && outcome.code === 'ERR_RETIRED')) renew(to);
-    else if (from.replica.copied !== null) renew(from);
+    else if (from.replica.incarnation.copied !== null) renew(from);
     return isRefused ? `${to.replica.origin} from ${from.replica.origin}: ${outcome.code} ${outcome.message}` : null;
   };
 

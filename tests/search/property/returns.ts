@@ -1,7 +1,7 @@
 import { incarnationOf } from '../../../src/base/ids.js';
 import { pickOf, type Random, seededRandom } from '../../../src/base/random.js';
-import { VersionVector } from '../../../src/kv/core/version-vector.js';
-import { type AcceptStamp, stampOrder } from '../../../src/kv/core/write.js';
+import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
+import { type AcceptStamp, stampOrder } from '../../../src/kv/core/model/write.js';
 import {
   copyOf,
   fold,
@@ -125,7 +125,7 @@ class History {
         return renew(home, this.#now);
       }
       if (outcome.kind !== 'integrated') break;
-      if (!outcome.more && !to.isComparing(from.id)) return;
+      if (!outcome.more && !to.status.isComparing(from.id)) return;
     }
     to.interrupted(from.id);
   }
@@ -151,9 +151,11 @@ class History {
       this.#now += round < HEAL_ROUNDS / 2 ? 100 : 10_000;
       for (const [home, peer] of this.#links) this.#pull(home, peer, Number.POSITIVE_INFINITY);
       for (const { replica } of this.#homes) fold(replica, this.#now);
-      const states = new Set(this.#homes.map(({ replica }) => `${replica.isBehind} ${store(replica)}`));
+      const states = new Set(this.#homes.map(({ replica }) => `${replica.status.isBehind} ${store(replica)}`));
       const [{ replica: first }] = this.#homes as [Home];
-      const isAgreed = this.#homes.every(({ replica }) => !replica.isBehind && replica.seen().equals(first.seen()));
+      const isAgreed = this.#homes.every(
+        ({ replica }) => !replica.status.isBehind && replica.seen().equals(first.seen()),
+      );
       if (isAgreed && states.size === 1 && before === this.#renewals) return null;
     }
     const origins = this.#homes.map(({ replica }) => `${replica.origin} [${replica.seen()}] ${store(replica)}`);

@@ -2,7 +2,7 @@ import type { ClusterOptions } from '../../../master/cluster.js';
 import type { Output } from '../../../master/command.js';
 import { openCluster } from '../../../master/open-cluster.js';
 import { Runner } from '../../../master/runner.js';
-import type { Guarantee } from '../../../src/kv/core/session.js';
+import type { Guarantee } from '../../../src/kv/core/sessions/session.js';
 
 export interface ScriptRun {
   readonly output: readonly string[];

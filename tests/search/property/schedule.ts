@@ -2,12 +2,12 @@ import { type ClientId, originOf, type ReplicaId } from '../../../src/base/ids.j
 import { type Random, seededRandom } from '../../../src/base/random.js';
 import type { Bundle } from '../../../src/client/bundle/bundle.js';
 import { BundlePeer } from '../../../src/client/bundle/bundle-peer.js';
-import { writesOf } from '../../../src/kv/core/acceptor.js';
 import type { PullBatch, PullRequest } from '../../../src/kv/core/messages/messages.js';
-import { Replica } from '../../../src/kv/core/replica.js';
-import { Session } from '../../../src/kv/core/session.js';
-import { VersionVector } from '../../../src/kv/core/version-vector.js';
-import { type AcceptStamp, stampOrder, type Write } from '../../../src/kv/core/write.js';
+import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
+import { type AcceptStamp, stampOrder, type Write } from '../../../src/kv/core/model/write.js';
+import { writesOf } from '../../../src/kv/core/replica/acceptor.js';
+import { Replica } from '../../../src/kv/core/replica/replica.js';
+import { Session } from '../../../src/kv/core/sessions/session.js';
 import { type KvOperation, kvMachine, kvOperationCodec } from '../../../src/kv/machine/kv.js';
 import { MemoryStorage } from '../../../src/kv/storage/memory.js';
 import { sourceOf } from '../../client/bundle/bare-replica.js';
@@ -247,9 +247,9 @@ function checkClaims(node: Node, accepted: readonly Write<KvOperation>[]): strin
     if (!stands) return `replica ${node.replica.id} claims ${name(write)} and holds neither it nor what replaced it`;
   }
   for (const write of node.replica.log(null)) {
-    if (write.replaced !== true || !seen.covers(write.origin, write.acceptTime)) continue;
+    if (write.valueDropped !== true || !seen.covers(write.origin, write.acceptTime)) continue;
     const isOverwritten = node.storage.history(write.key).some((held) => {
-      return held.replaced !== true && order(held, write) > 0 && seen.covers(held.origin, held.acceptTime);
+      return held.valueDropped !== true && order(held, write) > 0 && seen.covers(held.origin, held.acceptTime);
     });
     if (!isOverwritten) return `replica ${node.replica.id} claims ${name(write)} without its value, or a later one`;
   }
@@ -296,7 +296,7 @@ function checkHealed(
 /** The log as `barista log` prints it. Which overwritten writes stay as evidence depends on the order of their arrival. */
 function logOf({ replica }: Node): string {
   return [...replica.log(null)]
-    .filter((write) => !replica.isEvidence(write))
+    .filter((write) => !replica.status.isEvidence(write))
     .map(name)
     .join(' ');
 }

@@ -5,7 +5,7 @@ import { originOf } from '../../../src/base/ids.js';
 import { endOfPrefix } from '../../../src/base/key-prefix.js';
 import { fail, promised } from '../../../src/base/outcome.js';
 import { RECORD_KEY } from '../../../src/group/postgres/failover/record.js';
-import { VersionVector } from '../../../src/kv/core/version-vector.js';
+import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
 import { FrameSplitter } from '../../../src/net/frames.js';
 import { BinaryReader, MessageHeader } from '../../../src/net/thrift.js';
 import { METHODS, methodOf } from '../../../src/rpc/services.js';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { promised, succeed } from '../../../src/base/outcome.js';
-import { VersionVector } from '../../../src/kv/core/version-vector.js';
+import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
 import { withoutReserved } from '../../../src/server/access/reserved.js';
 
 test.each(['scan', 'watch'])('a %s does not reveal the name of a deleted reserved key', async (call) => {

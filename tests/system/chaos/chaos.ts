@@ -6,7 +6,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { Run } from '../../../master/run.js';
 import { messageOf } from '../../../src/base/errors.js';
 import { seededRandom } from '../../../src/base/random.js';
-import { acceptTimeSpan } from '../../../src/kv/core/clock.js';
+import { acceptTimeSpan } from '../../../src/kv/core/time/clock.js';
 import type { HistoryEvent } from '../../../src/lab/check/history.js';
 import { stateOf } from '../../client/session/replica-state.js';
 import { hasTool } from '../../support/tools.js';

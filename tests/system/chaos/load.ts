@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { type Random, seededRandom } from '../../../src/base/random.js';
-import { GUARANTEES } from '../../../src/kv/core/session.js';
+import { GUARANTEES } from '../../../src/kv/core/sessions/session.js';
 import type { HistoryEvent, ReadEvent, WriteEvent } from '../../../src/lab/check/history.js';
 import { ReplicaConnection } from '../../../src/rpc/client.js';
 import { RecordedClient } from '../../client/session/recorded-client.js';

@@ -17,7 +17,7 @@ import {
   type ReadReply,
   type WriteReply,
 } from '../../../src/kv/core/messages/messages.js';
-import type { AcceptStamp } from '../../../src/kv/core/write.js';
+import type { AcceptStamp } from '../../../src/kv/core/model/write.js';
 import type { KvOperation } from '../../../src/kv/machine/kv.js';
 import { ReplicaConnection } from '../../../src/rpc/client.js';
 import { CLI } from '../../support/barista.js';

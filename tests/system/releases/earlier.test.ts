@@ -11,7 +11,7 @@ import { type Bundle, openBundle } from '../../../src/client/bundle/bundle.js';
 import { importBundle } from '../../../src/client/bundle/import.js';
 import type { LogReply, Status, StoreReply } from '../../../src/kv/core/messages/admin.js';
 import type { ReadReply, WriteReply } from '../../../src/kv/core/messages/messages.js';
-import type { Write } from '../../../src/kv/core/write.js';
+import type { Write } from '../../../src/kv/core/model/write.js';
 import type { KvOperation } from '../../../src/kv/machine/kv.js';
 import { Procedures } from '../../../src/kv/machine/procedures.js';
 import { METHODS, type ReplyForm } from '../../../src/rpc/services.js';

@@ -1,12 +1,12 @@
 import { Digest } from '../../../base/hash.js';
 import { compareKeys, type ReplicaId } from '../../../base/ids.js';
-import { replayFromPeer } from '../compaction/exact-replay.js';
-import { foldHistory, isExpired, type ValueUnder } from '../log/key-history.js';
+import { replayFromPeer } from '../bases/exact-replay.js';
+import { foldHistory, isExpired, type ValueUnder } from '../keys/key-history.js';
 import type { WriteLog } from '../log/write-log.js';
 import type { CompareRequest, Comparison, SnapshotPage } from '../messages/messages.js';
-import type { KeyEntry } from '../ports.js';
-import type { VersionVector } from '../version-vector.js';
-import type { Write } from '../write.js';
+import type { VersionVector } from '../model/version-vector.js';
+import type { Write } from '../model/write.js';
+import type { KeyEntry } from '../ports/storage.js';
 import { buildPage, isWithin, joinPage } from './snapshot-transfer.js';
 
 /** The approximate size of a range's values, and the limit for the log writes in a repair. */

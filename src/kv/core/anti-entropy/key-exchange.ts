@@ -1,33 +1,48 @@
 import type { Origin } from '../../../base/ids.js';
 import { type FoldedPrefix, foldedBase } from '../compaction/fold.js';
-import { stampsOf } from '../compaction/summary.js';
-import type { Lineage } from '../membership/lineage.js';
-import { freshOrigin } from '../membership/moves.js';
-import { rewriteBase } from '../membership/rewrite.js';
-import type { Timeline } from '../membership/starts.js';
+import type { Corrections } from '../editions/corrections.js';
+import type { Skips } from '../editions/skips.js';
+import type { ForkResolver } from '../forks/forks.js';
+import { freshOrigin } from '../forks/moves.js';
+import { rewriteBase } from '../forks/rewrite.js';
+import { stampsOf } from '../keys/summary.js';
+import type { Timelines } from '../log/timelines.js';
+import type { WriteLog } from '../log/write-log.js';
 import type { Fork } from '../messages/messages.js';
-import type { CoreParts } from '../parts.js';
-import { VersionVector } from '../version-vector.js';
-import type { AcceptStamp, Write } from '../write.js';
-import type { Integration } from './integration.js';
+import type { Timeline } from '../model/starts.js';
+import { VersionVector } from '../model/version-vector.js';
+import type { AcceptStamp, Write } from '../model/write.js';
+import type { Trust } from '../restricted/trust.js';
+import type { AcceptClock } from '../time/clock.js';
+import type { DriftLimit } from '../time/drift-limit.js';
 import { joinEntries } from './snapshot-transfer.js';
 import { hasSoundTrail } from './validation.js';
+
+interface KeyExchangeParts<Op, Value> {
+  readonly self: Origin;
+  readonly log: WriteLog<Op, Value>;
+  readonly clock: AcceptClock;
+  readonly drift: DriftLimit;
+  readonly forks: ForkResolver<Op, Value>;
+  readonly corrections: Corrections<Op, Value>;
+  readonly skips: Skips<Op, Value>;
+  readonly trust: Trust<Op> | null;
+  readonly save: () => void;
+}
 
 /**
  * Exchanges the states of single keys with a store that is no replica, such as a hub. A state is a base. That store may
  * have only some keys, so it never adds to the claims.
  */
 export class KeyExchange<Op, Value> {
-  readonly #parts: CoreParts<Op, Value>;
-  readonly #integration: Integration<Op, Value>;
+  readonly #parts: KeyExchangeParts<Op, Value>;
 
-  constructor(parts: CoreParts<Op, Value>, integration: Integration<Op, Value>) {
+  constructor(parts: KeyExchangeParts<Op, Value>) {
     this.#parts = parts;
-    this.#integration = integration;
   }
 
-  get lineage(): Pick<Lineage<Op>, 'forks' | 'timelineOf'> {
-    return this.#parts.log.lineage;
+  get timelines(): Pick<Timelines<Op>, 'forks' | 'timelineOf'> {
+    return this.#parts.log.timelines;
   }
 
   /** False for a restricted replica: no peer would accept the merged bases from it. */
@@ -38,11 +53,8 @@ export class KeyExchange<Op, Value> {
   /** True if the write is claimed, under this stamp or a corrected one. */
   holds({ origin, acceptTime }: AcceptStamp): boolean {
     const { log, corrections } = this.#parts;
-    if (acceptTime === 0 || log.lineage.holds(origin, acceptTime)) return true;
-    const isCorrected = corrections.all.some(
-      (it) => it.origin === origin && it.after < acceptTime && acceptTime <= it.upTo,
-    );
-    return isCorrected && log.replaced.covers(origin, acceptTime);
+    if (acceptTime === 0 || log.timelines.holds(origin, acceptTime)) return true;
+    return corrections.hasTakenBack({ origin, acceptTime }) && log.formerStamps.covers(origin, acceptTime);
   }
 
   /** The base or tombstone of a key; null if it has neither. */
@@ -97,13 +109,13 @@ export class KeyExchange<Op, Value> {
 
   /** Records a fork that was found in the other store. False if it was known. */
   resolve(fork: Fork): boolean {
-    return this.#integration.forks.resolve(fork);
+    return this.#parts.forks.resolve(fork);
   }
 
   /** Begins a merge of the writes in these timelines, which must agree with the local ones. Peers compare them from now on. */
   expect(timelines: ReadonlyMap<Origin, Timeline>): void {
     const { log, save } = this.#parts;
-    for (const [origin, timeline] of timelines) log.lineage.extend(origin, timeline);
+    for (const [origin, timeline] of timelines) log.timelines.extend(origin, timeline);
     save();
   }
 
@@ -113,8 +125,9 @@ export class KeyExchange<Op, Value> {
     const latest = states.reduce((time, state) => Math.max(time, latestTimeOf(state)), 0);
     clock.observe(latest);
     log.baseTime = Math.max(log.baseTime, latest);
-    // Neither sessions nor scans may wait for claims that may never come. Peers of edition 3 need the mark removed.
-    for (const { origin, acceptTime } of states.flatMap(stampsOf)) log.replaced.raise(origin, acceptTime);
+    // Neither sessions nor scans may wait for claims that may never come.
+    for (const { origin, acceptTime } of states.flatMap(stampsOf)) log.formerStamps.raise(origin, acceptTime);
+    // A peer would hide a part until its batch is claimed.
     const single = ({ part: _, ...write }: Write<Op>): Write<Op> => write;
     const entries = states.map((state) =>
       rewriteBase(state, (write) => (write.part ? single(write) : write), log.rules),
@@ -129,7 +142,7 @@ export class KeyExchange<Op, Value> {
    */
   publish(timelines: ReadonlyMap<Origin, Timeline>, now: number): void {
     const { self, log, clock, save } = this.#parts;
-    for (const [origin, timeline] of timelines) log.replaced.raise(origin, timeline.reach);
+    for (const [origin, timeline] of timelines) log.formerStamps.raise(origin, timeline.reach);
     const marker = new VersionVector([[freshOrigin(self, 'merged'), clock.next(0, now) ?? clock.latest]]);
     log.claim(marker);
     log.baseVector.merge(marker);

@@ -1,18 +1,45 @@
-import { replicaIdOf } from '../../../base/ids.js';
-import { TIME_MAX } from '../../../base/limits.js';
+import { type Origin, replicaIdOf } from '../../../base/ids.js';
 import { assert, type Refused, refused } from '../../../base/outcome.js';
+import type { Retention } from '../compaction/retention.js';
+import type { Corrections } from '../editions/corrections.js';
+import { featuresOf } from '../editions/peer-editions.js';
+import type { Skips } from '../editions/skips.js';
+import type { Gaps } from '../log/gaps.js';
+import type { WriteLog } from '../log/write-log.js';
+import type { Membership } from '../membership/membership.js';
 import { NOBODY } from '../messages/bundle.js';
 import { EDITION, type PullBatch, type PullRequest, type SnapshotPage } from '../messages/messages.js';
-import type { CoreParts } from '../parts.js';
-import type { Integration } from './integration.js';
-import { buildPage, SnapshotPin } from './snapshot-transfer.js';
+import type { RestrictedPeers } from '../restricted/restricted-peers.js';
+import type { AcceptClock } from '../time/clock.js';
+import type { DriftLimit } from '../time/drift-limit.js';
+import type { TimeOfDay } from '../time/time-of-day.js';
+import type { Comparisons } from './comparison.js';
+import type { IncomingSnapshot } from './incoming-snapshot.js';
+import { firstOrphan } from './orphans.js';
+import { SnapshotPin } from './snapshot-pin.js';
+import { buildPage } from './snapshot-transfer.js';
 
 type Mutable<T> = { -readonly [Field in keyof T]: T[Field] };
 
-interface ResponderParts<Op, Value> extends CoreParts<Op, Value> {
-  readonly integration: Integration<Op, Value>;
+interface ResponderParts<Op, Value> {
+  readonly self: Origin;
+  readonly log: WriteLog<Op, Value>;
+  readonly clock: AcceptClock;
+  readonly day: TimeOfDay;
+  readonly drift: DriftLimit;
+  readonly members: Membership;
+  readonly gaps: Gaps;
+  readonly retention: Retention;
+  readonly restricted: RestrictedPeers<Op>;
+  readonly incoming: IncomingSnapshot<Op, Value>;
+  readonly comparisons: Comparisons<Op, Value>;
+  readonly corrections: Corrections<Op, Value>;
+  readonly skips: Skips<Op, Value>;
   /** About how many keys the storage has. */
   readonly keyCount: () => number;
+  /** Called with each request of a peer that is served. */
+  readonly heardFrom: (request: PullRequest) => void;
+  readonly save: () => void;
 }
 
 /** The responder's side of a pull. It keeps no state about the requester. */
@@ -26,15 +53,15 @@ export class Responder<Op, Value> {
 
   /** Answers a valid request. A requester that lacks compacted writes first gets snapshot pages. */
   serve(request: PullRequest, now: number): PullBatch<Op> | Refused {
-    const { self, log, clock, drift, members, integration, corrections, comparisons, save } = this.#parts;
+    const { self, log, clock, drift, members, incoming, corrections, comparisons, save } = this.#parts;
     const isPeer = request.from !== NOBODY;
-    // An earlier edition may have stopped within a snapshot transfer. A half-installed one would tear batches.
-    if (log.isAheadOf(log.seen) || integration.staging.isInstalling) {
+    // The requester would claim compacted writes that are not all here, or receive a part of a batch.
+    if (log.isAheadOf(log.seen) || incoming.staging.isInstalling) {
       return refused('ERR_BEHIND', `replica ${replicaIdOf(self)} is catching up`);
     }
     if (isPeer) log.addMember(request.from);
-    if (isPeer && members.runs(request.from, request.edition)) save();
-    const isTrusted = isPeer && this.#parts.restricted.limitsOf(replicaIdOf(request.from)) === null;
+    if (isPeer) this.#parts.heardFrom(request);
+    const isTrusted = isPeer && this.#parts.restricted.restrictionsOf(replicaIdOf(request.from)) === null;
     // The clock passes the stamps of an untrusted requester only when they arrive, since that uses up its allowance.
     const limit = isTrusted || clock.kind === 'logical' ? drift.limit(true, now) : 0;
     clock.observe(corrections.without(request.seen).highestTime(limit));
@@ -52,7 +79,7 @@ export class Responder<Op, Value> {
     let left = more && resume === null && !isPaged ? log.countMissing(known) - writes.length : null;
     if (store?.after === null)
       left = this.#parts.keyCount() - log.archive.records + log.storage.size - store.entries.length;
-    const standing = { base: log.baseTime, floor: 0, clock: members.attested, members: members.view().length };
+    const standing = { base: log.baseTime, admitsAfter: 0, clock: members.attested, members: members.view().length };
     const seen = log.seen.clone();
     const batch: Mutable<PullBatch<Op>> = {
       from: self,
@@ -67,7 +94,7 @@ export class Responder<Op, Value> {
       edition: EDITION,
     };
     this.#announce(batch, request, now);
-    if (compare !== undefined && !more && integration.awaited === null) {
+    if (compare !== undefined && !more && incoming.awaited === null) {
       batch.comparison = comparisons.answer(compare, clock.timeOfDay(now), now);
     }
     return batch;
@@ -76,34 +103,32 @@ export class Responder<Op, Value> {
   /** Adds what the requester must know besides the writes. Most of it is rare, and an idle link sends none of it. */
   #announce(batch: Mutable<PullBatch<Op>>, request: PullRequest, now: number): void {
     const { log, clock, day, skips, retention, corrections, gaps } = this.#parts;
-    const { lineage } = log;
-    if (log.replaced.size > 0) batch.replaced = log.replaced.clone();
+    const { timelines } = log;
+    if (log.formerStamps.size > 0) batch.formerStamps = log.formerStamps.clone();
     if (corrections.all.length > 0) batch.corrections = corrections.all;
     if (retention.horizon.setAt > 0) batch.horizon = retention.horizon;
     // A bundle cannot be asked again, and may be imported anywhere.
     const isBundle = request.from === NOBODY;
-    if ((request.edition ?? 1) < 4 && !isBundle) return;
-    if (lineage.forks.length > 0) batch.forks = lineage.forks;
+    if (!featuresOf(request).knowsForks && !isBundle) return;
+    if (timelines.forks.length > 0) batch.forks = timelines.forks;
     if (!gaps.isEmpty) batch.gaps = gaps.all;
     if (skips.last !== null) batch.skip = skips.last;
     // The end of a bundle has the starts, so its parts need none.
-    const starts = isBundle && batch.more ? [] : lineage.excerpts(request, isBundle || request.wantsStarts === true);
+    const starts = isBundle && batch.more ? [] : timelines.excerpts(request, isBundle || request.wantsStarts === true);
     if (starts.length > 0) batch.starts = starts;
     const hasBases = batch.store !== null || request.compare !== undefined;
-    const recovered = hasBases && !isBundle ? lineage.recovered(log.replaced) : [];
+    const recovered = hasBases && !isBundle ? timelines.recovered(log.formerStamps) : [];
     if (recovered.length > 0) batch.recovered = recovered;
     // A report vouches for equal entries too. Under a logical clock, two branches often reach the same accept time.
     const isChecked = request.report || request.compare !== undefined || clock.kind === 'logical';
-    if (isChecked && !isBundle) batch.startsDigest = lineage.digest(request.seen, log.seen);
+    if (isChecked && !isBundle) batch.startsDigest = timelines.digest(request.seen, log.seen);
     if (clock.kind === 'hybrid' && !isBundle) batch.wall = day.report(now, skips.offsetMs);
   }
 
   /** Builds the next snapshot page. A requester that has missed no forgotten delete gets only what it lacks. */
-  #page(
-    { from, seen, store, edition = 1, compacted = 0, writesMax, bytesMax }: PullRequest,
-    now: number,
-  ): SnapshotPage<Op> {
-    const { log, integration } = this.#parts;
+  #page(request: PullRequest, now: number): SnapshotPage<Op> {
+    const { from, seen, store, compacted = 0, writesMax, bytesMax } = request;
+    const { log, incoming } = this.#parts;
     this.pin.renew(now);
     const upTo = seen.dominates(log.archive.forgotten) ? compacted : 0;
     const page = buildPage(log, {
@@ -111,23 +136,9 @@ export class Responder<Op, Value> {
       upTo: null,
       writesMax,
       bytesMax,
-      hasArchive: edition >= 3 || from === NOBODY,
+      hasArchive: featuresOf(request).keepsArchive || from === NOBODY,
       hasCompacted: ({ origin, acceptTime }) => acceptTime <= upTo && seen.covers(origin, acceptTime),
     });
-    return integration.awaited === null ? page : { merged: integration.awaited.vector.clone(), ...page };
+    return incoming.awaited === null ? page : { merged: incoming.awaited.vector.clone(), ...page };
   }
-}
-
-/**
- * The accept time of the first write that an interrupted transfer has left unclaimed. This replica may have the only
- * copy, so the others must not compact beyond it. It is claimed once `stable` reaches it, so the limit includes it.
- */
-function firstOrphan<Op, Value>({ self, log, integration }: ResponderParts<Op, Value>): number {
-  // An unfinished snapshot is given up only once `stable` has passed it. Two such replicas would wait for each other.
-  if (integration.awaited !== null) return TIME_MAX;
-  let first = TIME_MAX;
-  for (const origin of log.storage.origins()) {
-    if (origin !== self) first = Math.min(first, log.first(origin, log.seen.get(origin))?.acceptTime ?? TIME_MAX);
-  }
-  return first;
 }

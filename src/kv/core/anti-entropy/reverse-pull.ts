@@ -1,6 +1,6 @@
 import { type Done, type Outcome, succeed } from '../../../base/outcome.js';
 import type { BundleOffer, ImportReply } from '../messages/bundle.js';
-import type { ImportConnection, PeerConnection } from '../ports.js';
+import type { ImportConnection, PeerConnection } from '../ports/connections.js';
 
 /** A reverse pull: the remote replica returns its requests in replies, and `source` answers them. */
 export function reversePull<Op>(

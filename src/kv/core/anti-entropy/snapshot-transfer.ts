@@ -1,8 +1,10 @@
 import { compareKeys } from '../../../base/ids.js';
-import { iterable } from '../compaction/archive.js';
-import { joinBases, withIneffective } from '../compaction/bases.js';
-import { exactReplay, losslessReplay } from '../compaction/exact-replay.js';
+import { joinBases, withIneffective } from '../bases/bases.js';
+import { exactReplay, losslessReplay } from '../bases/exact-replay.js';
 import { foldedBase } from '../compaction/fold.js';
+import type { Listed } from '../conflicts/conflict-index.js';
+import { setsValue } from '../keys/effects.js';
+import { startOf } from '../keys/key-history.js';
 import {
   anchored,
   firstOf,
@@ -13,19 +15,17 @@ import {
   stampsOf,
   summaryOf,
   withRepeat,
-} from '../compaction/summary.js';
-import { isFarRetry, mergeWrites, unfold } from '../compaction/trail.js';
-import type { Listed } from '../conflicts/conflict-index.js';
+} from '../keys/summary.js';
+import { isFarRetry, mergeWrites, unfold } from '../keys/trail.js';
+import type { BatchLimits } from '../log/batch.js';
 import { dropAllCopies, recordOverruled } from '../log/device-writes.js';
-import { setsValue } from '../log/effects.js';
-import { startOf } from '../log/key-history.js';
-import type { KeyRules } from '../log/key-rules.js';
 import type { WriteLog } from '../log/write-log.js';
 import type { Conflict } from '../messages/conflict.js';
 import type { SnapshotPage } from '../messages/messages.js';
-import { VersionVector } from '../version-vector.js';
-import { type AcceptStamp, hasSameStamp, type Write } from '../write.js';
-import type { BatchLimits } from './batch.js';
+import type { KeyRules } from '../model/key-rules.js';
+import { iterable, merged } from '../model/sequences.js';
+import { VersionVector } from '../model/version-vector.js';
+import { type AcceptStamp, hasSameStamp, type Write } from '../model/write.js';
 
 /** The maximum size of a page, and separately of its conflicts. */
 const PAGE_BYTES_MAX = 4 * 1024 * 1024;
@@ -34,7 +34,7 @@ export interface PageRequest extends BatchLimits {
   readonly after: string | null;
   /** The last key that the page may include; null for no bound. */
   readonly upTo: string | null;
-  /** False for a requester of an earlier edition, which has no use for tombstones and conflicts. */
+  /** False for a requester that has no use for tombstones and conflicts. */
   readonly hasArchive: boolean;
   /** True if the requester has compacted this write. Bases that include only such writes are omitted. */
   readonly hasCompacted: (stamp: AcceptStamp) => boolean;
@@ -77,22 +77,6 @@ export function buildPage<Op, Value>(log: WriteLog<Op, Value>, request: PageRequ
     return room >= 0;
   });
   return { ...page, forgotten: archive.forgotten.clone(), lost };
-}
-
-/** Yields the keys of two ascending sequences in order, each once. */
-export function* merged(a: Iterator<string>, b: Iterator<string>): Generator<string, undefined> {
-  try {
-    for (let x = a.next(), y = b.next(); x.done !== true || y.done !== true; ) {
-      const side = x.done === true ? 1 : y.done === true ? -1 : compareKeys(x.value, y.value);
-      yield side <= 0 ? x.value : y.value;
-      if (side <= 0) x = a.next();
-      if (side >= 0) y = b.next();
-    }
-  } finally {
-    a.return?.();
-    b.return?.();
-  }
-  return undefined;
 }
 
 export function isWithin(key: string, { after, upTo }: Pick<SnapshotPage<unknown>, 'after' | 'upTo'>): boolean {
@@ -148,7 +132,7 @@ function joinEntry<Op, Value>(
   const { key } = entry;
   // The peer may have dropped the tombstone of a delete that is still in this log, and recreated the key. Merged with
   // the base from before that delete, its entry would bring the deleted value back (invariant 8).
-  if (entry.summary?.anchor === null && entry.summary.legacy === 0) keepOmitted(log, key, compacted, true);
+  if (entry.summary?.anchor === null && entry.summary.opaqueUpTo === 0) keepOmitted(log, key, compacted, true);
   const stored = storage.base(key) ?? log.archive.tombstone(key);
   const own = stored && log.withSummary(stored, log.baseVector);
   const ours = unfold(own, rules);
@@ -333,7 +317,7 @@ function isAmong<Op, Value>(write: Write<Op>, base: Write<Op>, rules: KeyRules<O
   const summary = summaryOf(base, rules);
   const first = summary.anchor ?? firstOf(summary, rules.order);
   return (
-    summary.legacy === 0 && first !== undefined && rules.order(first, write) < 0 && !isIncluded(base, write, rules)
+    summary.opaqueUpTo === 0 && first !== undefined && rules.order(first, write) < 0 && !isIncluded(base, write, rules)
   );
 }
 
@@ -355,32 +339,4 @@ function noteForgotten<Op, Value>(
   if (last === undefined || !snapshot.includes(last)) return;
   if (tombstone !== null && log.order(last, tombstone) <= 0) return;
   archive.forgotten.raise(last.origin, last.acceptTime);
-}
-
-/** How long compaction stays paused after the last request for a snapshot page. */
-const PIN_MS = 60_000;
-
-const PIN_MS_MAX = 60 * 60_000;
-
-/** Pauses compaction while a peer or a watch reads the snapshot. */
-export class SnapshotPin {
-  /** The pause, by the wall clock; null if there is none. */
-  #pinned: { readonly until: number; readonly since: number } | null = null;
-
-  /** Starts or extends the pause. */
-  renew(now: number): void {
-    this.#pinned = { until: now + PIN_MS, since: this.#pinned?.since ?? now };
-  }
-
-  holds(now: number): boolean {
-    const { until = 0, since = 0 } = this.#pinned ?? {};
-    if (now >= Math.min(until, since + PIN_MS_MAX)) this.#pinned = null;
-    // A pause that began under a clock which was ahead would last until that time.
-    else if (until > now + PIN_MS) this.#pinned = { until: now + PIN_MS, since: Math.min(since, now) };
-    return this.#pinned !== null;
-  }
-
-  fingerprint(): string {
-    return `pinned ${this.#pinned?.until} ${this.#pinned?.since}`;
-  }
 }

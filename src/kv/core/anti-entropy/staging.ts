@@ -1,12 +1,12 @@
 import type { Origin } from '../../../base/ids.js';
-import { stampsOf } from '../compaction/summary.js';
-import { decodeWrites, encodeWrites, NO_REFERENCE } from '../compaction/write-codec.js';
-import { nameOf } from '../log/outcomes.js';
+import { nameOf } from '../keys/outcomes.js';
+import { stampsOf } from '../keys/summary.js';
+import { decodeWrites, encodeWrites, NO_REFERENCE } from '../keys/write-codec.js';
 import type { WriteLog } from '../log/write-log.js';
 import type { SnapshotPage } from '../messages/messages.js';
-import type { StagedSnapshot } from '../ports.js';
-import type { VersionVector } from '../version-vector.js';
-import type { Write } from '../write.js';
+import type { VersionVector } from '../model/version-vector.js';
+import type { Write } from '../model/write.js';
+import type { StagedSnapshot } from '../ports/state.js';
 import { joinEntries } from './snapshot-transfer.js';
 
 /**

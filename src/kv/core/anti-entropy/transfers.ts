@@ -1,17 +1,17 @@
 import type { Origin, ReplicaId } from '../../../base/ids.js';
 import type { Resume } from '../messages/messages.js';
+import type { VersionVector } from '../model/version-vector.js';
 import { isAskedTooNarrowly } from '../restricted/trust.js';
-import type { VersionVector } from '../version-vector.js';
 
 /** The state of a transfer after a reply. */
-export interface Progress {
+export interface TransferProgress {
   /** Every write up to here is held, or was replaced by one that is held or still to come under `target`. */
   readonly received: VersionVector;
   /** The `seen` of the last reply. */
   readonly target: VersionVector;
 }
 
-interface Transfer extends Omit<Progress, 'target'> {
+interface Transfer extends Omit<TransferProgress, 'target'> {
   /** Null before the first reply. */
   readonly target: VersionVector | null;
   /** Set once the peer has replied. Until then, the transfer may only be another attempt to reach it. */
@@ -22,21 +22,21 @@ interface Transfer extends Omit<Progress, 'target'> {
 export class Transfers {
   readonly #active = new Map<ReplicaId, Transfer>();
   /** The last interrupted transfer, which the next peer resumes. */
-  #interrupted: Progress | null;
+  #interrupted: TransferProgress | null;
   /** The transfer that advanced last, which resumes after a restart. */
-  #latest: Progress | null;
-  readonly #isLimited: (peer: ReplicaId) => boolean;
+  #latest: TransferProgress | null;
+  readonly #isRestricted: (peer: ReplicaId) => boolean;
   readonly #save: () => void;
 
   /** `save` stores `latest`. Transfers from restricted peers are partial, so they are never resumed with another. */
-  constructor(resume: Progress | null, isLimited: (peer: ReplicaId) => boolean, save: () => void) {
+  constructor(resume: TransferProgress | null, isRestricted: (peer: ReplicaId) => boolean, save: () => void) {
     this.#save = save;
     this.#interrupted = resume;
     this.#latest = resume;
-    this.#isLimited = isLimited;
+    this.#isRestricted = isRestricted;
   }
 
-  get latest(): Progress | null {
+  get latest(): TransferProgress | null {
     return this.#latest;
   }
 
@@ -53,7 +53,7 @@ export class Transfers {
 
   /** The position from which the next request to `peer` resumes; null to start from `seen`. */
   resume(peer: ReplicaId, seen: VersionVector): Resume | null {
-    const from: Transfer | null = this.#active.get(peer) ?? (this.#isLimited(peer) ? null : this.#interrupted);
+    const from: Transfer | null = this.#active.get(peer) ?? (this.#isRestricted(peer) ? null : this.#interrupted);
     if (from === null || from.target === null) {
       this.#active.set(peer, { received: seen, target: null });
       return null;
@@ -64,9 +64,9 @@ export class Transfers {
   }
 
   /** Records an applied batch. */
-  advance(peer: ReplicaId, progress: Progress): void {
+  advance(peer: ReplicaId, progress: TransferProgress): void {
     this.#active.set(peer, { ...progress, isAnswered: true });
-    if (!this.#isLimited(peer)) this.#latest = progress;
+    if (!this.#isRestricted(peer)) this.#latest = progress;
   }
 
   /** True if an active transfer will still deliver, or claim, writes of the origin. */
@@ -119,7 +119,7 @@ export class Transfers {
     // The peer's restriction may have been lifted during the transfer.
     if (
       transfer?.target != null &&
-      !this.#isLimited(peer) &&
+      !this.#isRestricted(peer) &&
       !isAskedTooNarrowly(transfer.received, null, [transfer.target])
     )
       this.#interrupted = { received: transfer.received, target: transfer.target };

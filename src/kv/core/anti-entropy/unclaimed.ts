@@ -1,8 +1,8 @@
 import type { Origin } from '../../../base/ids.js';
 import { TIME_MAX } from '../../../base/limits.js';
 import type { WriteLog } from '../log/write-log.js';
-import { VersionVector } from '../version-vector.js';
-import type { Integration } from './integration.js';
+import { VersionVector } from '../model/version-vector.js';
+import type { IncomingSnapshot } from './incoming-snapshot.js';
 
 /** How many keys are searched for the pages of an abandoned snapshot. Pages come in key order, so these are the first. */
 const SEARCHED_KEYS_MAX = 1_024;
@@ -13,15 +13,15 @@ const SEARCHED_KEYS_MAX = 1_024;
  */
 export function unclaimedOf<Op, Value>(
   log: WriteLog<Op, Value>,
-  { awaited, snapshot }: Integration<Op, Value>,
+  { awaited, merged }: IncomingSnapshot<Op, Value>,
 ): VersionVector | null {
-  const shown = new VersionVector().join(awaited?.vector).join(snapshot ?? undefined);
+  const shown = new VersionVector().join(awaited?.vector).join(merged ?? undefined);
   for (const origin of log.storage.origins()) shown.raise(origin, lastOf(log, origin));
   // A replica serves its bases, including these, only once it has compacted a write.
   if (awaited === null && log.baseTime > 0 && log.baseVector.highestTime() === 0) {
     let searched = 0;
     log.archive.walk(null, false, (_key, { base }) => {
-      if (base !== null && !log.replaced.includes(base)) shown.raise(base.origin, base.acceptTime);
+      if (base !== null && !log.formerStamps.includes(base)) shown.raise(base.origin, base.acceptTime);
       return ++searched < SEARCHED_KEYS_MAX;
     });
   }

@@ -2,16 +2,16 @@ import { isDeviceClient, MARK_BYTES_MAX } from '../../../base/device-id.js';
 import { compareKeys, type Origin, type ReplicaId, replicaIdOf } from '../../../base/ids.js';
 import { BATCH_BYTES_MAX, BATCH_PARTS_MAX, ORIGINS_MAX } from '../../../base/limits.js';
 import { type Refused, refused } from '../../../base/outcome.js';
-import { stampsOf } from '../compaction/summary.js';
-import { trailOf } from '../compaction/trail.js';
-import { needsWholeHistory } from '../log/key-history.js';
-import type { KeyRules } from '../log/key-rules.js';
+import { needsWholeHistory } from '../keys/key-history.js';
+import { stampsOf } from '../keys/summary.js';
+import { trailOf } from '../keys/trail.js';
 import type { WriteLog } from '../log/write-log.js';
 import type { Membership } from '../membership/membership.js';
 import { NOBODY } from '../messages/bundle.js';
 import type { ClusterTerms, PullBatch, PullRequest, SnapshotPage, UpdateNotice } from '../messages/messages.js';
-import type { VersionVector } from '../version-vector.js';
-import { areOneBatch, hasSameStamp, type Write } from '../write.js';
+import type { KeyRules } from '../model/key-rules.js';
+import type { VersionVector } from '../model/version-vector.js';
+import { areOneBatch, hasSameStamp, type Write } from '../model/write.js';
 
 /** The maximum overhead of a write, as `WriteLog.bytesOf` counts it. */
 const PART_BYTES_MAX = 32;
@@ -133,7 +133,7 @@ export function checkBatch<Op, Value>(
   const many =
     checkSize(batch.from, seen.sizeWith(batch.seen)) ??
     checkSize(batch.from, batch.report?.retired.length ?? 0) ??
-    checkSize(batch.from, batch.replaced?.size ?? 0);
+    checkSize(batch.from, batch.formerStamps?.size ?? 0);
   if (many !== null) return many;
   const broken = (what: string): Refused => refused('ERR_PROTOCOL', `the batch from ${batch.from} ${what}`);
   if (batch.resumed && request.resume === null) return broken('resumes a transfer that was not requested');
@@ -241,7 +241,7 @@ function checkPage<Op, Value>(
     const { key, origin, acceptTime } = entry;
     if (previous !== null && compareKeys(previous, key) >= 0) return broken('has keys out of order');
     if (page.upTo !== null && compareKeys(key, page.upTo) > 0) return broken('has a key beyond its end');
-    // During its own snapshot transfer, a responder has bases beyond its vector. Earlier editions refuse then.
+    // During its own snapshot transfer, a responder has bases beyond its vector. One that sends no `forgotten` refuses then.
     const isCovered = page.forgotten !== undefined || page.vector.covers(origin, acceptTime);
     if (!isCovered || stampsOf(entry).some((stamp) => stamp.acceptTime > page.time)) {
       return broken('has a write that its snapshot does not cover');

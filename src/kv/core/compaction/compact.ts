@@ -1,16 +1,17 @@
 import { isDeviceClient, MARK_KEYS } from '../../../base/device-id.js';
-import { RunMerge } from '../anti-entropy/batch.js';
-import { dropCopies, Forks } from '../log/device-writes.js';
-import { Effects, setsValue } from '../log/effects.js';
-import { positionOf, startAt, startOf } from '../log/key-history.js';
-import type { KeyRules } from '../log/key-rules.js';
-import { isOverruled, overruled } from '../log/overruling.js';
+import { assert } from '../../../base/outcome.js';
+import { buildBase, expiredBase, stillDropped } from '../bases/bases.js';
+import { Effects, setsValue } from '../keys/effects.js';
+import { positionOf, startAt, startOf } from '../keys/key-history.js';
+import { isOverruled, overruled } from '../keys/overruling.js';
+import { isIncluded } from '../keys/summary.js';
+import { anyNeedsReplay, needsReplay, replayOf } from '../keys/trail.js';
+import { Collisions, dropCopies } from '../log/device-writes.js';
 import type { WriteLog } from '../log/write-log.js';
-import type { VersionVector } from '../version-vector.js';
-import { stampOf, type Write } from '../write.js';
-import { buildBase, expiredBase, stillDropped } from './bases.js';
-import { isIncluded } from './summary.js';
-import { anyNeedsReplay, needsReplay, replayOf } from './trail.js';
+import type { KeyRules } from '../model/key-rules.js';
+import { RunMerge } from '../model/run-merge.js';
+import type { VersionVector } from '../model/version-vector.js';
+import { stampOf, type Write } from '../model/write.js';
 
 export type KeepsExpired<Op> = ((base: Write<Op>) => boolean) | undefined;
 
@@ -29,40 +30,8 @@ export interface Extent<Op> {
 
 /** Compacts the next claimed writes. It stops before one that needs a missing merge procedure. True if more remain. */
 export function compactLog<Op, Value>(log: WriteLog<Op, Value>, extent: Extent<Op>): boolean {
-  const { settled, waits, keepsExpired, expiredUpTo = extent.upTo } = extent;
-  let { upTo } = extent;
-  const { compactionWrites: writesMax, compactionBytes } = log.limits;
-  const { machine } = log.rules;
-  const merge = new RunMerge<Op>(log.order);
-  for (const origin of log.storage.origins()) {
-    merge.add(log.storage.run(origin, log.emptyUpTo, Math.min(upTo, log.seen.get(origin))));
-  }
-  const due: Write<Op>[] = [];
-  const forks = new Forks(log);
-  let more = false;
-  const rewritten = new Set<string>();
-  let bytes = 0;
-  // The accept times that must be compacted together: those of one write, or of a device's mark up to its last fork.
-  let from = 0;
-  let to = 0;
-  for (let write = merge.peek(); write !== undefined; merge.advance(), write = merge.peek()) {
-    if (write.acceptTime > to) from = write.acceptTime;
-    more = (due.length >= writesMax || bytes >= compactionBytes) && write.acceptTime > to;
-    to = Math.max(to, write.acceptTime, forks.lastOf(write));
-    if (more || to > upTo || log.lacking.note(write.operation) || waits(write)) {
-      upTo = from - 1;
-      while ((due.at(-1)?.acceptTime ?? 0) > upTo) due.pop();
-      break;
-    }
-    due.push(write);
-    if (machine.isBlind(write.operation) || rewritten.has(write.key)) continue;
-    // An operation of a few bytes rewrites the whole base, and one flush must hold all that a step changes.
-    rewritten.add(write.key);
-    const base = log.storage.base(write.key);
-    bytes += base === null ? 0 : log.bytesOf(base);
-  }
-  // A write that stays in the log may be dated before an expiry, and read the value.
-  const droppedUpTo = expiredUpTo - (extent.upTo - upTo);
+  const { settled, keepsExpired, expiredUpTo = extent.upTo } = extent;
+  const { due, upTo, more } = dueWrites(log, extent);
   const compacted = log.baseVector.clone();
   const isClaimed = (write: Write<Op>): boolean => log.seen.includes(write);
   const keys = new Set(due.map((write) => write.key));
@@ -73,19 +42,74 @@ export function compactLog<Op, Value>(log: WriteLog<Op, Value>, extent: Extent<O
   else log.dependencies.fold(due, log.hasBeyond(log.seen) ? isClaimed : null, fold);
   for (const key of keys) if (key.startsWith(MARK_KEYS)) dropCopies(log, key);
   if (due.length > 0) log.truncated();
+  // The step has stopped short by this much. A write that stays in the log may be dated before an expiry, and read the value.
+  const shortfall = extent.upTo - upTo;
+  const dropped = dropExpired(log, expiredUpTo - shortfall, settled, keepsExpired);
+  if (due.length + dropped > 0) log.baseTime = Math.max(log.baseTime, upTo);
+  return more || dropped >= log.limits.compactionWrites;
+}
+
+/** The writes of one step, which are all claimed ones up to `upTo`. `more` is true if the size of a step has ended it. */
+interface Step<Op> {
+  readonly due: readonly Write<Op>[];
+  readonly upTo: number;
+  readonly more: boolean;
+}
+
+function dueWrites<Op, Value>(log: WriteLog<Op, Value>, { upTo, waits }: Extent<Op>): Step<Op> {
+  const { compactionWrites, compactionBytes } = log.limits;
+  const merge = new RunMerge<Op>(log.order);
+  for (const origin of log.storage.origins()) {
+    merge.add(log.storage.run(origin, log.emptyUpTo, Math.min(upTo, log.seen.get(origin))));
+  }
+  const due: Write<Op>[] = [];
+  const collisions = new Collisions(log);
+  const rewritten = new Set<string>();
+  let bytes = 0;
+  // The accept times that must be compacted together: those of one write, or of a device's mark up to its last collision.
+  let from = 0;
+  let to = 0;
+  for (let write = merge.peek(); write !== undefined; merge.advance(), write = merge.peek()) {
+    const beginsGroup = write.acceptTime > to;
+    if (beginsGroup) from = write.acceptTime;
+    const more = beginsGroup && (due.length >= compactionWrites || bytes >= compactionBytes);
+    to = Math.max(to, write.acceptTime, collisions.lastOf(write));
+    if (more || to > upTo || log.lacking.note(write.operation) || waits(write)) {
+      while ((due.at(-1)?.acceptTime ?? 0) >= from) due.pop();
+      assert(due.at(-1)?.acceptTime !== write.acceptTime, 'invariant 10: the parts of a batch are compacted together');
+      return { due, upTo: from - 1, more };
+    }
+    due.push(write);
+    if (log.rules.machine.isBlind(write.operation) || rewritten.has(write.key)) continue;
+    // An operation of a few bytes rewrites the whole base, and one flush must hold all that a step changes.
+    rewritten.add(write.key);
+    const base = log.storage.base(write.key);
+    bytes += base === null ? 0 : log.bytesOf(base);
+  }
+  return { due, upTo, more: false };
+}
+
+/** Replaces some of the values that have expired by the time of day `upTo` by tombstones, and returns their number. */
+function dropExpired<Op, Value>(
+  log: WriteLog<Op, Value>,
+  upTo: number,
+  settled: number,
+  keeps: KeepsExpired<Op>,
+): number {
   const expired: Write<Op>[] = [];
-  for (const base of log.archive.expiring(droppedUpTo)) {
-    if (isNeeded(log, base, keepsExpired) || expired.push(base) >= writesMax) break;
+  for (const base of log.archive.expiring(upTo)) {
+    if (isNeeded(log, base, keeps)) break;
+    expired.push(base);
+    if (expired.length >= log.limits.compactionWrites) break;
   }
   for (const base of expired) {
+    const { expires } = startOf(base, log.rules);
+    assert(expires !== null && expires <= upTo, 'invariant 11: a value is dropped only after its expiry');
+    // A late operation in the log still needs the operations of the trail.
     const isAwaited = anyNeedsReplay(base, log.storage.history(base.key), log.rules);
-    log.setBase(
-      base.key,
-      expiredBase(base, startOf(base, log.rules).expires ?? upTo, isAwaited ? 0 : settled, log.rules),
-    );
+    log.setBase(base.key, expiredBase(base, expires, isAwaited ? 0 : settled, log.rules));
   }
-  if (due.length + expired.length > 0) log.baseTime = Math.max(log.baseTime, upTo);
-  return more || expired.length >= writesMax;
+  return expired.length;
 }
 
 /** True if a base has expired by the time of day `upTo`, and may be dropped. */
@@ -184,7 +208,7 @@ export function nextBase<Op, Value>(
   const isKept = (write: Write<Op>): boolean =>
     blind === undefined || order(write, blind) > 0 || isIncluded(floor, write, rules);
   const contents = { floor, writes: replay.history.filter(isKept), repeats, settled };
-  const isAppended = blind === undefined && !isLate && base?.replaced !== true;
+  const isAppended = blind === undefined && !isLate && base?.valueDropped !== true;
   return buildBase(contents, rules, isAppended ? { base, added: operations } : undefined);
 }
 

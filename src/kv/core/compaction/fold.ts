@@ -1,6 +1,6 @@
-import { Effects, setsValue } from '../log/effects.js';
+import { Effects, setsValue } from '../keys/effects.js';
 import type { WriteLog } from '../log/write-log.js';
-import type { Write } from '../write.js';
+import type { Write } from '../model/write.js';
 import { nextBase } from './compact.js';
 
 /** A base, and the number of the first writes of a list that it includes. */

@@ -1,24 +1,16 @@
 import { DEFAULT_HORIZON_MS } from '../../../base/limits.js';
 import type { Horizon } from '../messages/messages.js';
-
-/** Writes with accept times from `time` on arrived in the interval that ends at the uptime `until`. */
-interface Mark {
-  until: number;
-  time: number;
-}
+import type { ArrivalInterval, RetentionState } from '../ports/state.js';
 
 /** The number of intervals into which a period is divided. A write is retained for up to one interval longer. */
 export const INTERVALS = 16;
 
-/** The horizon of a cluster that an earlier edition created. It overrides the default of a new replica. */
-export const INHERITED_HORIZON: Horizon = { ms: null, setAt: 1 };
-
-export interface RetentionState {
-  readonly horizon: Horizon;
-  readonly uptime: number;
-  readonly recent: readonly Mark[];
-  readonly waiting: readonly Mark[];
-}
+const NO_ARRIVALS: RetentionState = {
+  horizon: { ms: DEFAULT_HORIZON_MS, setAt: 0 },
+  uptime: 0,
+  recent: [],
+  waiting: [],
+};
 
 /**
  * Tracks when writes arrived, since every retention period starts then. All are measured in uptime, so neither a
@@ -28,21 +20,21 @@ export class Retention {
   horizon: Horizon;
   readonly #retainedMs: number;
   /** The arrivals whose retries are awaited, and those that wait for the horizon. */
-  readonly #recent: Mark[];
-  readonly #waiting: Mark[];
+  readonly #recent: ArrivalInterval[];
+  readonly #waiting: ArrivalInterval[];
   #uptime: number;
   /** The monotonic clock when `#uptime` was reached. */
   #at: number | null = null;
 
   /** `retainedMs` is the minimum time that a write stays in the log. */
-  constructor(retainedMs: number, stored: RetentionState | null, isUpgraded: boolean) {
+  constructor(retainedMs: number, stored: RetentionState = NO_ARRIVALS) {
     this.#retainedMs = retainedMs;
-    this.horizon = stored?.horizon ?? (isUpgraded ? INHERITED_HORIZON : { ms: DEFAULT_HORIZON_MS, setAt: 0 });
-    this.#uptime = stored?.uptime ?? 0;
-    this.#recent = copied(stored?.recent ?? []);
-    // Edition 4 measured these by the wall clock.
+    this.horizon = stored.horizon;
+    this.#uptime = stored.uptime;
+    this.#recent = copied(stored.recent);
+    // An interval that was stored by another clock must not end later than one that begins now.
     limitTo(this.#recent, this.#uptime, retainedMs);
-    this.#waiting = copied(stored?.waiting ?? (isUpgraded ? [{ until: 0, time: 0 }] : []));
+    this.#waiting = copied(stored.waiting);
   }
 
   get state(): RetentionState {
@@ -92,34 +84,34 @@ export class Retention {
   }
 }
 
-function copied(marks: readonly Mark[]): Mark[] {
-  return marks.map((mark) => ({ ...mark }));
+function copied(intervals: readonly ArrivalInterval[]): ArrivalInterval[] {
+  return intervals.map((interval) => ({ ...interval }));
 }
 
-function note(marks: Mark[], time: number, now: number, periodMs: number): boolean {
-  const last = marks.at(-1);
+function note(intervals: ArrivalInterval[], time: number, now: number, periodMs: number): boolean {
+  const last = intervals.at(-1);
   if (last !== undefined && now <= last.until) {
     if (time >= last.time) return false;
     last.time = time;
     return true;
   }
-  marks.push({ until: now + Math.floor(periodMs / INTERVALS), time });
-  // The first mark stays, or it would move ahead as fast as a member that lags by a day can follow.
-  const [, second, third] = marks;
-  if (marks.length > 2 * INTERVALS && second !== undefined && third !== undefined) {
+  intervals.push({ until: now + Math.floor(periodMs / INTERVALS), time });
+  // The first interval stays, or it would move ahead as fast as a member that lags by a day can follow.
+  const [, second, third] = intervals;
+  if (intervals.length > 2 * INTERVALS && second !== undefined && third !== undefined) {
     third.time = Math.min(second.time, third.time);
-    marks.splice(1, 1);
+    intervals.splice(1, 1);
   }
   return true;
 }
 
-function limitTo(marks: readonly Mark[], now: number, periodMs: number): void {
-  for (const mark of marks) mark.until = Math.min(mark.until, now + Math.floor(periodMs / INTERVALS));
+function limitTo(intervals: readonly ArrivalInterval[], now: number, periodMs: number): void {
+  for (const interval of intervals) interval.until = Math.min(interval.until, now + Math.floor(periodMs / INTERVALS));
 }
 
-function olderThan(marks: Mark[], now: number, periodMs: number): number {
+function olderThan(intervals: ArrivalInterval[], now: number, periodMs: number): number {
   // The period may have been shortened.
-  limitTo(marks, now, periodMs);
-  while (marks[0] !== undefined && marks[0].until + periodMs <= now) marks.shift();
-  return Math.max(0, Math.min(...marks.map(({ time }) => time - 1)));
+  limitTo(intervals, now, periodMs);
+  while (intervals[0] !== undefined && intervals[0].until + periodMs <= now) intervals.shift();
+  return Math.max(0, Math.min(...intervals.map(({ time }) => time - 1)));
 }

@@ -1,15 +1,23 @@
 import { compareKeys, type Origin } from '../../../base/ids.js';
-import { type Archive, iterable } from '../compaction/archive.js';
-import { needsReplay, unfold } from '../compaction/trail.js';
-import type { CoreLimits } from '../limits.js';
-import { names, replaces } from '../log/causality.js';
-import { mayBeOverruled } from '../log/effects.js';
-import type { KeyRules } from '../log/key-rules.js';
-import type { WindowedLog } from '../log/key-window.js';
+import type { Archive } from '../bases/archive.js';
+import { names, replaces } from '../keys/causality.js';
+import { mayBeOverruled } from '../keys/effects.js';
+import type { WindowedLog } from '../keys/key-window.js';
+import { needsReplay, unfold } from '../keys/trail.js';
 import type { Conflict } from '../messages/conflict.js';
-import type { ReplicaStorage } from '../ports.js';
-import { VersionVector } from '../version-vector.js';
-import { type AcceptStamp, hasSameStamp, nameStamp, type StampOrder, type Write, type WriteId } from '../write.js';
+import type { KeyRules } from '../model/key-rules.js';
+import type { CoreLimits } from '../model/limits.js';
+import { iterable } from '../model/sequences.js';
+import { VersionVector } from '../model/version-vector.js';
+import {
+  type AcceptStamp,
+  hasSameStamp,
+  nameStamp,
+  type StampOrder,
+  type Write,
+  type WriteId,
+} from '../model/write.js';
+import type { ReplicaStorage } from '../ports/storage.js';
 import type { Ledger } from './ledger.js';
 import { conflictOf, losersOf, retractedBy, withInputs } from './losers.js';
 import { tailOf } from './tail.js';
@@ -33,7 +41,7 @@ interface IndexedLog<Op, Value> extends WindowedLog<Op, Value> {
   readonly ledger: Ledger<Op, Value>;
   readonly options: { readonly namesOverwritten: (origin: Origin) => boolean };
   readonly seen: VersionVector;
-  readonly replaced: VersionVector;
+  readonly formerStamps: VersionVector;
   readonly baseTime: number;
   readonly claims: number;
   get(id: WriteId): Write<Op> | undefined;
@@ -124,7 +132,7 @@ export class ConflictIndex<Op, Value> {
     this.#unsaved += 1;
     for (const { key } of log.dependentsOf(write.key, write)) this.#mark(key, 0);
     // Dropping a value replaces a claimed write by its name, and changes no conflict.
-    if (this.#isUpdate(write, position) || (write.replaced === true && log.seen.includes(write))) return;
+    if (this.#isUpdate(write, position) || (write.valueDropped === true && log.seen.includes(write))) return;
     if (this.#judged.includes(write)) this.rewritten(write.key);
     else this.#mark(write.key, write.acceptTime);
   }
@@ -297,7 +305,7 @@ export class ConflictIndex<Op, Value> {
   /** The conflicts among the claimed writes on a key. `before` are those from before the writes at or after `from`. */
   #losersOn(key: string, history: readonly Write<Op>[], from: number, before: readonly Listed[]): readonly Listed[] {
     const log = this.#log;
-    const { order, replaced, seen } = log;
+    const { order, formerStamps, seen } = log;
     const base = log.storage.base(key) ?? log.ledger.deleteBefore(history);
     const tail = from > 0 ? tailOf(log, key, from) : null;
     const rules = log.readsOthers(key) ? log.rulesUnder((write) => seen.includes(write)) : log.rules;
@@ -305,7 +313,7 @@ export class ConflictIndex<Op, Value> {
       tail === null ? losersOf(base, history, rules, false) : losersOf(tail.base, tail.writes, rules, true);
     const last = tail === null ? undefined : history[tail.start - 1];
     const isEarlier = (stamp: AcceptStamp): boolean => last !== undefined && order(stamp, last) <= 0;
-    const evidence = { order, replaced, namesOverwritten: log.options.namesOverwritten };
+    const evidence = { order, formerStamps, namesOverwritten: log.options.namesOverwritten };
     return [
       ...before.filter(({ lost }) => isEarlier(lost.stamp) && log.get({ key, ...lost.stamp }) !== undefined),
       ...withInputs(losers, { base, history }, seen, rules).map((loser) => {

@@ -1,8 +1,9 @@
 import { deviceOfClient, isDeviceClient } from '../../../base/device-id.js';
 import type { ClientId, Origin } from '../../../base/ids.js';
-import { hasSeen, knows, namedOperationsOf, names, namesOf, reachOf, replaces, sparedBy } from '../log/causality.js';
-import type { KeyRules } from '../log/key-rules.js';
-import { type AcceptStamp, hasSameStamp, nameOperation, type StampOrder, type Write } from '../write.js';
+import { isInCausalOrder } from '../editions/resubmitted.js';
+import { hasSeen, knows, namedOperationsOf, names, namesOf, reachOf, replaces, sparedBy } from '../keys/causality.js';
+import type { KeyRules } from '../model/key-rules.js';
+import { type AcceptStamp, boundOf, hasSameStamp, nameOperation, type StampOrder, type Write } from '../model/write.js';
 
 /* Both classes follow a scan of a key's history from its end, and answer for the write that the scan has reached. */
 
@@ -45,7 +46,7 @@ export class LaterWrites<Op, Value> {
   readonly #copies = new Map<string, Write<Op>[]>();
   /** The puts and deletes whose named operations the scan has not passed yet. */
   #ranges: Write<Op>[] = [];
-  /** By origin, a put or delete of edition 1, which names nothing. It had the earlier writes of its origin. */
+  /** By origin, a put or delete that records nothing. It had the earlier writes of its origin. */
   readonly #silent = new Map<Origin, Write<Op>>();
   /** By origin, a put or delete that has inherited the name of an operation. That names the operations before it too. */
   readonly #heirs = new Map<Origin, Write<Op>>();
@@ -61,7 +62,7 @@ export class LaterWrites<Op, Value> {
 
   /** Adds a put or delete whose names count. */
   addBlind(write: Write<Op>): void {
-    if (write.resubmitted === true) return;
+    if (!isInCausalOrder(write)) return;
     const named = namesOf(write);
     for (const stamp of named) this.addName(stamp, write);
     if (namedOperationsOf(write, this.#rules.order).length > 0) this.#ranges.push(write);
@@ -168,7 +169,7 @@ export class LaterWrites<Op, Value> {
         const other = run[at] as Write<Op>;
         const end = first ?? overwriter;
         if (end !== null && order(end, other) < 0) break;
-        const isKnown = other.after === undefined || knows(other, patch);
+        const isKnown = boundOf(other) === undefined || knows(other, patch);
         // The later patches of an origin know the patch too, unless they come from devices.
         if (isKnown && !hasDevices) break;
         const isFolded = this.#folding !== null && order(this.#folding, other) < 0 && isDeviceClient(other.client);

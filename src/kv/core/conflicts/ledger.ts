@@ -1,17 +1,17 @@
 import { deviceOfClient, isDeviceClient, MARK_KEYS } from '../../../base/device-id.js';
-import type { Archive } from '../compaction/archive.js';
-import { anchored, commutes, isIncluded, isRepeat, join, latestOf, summaryOf } from '../compaction/summary.js';
-import { floorUnder, needsReplay, unfold } from '../compaction/trail.js';
-import type { CoreLimits } from '../limits.js';
-import { knows, names } from '../log/causality.js';
-import { isExpired, startOf } from '../log/key-history.js';
-import type { KeyRules } from '../log/key-rules.js';
-import { nameOf } from '../log/outcomes.js';
-import { isOverruled } from '../log/overruling.js';
+import type { Archive } from '../bases/archive.js';
+import { knows, names } from '../keys/causality.js';
+import { isExpired, startOf } from '../keys/key-history.js';
+import { nameOf } from '../keys/outcomes.js';
+import { isOverruled } from '../keys/overruling.js';
+import { anchored, commutes, isIncluded, isRepeat, join, latestOf, summaryOf } from '../keys/summary.js';
+import { floorUnder, needsReplay, unfold } from '../keys/trail.js';
 import type { Conflict } from '../messages/conflict.js';
-import type { ReplicaStorage } from '../ports.js';
-import type { VersionVector } from '../version-vector.js';
-import { type AcceptStamp, dateOf, hasSameStamp, marked, nameStamp, nameWrite, type Write } from '../write.js';
+import type { KeyRules } from '../model/key-rules.js';
+import type { CoreLimits } from '../model/limits.js';
+import type { VersionVector } from '../model/version-vector.js';
+import { type AcceptStamp, dateOf, hasSameStamp, marked, nameStamp, nameWrite, type Write } from '../model/write.js';
+import type { ReplicaStorage } from '../ports/storage.js';
 import { conflictOf, losersOf, retractedBy, withInputs } from './losers.js';
 
 /** The part of the write log that the ledger uses. */
@@ -20,7 +20,7 @@ interface LedgerLog<Op, Value> {
   readonly rules: KeyRules<Op, Value>;
   readonly limits: CoreLimits;
   readonly archive: Archive<Op>;
-  readonly replaced: VersionVector;
+  readonly formerStamps: VersionVector;
   readonly seen: VersionVector;
   readonly baseTime: number;
   readonly conflicts: { recorded(key: string): void };
@@ -171,7 +171,7 @@ export class Ledger<Op, Value> {
 
   /** Records the losers among the first `count` writes of `history`, which are about to be compacted. */
   compacting(stored: Write<Op> | null, history: readonly Write<Op>[], count: number): void {
-    const { rules, replaced, seen } = this.#log;
+    const { rules, formerStamps, seen } = this.#log;
     const { order } = rules;
     const { isBlind, isPatch, dismissed } = rules.machine;
     const last = history[count - 1] as Write<Op>;
@@ -186,7 +186,7 @@ export class Ledger<Op, Value> {
     for (const loser of withInputs(losersOf(base, relevant, rules, false), { base, history }, seen, rules)) {
       // A loser from the trail is shown only while the late write is in the log.
       if (order(loser.write, last) <= 0 || !relevant.includes(loser.write, count))
-        this.add(conflictOf(loser, base, relevant, { order, replaced }));
+        this.add(conflictOf(loser, base, relevant, { order, formerStamps }));
     }
     if (base?.summary !== undefined) this.#listOvertaken(base, due);
     for (const { key, operation } of due) {
@@ -245,7 +245,7 @@ export class Ledger<Op, Value> {
       if (this.#isFirstAfter(base, write)) this.overwritten(base, write);
       return;
     }
-    if (write.replaced === true || machine.dismissed(write.operation) !== null) return;
+    if (write.valueDropped === true || machine.dismissed(write.operation) !== null) return;
     const summary = summaryOf(base, rules);
     const { anchor } = summary;
     if (anchor !== null && order(write, anchor) < 0) {
@@ -299,10 +299,10 @@ export class Ledger<Op, Value> {
 
   /** Records the losers in the trail of a merged base that had not lost on either side. */
   joined(base: Write<Op>, sides: readonly Write<Op>[]): void {
-    const { rules, replaced } = this.#log;
+    const { rules, formerStamps } = this.#log;
     const losersIn = (of: Write<Op>): readonly Conflict<Op>[] => {
       const { floor, writes } = unfold(of, rules);
-      const evidence = { order: rules.order, replaced };
+      const evidence = { order: rules.order, formerStamps };
       return losersOf(floor, writes, rules, false).map((loser) => conflictOf(loser, floor, writes, evidence));
     };
     const listed = new Set(sides.flatMap(losersIn).map(({ lost }) => nameStamp(lost.stamp)));
@@ -317,7 +317,7 @@ export class Ledger<Op, Value> {
   /** Records that `winner` overwrote a write without having seen it, unless that is the same client's. */
   overwritten(loser: Write<Op>, winner: Write<Op>): void {
     const isOwn = loser.client === winner.client && loser.summary === undefined;
-    if (!isOwn && loser.replaced !== true && !hasSameStamp(loser, winner)) this.lost(loser, winner, 'overwritten');
+    if (!isOwn && loser.valueDropped !== true && !hasSameStamp(loser, winner)) this.lost(loser, winner, 'overwritten');
   }
 
   lost(loser: Write<Op>, winner: Write<Op>, rule: Conflict<Op>['rule']): void {

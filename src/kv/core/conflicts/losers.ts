@@ -1,23 +1,24 @@
 import { isDeviceClient } from '../../../base/device-id.js';
 import type { Origin } from '../../../base/ids.js';
-import { stampsOf } from '../compaction/summary.js';
-import { needsReplay, replayOf, unfold } from '../compaction/trail.js';
-import { hasSeen, knows, names, sparedBy } from '../log/causality.js';
-import { mayBeOverruled } from '../log/effects.js';
-import { writeAt } from '../log/key-history.js';
-import type { KeyRules } from '../log/key-rules.js';
-import { isDecidedByBase, nameOf, outcomesOf } from '../log/outcomes.js';
-import { isOverruled as recordsOverruling } from '../log/overruling.js';
+import { isInCausalOrder } from '../editions/resubmitted.js';
+import { hasSeen, knows, names, sparedBy } from '../keys/causality.js';
+import { mayBeOverruled } from '../keys/effects.js';
+import { writeAt } from '../keys/key-history.js';
+import { isDecidedByBase, nameOf, outcomesOf } from '../keys/outcomes.js';
+import { isOverruled as recordsOverruling } from '../keys/overruling.js';
+import { stampsOf } from '../keys/summary.js';
+import { needsReplay, replayOf, unfold } from '../keys/trail.js';
 import type { Concurrent, Conflict, LossRule } from '../messages/conflict.js';
 import type { Fate, WriteName } from '../messages/history.js';
-import type { KeyEntry } from '../ports.js';
-import { VersionVector } from '../version-vector.js';
-import { type AcceptStamp, hasMetadata, hasSameStamp, type StampOrder, type Write } from '../write.js';
+import type { KeyRules } from '../model/key-rules.js';
+import { VersionVector } from '../model/version-vector.js';
+import { type AcceptStamp, hasMetadata, hasSameStamp, type StampOrder, type Write } from '../model/write.js';
+import type { KeyEntry } from '../ports/storage.js';
 import { LaterWrites, Replacers } from './later-writes.js';
 
 interface Evidence {
   readonly order: StampOrder;
-  readonly replaced: VersionVector;
+  readonly formerStamps: VersionVector;
   readonly namesOverwritten?: (origin: Origin) => boolean;
 }
 
@@ -34,14 +35,13 @@ export function conflictOf<Op>(
 }
 
 /**
- * Determines whether two writes are concurrent. A blind winner names the writes that it overwrote (except in edition
- * 1), so an unnamed loser is concurrent.
+ * Determines whether two writes are concurrent. A blind winner names the writes that it overwrote, if its origin
+ * `namesOverwritten`, so an unnamed loser is concurrent.
  */
 function areConcurrent<Op>(lost: Write<Op>, winner: Write<Op>, rule: LossRule, evidence: Evidence): Concurrent {
-  const { order, replaced, namesOverwritten } = evidence;
+  const { order, formerStamps, namesOverwritten } = evidence;
   const [earlier, later] = order(lost, winner) < 0 ? [lost, winner] : [winner, lost];
-  if (later.resubmitted === true) return 'unknown';
-  if (earlier.resubmitted === true || replaced.includes(earlier)) return 'unknown';
+  if (!isInCausalOrder(later) || !isInCausalOrder(earlier) || formerStamps.includes(earlier)) return 'unknown';
   if (rule === 'overwritten' && (hasMetadata(winner) || namesOverwritten?.(winner.origin) !== false)) return 'yes';
   if (isDeviceClient(later.client)) return rule === 'overwritten' ? 'yes' : 'unknown';
   if (earlier.origin === later.origin) return 'no';
@@ -148,7 +148,7 @@ function losersOver<Op, Value>(
     }
     const isOverruled = overruled.has(at);
     const isIntact = overwriter === null || write.acceptTime <= intactUpTo;
-    const canLose = !replaced.has(write) && write.replaced !== true && machine.dismissed(operation) === null;
+    const canLose = !replaced.has(write) && write.valueDropped !== true && machine.dismissed(operation) === null;
     const loss = canLose ? lossOf(write, { outcome, isOverruled, isIntact, namers, overwriter }, later) : null;
     if (loss !== null) losers.push({ write, ...loss, causes: deferred.map((it) => it.by) });
     if (machine.isPatch(operation)) later.addPatch(write);
@@ -270,7 +270,7 @@ export function retractedBy<Op, Value>(
     if (winner === null || rule === 'late' || machine.isTotal(operation)) continue;
     const write = { ...lost.stamp, client: lost.client, clientTime: 0, key, operation };
     const won = writeAt(history, winner.stamp, order) ?? null;
-    // A write of an earlier release does not say what it spares. It must not retract a conflict that is compacted whole.
+    // A write that does not say what it spares, and has seen the winner, must not retract a conflict that is compacted whole.
     // A winner after the base is not compacted, even if it was pruned.
     const isWhole = won === null && (base === null || order(winner.stamp, base) <= 0);
     const isReplaced = replacers

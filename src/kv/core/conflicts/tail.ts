@@ -1,8 +1,8 @@
 import { countBefore } from '../../../base/maps.js';
-import { knows } from '../log/causality.js';
-import { type KeyWindow, type WindowedLog, windowFrom } from '../log/key-window.js';
-import { VersionVector } from '../version-vector.js';
-import type { Write } from '../write.js';
+import { knows } from '../keys/causality.js';
+import { type KeyWindow, type WindowedLog, windowFrom } from '../keys/key-window.js';
+import { VersionVector } from '../model/version-vector.js';
+import type { Write } from '../model/write.js';
 import { SUCCESSORS_MAX } from './later-writes.js';
 
 /**

@@ -1,11 +1,14 @@
 import { deviceOfClient, MARK_KEYS } from '../../../base/device-id.js';
 import type { Origin } from '../../../base/ids.js';
 import { countBefore } from '../../../base/maps.js';
-import { stampsOf } from '../compaction/summary.js';
-import { replayOf } from '../compaction/trail.js';
+import { hasSeen, sparedBy } from '../keys/causality.js';
+import { positionOf, writeAt } from '../keys/key-history.js';
+import { overruled, overrules } from '../keys/overruling.js';
+import { causalityOf, type Knowledge } from '../keys/recording.js';
+import { stampsOf } from '../keys/summary.js';
+import { replayOf } from '../keys/trail.js';
 import type { DeviceKnowledge } from '../messages/messages.js';
-import type { KeyEntry } from '../ports.js';
-import { VersionVector } from '../version-vector.js';
+import { VersionVector } from '../model/version-vector.js';
 import {
   type AcceptStamp,
   hasSameStamp,
@@ -14,11 +17,8 @@ import {
   stampOf,
   type Write,
   withCausality,
-} from '../write.js';
-import { hasSeen, sparedBy } from './causality.js';
-import { positionOf, writeAt } from './key-history.js';
-import { overruled, overrules } from './overruling.js';
-import { causalityOf, type Knowledge } from './recording.js';
+} from '../model/write.js';
+import type { KeyEntry } from '../ports/storage.js';
 import type { WriteLog } from './write-log.js';
 
 /* Where a device's put, delete or patch stands among the writes that it had not seen (docs/internals/protocol/devices.md). */

@@ -1,10 +1,10 @@
 import { MARK_KEYS } from '../../../base/device-id.js';
-import { iterable } from '../compaction/archive.js';
+import { yieldsTo } from '../keys/effects.js';
+import { isOverruledByBase, madeOf, overruled } from '../keys/overruling.js';
 import type { DeviceKnowledge } from '../messages/messages.js';
-import { type Write, withCausality } from '../write.js';
+import { iterable } from '../model/sequences.js';
+import { type Write, withBound } from '../model/write.js';
 import { place } from './device-placement.js';
-import { yieldsTo } from './effects.js';
-import { isOverruledByBase, madeOf, overruled } from './overruling.js';
 import type { WriteLog } from './write-log.js';
 
 /*
@@ -22,8 +22,8 @@ export function acceptOfDevice<Op, Value>(
 ): void {
   // Servers estimate the time differently, and a write must not be overruled by an earlier one of its device.
   const earlier = writes.flatMap(({ key }) => lastEarlierOn(log, key, saw) ?? []);
-  const after = Math.max(made, ...earlier.map(madeOf));
-  const placed = writes.map((write) => place(log, withCausality(write, { after }), saw));
+  const madeAt = Math.max(made, ...earlier.map(madeOf));
+  const placed = writes.map((write) => place(log, withBound(write, madeAt), saw));
   log.append(placed);
   for (const write of placed) {
     const base = log.storage.base(write.key);
@@ -50,24 +50,24 @@ function batchOf<Op, Value>(log: WriteLog<Op, Value>, { origin, acceptTime }: Wr
 }
 
 /**
- * Finds forks: writes that follow a mark with their number or a higher one, but repeat no operation. A copy of a
- * running device, or of one of an earlier release, has made them, or one replica has accepted what another refused.
+ * Finds collisions: writes that follow a mark with their number or a higher one, but repeat no operation. Two copies
+ * of a device have continued one writer, or one replica has accepted what another refused.
  * Once that mark is compacted they would be dropped as repeats, so they are compacted with it.
  */
-export class Forks<Op, Value> {
+export class Collisions<Op, Value> {
   readonly #log: WriteLog<Op, Value>;
-  /** By the key of a mark, the marks of its forks in stamp order. */
+  /** By the key of a mark, the marks of its collisions in stamp order. */
   readonly #found = new Map<string, readonly Write<Op>[]>();
 
   constructor(log: WriteLog<Op, Value>) {
     this.#log = log;
   }
 
-  /** The accept time of the last fork that compacting this write would drop; 0 if there is none. */
+  /** The accept time of the last collision that compacting this write would drop; 0 if there is none. */
   lastOf({ key, clientTime }: Write<Op>): number {
     if (!key.startsWith(MARK_KEYS)) return 0;
-    const forks = this.#found.get(key) ?? this.#find(key);
-    return forks.findLast((fork) => fork.clientTime <= clientTime)?.acceptTime ?? 0;
+    const collisions = this.#found.get(key) ?? this.#find(key);
+    return collisions.findLast((collision) => collision.clientTime <= clientTime)?.acceptTime ?? 0;
   }
 
   #find(markKey: string): readonly Write<Op>[] {
@@ -75,15 +75,15 @@ export class Forks<Op, Value> {
     // A mark on its own records a refusal. If another replica has accepted that write, its batch repeats nothing.
     const hasOperations = (mark: Write<Op>): boolean => batchOf(this.#log, mark).length > 1;
     let highest = 0;
-    const forks = this.#log.storage.history(markKey).filter((mark) => {
+    const collisions = this.#log.storage.history(markKey).filter((mark) => {
       const copies = earlier.get(mark.clientTime) ?? [];
-      const isFork = mark.clientTime <= highest && !copies.some(hasOperations) && !this.#yields(mark);
+      const isCollision = mark.clientTime <= highest && !copies.some(hasOperations) && !this.#yields(mark);
       earlier.set(mark.clientTime, [...copies, mark]);
       highest = Math.max(highest, mark.clientTime);
-      return isFork;
+      return isCollision;
     });
-    this.#found.set(markKey, forks);
-    return forks;
+    this.#found.set(markKey, collisions);
+    return collisions;
   }
 
   /** True if each part of the batch yields to an earlier write, as in a repeat whose first copy was pruned. */

@@ -1,7 +1,7 @@
 import { type Refused, refused } from '../../../base/outcome.js';
-import { isBatch, partsOf, type Submission } from '../calls.js';
+import { isBatch, partsOf, type Submission } from '../messages/calls.js';
 import type { BatchPart, WriteReply } from '../messages/messages.js';
-import { stampOf, type Write } from '../write.js';
+import { stampOf, type Write } from '../model/write.js';
 import type { WriteLog } from './write-log.js';
 
 /**
@@ -56,7 +56,7 @@ function isSame<Op, Value>(
   isPart: boolean,
 ): boolean {
   const { isTotal, equal } = log.rules.machine;
-  if (earlier.replaced === true) return (earlier.part === true) === isPart;
+  if (earlier.valueDropped === true) return (earlier.part === true) === isPart;
   return isTotal(earlier.operation) || (equal(earlier.operation, operation) && (earlier.part === true) === isPart);
 }
 

@@ -2,36 +2,40 @@ import { isDeviceClient, markKeyOf } from '../../../base/device-id.js';
 import type { Origin } from '../../../base/ids.js';
 import { ORIGINS_MAX, TIME_MAX } from '../../../base/limits.js';
 import { assert } from '../../../base/outcome.js';
-import type { StateMachine } from '../../../base/state-machine.js';
-import { type BatchLimits, buildBatch, RunMerge } from '../anti-entropy/batch.js';
-import { Archive } from '../compaction/archive.js';
-import { isRepeat, isRetryOf, summaryOf, totalOf, withRepeat } from '../compaction/summary.js';
-import { droppedAt, floorUnder, isFarRetry, needsReplay, trailBytesOf, unfold } from '../compaction/trail.js';
-import { TrailBudget } from '../compaction/trail-budget.js';
+import { Archive } from '../bases/archive.js';
+import { TrailBudget } from '../bases/trail-budget.js';
 import { ConflictIndex } from '../conflicts/conflict-index.js';
 import { Ledger } from '../conflicts/ledger.js';
-import { CORE_LIMITS, type CoreLimits } from '../limits.js';
-import { Lineage } from '../membership/lineage.js';
-import type { KeyEntry, ReplicaStorage } from '../ports.js';
-import { VersionVector } from '../version-vector.js';
+import { isInCausalOrder } from '../editions/resubmitted.js';
+import { Dependencies } from '../keys/dependencies.js';
+import { yieldsTo } from '../keys/effects.js';
+import { foldHistory, positionOf, type ValueUnder } from '../keys/key-history.js';
+import { LongHistories } from '../keys/long-histories.js';
+import { isOverruledByBase, madeOf, overruled } from '../keys/overruling.js';
+import { isEvidence, isPrunedOnArrival, overwrittenSince, replacedBatch, replacedSince } from '../keys/pruning.js';
+import { causalityOf } from '../keys/recording.js';
+import { isRepeat, isRetryOf, summaryOf, totalOf, withRepeat } from '../keys/summary.js';
+import { droppedAt, floorUnder, isFarRetry, needsReplay, trailBytesOf, unfold } from '../keys/trail.js';
+import type { KeyRules } from '../model/key-rules.js';
+import { CORE_LIMITS, type CoreLimits } from '../model/limits.js';
+import { RunMerge } from '../model/run-merge.js';
+import { VersionVector } from '../model/version-vector.js';
 import {
   type AcceptStamp,
   areOneBatch,
   dateOf,
+  hasSameStamp,
   marked,
   type StampOrder,
   type Write,
   type WriteId,
+  withBound,
   withCausality,
-} from '../write.js';
-import { Dependencies } from './dependencies.js';
-import { yieldsTo } from './effects.js';
-import { foldHistory, positionOf, type ValueUnder } from './key-history.js';
-import type { KeyRules } from './key-rules.js';
-import { LongHistories } from './long-histories.js';
-import { isOverruledByBase, madeOf, overruled } from './overruling.js';
-import { isEvidence, isPrunedOnArrival, overwrittenSince, replacedBatch, replacedSince } from './pruning.js';
-import { causalityOf } from './recording.js';
+} from '../model/write.js';
+import type { KeyEntry, ReplicaStorage } from '../ports/storage.js';
+import { type BatchLimits, buildBatch } from './batch.js';
+import { MissingProcedures } from './missing-procedures.js';
+import { Timelines } from './timelines.js';
 
 /** The estimated overhead of a write in a batch, in bytes. */
 const STAMP_BYTES = 16;
@@ -44,13 +48,13 @@ interface Late<Op> {
 }
 
 /** A read-only view of the storage. All changes go through the log. */
-type LogStorage<Op> = Pick<ReplicaStorage<Op>, 'history' | 'base' | 'origins' | 'run' | 'count' | 'size'>;
+type LogStorage<Op> = Pick<ReplicaStorage<Op>, 'history' | 'base' | 'origins' | 'run' | 'count' | 'size' | 'loadSeen'>;
 
 /** The circumstances in which writes were received. */
 interface Receipt {
   /** True if the peer found them missing here, although they are claimed. */
   readonly isRepair?: boolean;
-  /** The writes that the writer may have overwritten without naming them, since it may run an earlier edition. */
+  /** The writes that the writer may have overwritten without naming them. */
   readonly unnamed?: VersionVector | null;
   /** Covers the writes in the snapshots that are merged here, but not claimed yet. */
   readonly paged?: VersionVector | undefined;
@@ -59,7 +63,7 @@ interface Receipt {
 interface WriteLogOptions {
   /** True to keep every write until it is compacted, so that operations may read other keys. */
   readonly isWhole: boolean;
-  /** True if no member runs edition 1, which neither names overwritten writes nor drops values. */
+  /** True if every member names the writes that it overwrites, and understands a write without its value. */
   readonly areMembersCurrent: () => boolean;
   /** True if the writes of the origin name the writes that they overwrote. */
   readonly namesOverwritten: (origin: Origin) => boolean;
@@ -100,7 +104,7 @@ export class WriteLog<Op, Value> {
   /** Null if operations read only the key that they change. */
   readonly dependencies: Dependencies<Op, Value> | null;
   readonly archive: Archive<Op>;
-  readonly lineage: Lineage<Op>;
+  readonly timelines: Timelines<Op>;
   readonly trails: TrailBudget<Op, Value>;
   readonly ledger: Ledger<Op, Value>;
   readonly conflicts: ConflictIndex<Op, Value>;
@@ -119,7 +123,7 @@ export class WriteLog<Op, Value> {
   /** No base has a higher accept time. */
   baseTime: number;
   /** Covers the former stamps of moved writes, so that sessions which depend on them are still served. */
-  readonly replaced: VersionVector;
+  readonly formerStamps: VersionVector;
   /** For each origin, the highest compacted accept time. */
   readonly baseVector: VersionVector;
   /** Grows whenever received writes are claimed. */
@@ -133,7 +137,7 @@ export class WriteLog<Op, Value> {
     this.#storage = storage;
     this.order = order;
     const hasRestarted = (origin: Origin, last: number, next: number): boolean =>
-      this.lineage.hasRestarted(origin, last, next);
+      this.timelines.hasRestarted(origin, last, next);
     const rules = { ...given, hasRestarted };
     this.dependencies = isWhole ? new Dependencies({ storage, order, rules, long: () => this.histories }) : null;
     this.rules = this.dependencies?.rules ?? rules;
@@ -144,11 +148,11 @@ export class WriteLog<Op, Value> {
     const state = storage.loadState();
     this.baseTime = state?.baseTime ?? 0;
     this.baseVector = state?.baseVector.clone() ?? new VersionVector();
-    this.replaced = state?.replaced.clone() ?? new VersionVector();
-    // Earlier editions kept no tombstones.
+    this.formerStamps = state?.formerStamps.clone() ?? new VersionVector();
     const stored = state?.compaction;
+    // Unless the state says which tombstones were dropped, any compacted delete may have lost its own.
     this.archive = new Archive(storage, rules.machine, stored ?? {}, stored?.forgotten ?? this.baseVector);
-    this.lineage = new Lineage(this.archive, this.seen, this.limits.startsMax, stored?.lineage);
+    this.timelines = new Timelines(this.archive, this.seen, this.limits.startsMax, stored?.lineage);
     this.trails = new TrailBudget(this, stored?.trailBytes ?? 0);
     this.ledger = new Ledger(this, uptime);
     this.conflicts = new ConflictIndex(this, stored?.judged);
@@ -269,13 +273,14 @@ export class WriteLog<Op, Value> {
     if (isArchived) this.archive.bury(key, base.summary === undefined ? tombstoneOf(base) : base);
     // A tombstone with a trail was the key's last base, and would be taken for it again.
     else if (base === null && this.archive.tombstone(key)?.summary?.trail !== undefined) this.archive.bury(key, null);
+    assert(!isArchived || this.archive.tombstone(key) !== null, 'invariant 8: a compacted delete leaves a tombstone');
     if (isArchived && this.storage.base(key) === null) return;
     this.options.beforeChange(key, null);
     this.#storage.setBase(key, isArchived ? null : base);
     this.#baseChanged(key);
   }
 
-  /** Adds a summary to a total of an earlier edition, whose snapshot `compacted` covers. */
+  /** Adds a summary to an opaque total, whose snapshot `compacted` covers. */
   withSummary(base: Write<Op>, compacted: VersionVector): Write<Op> {
     if (base.summary !== undefined || !this.rules.machine.isTotal(base.operation)) return base;
     return totalOf(base, base.operation, summaryOf(base, this.rules, compacted), base.part);
@@ -303,7 +308,7 @@ export class WriteLog<Op, Value> {
 
   /** The part of a session's needs that is neither claimed nor replaced; null if there is none. */
   missing(needs: VersionVector): VersionVector | null {
-    return this.lineage.missing(needs, this.replaced);
+    return this.timelines.missing(needs, this.formerStamps);
   }
 
   /** Appends the writes of a client's request. They follow the accept time `after` wherever they are accepted. */
@@ -359,7 +364,7 @@ export class WriteLog<Op, Value> {
     const there = history[position];
     if (there !== undefined && this.order(there, write) === 0) {
       // The local copy arrived without its value, and the write that overwrote it may never arrive.
-      if (there.replaced === true && write.replaced !== true) this.exchange(write, position);
+      if (there.valueDropped === true && write.valueDropped !== true) this.exchange(write, position);
       return;
     }
     if (this.options.prunes() && isPrunedOnArrival(this, history, position, write)) return;
@@ -437,21 +442,21 @@ export class WriteLog<Op, Value> {
   }
 
   /**
-   * Shares the value between copies of an operation if one arrived without it. Until the overwriting write arrives,
-   * other copies yield to that one, so the value must not vanish. A resubmitted copy gets none: it may follow that
-   * write.
+   * Shares the value between the copies of a retried put. Replica A may send its copy without the value, because a write
+   * that has yet to arrive overwrote it there. B's copy yields to A's, so the key would show nothing until then.
    */
   #withValue(write: Write<Op>): Write<Op> {
-    const { key, client, clientTime, operation, replaced, resubmitted } = write;
-    const { writes } = this.histories.named(key, client, clientTime);
-    if (writes.length === 0 || resubmitted === true || !this.rules.machine.isBlind(operation)) return write;
-    if (replaced === true) {
-      const copy = writes.find((other) => other.replaced !== true);
-      return copy === undefined ? write : this.#refilled(write, copy.operation);
+    const { key, client, clientTime, operation } = write;
+    const { writes: copies } = this.histories.named(key, client, clientTime);
+    if (copies.length === 0 || !isInCausalOrder(write) || !this.rules.machine.isBlind(operation)) return write;
+    if (write.valueDropped === true) {
+      const whole = copies.find((copy) => copy.valueDropped !== true);
+      return whole === undefined ? write : this.#refilled(write, whole.operation);
     }
-    for (const name of writes) {
-      if (name.replaced !== true || name.resubmitted === true || this.seen.includes(name)) continue;
-      this.exchange(this.#refilled(name, operation), positionOf(this.storage.history(key), name, this.order));
+    for (const copy of copies) {
+      // A copy is claimed only together with the write that overwrote it, and then needs no value.
+      if (copy.valueDropped !== true || !isInCausalOrder(copy) || this.seen.includes(copy)) continue;
+      this.exchange(this.#refilled(copy, operation), positionOf(this.storage.history(key), copy, this.order));
     }
     return write;
   }
@@ -582,7 +587,7 @@ export class WriteLog<Op, Value> {
   fingerprint(): string {
     const keys = `${[...this.#received].sort()} pruning ${[...this.#pruning].sort()}`;
     const reached = new VersionVector(this.#reached);
-    return `${this.seen} replaced ${this.replaced} base ${this.baseTime} ${this.baseVector} received ${keys} reached ${reached}`;
+    return `${this.seen} formerStamps ${this.formerStamps} base ${this.baseTime} ${this.baseVector} received ${keys} reached ${reached}`;
   }
 
   /** The write in the log; undefined if it is not there. */
@@ -620,17 +625,20 @@ export class WriteLog<Op, Value> {
     if (positions.length === 0 || !this.options.areMembersCurrent()) return;
     for (const position of positions) {
       const write = history[position] as Write<Op>;
-      this.exchange({ ...write, operation: this.rules.machine.emptied(write.operation), replaced: true }, position);
+      this.exchange({ ...write, operation: this.rules.machine.emptied(write.operation), valueDropped: true }, position);
     }
   }
 
   /** Restores the dropped value of a write from another copy of its operation. */
-  #refilled({ replaced: _, ...name }: Write<Op>, copy: Op): Write<Op> {
+  #refilled({ valueDropped: _, ...name }: Write<Op>, copy: Op): Write<Op> {
     return { ...name, operation: this.rules.machine.refilled(name.operation, copy) };
   }
 
   /** Replaces the write at `position` by one with the same stamp. */
   exchange(write: Write<Op>, position: number): void {
+    const former = this.storage.history(write.key)[position];
+    const isSame = former !== undefined && hasSameStamp(former, write);
+    assert(isSame, 'invariant 11: a write keeps its accept time');
     this.remove(write.key, position);
     this.insert(write, position);
   }
@@ -656,35 +664,5 @@ function isAny(): boolean {
 /** Returns a delete without its metadata. That of a device keeps the time at which it was made. */
 function tombstoneOf<Op>(base: Write<Op>): Write<Op> {
   const plain = marked(base, false, false);
-  return isDeviceClient(base.client) ? withCausality(plain, { after: madeOf(base) }) : plain;
-}
-
-/** The most missing merge procedures that are listed. */
-const MISSING_MAX = 64;
-
-/** Tracks the missing merge procedures that operations examined since the start need. */
-class MissingProcedures<Op, Value> {
-  readonly #machine: StateMachine<Op, Value>;
-  /** By the name of a procedure, an operation that needs it. */
-  readonly #operations = new Map<string, Op>();
-
-  constructor(machine: StateMachine<Op, Value>) {
-    this.#machine = machine;
-  }
-
-  /** Records an operation. True if it needs a missing procedure. */
-  note(operation: Op): boolean {
-    const lacks = this.#machine.lacks(operation);
-    if (lacks !== null && this.#operations.size < MISSING_MAX) this.#operations.set(lacks, operation);
-    return lacks !== null;
-  }
-
-  /** The sorted names of the procedures that are still missing. */
-  names(): readonly string[] {
-    if (this.#operations.size === 0) return [];
-    for (const [name, operation] of this.#operations) {
-      if (this.#machine.lacks(operation) === null) this.#operations.delete(name);
-    }
-    return [...this.#operations.keys()].sort();
-  }
+  return isDeviceClient(base.client) ? withBound(plain, madeOf(base)) : plain;
 }

@@ -8,19 +8,21 @@ import {
   replicaIdOf,
 } from '../../../base/ids.js';
 import { ORIGINS_MAX, TIME_MAX } from '../../../base/limits.js';
-import type { AcceptClock } from '../clock.js';
 import { type Attestation, EDITION, type Report } from '../messages/messages.js';
 import type { SurveyState } from '../messages/survey.js';
-import type { ReplicaState } from '../ports.js';
-import type { VersionVector } from '../version-vector.js';
+import type { VersionVector } from '../model/version-vector.js';
+import type { ReplicaState } from '../ports/state.js';
+import type { AcceptClock } from '../time/clock.js';
 
 interface MembershipParts {
   readonly self: Origin;
   readonly seen: VersionVector;
   /** The stored state of an earlier run; null if there was none. */
-  readonly kept: Pick<ReplicaState, 'clock' | 'retired' | 'current' | 'compaction'> | null;
+  readonly kept: Pick<ReplicaState, 'clock' | 'retired'> | null;
   /** The linked peers to wait for even if they are not members yet: by id, or by address if the id is unknown. */
   readonly expected: () => Iterable<string>;
+  /** Called with each attestation that is adopted. True if a change must be stored. */
+  readonly onAttested: (attestation: Attestation) => boolean;
 }
 
 /**
@@ -43,26 +45,16 @@ export class Membership {
   #madeFromRetired = -1;
   /** The last attestation that this replica made. */
   #own: Attestation | null = null;
-  /** The editions of other origins, as reported since the start. */
-  readonly #editions = new Map<Origin, number>();
-  /** The other origins that are known to run edition 2 or later, also from before this replica started. */
-  readonly #current: Set<Origin>;
-  /** The origins that are known, or since an upgrade presumed, to run an edition before 5. */
-  readonly #undated: Set<Origin>;
-  #isMixed: boolean;
+  readonly #onAttested: (attestation: Attestation) => boolean;
   #attested: number;
 
-  constructor({ self, seen, kept, expected }: MembershipParts) {
+  constructor({ self, seen, kept, expected, onAttested }: MembershipParts) {
     this.#self = self;
     this.#expected = expected;
     this.#seen = seen;
     this.#attested = kept?.clock ?? 0;
     this.#retired = new Set(kept?.retired);
-    this.#current = new Set(kept?.current);
-    this.#current.delete(self);
-    const presumed = kept === null ? [] : Array.from(seen.entries(), ([origin]) => origin);
-    this.#undated = new Set(kept?.compaction?.clocks?.undated ?? presumed);
-    this.#isMixed = kept !== null && kept.compaction?.isMixed !== false;
+    this.#onAttested = onAttested;
   }
 
   /** The members as this replica knows them, by id. */
@@ -159,47 +151,6 @@ export class Membership {
     return this.#retired.has(origin) || this.successorOf(origin) !== null;
   }
 
-  /** Records the edition of a replica. True if that must be stored. */
-  runs(origin: Origin, edition = 1): boolean {
-    if (origin === this.#self || this.#editions.get(origin) === edition || this.#editions.size >= ORIGINS_MAX)
-      return false;
-    // A relayed attestation may be older than the upgrade of its member.
-    if (edition >= 5) this.#undated.delete(origin);
-    else if ((this.#editions.get(origin) ?? 0) < 5) this.#undated.add(origin);
-    this.#editions.set(origin, edition);
-    if (edition < 2) this.#current.delete(origin);
-    else this.#current.add(origin);
-    this.#isMixed ||= edition < 3;
-    return true;
-  }
-
-  /** True if a member is known to run edition 1, and so cannot apply all that this replica can. */
-  get hasEarlier(): boolean {
-    return this.#isMixed && this.view().some((member) => this.#editions.get(member) === 1);
-  }
-
-  /** The members that may run an edition before 5, which cannot relay the date of a write, and may yet change stamps. */
-  get undated(): readonly Origin[] {
-    if (this.#undated.size === 0) return [];
-    return this.view().filter((member) => member !== this.#self && this.#undated.has(member));
-  }
-
-  /** Like `undated`, for storing. It includes a peer whose first transfer has yet to make it a member. */
-  get undatedOrigins(): readonly Origin[] {
-    return [...this.#undated].filter((origin) => origin !== this.#self && !this.hasEnded(origin));
-  }
-
-  /** True if a member is known to run an edition before 4, whose bases have no trails. */
-  get lacksTrails(): boolean {
-    return this.view().some((member) => (this.#editions.get(member) ?? EDITION) < 4);
-  }
-
-  /** True if a member may run edition 1 or 2, whose writes do not name the bases that they overwrite. */
-  get isMixed(): boolean {
-    this.#isMixed &&= this.view().some((it) => it !== this.#self && (this.#editions.get(it) ?? 0) < 3);
-    return this.#isMixed;
-  }
-
   /** True if a majority of the members, including this one, has attested a clock after `time`. */
   haveMostPassed(time: number): boolean {
     const present = this.view().filter((it) => it === this.#self || (this.#attestations.get(it)?.clock ?? 0) > time);
@@ -248,20 +199,6 @@ export class Membership {
     return others.filter((member) => (this.#of(member)?.held ?? 0) === least);
   }
 
-  /** The members that are known to run edition 2 or later. */
-  get current(): readonly Origin[] {
-    return this.view().filter((member) => this.isCurrent(member));
-  }
-
-  isCurrent(origin: Origin): boolean {
-    return origin === this.#self || this.#current.has(origin);
-  }
-
-  /** True if every member is known to run edition 2 or later, and no linked peer is unknown. */
-  get areCurrent(): boolean {
-    return this.unmet.length === 0 && this.view().every((member) => this.isCurrent(member));
-  }
-
   /**
    * Builds the report for a peer. It advances the clock, which must be durable before the report is sent. The attested
    * `held` is at most `heldMax`.
@@ -302,7 +239,7 @@ export class Membership {
       if (origin === this.#self || !this.#seen.has(origin)) continue;
       if ((this.#attestations.get(origin)?.clock ?? -1) >= clock) continue;
       this.#attestations.set(origin, attestation);
-      changed = this.runs(origin, attestation.edition) || changed;
+      changed = this.#onAttested(attestation) || changed;
     }
     return changed;
   }
@@ -317,8 +254,7 @@ export class Membership {
     const heard = [...this.#attestations.values(), this.#own].map((it) =>
       it === null ? 'none' : `${it.origin}:${it.clock}:${it.held}:${it.view}`,
     );
-    const [retired, editions, current] = [this.retired, [...this.#editions], this.current].map((all) => all.toSorted());
-    return `${this.#attested} own ${heard.pop()} others ${heard.sort()} retired ${retired} editions ${editions} current ${current}`;
+    return `${this.#attested} own ${heard.pop()} others ${heard.sort()} retired ${this.retired.toSorted()}`;
   }
 
   #of(member: Origin): Attestation | null {

@@ -2,9 +2,9 @@ import type { Address } from '../../../base/address.js';
 import type { ErrorCode } from '../../../base/errors.js';
 import type { Origin, ReplicaId } from '../../../base/ids.js';
 import type { Grants } from '../../../base/principal.js';
-import type { Clocks } from '../time-of-day.js';
-import type { VersionVector } from '../version-vector.js';
-import type { AcceptStamp, Write } from '../write.js';
+import type { VersionVector } from '../model/version-vector.js';
+import type { AcceptStamp, Write } from '../model/write.js';
+import type { Clocks } from '../time/time-of-day.js';
 import type { ClusterTerms, Drift, Horizon } from './messages.js';
 
 export interface LinkRequest {

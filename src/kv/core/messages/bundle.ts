@@ -1,7 +1,7 @@
 import { type Origin, originOf, type ReplicaId } from '../../../base/ids.js';
 import type { Outcome } from '../../../base/outcome.js';
-import type { VersionVector } from '../version-vector.js';
-import type { Write } from '../write.js';
+import type { VersionVector } from '../model/version-vector.js';
+import type { Write } from '../model/write.js';
 import type {
   Announcements,
   ClusterTerms,
@@ -101,6 +101,6 @@ export interface BundleEnd extends Announcements {
   /** The number of writes and snapshot entries in all parts. */
   readonly entries: number;
   /** As in a `PullBatch`. */
-  readonly replaced?: VersionVector;
+  readonly formerStamps?: VersionVector;
   readonly edition?: number;
 }

@@ -1,5 +1,5 @@
-import type { VersionVector } from '../version-vector.js';
-import type { AcceptStamp } from '../write.js';
+import type { VersionVector } from '../model/version-vector.js';
+import type { AcceptStamp } from '../model/write.js';
 import type { WriteName } from './history.js';
 import type { MissingReply } from './missing.js';
 

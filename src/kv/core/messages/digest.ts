@@ -1,5 +1,5 @@
-import type { VersionVector } from '../version-vector.js';
-import type { AcceptStamp } from '../write.js';
+import type { VersionVector } from '../model/version-vector.js';
+import type { AcceptStamp } from '../model/write.js';
 
 /** The most ranges that one request asks for, and one reply has. */
 export const RANGES_MAX = 1_024;

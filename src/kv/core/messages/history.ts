@@ -1,6 +1,6 @@
 import type { ClientId } from '../../../base/ids.js';
-import type { VersionVector } from '../version-vector.js';
-import type { AcceptStamp } from '../write.js';
+import type { VersionVector } from '../model/version-vector.js';
+import type { AcceptStamp } from '../model/write.js';
 import type { MissingReply } from './missing.js';
 
 /** Asks for the writes on a key that a replica still holds. */

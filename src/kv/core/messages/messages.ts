@@ -1,9 +1,9 @@
 import type { ClientId, Origin, ReplicaId } from '../../../base/ids.js';
-import type { ClockKind } from '../clock.js';
-import type { Start, Timeline } from '../membership/starts.js';
-import type { WallReport } from '../time-of-day.js';
-import type { VersionVector } from '../version-vector.js';
-import type { AcceptStamp, TieBreak, Write } from '../write.js';
+import type { Start, Timeline } from '../model/starts.js';
+import type { VersionVector } from '../model/version-vector.js';
+import type { AcceptStamp, TieBreak, Write } from '../model/write.js';
+import type { ClockKind } from '../time/clock.js';
+import type { WallReport } from '../time/time-of-day.js';
 import type { Conflict } from './conflict.js';
 import type { MissingReply } from './missing.js';
 import type { FoundValue } from './read.js';
@@ -164,8 +164,8 @@ export interface PullBatch<Op> extends Announcements {
   readonly follows?: number;
   /** Set if the request asked for it. */
   readonly report: Report | null;
-  /** The responder's `WriteLog.replaced`, claimed together with `seen`; absent if it is empty. */
-  readonly replaced?: VersionVector;
+  /** The responder's `WriteLog.formerStamps`, claimed together with `seen`; absent if it is empty. */
+  readonly formerStamps?: VersionVector;
   /** The responder's edition; absent: 1. */
   readonly edition?: number;
   /** A checksum of the runs at the entries that the request's `seen` shares with this one; absent: not checked. */
@@ -301,7 +301,7 @@ export interface CompactionStatus {
   /** Writes up to this accept time are compacted at the responder; 0 if none are. */
   readonly base: number;
   /** A responder of an earlier edition accepts writes of an unknown origin only above this accept time. */
-  readonly floor: number;
+  readonly admitsAfter: number;
   /** The responder issues no more stamps at or below this accept time. */
   readonly clock: number;
   /** The number of members that the responder knows, including itself. */

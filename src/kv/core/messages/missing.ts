@@ -1,4 +1,4 @@
-import type { VersionVector } from '../version-vector.js';
+import type { VersionVector } from '../model/version-vector.js';
 
 /** ERR_DEP: the part of a session's needs that the replica does not meet. */
 export interface MissingReply {

@@ -1,6 +1,6 @@
 import type { Origin } from '../../../base/ids.js';
-import type { VersionVector } from '../version-vector.js';
-import type { AcceptStamp } from '../write.js';
+import type { VersionVector } from '../model/version-vector.js';
+import type { AcceptStamp } from '../model/write.js';
 import type { MissingReply } from './missing.js';
 
 /** The most keys that one request may name. */

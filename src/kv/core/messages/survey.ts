@@ -1,5 +1,5 @@
 import type { Origin } from '../../../base/ids.js';
-import type { VersionVector } from '../version-vector.js';
+import type { VersionVector } from '../model/version-vector.js';
 
 /** A replication probe: asks every replica which of some writes it holds. Neighbours forward it. */
 export interface Survey {

@@ -1,6 +1,6 @@
 import type { ClientId } from '../../../base/ids.js';
-import { VersionVector } from '../version-vector.js';
-import { type AcceptStamp, hasSameStamp } from '../write.js';
+import { VersionVector } from '../model/version-vector.js';
+import { type AcceptStamp, hasSameStamp } from '../model/write.js';
 import type { WriteName } from './history.js';
 import type { SnapshotCursor } from './messages.js';
 import type { MissingReply } from './missing.js';

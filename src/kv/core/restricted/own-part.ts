@@ -1,13 +1,13 @@
 import type { ClientId } from '../../../base/ids.js';
-import { buildBase } from '../compaction/bases.js';
-import { stampsOf, totalOf } from '../compaction/summary.js';
-import { unfold } from '../compaction/trail.js';
-import { startOf } from '../log/key-history.js';
-import type { KeyRules } from '../log/key-rules.js';
+import { buildBase } from '../bases/bases.js';
+import { startOf } from '../keys/key-history.js';
+import { stampsOf, totalOf } from '../keys/summary.js';
+import { unfold } from '../keys/trail.js';
 import type { WriteLog } from '../log/write-log.js';
 import type { SnapshotPage } from '../messages/messages.js';
-import { VersionVector } from '../version-vector.js';
-import { type AcceptStamp, stampOf, type Write } from '../write.js';
+import type { KeyRules } from '../model/key-rules.js';
+import { VersionVector } from '../model/version-vector.js';
+import { type AcceptStamp, stampOf, type Write } from '../model/write.js';
 import { partOf, type ReplicaRestrictions } from './trust.js';
 
 /*
@@ -25,24 +25,26 @@ export interface OwnPart<Op> {
 export function ownPartOf<Op, Value>(
   log: WriteLog<Op, Value>,
   page: SnapshotPage<Op>,
-  limits: ReplicaRestrictions,
+  restrictions: ReplicaRestrictions,
 ): OwnPart<Op> {
-  const isNew = (stamp: AcceptStamp): boolean => limits.isTrustedFor(stamp.origin) && !log.seen.includes(stamp);
-  const isTaken = (stamp: AcceptStamp): boolean => limits.isTrustedFor(stamp.origin) || log.seen.includes(stamp);
+  const isNew = (stamp: AcceptStamp): boolean => restrictions.isTrustedFor(stamp.origin) && !log.seen.includes(stamp);
+  const isTaken = (stamp: AcceptStamp): boolean => restrictions.isTrustedFor(stamp.origin) || log.seen.includes(stamp);
   const entries: Write<Op>[] = [];
   const withheld: AcceptStamp[] = [];
   for (const entry of page.entries) {
     const own = stampsWithin(entry, log.rules).filter(isNew);
-    if (own.length === 0 || limits.isForged?.(entry.key, entry.operation) === true) continue;
-    const part = limits.mayWrite(entry.key) ? baseWith(entry, isTaken, log.rules) : null;
+    if (own.length === 0 || restrictions.isForged?.(entry.key, entry.operation) === true) continue;
+    const part = restrictions.mayWrite(entry.key) ? baseWith(entry, isTaken, log.rules) : null;
     if (part === null) withheld.push(...own);
     else entries.push(part);
   }
-  const lost = page.lost?.filter(({ key, lost }) => limits.mayWrite(key) && limits.isTrustedFor(lost.stamp.origin));
+  const lost = page.lost?.filter(
+    ({ key, lost }) => restrictions.mayWrite(key) && restrictions.isTrustedFor(lost.stamp.origin),
+  );
   const { time, after, upTo } = page;
   // With forgotten deletes, the peer could make this replica drop the keys that the page omits.
   const forgotten = new VersionVector();
-  return { page: { time, after, upTo, vector: partOf(page.vector, limits), entries, forgotten, lost }, withheld };
+  return { page: { time, after, upTo, vector: partOf(page.vector, restrictions), entries, forgotten, lost }, withheld };
 }
 
 /** The stamps in a base, in its floor and in its trail. The summary of a base may not admit to all of them. */
@@ -61,7 +63,7 @@ function baseWith<Op, Value>(
   const repeats = base.summary?.repeats ?? [];
   if (stampsWithin(base, rules).every(isTaken) && repeats.every(isTaken)) return base;
   // An expired base has dropped the values of its operations.
-  if (base.replaced === true) return null;
+  if (base.valueDropped === true) return null;
   const { floor, writes } = unfold(base, rules);
   const isWhole = floor === null || stampsOf(floor).every(isTaken);
   const start = isWhole ? floor : floorWith(floor, isTaken, rules);
@@ -79,7 +81,7 @@ function floorWith<Op, Value>(
 ): Write<Op> | null {
   const { machine, order } = rules;
   const { summary } = floor;
-  if (summary === undefined || summary.isSeeded || summary.isInexact || summary.legacy > 0) return null;
+  if (summary === undefined || summary.isSeeded || summary.isInexact || summary.opaqueUpTo > 0) return null;
   const { anchor, kind } = summary;
   if ((kind !== 'sum' && kind !== 'union') || (anchor !== null && !isTaken(anchor))) return null;
   const shares = summary.shares.filter(isTaken);

@@ -1,9 +1,10 @@
-import { isSameReplica, type ReplicaId, replicaIdOf } from '../../../base/ids.js';
+import { isSameReplica, type Origin, type ReplicaId, replicaIdOf } from '../../../base/ids.js';
+import type { WriteLog } from '../log/write-log.js';
 import type { PullRequest, WriteRequest } from '../messages/messages.js';
-import type { CoreParts } from '../parts.js';
-import { VersionVector } from '../version-vector.js';
-import type { Write } from '../write.js';
-import { isWithinLimits } from './trust.js';
+import { VersionVector } from '../model/version-vector.js';
+import type { Write } from '../model/write.js';
+import type { RestrictedPeers } from './restricted-peers.js';
+import { isRestrictedRequest, type Trust } from './trust.js';
 
 /*
  * A record that the CA has signed proves itself, but its stamp does not: a restricted replica's peers take only its own
@@ -25,20 +26,27 @@ interface Foreign {
   readonly vector: VersionVector;
 }
 
+interface RecordRelayParts<Op, Value> {
+  readonly self: Origin;
+  readonly log: WriteLog<Op, Value>;
+  readonly restricted: RestrictedPeers<Op>;
+  readonly trust: Trust<Op> | null;
+}
+
 /** Passes signed records through a restricted replica. */
 export class RecordRelay<Op, Value> {
-  readonly #parts: CoreParts<Op, Value>;
+  readonly #parts: RecordRelayParts<Op, Value>;
   /** The last vector of each neighbour that does not fully trust this replica. */
   readonly #neighbours = new Map<ReplicaId, VersionVector>();
   #foreign: Foreign | null = null;
 
-  constructor(parts: CoreParts<Op, Value>) {
+  constructor(parts: RecordRelayParts<Op, Value>) {
     this.#parts = parts;
   }
 
   /** Records a request. It shows whether the requester trusts this replica, which its own records decide. */
   asked(request: PullRequest): void {
-    if (isWithinLimits(request)) this.#neighbours.set(replicaIdOf(request.from), request.seen);
+    if (isRestrictedRequest(request)) this.#neighbours.set(replicaIdOf(request.from), request.seen);
     else this.#neighbours.delete(replicaIdOf(request.from));
   }
 
@@ -50,7 +58,9 @@ export class RecordRelay<Op, Value> {
   /** The writes that this replica must accept, so that its neighbours receive every record that it has. */
   get due(): readonly WriteRequest<Op>[] {
     if (this.#neighbours.size === 0) return [];
-    const served = [...this.#neighbours].filter(([peer]) => this.#parts.restricted.limitsOf(peer)?.isRevoked !== true);
+    const served = [...this.#neighbours].filter(
+      ([peer]) => this.#parts.restricted.restrictionsOf(peer)?.isRevoked !== true,
+    );
     return this.lackedBy(served.map(([, seen]) => seen)).slice(0, STEP_RECORDS_MAX);
   }
 
@@ -60,7 +70,7 @@ export class RecordRelay<Op, Value> {
     if (trust?.records === undefined || trust.own() === null) return [];
     const { keys, vector } = this.#findForeign(trust.records.all());
     // A disk that went back covers the stamps of the records that it has lost.
-    const lacking = vectors.map((seen) => log.lineage.rebased(seen)).filter((seen) => !seen.dominates(vector));
+    const lacking = vectors.map((seen) => log.timelines.rebased(seen)).filter((seen) => !seen.dominates(vector));
     if (lacking.length === 0) return [];
     return keys.flatMap((key) => {
       const writes = this.#writesOn(key);
@@ -72,7 +82,7 @@ export class RecordRelay<Op, Value> {
   restrictionsFor(request: PullRequest): readonly Write<Op>[] {
     const { trust, self } = this.#parts;
     const { from, seen } = request;
-    if (!trust?.own() || isWithinLimits(request)) return [];
+    if (!trust?.own() || isRestrictedRequest(request)) return [];
     return [self, from]
       .flatMap((origin) => trust.records?.on(replicaIdOf(origin)).slice(-RESTRICTIONS_MAX / 2) ?? [])
       .map((key) => this.#writesOn(key))
@@ -107,7 +117,7 @@ export class RecordRelay<Op, Value> {
   /** The writes of a record that still have its value, oldest first. */
   #writesOn(key: string): readonly Write<Op>[] {
     const { storage } = this.#parts.log;
-    return [storage.base(key) ?? [], storage.history(key)].flat().filter(({ replaced }) => replaced !== true);
+    return [storage.base(key) ?? [], storage.history(key)].flat().filter(({ valueDropped }) => valueDropped !== true);
   }
 }
 

@@ -1,9 +1,9 @@
 import { isQuarantineId, isSameReplica, type Origin, type ReplicaId, replicaIdOf } from '../../../base/ids.js';
 import { ORIGINS_MAX } from '../../../base/limits.js';
-import { beforeGaps } from '../anti-entropy/gaps.js';
+import { beforeGaps } from '../log/gaps.js';
 import { type Membership, newestOf } from '../membership/membership.js';
 import type { Gap } from '../messages/messages.js';
-import { VersionVector } from '../version-vector.js';
+import { VersionVector } from '../model/version-vector.js';
 import type { ReplicaRestrictions, Trust } from './trust.js';
 
 /** How long an acceptance waits for its pull, in milliseconds of uptime. */
@@ -49,20 +49,25 @@ export class RestrictedPeers<Op> {
   }
 
   /** The restrictions that apply to a peer now; null if it is fully trusted. */
-  limitsOf(peer: ReplicaId): ReplicaRestrictions | null {
-    const limits = this.#parts.trust?.limitsOf(peer) ?? null;
-    return limits?.isRevoked === false && this.isAccepted(peer) ? null : limits;
+  restrictionsOf(peer: ReplicaId): ReplicaRestrictions | null {
+    const restrictions = this.#parts.trust?.restrictionsOf(peer) ?? null;
+    return restrictions?.isRevoked === false && this.isAccepted(peer) ? null : restrictions;
   }
 
   /** True if the peer is restricted, whether or not its writes are being accepted. */
   has(peer: ReplicaId): boolean {
-    return this.#parts.trust?.limitsOf(peer) != null;
+    return this.#parts.trust?.restrictionsOf(peer) != null;
+  }
+
+  /** True if peers believe what this replica says about the origin. */
+  speaksFor(origin: Origin): boolean {
+    return this.#parts.trust?.own()?.isTrustedFor(origin) !== false;
   }
 
   accept(peer: ReplicaId): void {
     const { trust, seen, uptime } = this.#parts;
     const { vector = new VersionVector(), stranded = 0 } = this.#heard.get(peer) ?? {};
-    const others = vector.filtered((origin) => trust?.limitsOf(peer)?.isTrustedFor(origin) === false);
+    const others = vector.filtered((origin) => trust?.restrictionsOf(peer)?.isTrustedFor(origin) === false);
     const isWhole = stranded > 0 && seen().dominates(others);
     this.#accepted.set(peer, { until: uptime() + ACCEPTANCE_MS, records: this.#recordsOn(peer), isWhole });
   }
@@ -126,7 +131,7 @@ export class RestrictedPeers<Op> {
     const { members, self } = this.#parts;
     const isStranger = (origin: Origin): boolean =>
       members().latestOf(replicaIdOf(origin)) === 0 && !isQuarantineId(replicaIdOf(origin));
-    const known = [...this.#heard.keys()].filter((peer) => this.limitsOf(peer)?.isRevoked === false);
+    const known = [...this.#heard.keys()].filter((peer) => this.restrictionsOf(peer)?.isRevoked === false);
     const origins = known.flatMap((peer) => this.originsOf(peer)).filter(isStranger);
     const all = new VersionVector(origins.map((origin) => [origin, 0]));
     return [...newestOf(self, all).values()].filter((origin) => origin !== self);
@@ -134,7 +139,7 @@ export class RestrictedPeers<Op> {
 
   /** The number of writes that the peer has reported as stranded there. */
   strandedAt(peer: ReplicaId): number {
-    return this.#parts.trust?.limitsOf(peer)?.isRevoked === false ? (this.#heard.get(peer)?.stranded ?? 0) : 0;
+    return this.#parts.trust?.restrictionsOf(peer)?.isRevoked === false ? (this.#heard.get(peer)?.stranded ?? 0) : 0;
   }
 
   /** The replicas whose writes the peer has had for a while, and that no other link has delivered. */
@@ -146,12 +151,12 @@ export class RestrictedPeers<Op> {
 
   #unreached(peer: ReplicaId, vector: VersionVector): readonly ReplicaId[] {
     const { self, seen, members } = this.#parts;
-    const limits = this.limitsOf(peer);
+    const restrictions = this.restrictionsOf(peer);
     const lacking = Array.from(seen().missing(vector)?.entries() ?? [], ([origin]) => origin);
     // The writes of an ended origin are stranded instead.
     const isLive = (origin: Origin): boolean =>
       !members().hasEnded(origin) && !isQuarantineId(replicaIdOf(origin)) && !isSameReplica(origin, self);
-    const others = lacking.filter((origin) => limits?.isTrustedFor(origin) === false && isLive(origin));
+    const others = lacking.filter((origin) => restrictions?.isTrustedFor(origin) === false && isLive(origin));
     return [...new Set(others.map(replicaIdOf))];
   }
 }

@@ -1,13 +1,15 @@
 import { isQuarantineId, type Origin, type ReplicaId, replicaIdOf } from '../../../base/ids.js';
-import { beforeGaps, isWithheld } from '../anti-entropy/gaps.js';
-import { iterable } from '../compaction/archive.js';
-import { stampsOf } from '../compaction/summary.js';
-import { branchOf } from '../membership/lineage.js';
+import { stampsOf } from '../keys/summary.js';
+import { beforeGaps, type Gaps, isWithheld } from '../log/gaps.js';
+import { branchOf } from '../log/timelines.js';
+import type { WriteLog } from '../log/write-log.js';
+import type { Membership } from '../membership/membership.js';
 import type { Gap } from '../messages/messages.js';
-import type { CoreParts } from '../parts.js';
-import type { VersionVector } from '../version-vector.js';
-import type { AcceptStamp, Write } from '../write.js';
-import type { ReplicaRestrictions } from './trust.js';
+import { iterable } from '../model/sequences.js';
+import type { VersionVector } from '../model/version-vector.js';
+import type { AcceptStamp, Write } from '../model/write.js';
+import type { RestrictedPeers } from './restricted-peers.js';
+import type { ReplicaRestrictions, Trust } from './trust.js';
 
 /** The most writes in the log, and the most keys, that one count examines. */
 const EXAMINED_MAX = 100_000;
@@ -31,17 +33,28 @@ interface Upstream {
   readonly gaps: readonly Gap[];
 }
 
+interface StrandedParts<Op, Value> {
+  readonly log: WriteLog<Op, Value>;
+  readonly members: Membership;
+  readonly gaps: Gaps;
+  readonly restricted: RestrictedPeers<Op>;
+  readonly trust: Trust<Op> | null;
+  /** The number of keys that the peer must repair from this replica. */
+  readonly unrepaired: (peer: ReplicaId) => number;
+  readonly uptime: () => number;
+}
+
 /**
  * Tracks, at a restricted replica, what its trusted peers hold. A write is stranded if such a peer lacks it, does not
  * take it from here, and cannot expect it from its origin. It stays here until the holder of the CA accepts it.
  */
 export class Stranded<Op, Value> {
-  readonly #parts: CoreParts<Op, Value>;
+  readonly #parts: StrandedParts<Op, Value>;
   readonly #upstream = new Map<ReplicaId, Upstream>();
   /** The last count for each peer. A count walks the store. */
   readonly #counted = new Map<ReplicaId, Counted>();
 
-  constructor(parts: CoreParts<Op, Value>) {
+  constructor(parts: StrandedParts<Op, Value>) {
     this.#parts = parts;
   }
 
@@ -62,25 +75,25 @@ export class Stranded<Op, Value> {
   countFor(peer: ReplicaId): number {
     if (this.#upstreamOf(peer) === undefined) return 0;
     // No vector shows some of them, such as the bases of a snapshot whose source was lost.
-    return this.countByClaims(peer) || (this.#parts.trust?.own() ? this.#parts.comparisons.unrepaired(peer) : 0);
+    return this.countByClaims(peer) || (this.#parts.trust?.own() ? this.#parts.unrepaired(peer) : 0);
   }
 
   /** Like `countFor`, for the writes that the vectors and gaps show. */
   countByClaims(peer: ReplicaId): number {
-    const { trust, members, retention } = this.#parts;
-    const limits = trust?.own() ?? null;
+    const { trust, members, uptime } = this.#parts;
+    const restrictions = trust?.own() ?? null;
     const upstream = this.#upstreamOf(peer);
-    if (limits === null || upstream === undefined || members.hasEnded(upstream.origin)) return 0;
-    const ranges = [...this.#lacked(upstream, limits), ...this.#inGaps(upstream)];
+    if (restrictions === null || upstream === undefined || members.hasEnded(upstream.origin)) return 0;
+    const ranges = [...this.#lacked(upstream, restrictions), ...this.#inGaps(upstream)];
     if (ranges.length === 0) return 0;
     const starts = ranges.map((it) => `${it.origin} ${it.after}`).join();
     const ends = ranges.map((it) => it.upTo).join();
     const earlier = this.#counted.get(peer);
-    if (earlier?.starts === starts && (earlier.ends === ends || retention.uptime < earlier.at + RECOUNT_MS))
+    if (earlier?.starts === starts && (earlier.ends === ends || uptime() < earlier.at + RECOUNT_MS))
       return earlier.count;
     // A claim may be all that is left of a write, and the peer needs that too.
-    const count = Math.max(1, this.#count(ranges, limits));
-    this.#counted.set(peer, { starts, ends, at: retention.uptime, count });
+    const count = Math.max(1, this.#count(ranges, restrictions));
+    this.#counted.set(peer, { starts, ends, at: uptime(), count });
     return count;
   }
 
@@ -90,15 +103,15 @@ export class Stranded<Op, Value> {
     return upstream && this.#parts.restricted.has(peer) ? undefined : upstream;
   }
 
-  #lacked({ origin: peer, seen }: Upstream, limits: ReplicaRestrictions): readonly Range[] {
+  #lacked({ origin: peer, seen }: Upstream, restrictions: ReplicaRestrictions): readonly Range[] {
     const { log, members } = this.#parts;
     return [...log.seen.entries()].flatMap(([origin, upTo]) => {
       // A disk went back, and the peer has yet to learn that its writes under these accept times are another branch.
-      const fork = log.lineage.forks.find((it) => it.origin === origin && !seen.has(branchOf(it)));
+      const fork = log.timelines.forks.find((it) => it.origin === origin && !seen.has(branchOf(it)));
       const after = Math.min(seen.get(origin), fork?.after ?? upTo);
       // Until it does, this replica refuses its batches, even if it has no write of the other branch.
       const isRefused = fork !== undefined && seen.covers(origin, fork.first);
-      if ((after >= upTo && !isRefused) || limits.isTrustedFor(origin)) return [];
+      if ((after >= upTo && !isRefused) || restrictions.isTrustedFor(origin)) return [];
       const isGone = members.hasEnded(origin) || isQuarantineId(replicaIdOf(origin));
       return isGone || fork !== undefined || origin === peer || !seen.has(origin) ? [{ origin, after, upTo }] : [];
     });
@@ -114,10 +127,10 @@ export class Stranded<Op, Value> {
       .filter(({ after, upTo }) => after < upTo);
   }
 
-  #count(ranges: readonly Range[], limits: ReplicaRestrictions): number {
+  #count(ranges: readonly Range[], restrictions: ReplicaRestrictions): number {
     const { log } = this.#parts;
-    const isOwn = ({ origin }: AcceptStamp): boolean => limits.isTrustedFor(origin);
-    const hasArrived = (write: Write<Op>): boolean => limits.mayWrite(write.key) && stampsOf(write).every(isOwn);
+    const isOwn = ({ origin }: AcceptStamp): boolean => restrictions.isTrustedFor(origin);
+    const hasArrived = (write: Write<Op>): boolean => restrictions.mayWrite(write.key) && stampsOf(write).every(isOwn);
     const isLacked = ({ origin, acceptTime }: AcceptStamp): boolean =>
       ranges.some((it) => it.origin === origin && it.after < acceptTime && acceptTime <= it.upTo);
     let count = 0;

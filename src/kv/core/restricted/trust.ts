@@ -1,8 +1,8 @@
 import type { Origin, ReplicaId } from '../../../base/ids.js';
 import { TIME_MAX } from '../../../base/limits.js';
 import type { PullBatch, PullRequest, Report, Resume, UpdateNotice } from '../messages/messages.js';
-import type { VersionVector } from '../version-vector.js';
-import { hasSameStamp, type Write } from '../write.js';
+import type { VersionVector } from '../model/version-vector.js';
+import { hasSameStamp, type Write } from '../model/write.js';
 
 /*
  * A restricted replica may write only under certain keys. Its peers accept only its own writes there and those of its
@@ -36,8 +36,8 @@ export interface SignedRecords<Op> {
 /** The trust policy. Without one, every replica of the cluster is fully trusted. */
 export interface Trust<Op> {
   /** The restrictions of another replica; null if it is fully trusted. */
-  limitsOf(replica: ReplicaId): ReplicaRestrictions | null;
-  /** True if the replica may not write every key. Unlike `limitsOf`, it ignores whether the local replica trusts it. */
+  restrictionsOf(replica: ReplicaId): ReplicaRestrictions | null;
+  /** True if the replica may not write every key. Unlike `restrictionsOf`, it ignores whether the local replica trusts it. */
   isRestricted(replica: ReplicaId): boolean;
   /** The restrictions of this replica; null if it has none. */
   own(): ReplicaRestrictions | null;
@@ -62,12 +62,12 @@ export interface Admitted<Op> {
   readonly denied: Write<Op> | null;
 }
 
-export function admitted<Op>(batch: PullBatch<Op>, limits: ReplicaRestrictions): Admitted<Op> {
-  const { replaced, report, writes, more } = batch;
+export function admitted<Op>(batch: PullBatch<Op>, restrictions: ReplicaRestrictions): Admitted<Op> {
+  const { formerStamps, report, writes, more } = batch;
   const isTrusted = ({ origin, key, operation }: Write<Op>): boolean =>
-    limits.isTrustedFor(origin) && limits.isForged?.(key, operation) !== true;
+    restrictions.isTrustedFor(origin) && restrictions.isForged?.(key, operation) !== true;
   // The permitted parts of a batch are taken. A base could not say that it lacks one of an origin's operations.
-  const isWithheld = (write: Write<Op>): boolean => isTrusted(write) && !limits.mayWrite(write.key);
+  const isWithheld = (write: Write<Op>): boolean => isTrusted(write) && !restrictions.mayWrite(write.key);
   const isTaken = (write: Write<Op>): boolean => isTrusted(write) && !isWithheld(write);
   const denied = writes.find((write) => write.origin === batch.from && isWithheld(write)) ?? null;
   const end = denied === null ? writes.length : writes.findIndex((write) => hasSameStamp(write, denied));
@@ -75,11 +75,11 @@ export function admitted<Op>(batch: PullBatch<Op>, limits: ReplicaRestrictions):
     ...batch,
     writes: writes.slice(0, end).filter(isTaken),
     more: more || denied !== null,
-    seen: partOf(batch.seen, limits),
-    report: report === null ? null : reportOf(report, limits),
+    seen: partOf(batch.seen, restrictions),
+    report: report === null ? null : reportOf(report, restrictions),
     horizon: undefined,
-    gaps: batch.gaps?.filter(({ origin }) => limits.isTrustedFor(origin)),
-    ...(replaced === undefined ? {} : { replaced: partOf(replaced, limits) }),
+    gaps: batch.gaps?.filter(({ origin }) => restrictions.isTrustedFor(origin)),
+    ...(formerStamps === undefined ? {} : { formerStamps: partOf(formerStamps, restrictions) }),
   };
   const relayed = writes.slice(0, end).filter((write) => !isTaken(write));
   return { batch: part, relayed, withheld: relayed.filter(isWithheld), denied };
@@ -89,16 +89,16 @@ export function admitted<Op>(batch: PullBatch<Op>, limits: ReplicaRestrictions):
 export function askWithin(
   { received, target }: Resume,
   theirs: readonly Origin[],
-  limits: ReplicaRestrictions,
+  restrictions: ReplicaRestrictions,
 ): Resume {
   const masked = received.clone();
   const origins = [...Array.from(received.entries(), ([origin]) => origin), ...theirs];
-  for (const origin of origins) if (!limits.isTrustedFor(origin)) masked.raise(origin, TIME_MAX);
+  for (const origin of origins) if (!restrictions.isTrustedFor(origin)) masked.raise(origin, TIME_MAX);
   return { received: masked, target };
 }
 
 /** True if `askWithin` made the request. No replica takes its own writes from a restricted one. */
-export function isWithinLimits({ from, resume }: PullRequest): boolean {
+export function isRestrictedRequest({ from, resume }: PullRequest): boolean {
   return resume?.received.get(from) === TIME_MAX;
 }
 
@@ -108,33 +108,33 @@ export function isWithinLimits({ from, resume }: PullRequest): boolean {
  */
 export function isAskedTooNarrowly(
   received: VersionVector,
-  limits: ReplicaRestrictions | null,
+  restrictions: ReplicaRestrictions | null,
   vectors: readonly VersionVector[],
 ): boolean {
   for (const [origin, time] of received.entries()) {
-    if (time < TIME_MAX || limits?.isTrustedFor(origin) === false) continue;
+    if (time < TIME_MAX || restrictions?.isTrustedFor(origin) === false) continue;
     if (!vectors.some((vector) => vector.covers(origin, time))) return true;
   }
   return false;
 }
 
 /** Keeps the origins for which the restricted peer is trusted. */
-export function partOf(vector: VersionVector, limits: ReplicaRestrictions): VersionVector {
-  return vector.filtered((origin) => limits.isTrustedFor(origin));
+export function partOf(vector: VersionVector, restrictions: ReplicaRestrictions): VersionVector {
+  return vector.filtered((origin) => restrictions.isTrustedFor(origin));
 }
 
-function reportOf({ attestations, retired }: Report, limits: ReplicaRestrictions): Report {
+function reportOf({ attestations, retired }: Report, restrictions: ReplicaRestrictions): Report {
   return {
-    attestations: attestations.filter(({ origin }) => limits.isTrustedFor(origin)),
-    retired: retired.filter((origin) => limits.isTrustedFor(origin)),
+    attestations: attestations.filter(({ origin }) => restrictions.isTrustedFor(origin)),
+    retired: retired.filter((origin) => restrictions.isTrustedFor(origin)),
   };
 }
 
 /** Keeps the part of an update notice for which the restricted peer is trusted. */
-export function newsWithin(news: UpdateNotice, limits: ReplicaRestrictions): UpdateNotice {
+export function newsWithin(news: UpdateNotice, restrictions: ReplicaRestrictions): UpdateNotice {
   const { terms, from, to, fresh, surveys } = news;
-  const heard = { terms, from, to, fresh: partOf(fresh, limits) };
+  const heard = { terms, from, to, fresh: partOf(fresh, restrictions) };
   if (surveys === undefined) return heard;
-  const answers = surveys.answers.filter(({ member }) => limits.isTrustedFor(member));
+  const answers = surveys.answers.filter(({ member }) => restrictions.isTrustedFor(member));
   return { ...heard, surveys: { asked: surveys.asked, answers } };
 }

@@ -16,9 +16,9 @@ import { BaristaError } from '../../../base/errors.js';
 import { syncDirectory } from '../../../disk/node/directory.js';
 import { codeOf, fileFailure, isFull } from '../../../disk/node/file-failure.js';
 import { replaceFile } from '../../../disk/node/replace-file.js';
-import type { ClockKind } from '../../core/clock.js';
 import type { HistoryKind } from '../../core/messages/messages.js';
-import type { TieBreak } from '../../core/write.js';
+import type { TieBreak } from '../../core/model/write.js';
+import type { ClockKind } from '../../core/time/clock.js';
 
 /*
  * `replica.json` records the replica that owns a directory, and its incarnation. It also identifies the file `mark` and
@@ -58,7 +58,7 @@ interface Birth {
 }
 
 /** Identifies the file `mark`. */
-interface Mark extends Birth {
+interface MarkerFile extends Birth {
   /** Identifies the link beside it; absent in files of earlier versions, and where links cannot be made. */
   readonly link?: Birth;
 }
@@ -68,7 +68,7 @@ export interface StoredIdentity extends Identity {
   readonly incarnation: number;
   /** The incarnation that the directory was created with. */
   readonly founded: number;
-  readonly mark: Mark;
+  readonly mark: MarkerFile;
   /** The incarnation that the directory took when it was last opened as a possible copy; absent if it never was. */
   readonly reopenedAs?: number;
   /** The suffixed id that the replica switched to because another machine also uses `id`; absent otherwise. */
@@ -159,7 +159,7 @@ function textOf(identity: StoredIdentity): string {
 }
 
 /** True if the directory is a copy of the one that `mark` was made in. */
-export function isCopied(path: string, mark: Mark): boolean {
+export function isCopied(path: string, mark: MarkerFile): boolean {
   return isOther(join(path, MARK_FILE), mark) || (mark.link !== undefined && isOther(join(path, MARK_LINK), mark.link));
 }
 
@@ -187,7 +187,7 @@ export function withLink(path: string, identity: StoredIdentity): StoredIdentity
 }
 
 /** Identifies the mark of the directory, creating it if necessary. */
-export function ownMark(path: string): Mark {
+export function ownMark(path: string): MarkerFile {
   const file = join(path, MARK_FILE);
   try {
     closeSync(openSync(file, 'a', 0o600));

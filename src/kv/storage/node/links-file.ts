@@ -4,7 +4,7 @@ import { checkId } from '../../../base/checks.js';
 import { BaristaError } from '../../../base/errors.js';
 import { codeOf, fileFailure } from '../../../disk/node/file-failure.js';
 import { replaceFile } from '../../../disk/node/replace-file.js';
-import type { LinkStore, StoredLinks } from '../../core/ports.js';
+import type { LinkStore, StoredLinks } from '../../core/ports/connections.js';
 
 const LINKS_FILE = 'links.json';
 const NO_LINKS: StoredLinks = { links: [], cut: [] };

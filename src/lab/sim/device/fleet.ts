@@ -7,7 +7,7 @@ import type { Channel, DeviceMessage, ServerMessage } from '../../../device/prot
 import { fromWire } from '../../../device/protocol/values.js';
 import type { Grant } from '../../../device/service/ports.js';
 import { DeviceService } from '../../../device/service/service.js';
-import type { Write } from '../../../kv/core/write.js';
+import type { Write } from '../../../kv/core/model/write.js';
 import type { Driver } from '../../../kv/driver/driver.js';
 import type { KvOperation } from '../../../kv/machine/kv.js';
 import { conflictsAt } from '../machine-state.js';

@@ -2,7 +2,7 @@ import type { BytesPart } from '../../../base/byte-codec.js';
 import { BaristaError } from '../../../base/errors.js';
 import { SortedMap } from '../../../base/maps.js';
 import { type Done, fail, succeed } from '../../../base/outcome.js';
-import { afterTime, compareRunPositions, type RunPosition } from '../../../kv/core/write.js';
+import { afterTime, compareRunPositions, type RunPosition } from '../../../kv/core/model/write.js';
 import { SortedKeys } from '../../../kv/storage/sorted-keys.js';
 import type { RunWrites, Table, TableChanges } from '../../../kv/storage/table.js';
 

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { SILENT_LOG } from '../../../../src/base/log.js';
 import { promised } from '../../../../src/base/outcome.js';
 import { connect } from '../../../../src/client/library.js';
-import { VersionVector } from '../../../../src/kv/core/version-vector.js';
+import { VersionVector } from '../../../../src/kv/core/model/version-vector.js';
 import { openData } from '../../../../src/server/data.js';
 import { type Scrape, valuesOf, type Watched } from './watched.js';
 

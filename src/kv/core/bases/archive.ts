@@ -1,0 +1,231 @@
+import { type ClientId, compareKeys } from '../../../base/ids.js';
+import { ARCHIVE_KEYS } from '../../../base/limits.js';
+import type { StateMachine } from '../../../base/state-machine.js';
+import { NO_WRITES, stampsOf } from '../keys/summary.js';
+import { iterable } from '../model/sequences.js';
+import type { VersionVector } from '../model/version-vector.js';
+import type { AcceptStamp, Write } from '../model/write.js';
+import type { ArchiveCounts } from '../ports/state.js';
+import type { ReplicaStorage, Visit } from '../ports/storage.js';
+
+const TOMBSTONES = `${ARCHIVE_KEYS}t`;
+const TOMBSTONES_END = `${ARCHIVE_KEYS}u`;
+const CONFLICTS = `${ARCHIVE_KEYS}c`;
+const HELD_TRAILS = `${ARCHIVE_KEYS}r`;
+const ARCHIVE_END = `${ARCHIVE_KEYS}z`;
+
+/**
+ * The prefixes of the records that are only bytes: the starts of each origin, and staged snapshot pages. The record of a key
+ * with conflicts in the log is only a name.
+ */
+const RECORDS = { starts: `${ARCHIVE_KEYS}s`, pages: `${ARCHIVE_KEYS}p`, contested: `${ARCHIVE_KEYS}k` } as const;
+
+type RecordKind = keyof typeof RECORDS;
+
+/** The progress in dropping the oldest tombstones of one kind. */
+interface Sweep {
+  after: string | null;
+  /** Tombstones up to this accept time are dropped. */
+  readonly upTo: number;
+  /** The oldest tombstone that was kept. */
+  oldest: number;
+}
+
+function sweepUpTo(upTo: number): Sweep {
+  return { after: null, upTo, oldest: Number.POSITIVE_INFINITY };
+}
+
+/** Stores compacted tombstones, conflicts and other records as bases under reserved keys, which scans skip. */
+export class Archive<Op> {
+  readonly #storage: ReplicaStorage<Op>;
+  readonly #machine: Pick<StateMachine<Op, unknown>, 'total'>;
+  tombstones: number;
+  expiries: number;
+  records: number;
+  /** Covers every write whose tombstone was dropped. */
+  readonly forgotten: VersionVector;
+  readonly #sweeps = { deletes: sweepUpTo(0), expiries: sweepUpTo(0) };
+
+  constructor(
+    storage: ReplicaStorage<Op>,
+    machine: Pick<StateMachine<Op, unknown>, 'total'>,
+    counts: Partial<ArchiveCounts>,
+    forgotten: VersionVector,
+  ) {
+    this.#storage = storage;
+    this.#machine = machine;
+    ({ tombstones: this.tombstones = 0, expiries: this.expiries = 0, records: this.records = 0 } = counts);
+    this.forgotten = forgotten.clone();
+  }
+
+  tombstone(key: string): Write<Op> | null {
+    const kept = this.tombstones === 0 ? null : this.#storage.base(TOMBSTONES + key);
+    return kept && { ...kept, key };
+  }
+
+  /** Replaces the tombstone of a key; null removes it. That of an expired value is marked `valueDropped`. */
+  bury(key: string, tombstone: Write<Op> | null): void {
+    const before = this.tombstone(key);
+    if (before === null && tombstone === null) return;
+    this.tombstones += Number(tombstone !== null) - Number(before !== null);
+    this.expiries += Number(tombstone?.valueDropped === true) - Number(before?.valueDropped === true);
+    this.#storage.setBase(TOMBSTONES + key, tombstone && { ...tombstone, key: TOMBSTONES + key });
+  }
+
+  /** The deleted keys after `after`, ascending. */
+  deleted(after: string | null): Generator<string, undefined> {
+    return this.#under(TOMBSTONES, after);
+  }
+
+  /** Visits the tombstones beyond `after` in either order, until `visit` returns false. */
+  walkDeleted(after: string | null, reverse: boolean, visit: (key: string, tombstone: Write<Op>) => boolean): void {
+    if (this.tombstones === 0) return;
+    const from = after === null && reverse ? TOMBSTONES_END : TOMBSTONES + (after ?? '');
+    this.#storage.walk(
+      from,
+      reverse,
+      (key, { base }) => key.startsWith(TOMBSTONES) && visit(key.slice(TOMBSTONES.length), base as Write<Op>),
+    );
+  }
+
+  isOverfull(max: number): boolean {
+    return Math.max(this.expiries, this.tombstones - this.expiries) > max;
+  }
+
+  /**
+   * Examines `count` tombstones if there are more than `max` of one kind. True if more remain. Deletes and expiries have
+   * separate limits, or a cache of short-lived keys would make the replica forget that a customer was erased.
+   */
+  sweep(max: number, count: number, latest: number): boolean {
+    return this.#sweep('expiries', max, count, latest) || this.#sweep('deletes', max, count, latest);
+  }
+
+  /** Drops the tombstones of one kind that are in the oldest quarter of time. */
+  #sweep(kind: 'deletes' | 'expiries', max: number, count: number, latest: number): boolean {
+    const sweep = this.#sweeps[kind];
+    const size = (): number => (kind === 'expiries' ? this.expiries : this.tombstones - this.expiries);
+    if (size() <= max && sweep.after === null) return false;
+    const keys: string[] = [];
+    for (const key of this.deleted(sweep.after)) if (keys.push(key) === count) break;
+    for (const key of keys) {
+      const tombstone = this.tombstone(key) as Write<Op>;
+      if ((tombstone.valueDropped === true) !== (kind === 'expiries')) continue;
+      // It also stands for later operations that left the key absent, such as the removal of a member.
+      const stamps = stampsOf(tombstone);
+      const acceptTime = stamps.reduce((last, stamp) => Math.max(last, stamp.acceptTime), 0);
+      if (acceptTime > sweep.upTo || size() <= max / 2) sweep.oldest = Math.min(sweep.oldest, acceptTime);
+      else {
+        this.bury(key, null);
+        for (const stamp of stamps) this.forgotten.raise(stamp.origin, stamp.acceptTime);
+      }
+    }
+    sweep.after = keys.at(-1) ?? null;
+    if (keys.length === count) return true;
+    const oldest = Math.min(sweep.oldest, latest);
+    this.#sweeps[kind] = sweepUpTo(oldest + (latest - oldest) / 4);
+    return size() > max && sweep.oldest <= latest;
+  }
+
+  /** The keys after `after` whose trails are kept for absent members, ascending. */
+  heldTrails(after: string | null): Generator<string, undefined> {
+    return this.#under(HELD_TRAILS, after);
+  }
+
+  /** The size of such a trail, and the accept time of the last operation that it is kept for. */
+  heldTrail(key: string): { readonly acceptTime: number; readonly bytes: number } | null {
+    const kept = this.#storage.base(HELD_TRAILS + key);
+    return kept && { acceptTime: kept.acceptTime, bytes: kept.clientTime };
+  }
+
+  holdTrail(key: string, held: { readonly last: AcceptStamp; readonly bytes: number } | null): void {
+    this.#set(HELD_TRAILS + key, held && { ...this.#entryOf(HELD_TRAILS + key, held.last), clientTime: held.bytes });
+  }
+
+  /** The names of the records of one kind, ascending. */
+  recordNames(kind: RecordKind): readonly string[] {
+    return [...this.#under(RECORDS[kind], null)];
+  }
+
+  record(kind: RecordKind, name: string): Uint8Array | null {
+    return this.#storage.base(RECORDS[kind] + name)?.summary?.trail?.bytes ?? null;
+  }
+
+  /** Replaces a record; null removes it. The storage needs a stamp for it, which has no meaning. */
+  setRecord(
+    kind: RecordKind,
+    name: string,
+    record: { readonly stamp: AcceptStamp; readonly bytes?: Uint8Array } | null,
+  ): void {
+    const key = RECORDS[kind] + name;
+    if (record?.bytes === undefined) return this.#set(key, record && this.#entryOf(key, record.stamp));
+    this.#set(key, {
+      ...this.#entryOf(key, record.stamp),
+      summary: { ...NO_WRITES, trail: { upTo: 1, bytes: record.bytes } },
+    });
+  }
+
+  #entryOf(key: string, { origin, acceptTime }: AcceptStamp): Write<Op> {
+    return {
+      origin,
+      acceptTime,
+      client: '' as ClientId,
+      clientTime: 0,
+      key,
+      operation: this.#machine.total(undefined, null),
+    };
+  }
+
+  #set(key: string, entry: Write<Op> | null): void {
+    const isThere = this.#storage.base(key) !== null;
+    this.records += Number(entry !== null) - Number(isThere);
+    if (isThere || entry !== null) this.#storage.setBase(key, entry);
+  }
+
+  /** The losing writes, each with its label. */
+  conflicts(): readonly (readonly [label: string, write: Write<Op>])[] {
+    return Array.from(this.#under(CONFLICTS, null), (label) => [
+      label,
+      this.#storage.base(CONFLICTS + label) as Write<Op>,
+    ]);
+  }
+
+  setConflict(label: string, write: Write<Op> | null): void {
+    const key = CONFLICTS + label;
+    this.#storage.setBase(key, write && { ...write, key });
+  }
+
+  /** As in `ReplicaStorage`, without the archive. */
+  *keys(after?: string): Generator<string, undefined> {
+    for (const key of iterable(this.#storage.keys(after))) {
+      if (key.startsWith(ARCHIVE_KEYS)) return yield* iterable(this.#storage.keys(ARCHIVE_END));
+      yield key;
+    }
+    return undefined;
+  }
+
+  /** As in `ReplicaStorage`, without the archive. */
+  walk(after: string | null, reverse: boolean, visit: Visit<Op>): void {
+    const isPast = after !== null && compareKeys(after, ARCHIVE_KEYS) > 0 !== reverse;
+    if (isPast) return this.#storage.walk(after, reverse, visit);
+    let isReached = false;
+    this.#storage.walk(after, reverse, (key, entry) => {
+      isReached = key.startsWith(ARCHIVE_KEYS);
+      return !isReached && visit(key, entry);
+    });
+    if (isReached) this.#storage.walk(reverse ? ARCHIVE_KEYS : ARCHIVE_END, reverse, visit);
+  }
+
+  /** As in `ReplicaStorage`, without the archive. */
+  *expiring(upTo: number): Generator<Write<Op>, undefined> {
+    for (const base of iterable(this.#storage.expiring(upTo))) if (!base.key.startsWith(ARCHIVE_KEYS)) yield base;
+    return undefined;
+  }
+
+  *#under(prefix: string, after: string | null): Generator<string, undefined> {
+    for (const key of iterable(this.#storage.keys(prefix + (after ?? '')))) {
+      if (!key.startsWith(prefix)) break;
+      yield key.slice(prefix.length);
+    }
+    return undefined;
+  }
+}

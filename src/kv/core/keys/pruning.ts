@@ -1,0 +1,233 @@
+import type { ClientId } from '../../../base/ids.js';
+import { isInCausalOrder } from '../editions/resubmitted.js';
+import type { KeyRules } from '../model/key-rules.js';
+import { CORE_LIMITS } from '../model/limits.js';
+import type { VersionVector } from '../model/version-vector.js';
+import { type AcceptStamp, boundOf, hasSameStamp, type StampOrder, type Write } from '../model/write.js';
+import type { ReplicaStorage } from '../ports/storage.js';
+import { namedOperationsOf, names, namesOf, reachOf, replaces, sparedBy } from './causality.js';
+import { setsValue } from './effects.js';
+import { positionOf, writeAt } from './key-history.js';
+
+const NOTHING: readonly never[] = [];
+
+/*
+ * Pruning. A blind write is pruned by a later one that replaces it (causality.ts), but not across an operation that reads
+ * the key. A `total` stays, so that retries can yield to it. `seen` must cover the replacing write, so that a vector never
+ * covers a write that is absent along with its replacement. The parts of a batch are pruned together, so that an
+ * interrupted transfer delivers all or none.
+ */
+
+/** Which writes a log holds. */
+export interface Holdings {
+  readonly seen: VersionVector;
+  /** Covers the compacted writes. */
+  readonly baseVector: VersionVector;
+  readonly order: StampOrder;
+}
+
+/** True if the log has pruned the write with this stamp. Whoever receives its claims then also receives the replacement. */
+export function isPruned<Op>(stamp: AcceptStamp, history: readonly Write<Op>[], log: Holdings): boolean {
+  if (writeAt(history, stamp, log.order) !== undefined) return false;
+  return log.seen.includes(stamp) && !log.baseVector.includes(stamp);
+}
+
+/**
+ * True if `later` replaces the write, and says all that it says about other writes. A client that has moved may overwrite its
+ * write at a replica that lacks it. That write is then the only evidence that its predecessor was overwritten knowingly.
+ */
+function standsInFor<Op>(later: Write<Op>, write: Write<Op>, history: readonly Write<Op>[], log: Holdings): boolean {
+  return (
+    covers(later, write, log.order) && namesLacking(later, write, log.order).every((it) => isPruned(it, history, log))
+  );
+}
+
+/** True if `later` replaces the write and all that it replaces, and has seen the same operations. */
+function covers<Op>(later: Write<Op>, write: Write<Op>, order: StampOrder): boolean {
+  if (!replaces(later, write, order) || sparedBy(later, order) > sparedBy(write, order)) return false;
+  const operations = namedOperationsOf(write, order);
+  if (operations.length === 0) return true;
+  const isSameStart = later.over && write.over ? hasSameStamp(later.over, write.over) : later.over === write.over;
+  return isSameStart && namedOperationsOf(later, order).length === operations.length;
+}
+
+/** The names of a write that `later` has not taken over. */
+function namesLacking<Op>(later: Write<Op>, write: Write<Op>, order: StampOrder): readonly AcceptStamp[] {
+  return namesOf(write).filter((stamp) => !names(later, stamp, true, order));
+}
+
+/**
+ * Finds the writes, from the accept time `since` on, that are replaced by new writes at or after `from`. `positions` are
+ * their positions, descending. `unclaimed` is the accept time of the first new write that `seen` does not cover. A
+ * batch part that was replaced earlier is not returned again.
+ */
+export function replacedSince<Op, Value>(
+  history: readonly Write<Op>[],
+  from: number,
+  log: Holdings,
+  { machine, readings }: KeyRules<Op, Value>,
+  since = 0,
+): { readonly positions: readonly number[]; readonly unclaimed: number | null } {
+  if (readings !== undefined) return { positions: [], unclaimed: null };
+  const { seen, order } = log;
+  const [only] = history;
+  if (only === undefined || history.length === 1) {
+    const isNew = only !== undefined && only.acceptTime >= from && !seen.includes(only);
+    return { positions: [], unclaimed: isNew ? only.acceptTime : null };
+  }
+  /** By client: its latest new write, its nearest write that stays, and the reach of its writes that are not new. */
+  const reaches = new Map<ClientId, { readonly late: Write<Op>; nearest: Write<Op>; early: number }>();
+  const covered: { readonly at: number; readonly by: Write<Op> }[] = [];
+  let unclaimed: number | null = null;
+  for (let at = history.length - 1; at >= 0; at--) {
+    const write = history[at] as Write<Op>;
+    const isLate = write.acceptTime >= from;
+    const isClaimed = (): boolean => seen.includes(write);
+    if (isLate && !isClaimed()) unclaimed = write.acceptTime;
+    if ((!isLate && reaches.size === 0) || write.acceptTime < since) break;
+    if (!machine.isBlind(write.operation)) {
+      if (!isLate) break;
+      reaches.clear();
+      continue;
+    }
+    const reach = reaches.get(write.client);
+    const successors = reach === undefined || machine.isTotal(write.operation) ? NOTHING : [reach.late, reach.nearest];
+    const by = successors.find((later) => covers(later, write, order));
+    if (by !== undefined && (write.part !== true || write.clientTime >= (reach?.early ?? 0))) covered.push({ at, by });
+    if (!isClaimed()) continue;
+    if (isLate && (reach === undefined || reachOf(write) > reachOf(reach.late))) {
+      reaches.set(write.client, { late: write, nearest: write, early: 0 });
+    } else if (reach !== undefined) {
+      if (by === undefined) reach.nearest = write;
+      if (!isLate) reach.early = Math.max(reach.early, reachOf(write));
+    }
+  }
+  // A name is not needed once its write is pruned, so the earliest writes are decided first.
+  const pruned = new Set<Write<Op>>();
+  const isGone = (stamp: AcceptStamp): boolean => {
+    const there = writeAt(history, stamp, order);
+    return there === undefined ? isPruned(stamp, history, log) : pruned.has(there);
+  };
+  const positions: number[] = [];
+  for (const { at, by } of covered.reverse()) {
+    const write = history[at] as Write<Op>;
+    if (!namesLacking(by, write, order).every(isGone)) continue;
+    positions.push(at);
+    // A part of a batch may have to stay with the others.
+    if (write.part !== true && seen.includes(write)) pruned.add(write);
+  }
+  return { positions: positions.reverse(), unclaimed };
+}
+
+/** A test of whether a later write of a history makes an earlier one unnecessary. */
+type StandsIn<Op> = (later: Write<Op>, write: Write<Op>, history: readonly Write<Op>[], log: Holdings) => boolean;
+
+/** The part of the log that pruning reads. */
+interface PrunedLog<Op, Value> extends Holdings {
+  readonly storage: Pick<ReplicaStorage<Op>, 'run' | 'history'>;
+  readonly rules: KeyRules<Op, Value>;
+}
+
+/** True if a claimed write at or after the position `after` stands in for `write`. */
+function isReplaced<Op, Value>(
+  log: PrunedLog<Op, Value>,
+  write: Write<Op>,
+  history: readonly Write<Op>[],
+  after: number,
+  standsIn: StandsIn<Op> = standsInFor,
+): boolean {
+  const { machine, readings } = log.rules;
+  if (readings !== undefined || !machine.isBlind(write.operation) || machine.isTotal(write.operation)) return false;
+  for (let at = after; at < history.length; at++) {
+    const later = history[at] as Write<Op>;
+    if (!machine.isBlind(later.operation)) return false;
+    if (standsIn(later, write, history, log) && log.seen.includes(later)) return true;
+  }
+  return false;
+}
+
+/** True if `write` need not be inserted. A batch part is always kept, since other parts may follow. */
+export function isPrunedOnArrival<Op, Value>(
+  log: PrunedLog<Op, Value>,
+  history: readonly Write<Op>[],
+  position: number,
+  write: Write<Op>,
+): boolean {
+  return write.part !== true && isReplaced(log, write, history, position);
+}
+
+/** The local parts of the batch with this stamp if a claimed write stands in for each; else none. */
+export function replacedBatch<Op, Value>(
+  log: PrunedLog<Op, Value>,
+  { origin, acceptTime }: AcceptStamp,
+  standsIn: StandsIn<Op> = standsInFor,
+): readonly Write<Op>[] {
+  const parts: Write<Op>[] = [];
+  const run = log.storage.run(origin, acceptTime - 1, acceptTime);
+  for (let next = run.next(); next.done !== true; next = run.next()) {
+    const part = next.value;
+    const history = log.storage.history(part.key);
+    if (!isReplaced(log, part, history, positionOf(history, part, log.order) + 1, standsIn)) {
+      run.return?.();
+      return [];
+    }
+    parts.push(part);
+  }
+  return parts;
+}
+
+/** True if the write's client has overwritten it, and its batch. The log then keeps it only to judge conflicts. */
+export function isEvidence<Op, Value>(log: PrunedLog<Op, Value>, write: Write<Op>): boolean {
+  const isOwn: StandsIn<Op> = (later, it) => later.client === it.client && it.clientTime < reachOf(later);
+  const history = log.storage.history(write.key);
+  if (!isReplaced(log, write, history, positionOf(history, write, log.order) + 1, isOwn)) return false;
+  return write.part !== true || replacedBatch(log, write, isOwn).length > 0;
+}
+
+/*
+ * Dropping values. An overwritten write w keeps only its name, for retries to yield to, if a claimed blind write v meets three
+ * conditions:
+ * - v promises, in its bound, that it and every later operation of its client follow w wherever they are accepted. A replica
+ *   receives v before it claims w, so w can never become visible again.
+ * - v names w. Otherwise w is a conflict, and must stay restorable.
+ * - v does not spare w, which it does if w is the input of an operation.
+ */
+
+/** The search for values to drop ends after this many consecutive older writes without such a value. */
+const LIGHT_MAX = 32;
+/** The search also ends at an older write that is this far from the end of the history. */
+const EXAMINED_MAX = 1_024;
+
+/** The positions, descending, of the writes whose values can be dropped because of new writes at or after `from`. */
+export function overwrittenSince<Op, Value>(
+  history: readonly Write<Op>[],
+  from: number,
+  seen: VersionVector,
+  rules: KeyRules<Op, Value>,
+): readonly number[] {
+  const { machine, order, limits = CORE_LIMITS } = rules;
+  const { keptBytesMax } = limits;
+  // Most histories are short, and have only small values.
+  if (history.length <= LIGHT_MAX && !history.some(({ operation }) => machine.sizeOf(operation) > keptBytesMax))
+    return NOTHING;
+  const positions: number[] = [];
+  /** The later puts and deletes that promise to follow an accept time. */
+  const later: Write<Op>[] = [];
+  let light = 0;
+  const least = Math.max(0, history.length - EXAMINED_MAX);
+  for (let at = history.length - 1; at >= 0; at--) {
+    const write = history[at] as Write<Op>;
+    const { origin, acceptTime, operation, part } = write;
+    const isOld = acceptTime < from;
+    if (isOld && (write.valueDropped === true || light > LIGHT_MAX || at < least || later.length === 0)) break;
+    if (!seen.covers(origin, acceptTime)) continue;
+    const isBlind = machine.isBlind(operation);
+    const isHeavy = part !== true && setsValue(write, rules) && machine.sizeOf(operation) > keptBytesMax;
+    light = isHeavy ? 0 : light + Number(isOld);
+    const overwrites = (it: Write<Op>): boolean =>
+      acceptTime <= (boundOf(it) ?? 0) && names(it, write, true, order) && sparedBy(it, order) < acceptTime;
+    if (isHeavy && !machine.isTotal(operation) && later.findLast(overwrites) !== undefined) positions.push(at);
+    if (isBlind && boundOf(write) !== undefined && isInCausalOrder(write)) later.push(write);
+  }
+  return positions;
+}

@@ -1,0 +1,265 @@
+import { isDeviceClient } from '../../../base/device-id.js';
+import type { ClientId } from '../../../base/ids.js';
+import { isVoid } from '../editions/resubmitted.js';
+import type { KeyRules } from '../model/key-rules.js';
+import { VersionVector } from '../model/version-vector.js';
+import {
+  type AcceptStamp,
+  type Causality,
+  type Draft,
+  hasSameStamp,
+  setBound,
+  stampOf,
+  type Write,
+} from '../model/write.js';
+import type { KeyEntry } from '../ports/storage.js';
+import { namedOperationsOf, names, namesOf, replaces, sparedBy } from './causality.js';
+import { positionOf } from './key-history.js';
+import { isOverrulable } from './overruling.js';
+import { type Holdings, isPruned } from './pruning.js';
+import { stampsOf, summaryOf } from './summary.js';
+
+/* Records in a new put, delete or patch what its writer knew of the key. `causality.ts` defines the records. */
+
+/** A patch treats all writes further back than this as seen. A put or delete spares them. */
+const LOOKBACK = 1_024;
+/** How many writes before a client's previous one are searched for a write that lost to it. */
+const LOSER_LOOKBACK = 64;
+/** The most names that a write takes over from the write that it replaces. */
+const INHERITED_MAX = 32;
+
+/** The client's last put or delete if the new write replaces it, and the accept time up to which it spares writes. */
+interface Previous<Op> {
+  readonly previous: Write<Op> | null;
+  readonly spares: number;
+}
+
+const NO_PREVIOUS: Previous<never> = { previous: null, spares: 0 };
+
+/** What the writer of a new write knows of its key. */
+export interface Knowledge<Op> extends KeyEntry<Op> {
+  /** True if the writer had this write of the history. */
+  includes(write: Write<Op>): boolean;
+  /** True if the write at this position of the history takes effect. */
+  takesEffect(position: number): boolean;
+  /** The accept time up to which writes must be spared, because of conflicts that the history may not show. */
+  readonly spared: number;
+}
+
+/** The log that accepts the write. */
+interface Log<Op, Value> extends Holdings {
+  readonly rules: KeyRules<Op, Value>;
+}
+
+/** The names and the spared writes of a new write. */
+interface Records {
+  readonly over: AcceptStamp | undefined;
+  /** The last named operation of each origin. */
+  readonly operations: readonly AcceptStamp[];
+  /** The names that are taken over from the write that the new write replaces. */
+  readonly inherited: readonly AcceptStamp[];
+  readonly spares: number;
+}
+
+/** The writes that made the value which the writer saw. */
+interface Shown extends Pick<Records, 'over' | 'operations'> {
+  /** The position of `over` in the history; -1 if it is not there. */
+  readonly position: number;
+}
+
+/** Computes the causal metadata of a new put, delete or patch, which follows the accept time `after`. */
+export function causalityOf<Op, Value>(
+  log: Log<Op, Value>,
+  known: Knowledge<Op>,
+  { client, operation }: Pick<Write<Op>, 'client' | 'operation'>,
+  after: number,
+): Causality {
+  const { base, history } = known;
+  const isPatch = log.rules.machine.isPatch(operation);
+  if (history.length === 0 && base === null && !isPatch && known.spared === 0) return {};
+  const shown = shownTo(log, known, isPatch);
+  const { over, operations, inherited, spares } = isPatch
+    ? { over: shown.over, operations: shown.operations, inherited: [], spares: 0 }
+    : recordsOf(log, known, shown, client);
+  const causality: Pick<Draft<Op>, keyof Causality> = {};
+  // A patch always has a bound. One without it names nothing, and is taken to have seen all earlier patches.
+  if (isPatch || (after > 0 && history.length > 0)) setBound(causality, client, Math.max(after, 1));
+  if (over !== undefined) causality.over = over;
+  if (operations.length + inherited.length > 0) causality.overToo = [...operations, ...inherited];
+  if (spares > 0) causality.spares = spares;
+  return causality;
+}
+
+function shownTo<Op, Value>({ rules, seen }: Log<Op, Value>, known: Knowledge<Op>, isPatch: boolean): Shown {
+  const { base, history } = known;
+  const { machine, order } = rules;
+  let last: VersionVector | null = null;
+  let over: AcceptStamp | undefined;
+  let position = history.length - 1;
+  for (; position >= 0; position--) {
+    const write = history[position] as Write<Op>;
+    // A write that arrived without its value was never shown, but a device may have seen a value that was dropped since.
+    if (!known.includes(write) || isVoid(write) || (write.valueDropped === true && !seen.includes(write))) continue;
+    const isBlind = machine.isBlind(write.operation);
+    const isFar = isPatch && history.length - position > LOOKBACK;
+    if (!isBlind) {
+      last ??= new VersionVector();
+      last.raise(write.origin, write.acceptTime);
+    }
+    if (!isFar && (!isBlind || !known.takesEffect(position) || (base !== null && order(write, base) <= 0))) continue;
+    over = stampOf(write);
+    break;
+  }
+  if (position < 0 && base !== null) {
+    // Other replicas may still have these writes in their logs.
+    const { anchor } = summaryOf(base, rules);
+    over = anchor === null ? undefined : stampOf(anchor);
+    last ??= new VersionVector();
+    for (const stamp of stampsOf(base)) if (over === undefined || order(stamp, over) > 0) last.raiseTo([stamp]);
+  }
+  const operations =
+    last === null ? [] : Array.from(last.entries(), ([origin, acceptTime]) => ({ origin, acceptTime }));
+  return { over, operations, position };
+}
+
+/** Decides whether a put or delete replaces its client's previous one. If so, it takes over the names of that write. */
+function recordsOf<Op, Value>(log: Log<Op, Value>, known: Knowledge<Op>, shown: Shown, client: ClientId): Records {
+  const { history, spared } = known;
+  const { order } = log.rules;
+  const own = previousOf(known, shown, client, log.rules);
+  const { previous } = own;
+  let { spares } = own;
+  let { over, operations } = shown;
+  let inherited: readonly AcceptStamp[] = [];
+  if (previous !== null && previous === history[shown.position]) {
+    // The client continues its own write, so the new write stands in for it entirely.
+    over = previous.over;
+    operations = namedOperationsOf(previous, order);
+    inherited = previous.overToo?.filter((stamp) => !operations.includes(stamp)) ?? [];
+    spares = previous.spares ?? 0;
+  } else if (previous !== null && namedOperationsOf(previous, order).length === 0) inherited = namesOf(previous);
+  // Nothing is pruned if operations may read other keys, so the previous write keeps its names itself.
+  if (log.rules.readings !== undefined) inherited = [];
+  if (over !== undefined && !log.seen.includes(over)) inherited = [...namedByUnclaimed(log, known, over), ...inherited];
+  if (inherited.length > 0) {
+    inherited = inherited.filter(
+      (stamp, at, all) => all.findIndex((it) => hasSameStamp(it, stamp)) === at && !isPruned(stamp, history, log),
+    );
+  }
+  // The previous write then stays in the log with its names, and later writes need not carry them.
+  if (inherited.length > INHERITED_MAX) inherited = [];
+  return { over, operations, inherited, spares: Math.max(spares, spared) };
+}
+
+/**
+ * Finds the client's last put or delete, if the new write may replace it, and the accept time up to which the new write
+ * must spare writes. It spares both writes of a conflict, or the conflict would vanish when its loser saves the key again.
+ * It also spares the input of an operation, which decides whether that operation is a conflict.
+ */
+function previousOf<Op, Value>(
+  known: Knowledge<Op>,
+  shown: Shown,
+  client: ClientId,
+  rules: KeyRules<Op, Value>,
+): Previous<Op> {
+  const { history } = known;
+  const sparing = ({ acceptTime }: Write<Op>): Previous<Op> => ({ previous: null, spares: acceptTime });
+  for (let at = history.length - 1; at >= 0; at--) {
+    const write = history[at] as Write<Op>;
+    if (!rules.machine.isBlind(write.operation)) {
+      // An operation that the new write names is spared without a record.
+      if (known.includes(write)) return at > shown.position ? NO_PREVIOUS : sparing(write);
+    } else if (shown.position - at >= LOOKBACK) return sparing(write);
+    else if (write.client !== client) continue;
+    else if (at === shown.position || known.takesEffect(at)) {
+      const hasLost = at < shown.position && !isNamed(known, at, rules);
+      if (hasLost || write.acceptTime <= known.spared || hasWon(known, at, rules)) return sparing(write);
+      return { previous: write, spares: sparedBy(write, rules.order) };
+    }
+    // The names of a replaced write always count, but those of a retry must not.
+    else if (!isDeviceClient(client) && !isReplaced(history, at, rules)) return sparing(write);
+  }
+  return NO_PREVIOUS;
+}
+
+/** True if a later put or delete replaces the write at `position`. Other replicas may have pruned it. */
+function isReplaced<Op, Value>(
+  history: readonly Write<Op>[],
+  position: number,
+  { machine, order }: KeyRules<Op, Value>,
+): boolean {
+  for (let at = position + 1; at < history.length; at++) {
+    const later = history[at] as Write<Op>;
+    if (replaces(later, history[position] as Write<Op>, order) && machine.isBlind(later.operation)) return true;
+  }
+  return false;
+}
+
+/** True if a later put or delete that takes effect names the write at `position`. */
+function isNamed<Op, Value>(known: Knowledge<Op>, position: number, { machine, order }: KeyRules<Op, Value>): boolean {
+  const { history } = known;
+  const write = history[position] as Write<Op>;
+  const isBlind = machine.isBlind(write.operation);
+  for (let at = position + 1; at < history.length; at++) {
+    const later = history[at] as Write<Op>;
+    if (names(later, write, isBlind, order) && machine.isBlind(later.operation) && known.takesEffect(at)) return true;
+  }
+  return false;
+}
+
+/** True if the put or delete at `position` may have overwritten a write unseen, or overruled a later one. */
+function hasWon<Op, Value>(known: Knowledge<Op>, position: number, rules: KeyRules<Op, Value>): boolean {
+  const { history } = known;
+  const { machine } = rules;
+  const { client } = history[position] as Write<Op>;
+  for (let at = position + 1; at < history.length; at++) {
+    const later = history[at] as Write<Op>;
+    if (later.client !== client && isOverrulable(later, machine) && !known.takesEffect(at)) return true;
+  }
+  for (let at = position - 1; at >= Math.max(0, position - LOSER_LOOKBACK); at--) {
+    const write = history[at] as Write<Op>;
+    if (!known.includes(write) || isReplaced(history, at, rules)) continue;
+    // A device's write may be overruled here only by a write that other replicas have pruned.
+    if (!known.takesEffect(at) && !isOverrulable(write, machine)) continue;
+    if (write.valueDropped !== true && !isNamed(known, at, rules)) return true;
+    if (machine.isBlind(write.operation) && known.takesEffect(at)) return false;
+    if (at === position - LOSER_LOOKBACK) return true;
+  }
+  return false;
+}
+
+/**
+ * The writes that a chain of unclaimed writes, from `last` backwards, was written over. Reads show the writes of an
+ * unfinished transfer, but conflicts are listed among claimed writes, where the chain may be missing.
+ */
+function namedByUnclaimed<Op, Value>(
+  { seen, rules }: Log<Op, Value>,
+  { base, history }: KeyEntry<Op>,
+  last: AcceptStamp,
+): readonly AcceptStamp[] {
+  const { machine, order } = rules;
+  const named: AcceptStamp[] = [];
+  const clients = new Set<ClientId>();
+  const end = positionOf(history, last, order);
+  let first = end;
+  for (let stamp: AcceptStamp | undefined = last; stamp !== undefined && !seen.includes(stamp); ) {
+    const at: number = positionOf(history, stamp, order);
+    const write: Write<Op> | undefined = history[at];
+    if (write === undefined || !hasSameStamp(write, stamp)) break;
+    stamp = write.over;
+    first = at;
+    clients.add(write.client);
+    // The earliest come first, because they are claimed first and the list is cut.
+    named.unshift(...namesOf(write));
+    named.splice(INHERITED_MAX);
+  }
+  // A write does not name the earlier one of its client, which it replaces only once it is claimed.
+  for (let at = end - 1; clients.size > 0 && at >= Math.max(0, first - LOOKBACK); at--) {
+    const write = history[at] as Write<Op>;
+    const isLastClaimed = machine.isBlind(write.operation) && seen.includes(write) && clients.delete(write.client);
+    if (isLastClaimed && isReplaced(history, at, rules)) named.unshift(stampOf(write));
+  }
+  if (base !== null && base.summary === undefined && isReplaced([base, ...history.slice(first, end + 1)], 0, rules))
+    named.unshift(stampOf(base));
+  return named.slice(0, INHERITED_MAX);
+}

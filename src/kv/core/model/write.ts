@@ -1,0 +1,225 @@
+import { isDeviceClient } from '../../../base/device-id.js';
+import {
+  type ClientId,
+  compareKeys,
+  compareOrigins,
+  isQuarantineId,
+  type Origin,
+  replicaIdOf,
+} from '../../../base/ids.js';
+import type { Summary } from '../../../base/summary-codec.js';
+
+/** The timestamp of a write. Stamps are totally ordered by accept time, then origin. A batch has one stamp. */
+export interface AcceptStamp {
+  readonly origin: Origin;
+  /** The reading of the origin's clock that the write got: strictly increasing for each origin, from 1. */
+  readonly acceptTime: number;
+}
+
+/** An operation in the log. (client, clientTime) identifies it permanently, also across retries. */
+export interface Write<Op> extends AcceptStamp {
+  readonly client: ClientId;
+  readonly clientTime: number;
+  readonly key: string;
+  readonly operation: Op;
+  /** The time of day at which it was accepted, in the unit of accept times. Absent: the accept time is close enough. */
+  readonly date?: number;
+  /** Set if the operation was accepted a second time, and takes effect at this stamp (editions/resubmitted.ts). */
+  readonly resubmitted?: true;
+  /** Set in each part of a batch. The parts share stamp, client and client time, and replicate together. */
+  readonly part?: true;
+  /** For a session's write: it and its client's later ones follow this accept time wherever they are accepted. Absent: 0. */
+  readonly after?: number;
+  /** For a device's write: the accept time at which the device made it (overruling.ts). */
+  readonly madeAt?: number;
+  /** For a device's put or delete, instead of `madeAt`: it has lost to a write that was made later, and takes no effect. */
+  readonly overruled?: true;
+  /**
+   * For a blind write or patch: the last blind write that it overwrote, if any. If it replaces that write, it inherits that
+   * write's `over` instead (causality.ts).
+   */
+  readonly over?: AcceptStamp;
+  /** Also overwritten: each origin's last change after `over`, and what the writes that it replaces overwrote. */
+  readonly overToo?: readonly AcceptStamp[];
+  /** For a blind write: it does not replace its client's writes up to this accept time. Absent: 0. */
+  readonly spares?: number;
+  /**
+   * Set once the value was dropped, because it was knowingly overwritten or has expired. The name stays for retries to
+   * yield to, and the expiry for late operations.
+   */
+  readonly valueDropped?: true;
+  /** Set in a base that summarizes more than one put or delete. */
+  readonly summary?: Summary;
+}
+
+/** A write under construction. On Node.js 20, spreading an object and adding fields takes microseconds. */
+export type Draft<Op> = { -readonly [Field in keyof Write<Op>]: Write<Op>[Field] };
+
+/** The time of day at which a write was accepted. An operation finds a value expired if this has reached the expiry. */
+export function dateOf({ date, acceptTime }: Pick<Write<never>, 'date' | 'acceptTime'>): number {
+  return date ?? acceptTime;
+}
+
+/** Returns the write with this date. */
+export function withDate<Op>(write: Write<Op>, date: number): Write<Op> {
+  const draft = copyOf(write, write);
+  draft.date = date;
+  return draft;
+}
+
+/** Returns the write with these flags and its date, and no metadata. */
+export function marked<Op>(write: Write<Op>, resubmitted: boolean, part: boolean): Write<Op> {
+  const { origin, acceptTime, client, clientTime, key, operation } = write;
+  const draft: Draft<Op> = { origin, acceptTime, client, clientTime, key, operation };
+  if (write.date !== undefined) draft.date = write.date;
+  if (resubmitted) draft.resubmitted = true;
+  if (part) draft.part = true;
+  return draft;
+}
+
+/** Returns the write with its flags and its date, and no metadata. */
+export function withFlags<Op>(write: Write<Op>): Write<Op> {
+  return marked(write, write.resubmitted === true, write.part === true);
+}
+
+/** The fields that bound the position of a write from below. A write has at most one of them. */
+export type Bound = Pick<Write<never>, 'after' | 'madeAt' | 'overruled'>;
+
+/** The bound of an overruled write, which counts as made before all others. */
+const OVERRULED_BOUND = 1;
+
+/** The earliest time at which a device's write counts as made. */
+export const MADE_MIN = OVERRULED_BOUND + 1;
+
+/** The accept time that the write follows wherever it is accepted. The disk and the wire store this one number. */
+export function boundOf({ after, madeAt, overruled }: Bound): number | undefined {
+  return overruled === true ? OVERRULED_BOUND : (after ?? madeAt);
+}
+
+/** The inverse of `boundOf`, for a write of this client. */
+export function setBound(draft: Pick<Draft<never>, keyof Bound>, client: ClientId, bound: number): void {
+  if (!isDeviceClient(client)) draft.after = bound;
+  else if (bound === OVERRULED_BOUND) draft.overruled = true;
+  else draft.madeAt = bound;
+}
+
+/** Returns the write with another bound. */
+export function withBound<Op>(write: Write<Op>, bound: number): Write<Op> {
+  const fields = {};
+  setBound(fields, write.client, bound);
+  return copyOf(write, fields);
+}
+
+/** The causal metadata of a write. */
+export type Causality = Pick<Write<never>, keyof Bound | 'over' | 'overToo' | 'spares' | 'valueDropped' | 'summary'>;
+
+/** True if any of these fields is set. */
+export function hasMetadata(known: Causality): boolean {
+  const { over, overToo, valueDropped } = known;
+  return boundOf(known) !== undefined || over !== undefined || overToo !== undefined || valueDropped !== undefined;
+}
+
+/** Returns the write with these fields. */
+export function withCausality<Op>(write: Write<Op>, known: Causality): Write<Op> {
+  return hasMetadata(known) || known.spares !== undefined || known.summary !== undefined ? copyOf(write, known) : write;
+}
+
+/** Returns the write with another operation. */
+export function withOperation<Op>(write: Write<Op>, operation: Op): Write<Op> {
+  const draft = copyOf(write, write);
+  draft.operation = operation;
+  return draft;
+}
+
+function copyOf<Op>(write: Write<Op>, known: Causality): Draft<Op> {
+  const { after, madeAt, overruled } = boundOf(known) === undefined ? write : known;
+  const { over = write.over, overToo = write.overToo, valueDropped = write.valueDropped } = known;
+  const draft: Draft<Op> = withFlags(write);
+  if (after !== undefined) draft.after = after;
+  if (madeAt !== undefined) draft.madeAt = madeAt;
+  if (overruled !== undefined) draft.overruled = overruled;
+  if (over !== undefined) draft.over = over;
+  if (overToo !== undefined) draft.overToo = overToo;
+  if (valueDropped !== undefined) draft.valueDropped = valueDropped;
+  const { spares = write.spares, summary = write.summary } = known;
+  if (spares !== undefined) draft.spares = spares;
+  if (summary !== undefined) draft.summary = summary;
+  return draft;
+}
+
+/** The stamp of a write, without the write. */
+export function stampOf({ origin, acceptTime }: AcceptStamp): AcceptStamp {
+  return { origin, acceptTime };
+}
+
+export function hasSameStamp(a: AcceptStamp, b: AcceptStamp): boolean {
+  return a.acceptTime === b.acceptTime && a.origin === b.origin;
+}
+
+/** True if the write was moved to an origin that no replica runs under. */
+export function isMoved({ origin }: AcceptStamp): boolean {
+  return isQuarantineId(replicaIdOf(origin));
+}
+
+/** True if both are parts of one batch, under one stamp. */
+export function areOneBatch<Op>(a: Write<Op>, b: Write<Op>): boolean {
+  const isPart = a.part === true && b.part === true && hasSameStamp(a, b);
+  return isPart && a.client === b.client && a.clientTime === b.clientTime && a.resubmitted === b.resubmitted;
+}
+
+/** Identifies a write. The parts of a batch share a stamp, but not a key. */
+export type WriteId = Pick<Write<never>, 'origin' | 'acceptTime' | 'key'>;
+
+export function nameWrite(write: WriteId): string {
+  return `${nameStamp(write)} ${write.key}`;
+}
+
+/** Names an operation, or a batch, whatever its stamp. */
+export function nameOperation<Op>({ client, clientTime }: Pick<Write<Op>, 'client' | 'clientTime'>): string {
+  return `${clientTime} ${client}`;
+}
+
+export function nameStamp({ origin, acceptTime }: AcceptStamp): string {
+  return `${acceptTime}@${origin}`;
+}
+
+/** The cluster-wide rule for which replica id wins on equal accept times. */
+export type TieBreak = 'higher' | 'lower';
+
+export type StampOrder = (a: AcceptStamp, b: AcceptStamp) => number;
+
+/** The total order of writes. */
+export function stampOrder(tieBreak: TieBreak): StampOrder {
+  const direction = tieBreak === 'higher' ? 1 : -1;
+  return (a, b) => {
+    // Returning the difference would allocate a heap number.
+    if (a.acceptTime !== b.acceptTime) return a.acceptTime < b.acceptTime ? -1 : 1;
+    return direction * compareOrigins(a.origin, b.origin);
+  };
+}
+
+/** A position in the run of an origin, which is ordered by accept time and then by key. */
+export interface RunPosition {
+  readonly acceptTime: number;
+  /** Null: after all writes of that accept time. */
+  readonly key: string | null;
+}
+
+export const RUN_END: RunPosition = { acceptTime: Number.POSITIVE_INFINITY, key: null };
+
+export function compareRunPositions(a: RunPosition, b: RunPosition): number {
+  // Returning the difference would allocate a heap number.
+  if (a.acceptTime !== b.acceptTime) return a.acceptTime < b.acceptTime ? -1 : 1;
+  if (a.key === b.key) return 0;
+  if (a.key === null) return 1;
+  return b.key === null ? -1 : compareKeys(a.key, b.key);
+}
+
+/** The position after all writes up to this accept time. */
+export function afterTime(acceptTime: number): RunPosition {
+  return { acceptTime, key: null };
+}
+
+export function minPosition(a: RunPosition, b: RunPosition): RunPosition {
+  return compareRunPositions(a, b) <= 0 ? a : b;
+}

@@ -1,0 +1,150 @@
+import { basisOfAbsence, vectorOf } from '../keys/absence.js';
+import type { Folded } from '../keys/key-history.js';
+import { stampsOf } from '../keys/summary.js';
+import type { Gaps } from '../log/gaps.js';
+import type { WriteLog } from '../log/write-log.js';
+import type { AbsentKey, FoundValue, Omissions } from '../messages/read.js';
+import { VersionVector } from '../model/version-vector.js';
+import type { Write } from '../model/write.js';
+import type { KeyEntry } from '../ports/storage.js';
+
+/** A key without a value. `absence` is its basis; null if no write hides a value. */
+interface Absent {
+  readonly absence: VersionVector | null;
+}
+
+export const NEVER_WRITTEN: Absent = { absence: null };
+
+/** The result of reading a key. */
+export type Lookup<Value> = FoundValue<Value> | Absent;
+
+export function isAbsent<Value>(lookup: Lookup<Value>): lookup is Absent {
+  return 'absence' in lookup;
+}
+
+interface AbsencesParts<Op, Value> {
+  readonly log: WriteLog<Op, Value>;
+  readonly gaps: Gaps;
+  /** Covers the writes that came in snapshot pages, and are not claimed yet; null if there are none. */
+  readonly awaited: () => VersionVector | null;
+}
+
+/** The keys that a page covers, in the order in which it visits them. */
+interface Span {
+  /** The span begins after this key; null to begin with the first key. */
+  readonly after: string | null;
+  readonly reverse: boolean;
+  /** False for the keys beyond the end. */
+  readonly reaches: (key: string) => boolean;
+}
+
+/**
+ * Finds the writes on which the absence of a key depends. A session that has found the key absent needs them, as it
+ * needs the put of a value that it has read. Otherwise a replica that lacks the delete would show it the value again.
+ */
+export class Absences<Op, Value> {
+  readonly #parts: AbsencesParts<Op, Value>;
+
+  constructor(parts: AbsencesParts<Op, Value>) {
+    this.#parts = parts;
+  }
+
+  /**
+   * The basis of a key that the read finds absent; null if it was never written. `expired` is its value if it has one,
+   * and `isShown` selects the writes that the read includes. A caller that has the key's `entry` saves a lookup.
+   */
+  of(
+    key: string,
+    expired: Folded<Op, Value> | null,
+    isShown?: (write: Write<Op>) => boolean,
+    entry?: KeyEntry<Op>,
+  ): VersionVector | null {
+    const { log, gaps } = this.#parts;
+    // An expired value has overwritten the earlier ones, like a delete.
+    if (expired !== null) return gaps.salvaged(this.ofValue(key, expired) ?? vectorOf([expired.last]));
+    const stored = entry ?? { base: log.storage.base(key), history: log.storage.history(key) };
+    const history = isShown === undefined ? stored.history : stored.history.filter(isShown);
+    const rules = isShown !== undefined && log.readsOthers(key) ? log.rulesUnder(isShown) : log.rules;
+    const base = stored.base ?? log.archive.tombstone(key);
+    const basis = basisOfAbsence({ base, history }, rules);
+    // A dropped tombstone may have been of this key, unless the key's last write is a later delete.
+    const { forgotten } = log.archive;
+    const last = history.at(-1) ?? base;
+    const isRecent =
+      last !== null && rules.machine.isDelete(last.operation) && last.acceptTime > forgotten.highestTime();
+    const all = forgotten.size === 0 || isRecent ? basis : this.#servable(forgotten).join(basis);
+    return all === null || all.size === 0 ? null : gaps.salvaged(all);
+  }
+
+  /** The basis of a value. A counter or a set that was recreated also depends on the compacted delete before it. */
+  ofValue(key: string, { last, basis }: Folded<Op, Value>): VersionVector | null {
+    const { archive, storage, rules } = this.#parts.log;
+    if (archive.tombstones === 0 || rules.machine.isBlind(last.operation) || storage.base(key) !== null) return basis;
+    const tombstone = archive.tombstone(key);
+    return tombstone === null ? basis : vectorOf([last, ...stampsOf(tombstone)]).join(basis);
+  }
+
+  /** Begins the omissions of a reply. */
+  list(): OmissionList {
+    return new OmissionList(this.#parts.log.limits.absentKeysMax);
+  }
+
+  /** Adds the compacted deletes in a span, which a walk of the stored keys does not visit. */
+  addCompacted(list: OmissionList, { after, reverse, reaches }: Span): void {
+    const { log, gaps, awaited } = this.#parts;
+    const { archive, storage } = log;
+    list.addUnnamed(gaps.salvaged(this.#servable(archive.forgotten)));
+    let left = log.limits.absentKeysMax;
+    archive.walkDeleted(after, reverse, (key, tombstone) => {
+      if (!reaches(key)) return false;
+      if (left-- === 0) {
+        // A page must not take longer the more keys were deleted in its range. These writes include all those deletes.
+        list.addUnnamed(gaps.salvaged(this.#servable(log.baseVector.join(awaited()))));
+        return false;
+      }
+      const isStored = storage.base(key) !== null || storage.history(key).length > 0;
+      if (!isStored) list.add(key, gaps.salvaged(vectorOf(stampsOf(tombstone))));
+      return true;
+    });
+  }
+
+  /** Lowers a bound to the writes that this replica holds or awaits. Others may exist nowhere, and block a session. */
+  #servable(bound: VersionVector): VersionVector {
+    const { log, awaited } = this.#parts;
+    if (bound.size === 0 || awaited() !== null) return bound.clone();
+    const claimed = bound.meet(log.seen);
+    const missing = log.missing(claimed);
+    return claimed.filtered((origin) => claimed.get(origin) > 0 && missing?.has(origin) !== true);
+  }
+}
+
+/** Gathers the absent keys of one reply. Beyond a limit it merges their bases, so that the reply stays small. */
+export class OmissionList {
+  readonly #absent: AbsentKey[] = [];
+  readonly #unnamed = new VersionVector();
+  /** The number of vector entries that the named keys may still have. */
+  #room: number;
+
+  constructor(room: number) {
+    this.#room = room;
+  }
+
+  add(key: string, basis: VersionVector | null): void {
+    if (basis === null) return;
+    this.#room -= basis.size;
+    if (this.#room >= 0) this.#absent.push({ key, basis });
+    else this.addUnnamed(basis);
+  }
+
+  addUnnamed(basis: VersionVector): void {
+    this.#unnamed.merge(basis);
+  }
+
+  /** The fields of the reply. */
+  get omissions(): Omissions {
+    return {
+      ...(this.#absent.length === 0 ? {} : { absent: this.#absent }),
+      ...(this.#unnamed.size === 0 ? {} : { unnamed: this.#unnamed }),
+    };
+  }
+}

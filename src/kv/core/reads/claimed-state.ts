@@ -1,0 +1,290 @@
+import { deviceOfClient, isDeviceClient } from '../../../base/device-id.js';
+import { isSameReplica, type Origin } from '../../../base/ids.js';
+import { isRefused, type Refused, refused } from '../../../base/outcome.js';
+import type { IncomingSnapshot } from '../anti-entropy/incoming-snapshot.js';
+import type { Listed } from '../conflicts/conflict-index.js';
+import type { Corrections } from '../editions/corrections.js';
+import { foldHistory, isExpired, missingProcedureMessage } from '../keys/key-history.js';
+import { placedByDate } from '../keys/overruling.js';
+import { stampsOf } from '../keys/summary.js';
+import { unfold } from '../keys/trail.js';
+import type { WriteLog } from '../log/write-log.js';
+import type { Membership } from '../membership/membership.js';
+import type { Conflict } from '../messages/conflict.js';
+import type { VersionVector } from '../model/version-vector.js';
+import { type AcceptStamp, stampOf, type Write } from '../model/write.js';
+import type { KeyEntry } from '../ports/storage.js';
+import { type AcceptClock, acceptTimeSpan } from '../time/clock.js';
+import type { TimeOfDay } from '../time/time-of-day.js';
+
+/** The writes of a replica that no member knows count as lost once they have been awaited for this long. */
+const UNKNOWN_ORIGIN_MS = 86_400_000;
+/** The shorter wait if they are that old already. Their age alone proves nothing, since a clock may have jumped. */
+const OLD_ORIGIN_MS = 3_600_000;
+/** The wait if a later incarnation of that replica is a member, and knows nothing of the earlier one. */
+const SUPERSEDED_MS = 600_000;
+/** The most origins whose wait is timed. Followers are not trusted, and may name any number. */
+const AWAITED_MAX = 1_024;
+/** A longer history is not searched for one client's conflicts. They are found once they are compacted. */
+const SEARCHED_WRITES_MAX = 512;
+
+export interface ClaimedValue<Value> {
+  readonly value: Value;
+  /** The last write that changed the value. */
+  readonly stamp: AcceptStamp;
+  /** The UTC time, in milliseconds, at which the value expires; null if it never does, or the clock is logical. */
+  readonly expiresAt: number | null;
+}
+
+/**
+ * How a replica relates to a follower's cursor:
+ * - `covered`: it claims every write of the cursor.
+ * - `behind`: it lacks writes that may still arrive.
+ * - `rewound`: it lacks only writes that were lost with their replica, for example by a restore.
+ */
+export type Coverage = 'covered' | 'behind' | 'rewound';
+
+/**
+ * When the writes of a cursor that no member has count as lost:
+ * - `after-wait`: once they have been awaited, since an operator may yet bring them back.
+ * - `if-emptied`: at once if every replica of the cursor has restarted without its data, and otherwise after the wait.
+ * - `at-once`: as soon as every member has reported.
+ */
+export type Rewind = 'after-wait' | 'if-emptied' | 'at-once';
+
+interface ClaimedStateParts<Op, Value> {
+  readonly self: Origin;
+  readonly log: WriteLog<Op, Value>;
+  readonly clock: AcceptClock;
+  readonly day: TimeOfDay;
+  readonly members: Membership;
+  readonly incoming: IncomingSnapshot<Op, Value>;
+  readonly corrections: Corrections<Op, Value>;
+  readonly uptime: () => number;
+}
+
+/** Reads the state that the claimed writes produce. It has whole batches only, and `seen` identifies it. */
+export class ClaimedState<Op, Value> {
+  readonly #parts: ClaimedStateParts<Op, Value>;
+  /** By origin, the uptime at which a cursor first had writes of it that this replica lacks. */
+  readonly #awaited = new Map<Origin, number>();
+
+  constructor(parts: ClaimedStateParts<Op, Value>) {
+    this.#parts = parts;
+  }
+
+  get seen(): VersionVector {
+    return this.#parts.log.seen;
+  }
+
+  /** Grows whenever received writes are claimed. */
+  get claims(): number {
+    return this.#parts.log.claims;
+  }
+
+  /** False during a snapshot transfer, whose bases cannot be told from the claimed ones, and while a correction arrives. */
+  get isReadable(): boolean {
+    const { incoming, corrections } = this.#parts;
+    return incoming.awaited === null && !corrections.awaitsCopies;
+  }
+
+  /** Returns a follower's cursor in terms of the present origins. See `Timelines.rebased`. */
+  rebased(cursor: VersionVector): VersionVector {
+    return this.#parts.log.timelines.rebased(cursor);
+  }
+
+  /** Covers the deletes that have left no tombstone. */
+  get forgotten(): VersionVector {
+    return this.#parts.log.archive.forgotten;
+  }
+
+  /** The approximate number of claimed writes in the log that a cursor does not cover. */
+  writesBeyond(cursor: VersionVector): number {
+    return this.#parts.log.countMissing(cursor);
+  }
+
+  coverageOf(cursor: VersionVector, rewind: Rewind): Coverage {
+    const missing = this.#parts.log.missing(cursor);
+    if (missing === null) return 'covered';
+    const waits = rewind === 'after-wait' || (rewind === 'if-emptied' && !this.#isEmptiedSince(cursor));
+    // Each origin is examined, so that all waits run at the same time.
+    const awaited = [...missing.entries()].filter(([origin, time]) => !this.#isLost(origin, time, waits));
+    return awaited.length === 0 ? 'rewound' : 'behind';
+  }
+
+  /** True if each origin of the cursor is superseded by an incarnation that never heard of it. */
+  #isEmptiedSince(cursor: VersionVector): boolean {
+    const { log, members } = this.#parts;
+    return [...cursor.entries()].every(([origin]) => members.hasEnded(origin) && !log.seen.has(origin));
+  }
+
+  /** True if no member has the missing writes of `origin` up to `time`, and no member will get them. */
+  #isLost(origin: Origin, time: number, waits: boolean): boolean {
+    const { self, log, members, clock } = this.#parts;
+    // A replica that was restored to before its first write has no time yet.
+    const stable = members.stable(Math.max(clock.latest, 1));
+    if (stable === 0) return false;
+    if (members.isRetired(origin) || (log.seen.has(origin) && !members.isMember(origin))) return true;
+    if (!waits && !members.isMember(origin)) return true;
+    // A replica that was started without its data by mistake looks like one that lost it, until an operator notices.
+    if (members.hasEnded(origin)) return this.#awaitedMs(origin) >= SUPERSEDED_MS;
+    // This replica ran without its data, or its disk went back. Only it can tell that the other run is over. A peer may
+    // have the writes until it has attested a later time, which a logical clock never does while the cluster is idle.
+    if (isSameReplica(origin, self) && (clock.kind === 'logical' || stable >= time)) return true;
+    if (members.isMember(origin) && origin !== self) return false;
+    const isOld = time + acceptTimeSpan(clock.kind, UNKNOWN_ORIGIN_MS) < stable;
+    return this.#awaitedMs(origin) >= (isOld ? OLD_ORIGIN_MS : UNKNOWN_ORIGIN_MS);
+  }
+
+  /** The uptime since a cursor first had missing writes of the origin, in this run. */
+  #awaitedMs(origin: Origin): number {
+    const uptime = this.#parts.uptime();
+    const since = this.#awaited.get(origin) ?? uptime;
+    // The origin that was named least recently is dropped first.
+    this.#awaited.delete(origin);
+    this.#awaited.set(origin, since);
+    if (this.#awaited.size > AWAITED_MAX) this.#awaited.delete(this.#awaited.keys().next().value as Origin);
+    return uptime - since;
+  }
+
+  entryOf(key: string): KeyEntry<Op> {
+    const { storage } = this.#parts.log;
+    return { base: storage.base(key), history: storage.history(key) };
+  }
+
+  /** The value of a key at the wall clock `now`; null if it is absent. `evenExpired` holds until it is compacted. */
+  read(key: string, entry: KeyEntry<Op>, now: number, evenExpired = false): ClaimedValue<Value> | Refused | null {
+    const { log, clock } = this.#parts;
+    const isClaimed = (write: AcceptStamp): boolean => log.seen.includes(write);
+    const folded = this.hasUnclaimed(key, entry)
+      ? foldHistory(entry.base, entry.history.filter(isClaimed), log.rulesUnder(isClaimed))
+      : log.histories.readEntry(key, entry);
+    if (folded === null) return null;
+    if (folded.kind === 'unknown') return refused('ERR_PROCEDURE', missingProcedureMessage(key, folded));
+    const { value, last, expires } = folded;
+    if (expires !== null && !evenExpired && isExpired(folded, clock.timeOfDay(now))) return null;
+    const expiresAt = expires === null ? null : clock.utcOf(expires);
+    return { value, stamp: stampOf(last), expiresAt };
+  }
+
+  /** Like `read`, but also finds an expired value that reappears if the time of day turns out to be wrong. */
+  readHidden(key: string, entry: KeyEntry<Op>, now: number): ClaimedValue<Value> | Refused | null {
+    const found = this.read(key, entry, now, this.#parts.clock.kind === 'hybrid');
+    if (found === null || isRefused(found) || found.expiresAt === null) return found;
+    return found.expiresAt > this.droppable(now) ? found : null;
+  }
+
+  /** The time of day as UTC, in milliseconds; null if the replica has never known it. */
+  utc(now: number): number | null {
+    const { clock, day } = this.#parts;
+    return clock.kind === 'hybrid' ? day.at(now) : Math.floor(now);
+  }
+
+  /** See `TimeOfDay.droppable`. */
+  droppable(now: number): number {
+    const { clock, day } = this.#parts;
+    return clock.kind === 'hybrid' ? day.droppable(now) : Math.floor(now);
+  }
+
+  /** The UTC time up to which expired values may have been dropped. After a fast clock, it is in the future. */
+  get dropped(): number {
+    return this.#parts.day.state.swept;
+  }
+
+  /** See `TimeOfDay.steps`. */
+  get clockSteps(): number {
+    return this.#parts.day.steps;
+  }
+
+  /** The accept time that stands for a past UTC time among the writes on these keys; 0 if the clock is logical. */
+  acceptTimeAt(utcMs: number, keys: readonly string[], now: number): number {
+    const { clock, log } = this.#parts;
+    if (clock.kind === 'logical') return 0;
+    const estimate = clock.before((this.utc(now) ?? 0) - utcMs, now);
+    const entries = keys.map((key) => ({
+      base: log.storage.base(key) ?? log.archive.tombstone(key),
+      history: log.storage.history(key),
+    }));
+    return placedByDate(estimate, clock.ticksOf(utcMs + 1) - 1, entries);
+  }
+
+  /** True if the value of the key may change when received writes are claimed. */
+  hasUnclaimed(key: string, { history }: KeyEntry<Op>): boolean {
+    const { log } = this.#parts;
+    if (log.readsOthers(key)) return log.hasBeyond(log.seen);
+    const isLong = history.length >= log.limits.longWritesMin;
+    return (!isLong || log.hasBeyond(log.seen)) && !history.every((write) => log.seen.includes(write));
+  }
+
+  /** True if the value of the key may depend on a write that the cursor does not cover. */
+  isNewerThan(cursor: VersionVector, key: string, { base, history }: KeyEntry<Op>): boolean {
+    const isNew = (stamp: AcceptStamp): boolean => !cursor.includes(stamp);
+    return history.some(isNew) || (base !== null && stampsOf(base).some(isNew)) || this.#parts.log.readsOthers(key);
+  }
+
+  /** Visits the keys with the prefix after `after`, or from the first if that is null, until `visit` returns false. */
+  walk(prefix: string, after: string | null, visit: (key: string, entry: KeyEntry<Op>) => boolean): void {
+    if (after === null && prefix !== '') {
+      const entry = this.entryOf(prefix);
+      if ((entry.base !== null || entry.history.length > 0) && !visit(prefix, entry)) return;
+    }
+    const from = after ?? (prefix === '' ? null : prefix);
+    this.#parts.log.archive.walk(from, false, (key, entry) => key.startsWith(prefix) && visit(key, entry));
+  }
+
+  /** Like `walk`, from `from` on, or backwards from before `before`. `visit` must stop at the other bound. */
+  walkRange(
+    from: string,
+    before: string | null,
+    reverse: boolean,
+    visit: (key: string, entry: KeyEntry<Op>) => boolean,
+  ): void {
+    if (reverse || visit(from, this.entryOf(from)))
+      this.#parts.log.archive.walk(reverse ? before : from, reverse, visit);
+  }
+
+  /** Like `walk`, for the keys that have a tombstone. */
+  walkDeleted(prefix: string, after: string | null, visit: (key: string, stamp: AcceptStamp) => boolean): void {
+    const { archive } = this.#parts.log;
+    const own = after === null && prefix !== '' ? archive.tombstone(prefix) : null;
+    if (archive.tombstones === 0 || (own !== null && !visit(prefix, own))) return;
+    for (const key of archive.deleted(after ?? prefix)) {
+      if (!key.startsWith(prefix) || !visit(key, archive.tombstone(key) as AcceptStamp)) return;
+    }
+  }
+
+  /** The open conflicts that a device has lost on a key. None if `lostBy` would not search the key. */
+  lostOn(device: string, key: string): readonly Listed[] {
+    const { ledger } = this.#parts.log;
+    const mayHaveLost =
+      this.hasWriteOf(device, key) || ledger.on(key).some(({ lost }) => deviceOfClient(lost.client) === device);
+    if (!mayHaveLost) return [];
+    const isLost = ({ lost, rule }: Listed): boolean => rule !== 'late' && deviceOfClient(lost.client) === device;
+    return this.#parts.log.conflicts.on(key).filter(isLost);
+  }
+
+  /** True if the key's history is short enough to be searched for a device's conflicts at each of its states. */
+  isSearched(key: string): boolean {
+    return this.#parts.log.storage.history(key).length <= SEARCHED_WRITES_MAX;
+  }
+
+  /** True if the key is searched, and has a write of the device that may yet lose. */
+  hasWriteOf(device: string, key: string): boolean {
+    const { storage, rules } = this.#parts.log;
+    const history = storage.history(key);
+    const isOfDevice = ({ client }: Write<Op>): boolean => deviceOfClient(client) === device;
+    if (history.length === 0 || !this.isSearched(key)) return false;
+    if (history.some(isOfDevice)) return true;
+    // A patch of another device may overwrite one that is compacted.
+    const mayBeLate = ({ client, operation }: Write<Op>): boolean =>
+      isDeviceClient(client) && rules.machine.isPatch(operation);
+    return history.some(mayBeLate) && unfold(storage.base(key), rules).writes.some(isOfDevice);
+  }
+
+  /** The conflicts that a device has lost: those on these keys, and all that are compacted. */
+  lostBy(device: string, keys: Iterable<string>): readonly Conflict<Op>[] {
+    const { ledger, conflicts } = this.#parts.log;
+    const searched = new Set([...keys, ...ledger.lostBy(device).map(({ key }) => key)]);
+    return [...searched].flatMap((key) => this.lostOn(device, key)).map((listed) => conflicts.withOperation(listed));
+  }
+}

@@ -1,0 +1,64 @@
+import { positionOf } from '../keys/key-history.js';
+import { windowOf } from '../keys/key-window.js';
+import { nameOf, outcomesOf } from '../keys/outcomes.js';
+import type { WriteLog } from '../log/write-log.js';
+import type { Fate, HistoryReply, HistoryRequest, PastBase, PastWrite, Stage } from '../messages/history.js';
+import type { AcceptStamp, Write } from '../model/write.js';
+
+/** The limits of one page, regardless of the request. */
+const WRITES_MAX = 4_096;
+const BYTES_MAX = 1024 * 1024;
+
+type Page<Op> = Extract<HistoryReply<Op>, { kind: 'history' }>;
+
+/** Returns a page of the retained writes on a key, each with its outcome as of `asOf`. */
+export function historyPage<Op, Value>(
+  log: WriteLog<Op, Value>,
+  { key, after, only, writesMax }: Omit<HistoryRequest, 'needs'>,
+  stageOf: (stamp: AcceptStamp) => Stage,
+  asOf: number,
+): Page<Op> {
+  const { storage, order, rules } = log;
+  const base = storage.base(key);
+  const history = storage.history(key);
+  const asked = only ?? after;
+  const index = asked === null ? 0 : positionOf(history, asked, order);
+  const isThere = index < history.length && asked !== null && order(history[index] as Write<Op>, asked) === 0;
+  const kept = only === null ? undefined : log.ledger.find(key, only);
+  if (kept !== undefined) {
+    const { lost, operation, rule, winner: by } = kept;
+    const fate: Fate =
+      by !== null && rule === 'overwritten' ? { kind: rule, by } : { kind: 'no-effect', rule: 'inapplicable', by };
+    const outcome = rule === 'late' ? ({ fate: { kind: 'stands' }, late: true } as const) : { fate };
+    const write = { ...lost, operation, ...outcome, stage: stageOf(lost.stamp), resubmitted: false };
+    return { kind: 'history', base: null, writes: [write], more: false };
+  }
+  const from = only === null && isThere ? index + 1 : index;
+  const most = only === null ? Math.min(writesMax, WRITES_MAX) : Number(isThere);
+  const to = Math.min(from + most, history.length);
+  const window = windowOf(log, key, from, to);
+  const outcomes = outcomesOf(window.base, window.writes, rules, asOf, window.isSure);
+  const writes: PastWrite<Op>[] = [];
+  let bytes = 0;
+  for (let position = from; position < to && bytes < BYTES_MAX; position++) {
+    const write = history[position] as Write<Op>;
+    const fate = outcomes.writes[position - window.start] as Fate;
+    bytes += log.bytesOf(write);
+    const { operation, resubmitted, valueDropped } = write;
+    const name = nameOf(write);
+    const past = { operation, fate, stage: stageOf(name.stamp), resubmitted: resubmitted === true, ...name };
+    // Clients would mistake the emptied operation for a value.
+    writes.push(
+      valueDropped === true ? { ...past, operation: rules.machine.total(undefined, null), replaced: true } : past,
+    );
+  }
+  const more = only === null && from + writes.length < history.length;
+  const isBaseAsked = base !== null && (asked === null || (only !== null && order(base, only) === 0));
+  if (!isBaseAsked) return { kind: 'history', base: null, writes, more };
+  const ofBase = window.start === 0 ? outcomes : outcomesOf(base, history, rules, asOf);
+  return { kind: 'history', base: baseOf(base, ofBase.base), writes, more };
+}
+
+function baseOf<Op>(write: Write<Op>, fate: PastBase<Op>['fate'] | null): PastBase<Op> {
+  return { ...nameOf(write), operation: write.operation, fate: fate ?? { kind: 'stands' } };
+}

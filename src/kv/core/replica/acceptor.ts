@@ -1,0 +1,162 @@
+import { compareKeys, type Origin, replicaIdOf } from '../../../base/ids.js';
+import { ARCHIVE_KEYS } from '../../../base/limits.js';
+import { assert, type Refused, refused } from '../../../base/outcome.js';
+import type { Retention } from '../compaction/retention.js';
+import type { Corrections } from '../editions/corrections.js';
+import type { PeerEditions } from '../editions/peer-editions.js';
+import { needsWholeHistory } from '../keys/key-history.js';
+import { acceptOfDevice } from '../log/device-writes.js';
+import { answerRetry } from '../log/retries.js';
+import type { WriteLog } from '../log/write-log.js';
+import type { Delivery } from '../membership/delivery.js';
+import type { Membership } from '../membership/membership.js';
+import { isBatch, partsOf, type Submission } from '../messages/calls.js';
+import type { BatchPart, WriteReply } from '../messages/messages.js';
+import { type AcceptStamp, type Write, withDate } from '../model/write.js';
+import type { Trust } from '../restricted/trust.js';
+import type { AcceptClock } from '../time/clock.js';
+import type { DriftLimit } from '../time/drift-limit.js';
+import type { TimeOfDay } from '../time/time-of-day.js';
+
+interface AcceptorParts<Op, Value> {
+  readonly self: Origin;
+  readonly log: WriteLog<Op, Value>;
+  readonly clock: AcceptClock;
+  readonly day: TimeOfDay;
+  readonly drift: DriftLimit;
+  readonly members: Membership;
+  readonly delivery: Delivery;
+  readonly retention: Retention;
+  readonly editions: PeerEditions;
+  readonly corrections: Corrections<Op, Value>;
+  readonly trust: Trust<Op> | null;
+  readonly save: () => void;
+}
+
+/** Stamps the writes of clients. */
+export class Acceptor<Op, Value> {
+  readonly #parts: AcceptorParts<Op, Value>;
+  /** Null if the data is never copied, so that starts need not be recorded. */
+  readonly #runId: number | null;
+  /** The number of steps that the wall clock had taken at the last write; null before the first. */
+  #steps: number | null = null;
+  /** The origin of further writes, if the replica has left its own and is not reopened yet; else null. */
+  movedTo: Origin | null = null;
+
+  constructor(parts: AcceptorParts<Op, Value>, runId: number | null) {
+    this.#parts = parts;
+    this.#runId = runId;
+  }
+
+  /** True if the next write continues the run of the last one. */
+  get isInRun(): boolean {
+    return this.#steps === this.#parts.day.steps;
+  }
+
+  /** Accepts a write or batch whose session's needs are met. */
+  accept(request: Submission<Op>, now: number): WriteReply | Refused {
+    const { self, log, clock, day, members, delivery, retention, editions, save } = this.#parts;
+    const saw = isBatch(request) ? request.saw : undefined;
+    // A device's retries are recognized by its mark.
+    const again = saw === undefined ? answerRetry(log, request) : null;
+    if (again !== null) return again;
+    const denied = this.#denied(partsOf(request), now);
+    if (denied !== null) return denied;
+    const known = this.#knownTime(request, now);
+    if (typeof known !== 'number') return known;
+    const acceptTime = clock.next(known, now);
+    if (acceptTime === null) return refused('ERR_CLOCK_EXHAUSTED', `replica ${this.#id} has no accept time left`);
+    assert(acceptTime > members.attested, 'invariant 5: a replica issues no stamp at or below its attested clock');
+    const stamp = { origin: this.movedTo ?? self, acceptTime };
+    const today = clock.dateOf(acceptTime, now);
+    const date = Math.max(today, clock.honoured(request.asOf ?? 0, today));
+    const after = (ms: number): number => clock.expiryOf(date, ms, now);
+    const accepted = (operation: Op): Op => log.rules.machine.accepted(operation, after, editions.lacksExactMerges);
+    const writes = this.#dated(writesOf(request, stamp, accepted), date);
+    // A virtual machine that resumes from a snapshot is the same process, but its wall clock takes a step.
+    const begins = !this.isInRun && this.#runId !== null && this.movedTo === null;
+    if (begins) log.timelines.begin(stamp, this.#runId);
+    this.#steps = day.steps;
+    if (saw === undefined) log.accept(writes, known);
+    else acceptOfDevice(log, writes, Math.min(request.after, acceptTime), saw);
+    assert(log.seen.includes(stamp), 'invariant 2: an acknowledged write is claimed');
+    if (retention.arrived(acceptTime) || begins || delivery.takeStoreTurn(now)) save();
+    return { kind: 'accepted', stamp };
+  }
+
+  get #id(): string {
+    return replicaIdOf(this.#parts.self);
+  }
+
+  /** Records the date in the writes for which it is not their accept time. */
+  #dated(writes: readonly Write<Op>[], date: number): readonly Write<Op>[] {
+    const { log, clock, editions } = this.#parts;
+    const { isBlind, reads } = log.rules.machine;
+    // An operation finds a value expired that this replica has dropped, also if its clock was set back since.
+    const dateFor = ({ key, operation }: Write<Op>): number =>
+      isBlind(operation) ? date : Math.max(date, ...[key, ...reads(operation)].map((it) => log.droppedExpiry(it)));
+    if (clock.kind === 'logical' || writes.every((write) => dateFor(write) === write.acceptTime)) return writes;
+    return editions.undated.length > 0 ? writes : writes.map((write) => withDate(write, dateFor(write)));
+  }
+
+  /** The accept time that the write must follow; a refusal if that is beyond the drift limit. */
+  #knownTime({ after, client }: Submission<Op>, now: number): number | Refused {
+    const { self, clock, drift, corrections } = this.#parts;
+    if (this.movedTo === null && corrections.has(self)) {
+      return refused(
+        'ERR_CLOCK_DRIFT',
+        `replica ${this.#id} has corrected its clock, and has yet to take a new incarnation`,
+      );
+    }
+    if (after <= clock.latest) return after;
+    // The session saw a stamp that was corrected since. Following it would undo that.
+    if (after > clock.reading(now) && corrections.covers(after, now)) return 0;
+    if (drift.admit(after, false, now)) return after;
+    const ahead = drift.aheadMs(after, now);
+    return refused(
+      'ERR_CLOCK_DRIFT',
+      `the session of client ${client} is ${ahead} ms ahead of the time of day at replica ${this.#id}`,
+    );
+  }
+
+  /** The reason to refuse these operations of a client; null if there is none. */
+  #denied(parts: readonly BatchPart<Op>[], now: number): Refused | null {
+    const { log, clock, day } = this.#parts;
+    const { rules } = log;
+    for (const { key, operation } of parts) {
+      if (rules.machine.hasTtl(operation) && clock.kind === 'hybrid' && day.at(now) === null) {
+        const message = `replica ${this.#id} cannot start a time to live: its clock is not set, and it has never known the time`;
+        return refused('ERR_CLOCK_DRIFT', message);
+      }
+      if (key.startsWith(ARCHIVE_KEYS)) return refused('ERR_INVALID_KEY', `${JSON.stringify(key)} is reserved`);
+      const lacks = rules.machine.lacks(operation);
+      if (lacks !== null) return refused('ERR_PROCEDURE', `replica ${this.#id} has no merge procedure ${lacks}`);
+      if (!needsWholeHistory(operation, rules)) continue;
+      const message = `the merge reads other keys, but replica ${this.#id} does not keep their whole history`;
+      return refused('ERR_PRUNED', message);
+    }
+    for (const { key, operation } of parts) {
+      const why = this.#parts.trust?.refusalOf(key, operation) ?? null;
+      if (why !== null) return refused('ERR_DENIED', why);
+    }
+    return null;
+  }
+}
+
+/** The writes of a request under one stamp, ascending by key. `accepted` converts an operation for the log. */
+export function writesOf<Op>(
+  request: Submission<Op>,
+  { origin, acceptTime }: AcceptStamp,
+  accepted: (operation: Op) => Op,
+): readonly Write<Op>[] {
+  const { client, clientTime } = request;
+  if (!isBatch(request)) {
+    return [{ origin, acceptTime, client, clientTime, key: request.key, operation: accepted(request.operation) }];
+  }
+  return request.parts
+    .map((part) => {
+      const operation = accepted(part.operation);
+      return { origin, acceptTime, client, clientTime, key: part.key, operation, part: true as const };
+    })
+    .sort((a, b) => compareKeys(a.key, b.key));
+}

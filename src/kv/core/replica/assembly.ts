@@ -1,0 +1,248 @@
+import { Integration } from '../anti-entropy/integration.js';
+import { KeyExchange } from '../anti-entropy/key-exchange.js';
+import { claimOrphans } from '../anti-entropy/orphans.js';
+import { Responder } from '../anti-entropy/responder.js';
+import type { SnapshotPin } from '../anti-entropy/snapshot-pin.js';
+import { CompactionPolicy } from '../compaction/policy.js';
+import { EarlierPeers } from '../editions/earlier-peers.js';
+import { ForkResolver } from '../forks/forks.js';
+import type { WriteRequest } from '../messages/messages.js';
+import { ClaimedState } from '../reads/claimed-state.js';
+import { Reader } from '../reads/reader.js';
+import { RecordRelay } from '../restricted/record-relay.js';
+import { Stranded } from '../restricted/stranded.js';
+import { Undeliverable } from '../restricted/undeliverable.js';
+import { Acceptor } from './acceptor.js';
+import type { ReplicaConfig } from './config.js';
+import { Incarnation } from './incarnation.js';
+import { type LoadedState, loadState } from './loading.js';
+import { PeerClaims } from './peer-claims.js';
+import { PullServer } from './pull-server.js';
+import { Puller } from './puller.js';
+import { Restrictions } from './restrictions.js';
+import { ReplicaStatus } from './status.js';
+import { Upkeep } from './upkeep.js';
+
+/* Opens a replica: creates its components from the lowest layer up, and gives each the others that it uses. */
+
+/** The components that `Replica` calls. */
+export interface Components<Op, Value> extends LoadedState<Op, Value>, Steps<Op, Value> {}
+
+/** The components that read and change that state. */
+interface Steps<Op, Value> {
+  readonly acceptor: Acceptor<Op, Value>;
+  readonly reader: Reader<Op, Value>;
+  readonly puller: Puller<Op, Value>;
+  readonly server: PullServer<Op, Value>;
+  readonly earlier: EarlierPeers<Op, Value>;
+  readonly pin: SnapshotPin;
+  readonly upkeep: Upkeep<Op, Value>;
+  readonly incarnation: Incarnation<Op, Value>;
+  readonly restrictions: Restrictions<Op, Value>;
+  readonly exchange: KeyExchange<Op, Value>;
+  readonly status: ReplicaStatus<Op, Value>;
+}
+
+/** The calls of the components back to their replica. */
+interface Callbacks<Op> {
+  readonly accept: (record: WriteRequest<Op>, now: number) => void;
+  readonly observe: (now: number) => void;
+}
+
+export function assemble<Op, Value>(config: ReplicaConfig<Op, Value>, callbacks: Callbacks<Op>): Components<Op, Value> {
+  const state = loadState(config, (key, write) => steps.reader.changing(key, write));
+  const steps = createSteps(config, state, callbacks);
+  state.log.raiseSeen(config.origin, 0);
+  return { ...state, ...steps };
+}
+
+function createSteps<Op, Value>(
+  config: ReplicaConfig<Op, Value>,
+  state: LoadedState<Op, Value>,
+  { accept, observe }: Callbacks<Op>,
+): Steps<Op, Value> {
+  const { origin: self, terms, storage, trust = null, life = 0, runId = life } = config;
+  const { log, clock, day, drift, members, delivery, retention, gaps, restricted } = state;
+  const { transfers, incoming, comparisons, editions, corrections, skips, store } = state;
+  const save = (): void => store.save();
+  const uptime = (): number => retention.uptime;
+  const keyCount = (): number => storage.keyCount;
+
+  const stranded = new Stranded({
+    unrepaired: (peer) => comparisons.unrepaired(peer),
+    log,
+    members,
+    gaps,
+    restricted,
+    trust,
+    uptime,
+  });
+  const undeliverable = new Undeliverable(
+    { resetPulls: () => transfers.reset(), self, log, members, delivery, trust },
+    stranded,
+  );
+  const relay = new RecordRelay({ self, log, restricted, trust });
+  const forks = new ForkResolver(
+    { isCut: (origin, acceptTime) => corrections.hasCut(origin, acceptTime), self, log, gaps, save },
+    { vectors: () => incoming.ownVectors(), reset: () => incoming.reset() },
+  );
+  const earlier = new EarlierPeers({ self, clock, members, editions, corrections, skips, save });
+  const integration = new Integration({
+    forks,
+    earlier,
+    self,
+    log,
+    clock,
+    drift,
+    members,
+    gaps,
+    retention,
+    restricted,
+    trust,
+    transfers,
+    incoming,
+    comparisons,
+    editions,
+    corrections,
+    save,
+  });
+  const responder = new Responder({
+    heardFrom: (request) => earlier.heardFrom(request),
+    self,
+    log,
+    clock,
+    day,
+    drift,
+    members,
+    gaps,
+    retention,
+    restricted,
+    incoming,
+    comparisons,
+    corrections,
+    skips,
+    keyCount,
+    save,
+  });
+  const { pin } = responder;
+  const orphaned = { self, log, members, gaps, retention, transfers, incoming, save };
+  const policy = new CompactionPolicy({
+    self,
+    log,
+    clock,
+    members,
+    retention,
+    claimOrphans: (stable, overdue) => claimOrphans(orphaned, stable, overdue),
+    isRestricted: () => trust?.own() != null,
+    undeliverable: () => undeliverable.first,
+    hasMemberWithoutTrails: () => editions.isMixed || editions.lacksTrails,
+    save,
+  });
+
+  const acceptor = new Acceptor(
+    { self, log, clock, day, drift, members, delivery, retention, editions, corrections, trust, save },
+    config.hasCopies === false ? null : runId,
+  );
+  const incarnation = new Incarnation({
+    runName: `${life} ${runId}`,
+    forks,
+    acceptor,
+    undeliverable,
+    self,
+    log,
+    clock,
+    drift,
+    members,
+    delivery,
+    retention,
+    transfers,
+    corrections,
+    save,
+  });
+  const status = new ReplicaStatus({
+    self,
+    log,
+    clock,
+    drift,
+    members,
+    delivery,
+    retention,
+    gaps,
+    restricted,
+    transfers,
+    incoming,
+    comparisons,
+    corrections,
+    keyCount,
+  });
+  const restrictions = new Restrictions({
+    stranded,
+    forget: (peer) => integration.forget(peer),
+    isReceiving: () => status.isReceiving,
+    restricted,
+    observe,
+  });
+  const claims = new PeerClaims({ stranded, relay, self, log, delivery, restricted, accept, save });
+  const claimed = new ClaimedState({ self, log, clock, day, members, incoming, corrections, uptime });
+  return {
+    acceptor,
+    reader: new Reader({
+      self,
+      life,
+      log,
+      clock,
+      members,
+      gaps,
+      restricted,
+      incoming,
+      corrections,
+      skips,
+      claimed,
+      pin: (now) => pin.renew(now),
+    }),
+    puller: new Puller({
+      integration,
+      undeliverable,
+      self,
+      terms,
+      life,
+      log,
+      day,
+      members,
+      gaps,
+      forks,
+      transfers,
+      incoming,
+      comparisons,
+      restricted,
+      stranded,
+      relay,
+      incarnation,
+      claims,
+      accept,
+    }),
+    server: new PullServer({
+      responder,
+      restrictions,
+      self,
+      terms,
+      log,
+      members,
+      forks,
+      comparisons,
+      trust,
+      stranded,
+      relay,
+      incarnation,
+      claims,
+      accept,
+    }),
+    earlier,
+    pin,
+    upkeep: new Upkeep({ log, clock, day, drift, incoming, policy, pin, state: store }),
+    incarnation,
+    restrictions,
+    exchange: new KeyExchange({ forks, self, log, clock, drift, corrections, skips, trust, save }),
+    status,
+  };
+}

@@ -1,0 +1,141 @@
+import { replicaIdOf } from '../../../base/ids.js';
+import { TIME_MAX } from '../../../base/limits.js';
+import { Comparisons } from '../anti-entropy/comparison.js';
+import { IncomingSnapshot } from '../anti-entropy/incoming-snapshot.js';
+import { Transfers } from '../anti-entropy/transfers.js';
+import { Retention } from '../compaction/retention.js';
+import { Corrections } from '../editions/corrections.js';
+import { PeerEditions } from '../editions/peer-editions.js';
+import { Skips } from '../editions/skips.js';
+import {
+  INHERITED_RETENTION,
+  inheritedSnapshot,
+  isOfEarliestEditions,
+  storedDay,
+  storedEditions,
+} from '../editions/stored-state.js';
+import { Gaps } from '../log/gaps.js';
+import { WriteLog } from '../log/write-log.js';
+import { Delivery } from '../membership/delivery.js';
+import { Membership } from '../membership/membership.js';
+import type { Attestation } from '../messages/messages.js';
+import type { KeyRules } from '../model/key-rules.js';
+import { CORE_LIMITS } from '../model/limits.js';
+import type { VersionVector } from '../model/version-vector.js';
+import { type AcceptStamp, stampOrder } from '../model/write.js';
+import { RestrictedPeers } from '../restricted/restricted-peers.js';
+import { AcceptClock, acceptTimeSpan } from '../time/clock.js';
+import { DriftLimit } from '../time/drift-limit.js';
+import { TimeOfDay } from '../time/time-of-day.js';
+import type { ReplicaConfig } from './config.js';
+import { StateStore } from './state-store.js';
+
+/** The components that hold the state of a replica. */
+export interface LoadedState<Op, Value> {
+  readonly log: WriteLog<Op, Value>;
+  readonly clock: AcceptClock;
+  readonly day: TimeOfDay;
+  readonly drift: DriftLimit;
+  readonly members: Membership;
+  readonly delivery: Delivery;
+  readonly retention: Retention;
+  readonly gaps: Gaps;
+  readonly restricted: RestrictedPeers<Op>;
+  readonly transfers: Transfers;
+  readonly incoming: IncomingSnapshot<Op, Value>;
+  readonly comparisons: Comparisons<Op, Value>;
+  readonly editions: PeerEditions;
+  readonly corrections: Corrections<Op, Value>;
+  readonly skips: Skips<Op, Value>;
+  readonly store: StateStore<Op, Value>;
+}
+
+/** Restores the state of a replica from its storage. `changing` is called before a key changes. */
+export function loadState<Op, Value>(
+  config: ReplicaConfig<Op, Value>,
+  changing: (key: string, write: AcceptStamp | null) => void,
+): LoadedState<Op, Value> {
+  const { origin: self, terms, storage, trust = null } = config;
+  const kept = storage.loadState();
+  const stored = kept?.compaction;
+  const isInherited = isOfEarliestEditions(kept, storage.highestTime);
+  const save = (): void => store.save();
+
+  const retainedMs = terms.clock === 'hybrid' ? 2 * terms.retryWindowMs : 0;
+  const retention = new Retention(retainedMs, isInherited ? INHERITED_RETENTION : stored?.retention);
+  const uptime = (): number => retention.uptime;
+  const log = new WriteLog(storage, rulesOf(config), {
+    isWhole: terms.history === 'whole',
+    uptime,
+    areMembersCurrent: () => editions.areCurrent,
+    namesOverwritten: (origin) => editions.namesOverwritten(origin),
+    prunes: () => !trust?.own(),
+    mayBeOmitted: (origin) => trust?.isRestricted(replicaIdOf(origin)) === true,
+    beforeChange: (key, write) => {
+      changing(key, write);
+      trust?.changing(key);
+    },
+  });
+  const gaps = new Gaps(stored?.gaps);
+
+  // Appends and merges that two sides compacted separately cannot be merged, so the first compaction awaits all peers.
+  const expected = (): Iterable<string> => (log.baseTime > 0 ? [] : (config.peers ?? []));
+  const onAttested = ({ origin, edition }: Attestation): boolean => editions.note(origin, edition);
+  const members = new Membership({ self, seen: log.seen, kept, expected, onAttested });
+  const editions: PeerEditions = new PeerEditions(self, members, storedEditions(kept, log.seen));
+  const delivery = new Delivery(Math.min(kept?.delivered ?? TIME_MAX, log.seen.get(self)));
+
+  const skips = new Skips(log, stored?.wall?.skip ?? null);
+  const steady = terms.clock === 'hybrid' ? (config.steady ?? null) : null;
+  const isRestricted = (): boolean => trust?.own() != null;
+  const day = new TimeOfDay({ steady, uptime, earliestMs: config.earliestMs ?? 0, isRestricted }, storedDay(stored));
+  const hasUndated = (): boolean => editions.undated.length > 0;
+  const clock = new AcceptClock(
+    { kind: terms.clock, day, steady, skipMs: () => skips.offsetMs, mayDate: () => !hasUndated() },
+    stored?.clocks?.accept,
+  );
+  const drift = new DriftLimit(
+    { clock, day, maxDriftMs: config.maxDriftMs, hasStrictMember: hasUndated, uptime },
+    stored?.clocks?.spentUpTo,
+  );
+  const corrections = new Corrections({ self, log, clock, uptime }, stored?.corrections);
+  const highest = corrections.all.length > 0 ? corrections.highestTime : storage.highestTime;
+  clock.observe(Math.max(highest, log.seen.highestTime(), log.baseTime, kept?.clock ?? 0));
+
+  const restricted = new RestrictedPeers({ trust, self, seen: () => log.seen, members: () => members, uptime });
+  const transfers = new Transfers(kept?.resume ?? null, (peer) => restricted.has(peer), save);
+  const onMerged = (merged: VersionVector): void => corrections.dropRepeated(merged);
+  const incoming = new IncomingSnapshot(
+    { self, log, clock, members, gaps, restricted, transfers, onMerged, save },
+    stored,
+  );
+  if (isInherited) incoming.awaited = inheritedSnapshot(self, kept, log);
+
+  const saved = {
+    log,
+    clock,
+    day,
+    drift,
+    members,
+    delivery,
+    retention,
+    gaps,
+    transfers,
+    incoming,
+    editions,
+    corrections,
+    skips,
+  };
+  const store: StateStore<Op, Value> = new StateStore({ storage, ...saved });
+  return { restricted, comparisons: new Comparisons(log), store, ...saved };
+}
+
+function rulesOf<Op, Value>({ terms, machine, limits }: ReplicaConfig<Op, Value>): KeyRules<Op, Value> {
+  return {
+    machine,
+    order: stampOrder(terms.tieBreak),
+    retryWindow: acceptTimeSpan(terms.clock, terms.retryWindowMs),
+    mayJump: terms.clock === 'hybrid',
+    limits: { ...CORE_LIMITS, ...limits },
+  };
+}

@@ -1,0 +1,150 @@
+import { type Origin, type ReplicaId, replicaIdOf } from '../../../base/ids.js';
+import type { Comparisons } from '../anti-entropy/comparison.js';
+import type { IncomingSnapshot } from '../anti-entropy/incoming-snapshot.js';
+import type { Integration, PullStep } from '../anti-entropy/integration.js';
+import type { Transfers } from '../anti-entropy/transfers.js';
+import type { ForkResolver } from '../forks/forks.js';
+import type { Gaps } from '../log/gaps.js';
+import type { WriteLog } from '../log/write-log.js';
+import type { Membership } from '../membership/membership.js';
+import {
+  type ClusterTerms,
+  type CompareRequest,
+  EDITION,
+  type PullBatch,
+  type PullRequest,
+  type Resume,
+  type WriteRequest,
+} from '../messages/messages.js';
+import { VersionVector } from '../model/version-vector.js';
+import type { RecordRelay } from '../restricted/record-relay.js';
+import type { RestrictedPeers } from '../restricted/restricted-peers.js';
+import type { Stranded } from '../restricted/stranded.js';
+import { askWithin } from '../restricted/trust.js';
+import type { Undeliverable } from '../restricted/undeliverable.js';
+import type { TimeOfDay } from '../time/time-of-day.js';
+import type { Incarnation } from './incarnation.js';
+import type { PeerClaims } from './peer-claims.js';
+
+export interface PullLimits {
+  readonly writesMax: number;
+  readonly bytesMax: number;
+  /** True to ask for a report of what the members attest. */
+  readonly report?: boolean;
+  /** As in `PullRequest`. */
+  readonly reportHops?: number | undefined;
+  /** True to compare the next range of keys with the peer. */
+  readonly compare?: boolean;
+}
+
+interface PullerParts<Op, Value> {
+  readonly self: Origin;
+  readonly terms: ClusterTerms;
+  readonly life: number;
+  readonly log: WriteLog<Op, Value>;
+  readonly day: TimeOfDay;
+  readonly members: Membership;
+  readonly gaps: Gaps;
+  readonly forks: ForkResolver<Op, Value>;
+  readonly transfers: Transfers;
+  readonly incoming: IncomingSnapshot<Op, Value>;
+  readonly comparisons: Comparisons<Op, Value>;
+  readonly integration: Integration<Op, Value>;
+  readonly restricted: RestrictedPeers<Op>;
+  readonly stranded: Stranded<Op, Value>;
+  readonly relay: RecordRelay<Op, Value>;
+  readonly undeliverable: Undeliverable<Op, Value>;
+  readonly incarnation: Incarnation<Op, Value>;
+  readonly claims: PeerClaims<Op, Value>;
+  /** Accepts a signed record as a write of this replica. */
+  readonly accept: (record: WriteRequest<Op>, now: number) => void;
+}
+
+/** Builds this replica's requests, and acts on the outcome of each reply. `Integration` applies the batches. */
+export class Puller<Op, Value> {
+  readonly #parts: PullerParts<Op, Value>;
+
+  constructor(parts: PullerParts<Op, Value>) {
+    this.#parts = parts;
+  }
+
+  nextPull(peer: ReplicaId, limits: PullLimits): PullRequest {
+    const { self, terms, life, log, members, restricted, incoming, forks } = this.#parts;
+    const seen = log.seen.clone();
+    const isAccepted = restricted.isAccepted(peer);
+    // An accepted pull also fetches bases that this replica has compacted without the stranded writes.
+    const hasCompacted = log.baseTime > 0 && !isAccepted;
+    return {
+      terms,
+      from: self,
+      to: peer,
+      seen,
+      resume: this.#resumeOf(peer, seen),
+      store: incoming.cursorFor(peer),
+      // Only a report has the retired origins, which would otherwise count as members here.
+      report: limits.report === true || isAccepted,
+      reportHops: limits.reportHops,
+      clock: members.attested,
+      life,
+      outside: false,
+      compacted: hasCompacted ? Math.min(log.emptyUpTo, log.baseTime) : undefined,
+      compare: this.#comparisonOf(peer, limits.compare === true),
+      // While a staged snapshot is installed, the writes of the reply are discarded.
+      writesMax: incoming.staging.isInstalling ? 1 : limits.writesMax,
+      ...(forks.isUnclear(peer) && { wantsStarts: true }),
+      bytesMax: limits.bytesMax,
+      edition: EDITION,
+    };
+  }
+
+  /** The writes that the peer need not send; null if those are the ones that `seen` covers. */
+  #resumeOf(peer: ReplicaId, seen: VersionVector): Resume | null {
+    const { transfers, restricted, gaps } = this.#parts;
+    const isAccepted = restricted.isAccepted(peer);
+    const held = isAccepted ? restricted.heldBefore(peer, gaps.all) : seen;
+    const resume = transfers.resume(peer, held);
+    const restrictions = restricted.restrictionsOf(peer);
+    if (restrictions === null && !isAccepted) return resume;
+    // From a restricted peer it wants less than `seen` lacks, and in an accepted pull more. Only `resume` can say that.
+    const position = resume ?? { received: held, target: new VersionVector() };
+    return restrictions === null ? position : askWithin(position, restricted.originsOf(peer), restrictions);
+  }
+
+  #comparisonOf(peer: ReplicaId, isDue: boolean): CompareRequest | undefined {
+    const { restricted, stranded, comparisons } = this.#parts;
+    // The keys of stranded writes differ, and no repair would change that.
+    if (restricted.has(peer) || stranded.countByClaims(peer) > 0) return undefined;
+    return isDue || comparisons.isLocating(peer) ? comparisons.request(peer) : undefined;
+  }
+
+  integrate(
+    peer: ReplicaId,
+    request: PullRequest,
+    batch: PullBatch<Op>,
+    now: number,
+    askedAt: number | null,
+  ): PullStep {
+    const { self, day, restricted, relay, incoming, integration, incarnation, claims, undeliverable, accept } =
+      this.#parts;
+    // These records decide how far the peer is trusted for the rest of the batch.
+    for (const record of relay.newOf(batch.restrictions ?? [])) accept(record, now);
+    const isTrusted = restricted.restrictionsOf(peer) === null;
+    if (batch.wall !== undefined && askedAt !== null && replicaIdOf(batch.from) === peer) {
+      day.hear(peer, batch.wall, { askedAt, now, skipMs: batch.skip?.offsetMs ?? 0, votes: isTrusted });
+    }
+    const outcome = integration.take(peer, request, batch, now);
+    if (outcome.kind === 'refused' && outcome.code === 'ERR_FORGED_STAMPS' && isTrusted)
+      incarnation.lostStampsIn(batch, outcome.message);
+    if (outcome.kind !== 'integrated' || outcome.more) return outcome;
+    claims.note(batch.from, batch.seen, now, batch.gaps ?? []);
+    // This replica accepted writes before it learned that it may not. A complete pull from a trusted peer has now shown which
+    // of them never left, and peers stop at the first of those. It withdraws them by leaving its incarnation.
+    if (!isTrusted || incoming.isBehind || undeliverable.first === null) return outcome;
+    return { kind: 'renew', message: `replica ${replicaIdOf(self)} has writes outside its permissions` };
+  }
+
+  interrupted(peer: ReplicaId): void {
+    this.#parts.transfers.interrupt(peer);
+    this.#parts.incoming.interrupted(peer);
+  }
+}

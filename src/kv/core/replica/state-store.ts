@@ -1,0 +1,104 @@
+import type { IncomingSnapshot } from '../anti-entropy/incoming-snapshot.js';
+import type { Transfers } from '../anti-entropy/transfers.js';
+import type { Retention } from '../compaction/retention.js';
+import type { Corrections } from '../editions/corrections.js';
+import type { PeerEditions } from '../editions/peer-editions.js';
+import type { Skips } from '../editions/skips.js';
+import type { Gaps } from '../log/gaps.js';
+import type { WriteLog } from '../log/write-log.js';
+import type { Delivery } from '../membership/delivery.js';
+import type { Membership } from '../membership/membership.js';
+import type { ReplicaState } from '../ports/state.js';
+import type { ReplicaStorage } from '../ports/storage.js';
+import type { AcceptClock } from '../time/clock.js';
+import type { DriftLimit } from '../time/drift-limit.js';
+import type { TimeOfDay } from '../time/time-of-day.js';
+
+/** The most uptime that a restart can lose. */
+const UPTIME_KEPT_MS = 600_000;
+/** The same while writes wait for their retries, so that a program which only runs briefly compacts too. */
+const RETAINING_KEPT_MS = 5_000;
+/** The clocks are stored at least this often. */
+const CLOCKS_KEPT_MS = 6 * 3_600_000;
+
+interface StateStoreParts<Op, Value> {
+  readonly storage: Pick<ReplicaStorage<Op>, 'saveState'>;
+  readonly log: WriteLog<Op, Value>;
+  readonly clock: AcceptClock;
+  readonly day: TimeOfDay;
+  readonly drift: DriftLimit;
+  readonly members: Membership;
+  readonly delivery: Delivery;
+  readonly retention: Retention;
+  readonly gaps: Gaps;
+  readonly transfers: Transfers;
+  readonly incoming: IncomingSnapshot<Op, Value>;
+  readonly editions: PeerEditions;
+  readonly corrections: Corrections<Op, Value>;
+  readonly skips: Skips<Op, Value>;
+}
+
+/** Gathers the metadata of the replica's components, and stores it beside the writes. */
+export class StateStore<Op, Value> {
+  readonly #parts: StateStoreParts<Op, Value>;
+  #storedUptime = 0;
+
+  constructor(parts: StateStoreParts<Op, Value>) {
+    this.#parts = parts;
+  }
+
+  save(): void {
+    this.#storedUptime = this.#parts.retention.uptime;
+    this.#parts.storage.saveState(this.#state);
+  }
+
+  /** Stores the state if a restart would lose too much uptime, even if nothing else has changed. */
+  saveIfDue(): void {
+    if (this.#parts.retention.uptime >= this.#storedUptime + this.#uptimeKeptMs) this.save();
+  }
+
+  get #uptimeKeptMs(): number {
+    const { log, clock, retention } = this.#parts;
+    if (retention.isRetaining) return RETAINING_KEPT_MS;
+    if (log.storage.size > 0 || log.ledger.size > 0) return UPTIME_KEPT_MS;
+    return clock.kind === 'hybrid' ? CLOCKS_KEPT_MS : Number.POSITIVE_INFINITY;
+  }
+
+  get #state(): ReplicaState {
+    const { log, clock, day, drift, members, delivery, retention, gaps, transfers, incoming } = this.#parts;
+    const { editions, corrections, skips } = this.#parts;
+    const { tombstones, expiries, records, forgotten } = log.archive;
+    const { current, undated, isMixed } = editions.state;
+    const { latest } = transfers;
+    return {
+      baseTime: log.baseTime,
+      baseVector: log.baseVector.clone(),
+      formerStamps: log.formerStamps.clone(),
+      retired: members.retired,
+      clock: members.attested,
+      delivered: delivery.upTo,
+      current,
+      resume: latest && { received: latest.received, target: latest.target },
+      store: incoming.cursor,
+      compaction: {
+        retention: retention.state,
+        tombstones,
+        expiries,
+        records,
+        trailBytes: log.trails.bytes,
+        forgotten: forgotten.clone(),
+        pages: incoming.pages,
+        awaited: incoming.awaited,
+        snapshot: incoming.merged,
+        staged: incoming.staging.snapshots,
+        gaps: gaps.all,
+        corrections: corrections.all,
+        lineage: log.timelines.state,
+        wall: { skip: skips.last },
+        clocks: { ...day.state, accept: clock.state, spentUpTo: drift.spentUpTo, undated },
+        isMixed,
+        judged: log.conflicts.judged,
+      },
+    };
+  }
+}

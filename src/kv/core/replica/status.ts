@@ -1,0 +1,187 @@
+import type { Origin, ReplicaId } from '../../../base/ids.js';
+import type { Comparisons } from '../anti-entropy/comparison.js';
+import type { IncomingSnapshot } from '../anti-entropy/incoming-snapshot.js';
+import type { Transfers } from '../anti-entropy/transfers.js';
+import { unclaimedOf } from '../anti-entropy/unclaimed.js';
+import type { Retention } from '../compaction/retention.js';
+import type { Corrections } from '../editions/corrections.js';
+import type { Gaps } from '../log/gaps.js';
+import type { WriteLog } from '../log/write-log.js';
+import type { Delivery } from '../membership/delivery.js';
+import type { Membership } from '../membership/membership.js';
+import type { Conflict } from '../messages/conflict.js';
+import type { Correction, Fork, Gap, Horizon } from '../messages/messages.js';
+import type { SurveyState } from '../messages/survey.js';
+import type { VersionVector } from '../model/version-vector.js';
+import type { Write } from '../model/write.js';
+import type { RestrictedPeers } from '../restricted/restricted-peers.js';
+import type { AcceptClock } from '../time/clock.js';
+import type { DriftLimit } from '../time/drift-limit.js';
+
+interface ReplicaStatusParts<Op, Value> {
+  readonly self: Origin;
+  readonly log: WriteLog<Op, Value>;
+  readonly clock: AcceptClock;
+  readonly drift: DriftLimit;
+  readonly members: Membership;
+  readonly delivery: Delivery;
+  readonly retention: Retention;
+  readonly gaps: Gaps;
+  readonly restricted: RestrictedPeers<Op>;
+  readonly transfers: Transfers;
+  readonly incoming: IncomingSnapshot<Op, Value>;
+  readonly comparisons: Comparisons<Op, Value>;
+  readonly corrections: Corrections<Op, Value>;
+  /** About how many keys the storage has, with those of the archive. */
+  readonly keyCount: () => number;
+}
+
+/** Describes a replica to its driver and to operators. Nothing here changes the replica. */
+export class ReplicaStatus<Op, Value> {
+  readonly #parts: ReplicaStatusParts<Op, Value>;
+
+  constructor(parts: ReplicaStatusParts<Op, Value>) {
+    this.#parts = parts;
+  }
+
+  /** The state from which it answers surveys; null while its claims have gaps. */
+  get standpoint(): SurveyState | null {
+    return this.#parts.incoming.isBehind ? null : this.#parts.members.standpoint;
+  }
+
+  get members(): readonly Origin[] {
+    return this.#parts.members.view();
+  }
+
+  /** The accept time of its own last write; 0 if it has none. */
+  get lastOwn(): number {
+    return this.#parts.log.seen.get(this.#parts.self);
+  }
+
+  /** The accept time up to which its own writes are known to have reached a peer, also before the last start. */
+  get delivered(): number {
+    return this.#parts.delivery.upTo;
+  }
+
+  /** The number of its own writes in the log after an accept time, counted up to `max`. */
+  ownWritesAfter(acceptTime: number, max: number): number {
+    const run = this.#parts.log.storage.run(this.#parts.self, acceptTime, Number.POSITIVE_INFINITY);
+    let count = 0;
+    while (count < max && run.next().done !== true) count += 1;
+    run.return?.();
+    return count;
+  }
+
+  get logSize(): number {
+    return this.#parts.log.storage.size;
+  }
+
+  get counts(): Readonly<Record<'keys' | 'tombstones' | 'conflicts' | 'evicted', number>> {
+    const { tombstones } = this.#parts.log.archive;
+    const { size: conflicts, evicted } = this.#parts.log.ledger;
+    return {
+      keys: this.#parts.keyCount() - tombstones - conflicts - this.#parts.log.archive.records,
+      tombstones,
+      conflicts,
+      evicted,
+    };
+  }
+
+  /** No compacted write has a higher accept time; 0 if there are none. */
+  get base(): number {
+    return this.#parts.log.baseTime;
+  }
+
+  /** Every member is known to hold every write up to this accept time; 0 if unknown. */
+  get stable(): number {
+    return this.#parts.members.stable(this.#parts.clock.latest);
+  }
+
+  get horizon(): Horizon {
+    return this.#parts.retention.horizon;
+  }
+
+  /** True if the trails that are kept for absent members have used up their budget. */
+  get areTrailsFull(): boolean {
+    return this.#parts.log.trails.isSpent;
+  }
+
+  /** The names of the missing merge procedures that operations in the log need. */
+  get lacks(): readonly string[] {
+    return this.#parts.log.lacking.names();
+  }
+
+  /** True if a write of the log is kept only to judge conflicts: its client has overwritten it. */
+  isEvidence(write: Write<Op>): boolean {
+    return this.#parts.log.isEvidence(write);
+  }
+
+  /** The conflicts that are retained outside the log. */
+  get retainedConflicts(): readonly Conflict<Op>[] {
+    return this.#parts.log.ledger.all;
+  }
+
+  /** True while a peer has sent a part of a transfer, and the pull has not ended since. */
+  get isReceiving(): boolean {
+    return this.#parts.incoming.isJoining || this.#parts.transfers.isRunning;
+  }
+
+  /** True if the store may show writes that came in pages, and are not claimed yet. */
+  get isJoining(): boolean {
+    return this.#parts.incoming.awaited !== null;
+  }
+
+  /** True while the replica is catching up. Its claims have gaps, so it meets no session's needs. */
+  get isBehind(): boolean {
+    return this.#parts.incoming.isBehind;
+  }
+
+  /** True while the entries of a staged snapshot are merged, a part with each batch. */
+  get isInstalling(): boolean {
+    return this.#parts.incoming.staging.isInstalling;
+  }
+
+  /** The replica whose snapshot must be completed before this one has caught up; null if it is not behind. */
+  get awaitedSource(): Origin | null {
+    return this.isBehind ? (this.#parts.incoming.awaited?.from ?? null) : null;
+  }
+
+  /** The writes that unfinished transfers have delivered. */
+  get received(): readonly VersionVector[] {
+    return this.#parts.transfers.received;
+  }
+
+  /** See `Status.unclaimed`. */
+  get unclaimed(): VersionVector | null {
+    return unclaimedOf(this.#parts.log, this.#parts.incoming);
+  }
+
+  /** True while the replica locates a difference from the peer, so that the next pull is due immediately. */
+  isComparing(peer: ReplicaId): boolean {
+    return this.#parts.comparisons.isLocating(peer);
+  }
+
+  /** The ranges of keys that were found equal to a peer's, and the keys that were repaired, since the start. */
+  get comparisons(): { readonly equal: number; readonly repaired: number } {
+    return this.#parts.comparisons.counts;
+  }
+
+  /** The claims that may lack writes, because their transfer was never completed. */
+  get gaps(): readonly Gap[] {
+    return this.#parts.gaps.all;
+  }
+
+  /** The branches that were renamed, because their origin's disk went back. */
+  get forks(): readonly Fork[] {
+    return this.#parts.log.timelines.forks;
+  }
+
+  get corrections(): readonly Correction[] {
+    return this.#parts.corrections.all;
+  }
+
+  /** How far the stamps of a peer may be ahead of the time of day, in milliseconds; null if there is no limit. */
+  driftLimitMs(peer: ReplicaId): number | null {
+    return this.#parts.drift.msFor(this.#parts.restricted.restrictionsOf(peer) === null);
+  }
+}

@@ -1,0 +1,258 @@
+import type { ClientId } from '../../../base/ids.js';
+import { salvagedOf } from '../log/gaps.js';
+import type { BatchPart, BatchRequest, ReadRequest, WriteRequest } from '../messages/messages.js';
+import type { Omissions } from '../messages/read.js';
+import { VersionVector } from '../model/version-vector.js';
+import type { AcceptStamp } from '../model/write.js';
+import { acceptTimeSpan } from '../time/clock.js';
+
+export type Guarantee = 'read-your-writes' | 'monotonic-reads' | 'writes-follow-reads' | 'monotonic-writes';
+
+export const GUARANTEES: readonly Guarantee[] = [
+  'read-your-writes',
+  'monotonic-reads',
+  'writes-follow-reads',
+  'monotonic-writes',
+];
+
+export const DEFAULT_GUARANTEES: readonly Guarantee[] = ['read-your-writes', 'monotonic-reads'];
+
+/** The number of keys whose needs are tracked separately. Those of the least recently used keys are merged. */
+const KEYS_MAX = 1_024;
+/** A replica ignores the highest time of a session only if that is at least this far ahead. */
+const IGNORED_MS = 15 * 60_000;
+
+/** The state that a session carries between requests, besides its client id and time. */
+export interface SessionState {
+  readonly guarantees: readonly Guarantee[];
+  /** The highest accept time that the session has read or written. */
+  readonly highest: number;
+  readonly writeNeeds: VersionVector;
+  /** The needs of every key that `keyNeeds` does not name. */
+  readonly otherNeeds: VersionVector;
+  /** Least recently used first. */
+  readonly keyNeeds: readonly (readonly [key: string, needs: VersionVector])[];
+}
+
+/**
+ * Tracks the writes that a replica must hold to serve a client, its needs (Terry et al., PDIS 1994): per key for the
+ * read guarantees, and per session for the write guarantees. With all four guarantees a session is causal across keys.
+ * A write is always stamped after everything that the session has read or written.
+ */
+export class Session<Op> {
+  readonly client: ClientId;
+  readonly #guarantees: ReadonlySet<Guarantee>;
+  /** By key, least recently used first. The vectors are immutable, since a request in flight may hold one. */
+  readonly #needs = new Map<string, VersionVector>();
+  /** The needs of every other key: the union of those of all evicted keys. */
+  #otherNeeds = new VersionVector();
+  /** The needs of writes: the session's reads (writes-follow-reads) and writes (monotonic-writes), as asked for. */
+  readonly #writeNeeds = new VersionVector();
+  #clientTime = 0;
+  #highest = 0;
+  /** The latest expiry that the session has observed. */
+  #expired = 0;
+
+  constructor(client: ClientId, guarantees: readonly Guarantee[] = DEFAULT_GUARANTEES) {
+    this.client = client;
+    this.#guarantees = new Set(guarantees);
+  }
+
+  /** Continues another session's state. `client` must be a new id, since the other session may still use its own. */
+  static resume<Op>(client: ClientId, state: SessionState): Session<Op> {
+    const session = new Session<Op>(client, state.guarantees);
+    session.#highest = state.highest;
+    // The other session observed no later expiry.
+    session.#expired = state.highest;
+    session.#writeNeeds.merge(state.writeNeeds);
+    session.#otherNeeds = state.otherNeeds.clone();
+    for (const [key, needs] of state.keyNeeds) session.#needs.set(key, needs.clone());
+    return session;
+  }
+
+  get state(): SessionState {
+    return {
+      guarantees: GUARANTEES.filter((guarantee) => this.#guarantees.has(guarantee)),
+      highest: this.#highest,
+      writeNeeds: this.#writeNeeds.clone(),
+      otherNeeds: this.#otherNeeds.clone(),
+      keyNeeds: [...this.#needs],
+    };
+  }
+
+  /** Makes the request for a new operation, under a client time of its own. A retry sends the same request again. */
+  write(key: string, operation: Op): WriteRequest<Op> {
+    this.#clientTime += 1;
+    const { client } = this;
+    const request = {
+      client,
+      clientTime: this.#clientTime,
+      key,
+      operation,
+      after: this.#highest,
+      needs: this.#allNeeds(),
+    };
+    return this.#expired === 0 ? request : { ...request, asOf: this.#expired };
+  }
+
+  /** Makes the request for several keys as one write. When it is accepted, call `wrote` for each of them. */
+  batch(parts: readonly BatchPart<Op>[]): BatchRequest<Op> {
+    this.#clientTime += 1;
+    const { client } = this;
+    const request = { client, clientTime: this.#clientTime, parts, after: this.#highest, needs: this.#allNeeds() };
+    return this.#expired === 0 ? request : { ...request, asOf: this.#expired };
+  }
+
+  read(key: string): ReadRequest {
+    return { key, needs: this.#isCausal ? this.#allNeeds() : this.needsOf(key), ...this.reading };
+  }
+
+  /** The fields that each read carries, so that it never returns a value whose expiry the session has observed. */
+  get reading(): { readonly asOf?: number } {
+    return this.#expired > 0 && this.#guarantees.has('monotonic-reads') ? { asOf: this.#expired } : {};
+  }
+
+  /** Records an expiry that a read observed. Later writes follow it. */
+  missed({ expired = 0 }: { readonly expired?: number }): void {
+    this.#expired = Math.max(this.#expired, expired);
+    this.#highest = Math.max(this.#highest, expired);
+  }
+
+  /** Records a read that found the key absent. The session depends on `basis`, the delete, as it would on a put. */
+  absent(key: string, reply: { readonly expired?: number; readonly basis?: VersionVector }): void {
+    this.missed(reply);
+    const { basis } = reply;
+    if (basis === undefined || !this.#follow(basis)) return;
+    const needs = this.needsOf(key);
+    if (needs?.dominates(basis) !== true) this.#track(key, basis.join(needs));
+  }
+
+  /** Records the keys that a reply omits. `isIn` is true for the keys that its request covers. */
+  omitted(reply: Omissions & { readonly expired?: number }, isIn: (key: string) => boolean): void {
+    this.missed(reply);
+    const { absent = [], unnamed } = reply;
+    for (const { key, basis } of absent) this.absent(key, { basis });
+    if (unnamed === undefined || !this.#follow(unnamed)) return;
+    if (!this.#otherNeeds.dominates(unnamed)) this.#otherNeeds = this.#otherNeeds.join(unnamed);
+    for (const [key, needs] of this.#needs) {
+      if (isIn(key) && !needs.dominates(unnamed)) this.#needs.set(key, needs.join(unnamed));
+    }
+  }
+
+  /** Makes later writes follow the basis of an absence. True if the needs of keys must record it too. */
+  #follow(basis: VersionVector): boolean {
+    this.heard(basis.highestTime());
+    if (this.#guarantees.has('writes-follow-reads')) this.#writeNeeds.merge(basis);
+    return this.#guarantees.has('monotonic-reads') && !this.#isCausal;
+  }
+
+  /** Records a replica's clock. Later writes follow it, without further needs. */
+  heard(acceptTime: number): void {
+    this.#highest = Math.max(this.#highest, acceptTime);
+  }
+
+  /**
+   * Records the stamp of an accepted request. If it is far below `after`, the replica knew `after` to come from a clock
+   * that an earlier release corrected. The session forgets that time, or replicas would ignore its `after` from now on.
+   */
+  stamped({ after }: { readonly after: number }, { acceptTime }: AcceptStamp): void {
+    const plausible = acceptTime + acceptTimeSpan('hybrid', IGNORED_MS);
+    if (after <= plausible) return;
+    const vectors = [this.#writeNeeds, this.#otherNeeds, ...this.#needs.values()];
+    this.#highest = Math.max(acceptTime, ...vectors.map((needs) => needs.highestTime(plausible)));
+  }
+
+  /** The needs of all `keys` together; null if there are none. */
+  readMany(keys: readonly string[]): VersionVector | null {
+    if (this.#isCausal) return this.#allNeeds();
+    return mergeAll(keys.map((key) => this.needsOf(key)));
+  }
+
+  /** The needs of every key for which `isIn` is true, whether it was touched or not; null if there are none. */
+  readRange(isIn: (key: string) => boolean): VersionVector | null {
+    if (this.#isCausal) return this.#allNeeds();
+    const touched = [...this.#needs].map(([key, needs]) => (isIn(key) ? needs : null));
+    return mergeAll([this.#otherNeeds, ...touched]);
+  }
+
+  /** The needs of `key`, null if there are none. It is another object whenever they have changed. */
+  needsOf(key: string): VersionVector | null {
+    return this.#needs.get(key) ?? (this.#otherNeeds.size === 0 ? null : this.#otherNeeds);
+  }
+
+  /**
+   * Records an accepted write. A blind write replaces the key's needs, unless another reply has changed them since the
+   * request was built (`before`). Any other write adds to them.
+   */
+  wrote(key: string, stamp: AcceptStamp, blind: boolean, before = this.needsOf(key)): void {
+    this.#highest = Math.max(this.#highest, stamp.acceptTime);
+    if (this.#guarantees.has('monotonic-writes')) this.#writeNeeds.raise(stamp.origin, stamp.acceptTime);
+    if (this.#guarantees.has('read-your-writes')) this.#need(key, stamp, blind && before === this.needsOf(key));
+  }
+
+  /** Records that the write to `key` reads `others`, whose needs reads of `key` then inherit. */
+  restsOn(key: string, others: readonly string[]): void {
+    if (!this.#guarantees.has('read-your-writes')) return;
+    for (const other of others) {
+      for (const [origin, acceptTime] of this.needsOf(other)?.entries() ?? []) {
+        this.#need(key, { origin, acceptTime }, false);
+      }
+    }
+  }
+
+  /** Records a successful read of the value at `stamp`, which depends on `basis`. `before` is as in `wrote`. */
+  found(key: string, stamp: AcceptStamp, before = this.needsOf(key), basis?: VersionVector): void {
+    // The write is in a gap. Its own stamp would also stand for the writes that may be missing there.
+    if (basis?.includes(stamp) === false && basis.covers(salvagedOf(stamp.origin), stamp.acceptTime))
+      this.heard(stamp.acceptTime);
+    else this.#saw(key, stamp, basis === undefined && before === this.needsOf(key));
+    if (basis === undefined) return;
+    for (const [origin, acceptTime] of basis.entries()) this.#saw(key, { origin, acceptTime }, false);
+  }
+
+  #saw(key: string, stamp: AcceptStamp, replaces: boolean): void {
+    const { origin, acceptTime } = stamp;
+    this.#highest = Math.max(this.#highest, acceptTime);
+    if (this.#guarantees.has('writes-follow-reads')) this.#writeNeeds.raise(origin, acceptTime);
+    if (this.#guarantees.has('monotonic-reads')) this.#need(key, stamp, replaces);
+  }
+
+  get #isCausal(): boolean {
+    return this.#guarantees.size === GUARANTEES.length;
+  }
+
+  #allNeeds(): VersionVector | null {
+    return this.#writeNeeds.size === 0 ? null : this.#writeNeeds.clone();
+  }
+
+  #need(key: string, stamp: AcceptStamp, replace: boolean): void {
+    // The reads of a causal session need what its writes need.
+    if (this.#isCausal) return;
+    const needs = replace ? new VersionVector() : (this.needsOf(key)?.clone() ?? new VersionVector());
+    needs.raise(stamp.origin, stamp.acceptTime);
+    this.#track(key, needs);
+  }
+
+  #track(key: string, needs: VersionVector): void {
+    this.#needs.delete(key);
+    this.#needs.set(key, needs);
+    if (this.#needs.size > KEYS_MAX) this.#evict(KEYS_MAX / 2);
+  }
+
+  /** Merges the needs of the least recently used keys, until `left` keys are tracked separately. */
+  #evict(left: number): void {
+    const mergeAll = this.#otherNeeds.clone();
+    for (const [key, needs] of this.#needs) {
+      if (this.#needs.size <= left) break;
+      mergeAll.merge(needs);
+      this.#needs.delete(key);
+    }
+    this.#otherNeeds = mergeAll;
+  }
+}
+
+function mergeAll(all: readonly (VersionVector | null)[]): VersionVector | null {
+  const merged = new VersionVector();
+  for (const needs of all) if (needs !== null) merged.merge(needs);
+  return merged.size === 0 ? null : merged;
+}

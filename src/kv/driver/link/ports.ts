@@ -1,0 +1,62 @@
+import { BaristaError } from '../../../base/errors.js';
+import type { ReplicaId } from '../../../base/ids.js';
+import { type Done, fail } from '../../../base/outcome.js';
+import type { PullStep } from '../../core/anti-entropy/integration.js';
+import type { PullBatch, PullRequest, UpdateNotice } from '../../core/messages/messages.js';
+import type { VersionVector } from '../../core/model/version-vector.js';
+import type { ImportConnection } from '../../core/ports/connections.js';
+
+/** The calls of a link to the replica that it belongs to. */
+export interface LinkSteps<Op> {
+  /** Answers once the claims of the request are durable. */
+  nextPull(peer: ReplicaId, options: PullOptions, done: Done<PullRequest>): void;
+  /** The approximate size of the batch, counted as for `PullRequest.bytesMax`. */
+  bytesOf(batch: PullBatch<Op>): number;
+  /** Reports that `ahead` was requested before the reply to `request` was applied. */
+  pipelined(ahead: PullRequest, request: PullRequest): void;
+  /** Answers once the next step may begin. `askedAt` is as in `Replica.integrate`. */
+  integrate(
+    peer: ReplicaId,
+    request: PullRequest,
+    batch: PullBatch<Op>,
+    done: Done<PullStep>,
+    askedAt: number | null,
+  ): void;
+  interrupted(peer: ReplicaId): void;
+  /** Pushes everything that the replica holds to the peer. */
+  push(connection: ImportConnection<Op>, done: Done<void>): void;
+  /** Reports that the reply to `request` ends this incarnation. */
+  renew(peer: ReplicaId, request: PullRequest): void;
+  /** Reports that a peer refused `request`, because this replica runs on copied or rolled-back data. */
+  copied(request: PullRequest, error: BaristaError): void;
+  /** Reports that a pull has ended, and that its callers were answered. */
+  pullEnded(): void;
+  /** The next notice, or null. The peer knows of `known`, and believes that this replica notifies `named`. */
+  nextNews(peer: ReplicaId, known: VersionVector, named: readonly ReplicaId[], done: Done<UpdateNotice | null>): void;
+  /** A notice without content. */
+  emptyNews(peer: ReplicaId): UpdateNotice;
+  /** True if the next pull from `peer` asks for a stability report. */
+  needsReport(peer: ReplicaId): boolean;
+  /** True if the peer was retired, and has not returned. */
+  isRetired(peer: ReplicaId): boolean;
+  /** Reports that a peer could not be notified. */
+  newsFailed(peer: ReplicaId): void;
+}
+
+export interface PullOptions {
+  readonly bytesMax: number;
+  /** False in the middle of a transfer, and if the pull is expected to fail: a later pull asks for the report. */
+  readonly mayReport: boolean;
+}
+
+const unlinked = (_request: unknown, _timeoutMs: number, done: Done<never>): void =>
+  done(fail(new BaristaError('ERR_NOT_LINKED', 'there is no link')));
+
+/** The connection of a link that never starts a pull. */
+export const NO_CONNECTION = {
+  pull: unlinked,
+  news: unlinked,
+  beginImport: unlinked,
+  importBatch: unlinked,
+  close: () => undefined,
+};

@@ -1,0 +1,190 @@
+import { BaristaError } from '../../../base/errors.js';
+import type { ReplicaId } from '../../../base/ids.js';
+import { type Done, fail, type Outcome, succeed } from '../../../base/outcome.js';
+import { isUnreachable } from '../../../base/retry/failures.js';
+import type { PullStep } from '../../core/anti-entropy/integration.js';
+import { pullAhead, substitutesFor } from '../../core/anti-entropy/pull-ahead.js';
+import type { PullBatch, PullRequest } from '../../core/messages/messages.js';
+import { VersionVector } from '../../core/model/version-vector.js';
+import type { PeerConnection } from '../../core/ports/connections.js';
+import type { DriverContext } from '../context.js';
+import { Deferred } from '../loop/deferred.js';
+import type { Pace } from '../loop/pace.js';
+import type { Contact, Route } from './contact.js';
+import type { LinkSteps } from './ports.js';
+
+interface Answer<Op> {
+  readonly outcome: Outcome<PullBatch<Op>>;
+  readonly askedAt: number;
+  readonly at: number;
+}
+
+interface PipelinedRequest<Op> {
+  readonly request: PullRequest;
+  readonly answer: Deferred<Answer<Op>>;
+  /** The number of the batch that the answer must follow, if it was requested before that batch arrived; else null. */
+  readonly follows: number | null;
+}
+
+/** The calls of a pull to the queue that runs it. */
+interface PullHooks {
+  /** Called for each batch that the replica has judged. It is not usable if it was refused or deferred. */
+  readonly judged: (isUsable: boolean) => void;
+  readonly failed: (error: BaristaError) => void;
+  readonly ended: (outcome: Outcome<void>) => void;
+  /** Called when the peer answers on the link's own connection, even after this pull has ended. */
+  readonly answered: () => void;
+}
+
+interface PullParts<Op> {
+  readonly peer: ReplicaId;
+  readonly steps: LinkSteps<Op>;
+  readonly context: DriverContext;
+  readonly contact: Contact;
+  readonly pace: Pace;
+  readonly hooks: PullHooks;
+}
+
+/** One pull: batch after batch until nothing is left. It requests the next batches while the last one is applied. */
+export class Pull<Op> {
+  readonly #parts: PullParts<Op>;
+  readonly #source: PeerConnection<Op>;
+  readonly route: Route;
+  readonly begunAt: number;
+  /** The number of writes and snapshot entries received. */
+  received = 0;
+  /** The estimated total; null if the pull has only one batch. */
+  total: number | null = null;
+  /** Once set, replies are ignored. */
+  isOver = false;
+  /** The replies to pipelined requests, after the next reply. */
+  #following: Deferred<Answer<Op>>[] = [];
+
+  constructor(parts: PullParts<Op>, source: PeerConnection<Op>, route: Route) {
+    this.#parts = parts;
+    this.#source = source;
+    this.route = route;
+    this.begunAt = parts.context.clock.now();
+  }
+
+  /** Starts the next step. The reply to `ahead` is discarded if the replica now needs something else. */
+  step(ahead: PipelinedRequest<Op> | null = null): void {
+    const { peer, steps, context, contact, pace, hooks } = this.#parts;
+    // A bundle is read as fast as the disk allows.
+    const bytesMax = this.route === 'bundle' ? context.settings.batchBytesMax : pace.bytes;
+    const mayReport = ahead === null && (this.route !== 'own' || contact.oneWay !== 'in');
+    steps.nextPull(peer, { bytesMax, mayReport }, (next) => {
+      if (this.isOver) return;
+      if (!next.ok) return hooks.failed(next.error);
+      if (ahead === null || !substitutesFor(ahead.request, next.value)) return this.#request(next.value);
+      ahead.answer.take((answer) => {
+        if (this.isOver) return;
+        if (isUseful(ahead, answer.outcome)) this.#take(ahead.request, answer);
+        else this.#request(next.value);
+      });
+    });
+  }
+
+  #request(request: PullRequest): void {
+    this.#following = [];
+    this.#call(request).take((answer) => {
+      if (!this.isOver) this.#take(request, answer);
+    });
+  }
+
+  #call(request: PullRequest): Deferred<Answer<Op>> {
+    const { context, hooks } = this.#parts;
+    const answer = new Deferred<Answer<Op>>();
+    const askedAt = context.clock.now();
+    this.#source.pull(request, context.settings.pullTimeoutMs, (outcome) => {
+      if (this.route === 'own' && isAnswered(outcome)) hooks.answered();
+      answer.give({ outcome, askedAt, at: context.clock.now() });
+    });
+    return answer;
+  }
+
+  #take(request: PullRequest, answer: Answer<Op>): void {
+    const { peer, steps, context, pace, hooks } = this.#parts;
+    const { outcome } = answer;
+    if (!outcome.ok) {
+      if (outcome.error.code === 'ERR_RETIRED') steps.renew(peer, request);
+      if (outcome.error.code === 'ERR_COPIED') steps.copied(request, outcome.error);
+      return hooks.failed(outcome.error);
+    }
+    const batch = outcome.value;
+    if (batch.more && this.route !== 'bundle') {
+      const isFollowed = batch.number !== undefined;
+      pace.arrived({ ...answer, bytes: steps.bytesOf(batch), origins: batch.seen.size, isFollowed });
+    }
+    const ahead = this.#pipeline(request, batch);
+    if (ahead === null) return this.#integrate(request, batch, answer.askedAt, null);
+    // The new request is sent before this thread is busy with the batch.
+    context.timers.soon(() => {
+      if (!this.isOver) this.#integrate(request, batch, answer.askedAt, ahead);
+    });
+  }
+
+  #integrate(request: PullRequest, batch: PullBatch<Op>, askedAt: number, ahead: PipelinedRequest<Op> | null): void {
+    const { peer, steps, contact, hooks } = this.#parts;
+    const integrated: Done<PullStep> = (outcome) => {
+      if (this.isOver) return;
+      if (!outcome.ok) return hooks.failed(outcome.error);
+      const step = outcome.value;
+      hooks.judged(step.kind === 'integrated');
+      if (step.kind === 'refused') return hooks.failed(BaristaError.of(step.code, step.message));
+      if (step.kind === 'deferred') return hooks.ended(fail(contact.deferred(step)));
+      if (step.kind === 'renew') {
+        steps.renew(peer, request);
+        return hooks.failed(new BaristaError('ERR_BEHIND', step.message));
+      }
+      this.received += sizeOf(batch);
+      if (batch.left !== null) this.total = this.received + batch.left;
+      contact.batchApplied(this.route);
+      if (step.more) return this.step(ahead);
+      contact.pullCompleted(this.route);
+      hooks.ended(succeed(undefined));
+    };
+    steps.integrate(peer, request, batch, integrated, this.route === 'bundle' ? null : askedAt);
+  }
+
+  /** Pipelines the next request, and further ones if the peer can derive them, while this batch is applied. */
+  #pipeline(request: PullRequest, batch: PullBatch<Op>): PipelinedRequest<Op> | null {
+    const { steps, pace } = this.#parts;
+    // A bundle is read part by part, and a peer pushes one batch for each request, so nothing is requested ahead.
+    const following = this.route === 'own' ? pullAhead(request, batch) : null;
+    if (following === null) return null;
+    const next = { ...following, bytesMax: pace.bytes };
+    steps.pipelined(next, request);
+    const asked = this.#following.shift();
+    const { number = null } = batch;
+    const ahead = { request: next, answer: asked ?? this.#call(next), follows: asked === undefined ? null : number };
+    if (number !== null) this.#fillPipeline(next, batch);
+    return ahead;
+  }
+
+  #fillPipeline(request: PullRequest, batch: PullBatch<Op>): void {
+    const left = batch.left ?? (this.total ?? 0) - this.received - sizeOf(batch);
+    // One batch was requested already.
+    const wanted = Math.min(this.#parts.pace.ahead, left / Math.max(sizeOf(batch), 1)) - 1;
+    while (this.#following.length < wanted) {
+      const nothing = { seen: new VersionVector(), resume: null, store: null };
+      this.#following.push(this.#call({ ...request, ...nothing, ahead: true }));
+    }
+  }
+}
+
+/** True if the peer itself answered. */
+function isAnswered(outcome: Outcome<unknown>): boolean {
+  return outcome.ok || !(isUnreachable(outcome.error.code) || outcome.error.code === 'ERR_CLOSED');
+}
+
+/** False if a pipelined reply does not follow the last batch, or the peer refused its request. */
+function isUseful<Op>({ follows }: PipelinedRequest<Op>, outcome: Outcome<PullBatch<Op>>): boolean {
+  if (follows === null) return true;
+  return outcome.ok ? outcome.value.follows === follows : isUnreachable(outcome.error.code);
+}
+
+/** The number of writes or snapshot entries. */
+function sizeOf<Op>({ store, writes }: PullBatch<Op>): number {
+  return store?.entries.length ?? writes.length;
+}

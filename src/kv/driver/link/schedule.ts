@@ -1,0 +1,170 @@
+import type { ReplicaId } from '../../../base/ids.js';
+import { LongPoll } from '../../../base/long-poll.js';
+import type { Cancel } from '../../../base/time.js';
+import type { PeerConnection } from '../../core/ports/connections.js';
+import { STEP_MS } from '../../core/time/time-of-day.js';
+import type { DriverContext } from '../context.js';
+import { type Contact, IDLE_PULL_MS_MAX } from './contact.js';
+import type { LinkSteps } from './ports.js';
+import type { Pulls } from './pulls.js';
+import type { Pusher } from './pusher.js';
+
+/** While stability reports are needed, the interval between pulls is at most this fraction of the idle time. */
+const REPORT_FRACTION = 1 / 5;
+/** How long after its budget the answer to a heartbeat may arrive, in milliseconds. */
+const HEARTBEAT_GRACE_MS = 10_000;
+const HELD_MS_MIN = 100;
+/** The pause after a pull that found nothing, as a multiple of its duration, and the longest pause in milliseconds. */
+const IDLE_FACTOR = 20;
+const IDLE_MS_MAX = 8_000;
+/** The interval between attempts to reach a peer that pushes its writes. */
+const UNREACHABLE_MS = 20_000;
+/** The longest interval between attempts to reach a peer that does not respond, or that rejects the link. */
+export const BACKOFF_MS_MAX = 30_000;
+/** The shortest interval between such attempts on behalf of waiting callers, in milliseconds. */
+const WAITED_FOR_MS = 1_000;
+
+interface ScheduleParts<Op> {
+  readonly peer: ReplicaId;
+  readonly connection: Pick<PeerConnection<Op>, 'news'>;
+  readonly steps: Pick<LinkSteps<Op>, 'emptyNews' | 'needsReport' | 'isRetired'>;
+  readonly context: DriverContext;
+  readonly contact: Contact;
+  readonly pulls: Pulls<Op>;
+  readonly pusher: Pusher;
+}
+
+/** Decides when a link pulls of its own accord: periodically, when its heartbeat is answered, and after a backoff. */
+export class Schedule<Op> {
+  readonly #parts: ScheduleParts<Op>;
+  readonly #heartbeat: LongPoll;
+  /** The time since the last change or failure, and since the last periodic pull. Both are sums of timer delays. */
+  #idleMs = 0;
+  #sinceSyncMs = 0;
+  /** How long the peer has been unreachable or has rejected the link, since it last called. A sum of timer delays. */
+  #failingMs = 0;
+  /** The pause that the last pull has earned by finding nothing. */
+  #pauseMs = 0;
+  #cancelTimer: Cancel | null = null;
+  #isStopped = false;
+
+  constructor(parts: ScheduleParts<Op>) {
+    const { peer, connection, steps, context } = parts;
+    this.#parts = parts;
+    this.#heartbeat = new LongPoll(
+      context.clock,
+      (budgetMs, done) => connection.news({ ...steps.emptyNews(peer), budgetMs }, budgetMs + HEARTBEAT_GRACE_MS, done),
+      (tookMs) => this.#heartbeatAnswered(tookMs),
+    );
+  }
+
+  start(): void {
+    const { settings, timers } = this.#parts.context;
+    const periodMs = settings.antiEntropyMs;
+    if (periodMs === null) return;
+    if (settings.updateNotices) this.#tick(periodMs);
+    else this.#cancelTimer = timers.after(periodMs, () => this.#tick(periodMs));
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#cancelTimer?.();
+  }
+
+  /** Returns to the shortest interval, because something has changed. */
+  changed(): void {
+    this.#idleMs = 0;
+  }
+
+  /** Makes both sides pull, because something changed that notices do not announce. */
+  wake(): void {
+    this.changed();
+    this.#parts.contact.heartbeat.signal();
+  }
+
+  /** Ends the backoff. The peer is back, so its link may work again too. */
+  peerCalled(): void {
+    this.#failingMs = 0;
+  }
+
+  /** True if a pull on behalf of a waiting caller is worth starting. Many callers must not defeat the backoff. */
+  get mayAsk(): boolean {
+    const { peer, steps, contact, pulls } = this.#parts;
+    if (pulls.isRunning) return false;
+    if (!contact.isFailing) return true;
+    // The wall clock may have been set back, so the difference may be negative.
+    return Math.abs(this.#now - pulls.last.begunAt) >= WAITED_FOR_MS && !steps.isRetired(peer);
+  }
+
+  /** Pulls without waiting for the backoff to end, because an operator or the link keeper expects the peer to be back. */
+  retry(): void {
+    const { contact, context } = this.#parts;
+    if (contact.isFailing && context.settings.antiEntropyMs !== null) this.#sync(() => this.#startHeartbeat());
+  }
+
+  /**
+   * Runs once a period. With heartbeats, the interval between pulls grows with the time since the last change. While
+   * the link fails, the interval is a third of the time since the first failure, so a short outage ends with a short delay.
+   */
+  #tick(periodMs: number): void {
+    const { peer, steps, context, contact } = this.#parts;
+    if (context.settings.heartbeatMs === null || contact.lastError !== null) this.#idleMs = 0;
+    const intervalMs = this.#idleMs * (steps.needsReport(peer) ? REPORT_FRACTION : 1 / 2);
+    const backoffMs = Math.min(this.#failingMs / 3, BACKOFF_MS_MAX);
+    const isDue = this.#sinceSyncMs >= Math.max(Math.min(intervalMs, IDLE_PULL_MS_MAX), backoffMs);
+    if (isDue) this.#sync(() => this.#awaitTick(periodMs));
+    else this.#awaitTick(periodMs);
+  }
+
+  #awaitTick(periodMs: number): void {
+    const { context, contact } = this.#parts;
+    if (this.#isStopped) return;
+    this.#startHeartbeat();
+    // On a slow link, pulls that find nothing take a small part of the time.
+    const delayMs = Math.max(contact.oneWay === 'in' ? UNREACHABLE_MS : this.#pauseMs, periodMs);
+    const dueAt = this.#now + delayMs;
+    this.#cancelTimer = context.timers.after(delayMs, () => {
+      this.#idleMs += delayMs;
+      // After a step of this machine's clock, both sides need a new reading of the other's.
+      if (Math.abs(this.#now - dueAt) > STEP_MS) this.wake();
+      this.#sinceSyncMs += delayMs;
+      this.#failingMs = contact.isFailing ? this.#failingMs + delayMs : 0;
+      this.#tick(periodMs);
+    });
+  }
+
+  /** Pulls, and then pushes if the peer cannot pull. */
+  #sync(done: () => void): void {
+    const { context, pulls, pusher } = this.#parts;
+    if (this.#isStopped) return;
+    this.#sinceSyncMs = 0;
+    pulls.pull((outcome) => {
+      const { begunAt, received } = pulls.last;
+      const mayPause = outcome.ok && received === 0 && context.settings.updateNotices;
+      this.#pauseMs = mayPause ? Math.min(IDLE_FACTOR * (this.#now - begunAt), IDLE_MS_MAX) : 0;
+      if (outcome.ok) pusher.pushIfDue();
+      done();
+    });
+  }
+
+  /** A one-way link has one heartbeat instead of two, and so can afford twice the rate to keep a NAT mapping open. */
+  #startHeartbeat(): void {
+    const { context, contact } = this.#parts;
+    const { heartbeatMs } = context.settings;
+    if (heartbeatMs === null || this.#isStopped || !contact.works) return;
+    this.#heartbeat.start(() => (contact.pushes ? heartbeatMs / 2 : heartbeatMs));
+  }
+
+  #heartbeatAnswered(tookMs: number): void {
+    this.#sync(() => {
+      const { begunAt, received } = this.#parts.pulls.last;
+      // A peer that holds no heartbeats answers within a round trip. Its next one waits for the next period.
+      const wasHeld = tookMs > HELD_MS_MIN + 2 * (this.#now - begunAt);
+      if (wasHeld || received > 0) this.#startHeartbeat();
+    });
+  }
+
+  get #now(): number {
+    return this.#parts.context.clock.now();
+  }
+}

@@ -1,0 +1,39 @@
+import { pullAhead } from '../../core/anti-entropy/pull-ahead.js';
+import type { PullBatch, PullRequest } from '../../core/messages/messages.js';
+
+/** A request, and the number of the batch that it follows. */
+interface Following {
+  readonly request: PullRequest;
+  readonly number: number;
+}
+
+/** Numbers the batches that are sent to one peer, so that it can ask for the next before the last has arrived. */
+export class ServedBatches<Op> {
+  /** The request that follows from the last batch sent to the peer; null if none does. */
+  #served: Following | null = null;
+  #lastNumber: number;
+
+  /** `lastNumber` must be above the numbers of an earlier process. */
+  constructor(lastNumber: number) {
+    this.#lastNumber = lastNumber;
+  }
+
+  /** Expands the peer's `{ ahead: true }` to a full request, with the number of the preceding batch; else null. */
+  following(request: PullRequest): Following | null {
+    const { from, life, clock, writesMax, bytesMax } = request;
+    const next = this.#served;
+    if (next?.request.from !== from || next.request.life !== life) return null;
+    return { request: { ...next.request, clock, writesMax, bytesMax }, number: next.number };
+  }
+
+  /** Numbers a batch for the peer if both sides can derive the next request from it. */
+  numbered(batch: PullBatch<Op>, request: PullRequest, follows: number | null): PullBatch<Op> {
+    const next = pullAhead(request, batch);
+    this.#served = null;
+    const named = follows === null ? batch : { ...batch, follows };
+    if (next === null) return named;
+    this.#lastNumber += 1;
+    this.#served = { request: next, number: this.#lastNumber };
+    return { ...named, number: this.#lastNumber };
+  }
+}

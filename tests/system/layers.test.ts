@@ -130,6 +130,31 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   ],
 };
 
+/** The layers of the store's core, from the lowest up. A file belongs to the layer with the longest matching path. */
+const CORE_LAYERS = [
+  'model/',
+  'time/',
+  'messages/',
+  'ports/',
+  'editions/resubmitted.ts',
+  'keys/',
+  'bases/',
+  'conflicts/',
+  'log/',
+  'membership/',
+  'restricted/',
+  'forks/',
+  'compaction/',
+  'editions/',
+  'anti-entropy/',
+  'reads/',
+  'sessions/',
+  'replica/',
+].map((layer) => `src/kv/core/${layer}`);
+
+/** The rules that hold for the writes of every edition. */
+const CENTRAL_RULES = /^src\/kv\/core\/(?:time|keys|bases|conflicts|log|membership|restricted|forks|compaction)\//;
+
 /** Code that takes time, randomness and I/O as inputs, so that a seed replays a cluster. */
 const DETERMINISTIC =
   /^src\/(?:base|disk|kv|device\/(?:attachments\/core|core|protocol|service)|group\/(?:raft|machine|host|postgres\/failover)|lab)\//;
@@ -179,6 +204,11 @@ function moduleOf(path) {
     .sort((a, b) => b.length - a.length)[0];
 }
 
+function layerOf(path) {
+  const [layer] = CORE_LAYERS.filter((it) => path.startsWith(it)).sort((a, b) => b.length - a.length);
+  return CORE_LAYERS.indexOf(layer);
+}
+
 function withoutComments(text) {
   return text.replaceAll(/\/\*[\s\S]*?\*\/|\/\/.*$/gm, '');
 }
@@ -210,6 +240,31 @@ describe('the source tree', () => {
         .map((target) => `${path} imports ${target}`);
     });
     expect(wrong).toEqual([]);
+  });
+
+  test("a folder of the store's core imports only from lower layers", () => {
+    const core = sources.filter(({ path }) => path.startsWith('src/kv/core/'));
+    expect(core.filter(({ path }) => layerOf(path) < 0).map(({ path }) => path)).toEqual([]);
+    const wrong = core.flatMap(({ path, imports }) =>
+      imports.filter((target) => layerOf(target) > layerOf(path)).map((target) => `${path} imports ${target}`),
+    );
+    expect(wrong).toEqual([]);
+  });
+
+  test('the central rules do not mention earlier editions', () => {
+    // The codec stores the flag of a resubmitted write, and an attestation names the present edition.
+    const rules = sources.filter(({ path }) => CENTRAL_RULES.test(path) && !path.endsWith('write-codec.ts'));
+    const mentions = ({ text }) =>
+      /edition|resubmit|earlier (?:release|version)/i.test(text.replaceAll(/^import [^;]*;|edition: EDITION/gm, ''));
+    expect(rules.length).toBeGreaterThan(40);
+    expect(rules.filter(mentions).map(({ path }) => path)).toEqual([]);
+  });
+
+  test('the store, the devices and the hub assign one variable at a time', () => {
+    const parallel = /(?:^\s*|\b(?:const|let) |\) )\[[^\]\n]*,[^\]\n]*\] = \[[^\n]*\];$/m;
+    const checked = sources.filter(({ path }) => /^src\/(?:kv|device|hub)\//.test(path));
+    const isParallel = (line) => parallel.test(line) && !line.includes('[...');
+    expect(checked.flatMap(({ text }) => text.split('\n').filter(isParallel))).toEqual([]);
   });
 
   test('no file is part of an import cycle, even through types', () => {

@@ -70,8 +70,8 @@ export class Notices {
     };
     add('copied', copiedNotice(core));
     const isHybrid = core.terms.clock === 'hybrid';
-    for (const [topic, text] of isHybrid ? clockNotices(core.id, core.clocks(this.#parts.clock.now())) : [])
-      add(topic, text);
+    const ofClocks = isHybrid ? clockNotices(core.id, core.clocks(this.#parts.clock.now())) : [];
+    for (const [topic, text] of ofClocks) add(topic, text);
     for (const link of this.#parts.links.values()) add(`drift of ${link.peer}`, driftNotice(core, link));
     for (const link of awaitedLinks(core, this.#parts.links.values())) {
       for (const [topic, text] of restrictionNotices(core, link, this.#parts.clock.now())) add(topic, text);

@@ -48,7 +48,7 @@ test('data of an earlier edition has no horizon, and a new member inherits that'
   expect(added.replica.status.horizon.ms).toBe(30 * DAY);
   sites.exchange(old, added);
   expect([old.replica.status.horizon.ms, added.replica.status.horizon.ms]).toEqual([null, null]);
-  expect(openOver(added.storage, 'added').horizon.ms).toBeNull();
+  expect(openOver(added.storage, 'added').status.horizon.ms).toBeNull();
 });
 
 test('the horizon counts uptime, over restarts, and not the time for which a replica was off', () => {

@@ -20,10 +20,7 @@ function restricted(links?) {
   return all;
 }
 
-const strandedOf = (depot, till) => [
-  depot.restrictions.blockedWith(till).strandedThere,
-  till.restrictions.blockedWith(depot).strandedHere,
-];
+const strandedOf = (depot, till) => [depot.blockedWith(till).strandedThere, till.blockedWith(depot).strandedHere];
 
 describe.each([
   ['in its log', (shop) => shop.sync()],
@@ -217,10 +214,7 @@ describe('a replica behind a restricted one', () => {
     shop.settle();
     const got = [kiosk.get(recordKey('bob', 'x')), depot.get(recordKey('ann', 'x')), kiosk.get(recordKey('eve', 'x'))];
     expect([got, kiosk.get('price')]).toEqual([['signed', 'signed', null], null]);
-    expect([kiosk.restrictions.blockedWith(till).cutOff, depot.restrictions.blockedWith(till).cutOff]).toEqual([
-      ['depot'],
-      ['kiosk'],
-    ]);
+    expect([kiosk.blockedWith(till).cutOff, depot.blockedWith(till).cutOff]).toEqual([['depot'], ['kiosk']]);
     const { lastOwn } = till.replica.status;
     shop.settle();
     expect([till.replica.status.lastOwn, till.replica.status.counts.conflicts]).toEqual([lastOwn, 0]);
@@ -230,6 +224,6 @@ describe('a replica behind a restricted one', () => {
     const { shop, depot, till, kiosk } = restricted(['depot till', 'till kiosk', 'depot kiosk']);
     depot.write({ price: put('3') });
     shop.settle();
-    expect([kiosk.get('price'), kiosk.restrictions.blockedWith(till).cutOff]).toEqual(['3', []]);
+    expect([kiosk.get('price'), kiosk.blockedWith(till).cutOff]).toEqual(['3', []]);
   });
 });

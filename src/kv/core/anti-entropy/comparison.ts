@@ -7,7 +7,8 @@ import type { CompareRequest, Comparison, SnapshotPage } from '../messages/messa
 import type { VersionVector } from '../model/version-vector.js';
 import type { Write } from '../model/write.js';
 import type { KeyEntry } from '../ports/storage.js';
-import { buildPage, isWithin, joinPage } from './snapshot-transfer.js';
+import { joinPage } from './snapshot-merge.js';
+import { buildPage, isWithin } from './snapshot-transfer.js';
 
 /** The approximate size of a range's values, and the limit for the log writes in a repair. */
 const RANGE_BYTES_MAX = 2 * 1024 * 1024;
@@ -179,6 +180,8 @@ export class Comparisons<Op, Value> {
   /** The digest of the values after `after`; null if one of them depends on a write that `held` does not cover. */
   #digest(after: string | null, end: string | null, keysMax: number, asOf: number, held: VersionVector): Range {
     const log = this.#log;
+    // The responder chooses the range. The requester must cover all of it, although its values may be larger.
+    const bytesMax = held === log.seen ? RANGE_BYTES_MAX : 4 * RANGE_BYTES_MAX;
     const digest = new Digest();
     let keys = 0;
     let bytes = 0;
@@ -187,7 +190,7 @@ export class Comparisons<Op, Value> {
     let last = after;
     log.archive.walk(after, false, (key, entry) => {
       if (end !== null && compareKeys(key, end) > 0) return false;
-      isCut = keys >= keysMax || bytes >= (held === log.seen ? 1 : 4) * RANGE_BYTES_MAX;
+      isCut = keys >= keysMax || bytes >= bytesMax;
       if (isCut) return false;
       keys = keys + 1;
       last = key;

@@ -14,7 +14,8 @@ import type { VersionVector } from '../model/version-vector.js';
 import type { AwaitedSnapshot, CompactionState, SnapshotProgress, StagedSnapshot } from '../ports/state.js';
 import type { RestrictedPeers } from '../restricted/restricted-peers.js';
 import type { AcceptClock } from '../time/clock.js';
-import { dropCompacted, dropForgotten, joinPage } from './snapshot-transfer.js';
+import { dropCompacted } from './snapshot-claim.js';
+import { dropForgotten, joinPage } from './snapshot-merge.js';
 import { Staging } from './staging.js';
 import type { Transfers } from './transfers.js';
 

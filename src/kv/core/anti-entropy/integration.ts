@@ -289,7 +289,7 @@ export class Integration<Op, Value> {
   #isPassedOver(write: Write<Op>): boolean {
     const { log, gaps } = this.#parts;
     if (!gaps.has(write) || !log.baseVector.includes(write)) return false;
-    return !isIncluded(log.storage.base(write.key) ?? log.archive.tombstone(write.key), write, log.rules);
+    return !isIncluded(log.baseOrTombstone(write.key), write, log.rules);
   }
 
   /** Omits the writes that no replica may hold. Every replica omits the same ones, so they can still be claimed. */

@@ -15,7 +15,7 @@ import type { AcceptStamp, Write } from '../model/write.js';
 import type { Trust } from '../restricted/trust.js';
 import type { AcceptClock } from '../time/clock.js';
 import type { DriftLimit } from '../time/drift-limit.js';
-import { joinEntries } from './snapshot-transfer.js';
+import { joinEntries } from './snapshot-merge.js';
 import { hasSoundTrail } from './validation.js';
 
 interface KeyExchangeParts<Op, Value> {
@@ -60,7 +60,7 @@ export class KeyExchange<Op, Value> {
   /** The base or tombstone of a key; null if it has neither. */
   baseOf(key: string): Write<Op> | null {
     const { log } = this.#parts;
-    const base = log.storage.base(key) ?? log.archive.tombstone(key);
+    const base = log.baseOrTombstone(key);
     return base && log.withSummary(base, log.baseVector);
   }
 

@@ -76,6 +76,7 @@ export class Responder<Op, Value> {
     const { writes, more } = isPaged ? { writes: [], more: true } : log.nextBatch(known, request);
     const last = writes.at(-1);
     assert(last === undefined || log.seen.includes(last), 'invariant 1: only claimed writes are served');
+    // An estimate for the progress of a transfer, with its first batch.
     let left = more && resume === null && !isPaged ? log.countMissing(known) - writes.length : null;
     if (store?.after === null)
       left = this.#parts.keyCount() - log.archive.records + log.storage.size - store.entries.length;

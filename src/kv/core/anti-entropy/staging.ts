@@ -7,7 +7,7 @@ import type { SnapshotPage } from '../messages/messages.js';
 import type { VersionVector } from '../model/version-vector.js';
 import type { Write } from '../model/write.js';
 import type { StagedSnapshot } from '../ports/state.js';
-import { joinEntries } from './snapshot-transfer.js';
+import { joinEntries } from './snapshot-merge.js';
 
 /**
  * Holds back the parts of batches until a snapshot has arrived whole. Pages come in key order, so the parts of one
@@ -34,8 +34,8 @@ export class Staging<Op, Value> {
     // The sender has begun again, and will send the same keys.
     if (page.after === null) for (const old of this.snapshots) if (old.from === from) this.#discard(old);
     const last = this.snapshots.at(-1);
-    const { first, end } =
-      page.after !== null && last !== undefined ? last : { first: last?.end ?? 0, end: last?.end ?? 0 };
+    const end = last?.end ?? 0;
+    const first = page.after !== null && last !== undefined ? last.first : end;
     // A tombstone does not say whether its delete was a part.
     const waits = (entry: Write<Op>): boolean =>
       (entry.part === true || rules.machine.isDelete(entry.operation)) &&
@@ -64,11 +64,9 @@ export class Staging<Op, Value> {
     const snapshot = this.snapshots.find(({ isComplete }) => isComplete);
     if (snapshot === undefined) return false;
     let { first } = snapshot;
-    for (
-      let entries = 0, bytes = 0;
-      first < snapshot.end && entries < limits.basePageEntriesMax && bytes < limits.compactionBytes;
-      first++
-    ) {
+    let entries = 0;
+    let bytes = 0;
+    for (; first < snapshot.end && entries < limits.basePageEntriesMax && bytes < limits.compactionBytes; first++) {
       const staged = this.#take(first);
       joinEntries(this.#log, staged, snapshot.vector, snapshot.target);
       entries += staged.length;

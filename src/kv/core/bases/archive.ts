@@ -1,12 +1,23 @@
-import { type ClientId, compareKeys } from '../../../base/ids.js';
+import { compareKeys } from '../../../base/ids.js';
 import { ARCHIVE_KEYS } from '../../../base/limits.js';
 import type { StateMachine } from '../../../base/state-machine.js';
-import { NO_WRITES, stampsOf } from '../keys/summary.js';
-import { iterable } from '../model/sequences.js';
+import { stampsOf } from '../keys/summary.js';
+import { firstItems, iterable } from '../model/sequences.js';
 import type { VersionVector } from '../model/version-vector.js';
-import type { AcceptStamp, Write } from '../model/write.js';
+import type { Write } from '../model/write.js';
 import type { ArchiveCounts } from '../ports/state.js';
 import type { ReplicaStorage, Visit } from '../ports/storage.js';
+import {
+  type ArchiveRecord,
+  decodeConflict,
+  decodeHeldTrail,
+  decodeRecord,
+  encodeConflict,
+  encodeHeldTrail,
+  encodeRecord,
+  type HeldTrail,
+  type StoredConflict,
+} from './archive-format.js';
 
 const TOMBSTONES = `${ARCHIVE_KEYS}t`;
 const TOMBSTONES_END = `${ARCHIVE_KEYS}u`;
@@ -54,7 +65,9 @@ export class Archive<Op> {
   ) {
     this.#storage = storage;
     this.#machine = machine;
-    ({ tombstones: this.tombstones = 0, expiries: this.expiries = 0, records: this.records = 0 } = counts);
+    this.tombstones = counts.tombstones ?? 0;
+    this.expiries = counts.expiries ?? 0;
+    this.records = counts.records ?? 0;
     this.forgotten = forgotten.clone();
   }
 
@@ -105,8 +118,7 @@ export class Archive<Op> {
     const sweep = this.#sweeps[kind];
     const size = (): number => (kind === 'expiries' ? this.expiries : this.tombstones - this.expiries);
     if (size() <= max && sweep.after === null) return false;
-    const keys: string[] = [];
-    for (const key of this.deleted(sweep.after)) if (keys.push(key) === count) break;
+    const keys = firstItems(this.deleted(sweep.after), count);
     for (const key of keys) {
       const tombstone = this.tombstone(key) as Write<Op>;
       if ((tombstone.valueDropped === true) !== (kind === 'expiries')) continue;
@@ -131,14 +143,13 @@ export class Archive<Op> {
     return this.#under(HELD_TRAILS, after);
   }
 
-  /** The size of such a trail, and the accept time of the last operation that it is kept for. */
-  heldTrail(key: string): { readonly acceptTime: number; readonly bytes: number } | null {
-    const kept = this.#storage.base(HELD_TRAILS + key);
-    return kept && { acceptTime: kept.acceptTime, bytes: kept.clientTime };
+  heldTrail(key: string): HeldTrail | null {
+    const entry = this.#storage.base(HELD_TRAILS + key);
+    return entry && decodeHeldTrail(entry);
   }
 
-  holdTrail(key: string, held: { readonly last: AcceptStamp; readonly bytes: number } | null): void {
-    this.#set(HELD_TRAILS + key, held && { ...this.#entryOf(HELD_TRAILS + key, held.last), clientTime: held.bytes });
+  holdTrail(key: string, held: HeldTrail | null): void {
+    this.#set(HELD_TRAILS + key, held && encodeHeldTrail(HELD_TRAILS + key, held, this.#machine));
   }
 
   /** The names of the records of one kind, ascending. */
@@ -147,32 +158,14 @@ export class Archive<Op> {
   }
 
   record(kind: RecordKind, name: string): Uint8Array | null {
-    return this.#storage.base(RECORDS[kind] + name)?.summary?.trail?.bytes ?? null;
+    const entry = this.#storage.base(RECORDS[kind] + name);
+    return entry && decodeRecord(entry);
   }
 
-  /** Replaces a record; null removes it. The storage needs a stamp for it, which has no meaning. */
-  setRecord(
-    kind: RecordKind,
-    name: string,
-    record: { readonly stamp: AcceptStamp; readonly bytes?: Uint8Array } | null,
-  ): void {
+  /** Replaces a record; null removes it. */
+  setRecord(kind: RecordKind, name: string, record: ArchiveRecord | null): void {
     const key = RECORDS[kind] + name;
-    if (record?.bytes === undefined) return this.#set(key, record && this.#entryOf(key, record.stamp));
-    this.#set(key, {
-      ...this.#entryOf(key, record.stamp),
-      summary: { ...NO_WRITES, trail: { upTo: 1, bytes: record.bytes } },
-    });
-  }
-
-  #entryOf(key: string, { origin, acceptTime }: AcceptStamp): Write<Op> {
-    return {
-      origin,
-      acceptTime,
-      client: '' as ClientId,
-      clientTime: 0,
-      key,
-      operation: this.#machine.total(undefined, null),
-    };
+    this.#set(key, record && encodeRecord(key, record, this.#machine));
   }
 
   #set(key: string, entry: Write<Op> | null): void {
@@ -181,17 +174,18 @@ export class Archive<Op> {
     if (isThere || entry !== null) this.#storage.setBase(key, entry);
   }
 
-  /** The losing writes, each with its label. */
-  conflicts(): readonly (readonly [label: string, write: Write<Op>])[] {
-    return Array.from(this.#under(CONFLICTS, null), (label) => [
-      label,
-      this.#storage.base(CONFLICTS + label) as Write<Op>,
-    ]);
+  conflicts(): readonly StoredConflict<Op>[] {
+    return Array.from(this.#under(CONFLICTS, null), (label) =>
+      decodeConflict(label, this.#storage.base(CONFLICTS + label) as Write<Op>),
+    );
   }
 
-  setConflict(label: string, write: Write<Op> | null): void {
-    const key = CONFLICTS + label;
-    this.#storage.setBase(key, write && { ...write, key });
+  addConflict({ label, conflict }: StoredConflict<Op>): void {
+    this.#storage.setBase(CONFLICTS + label, encodeConflict(CONFLICTS + label, conflict));
+  }
+
+  removeConflict({ label }: StoredConflict<Op>): void {
+    this.#storage.setBase(CONFLICTS + label, null);
   }
 
   /** As in `ReplicaStorage`, without the archive. */

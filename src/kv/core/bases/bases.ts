@@ -28,6 +28,7 @@ import {
 } from '../keys/trail.js';
 import type { KeyRules } from '../model/key-rules.js';
 import { CORE_LIMITS } from '../model/limits.js';
+import { listOf } from '../model/sequences.js';
 import {
   type AcceptStamp,
   dateOf,
@@ -72,9 +73,12 @@ export function buildBase<Op, Value>(
     machine.reads(operation).length > 0 || (acceptTime <= contents.settled && !machine.isIdempotent(operation));
   let { floor } = contents;
   let trail = writes;
+  /** The number of operations that move from the trail to the floor next. */
   let count = writes.findLastIndex(isFinal) + 1;
+  /** The result of all operations, which is the same wherever the floor ends. */
   let whole: Write<Op> | null = null;
   let isThinned = false;
+  // A trail that is too large is first thinned, which loses nothing, and then folded from its start until it fits.
   for (;;) {
     floor = applyAll(floor, trail.slice(0, count), rules);
     trail = trail.slice(count);
@@ -85,7 +89,7 @@ export function buildBase<Op, Value>(
     const base = withTrail(withRepeats(whole, floor, repeats, rules), { floor, writes: trail }, last.acceptTime, rules);
     const bytes = trailBytesOf(base);
     const room = limits.trailBytesMax + (floor === null ? 0 : machine.sizeOf(floor.operation));
-    const hasGrown = bytes >= THINNED_BYTES_MIN && Math.clz32(bytes) < Math.clz32(trailBytesOf(previous?.base ?? null));
+    const hasGrown = bytes >= THINNED_BYTES_MIN && hasPassedPowerOfTwo(trailBytesOf(previous?.base ?? null), bytes);
     count = 0;
     if (!isThinned && (hasGrown || bytes > room)) trail = thinned(floor, trail, rules);
     // Folding a quarter more than necessary leaves room for the next compactions.
@@ -93,6 +97,10 @@ export function buildBase<Op, Value>(
     else return base;
     isThinned = true;
   }
+}
+
+function hasPassedPowerOfTwo(before: number, after: number): boolean {
+  return Math.clz32(after) < Math.clz32(before);
 }
 
 /** Applies the added operations that are not retries to the previous base. */
@@ -246,10 +254,11 @@ function anchorOfExpiry(
   order: StampOrder,
 ): Anchor {
   const estimate = expires - 1 + (finder.acceptTime - dateOf(finder));
-  const latest = [anchor ?? [], shares].flat().reduce((a, b) => (order(b, a) > 0 ? b : a), last);
+  let latest: Anchor = last;
+  for (const stamp of [...listOf(anchor), ...shares]) if (order(stamp, latest) > 0) latest = stamp;
   const acceptTime = Math.max(estimate, Math.min(latest.acceptTime + 1, finder.acceptTime - 1));
   if (acceptTime > latest.acceptTime) return { origin: last.origin, acceptTime, written: last.acceptTime };
-  const { origin, written = latest.acceptTime } = latest as Anchor;
+  const { origin, written = latest.acceptTime } = latest;
   return { origin, acceptTime: latest.acceptTime, written };
 }
 
@@ -328,7 +337,9 @@ export function joinBases<Op, Value>(own: Write<Op>, other: Write<Op>, rules: Ke
     side.writes.length === writes.length &&
     writes.every((write, at) => hasSameStamp(write, side.writes[at] as Write<Op>)) &&
     open.every((stamp) => summary?.repeats.some((known) => hasSameStamp(known, stamp)));
-  const base = isSameAs(ours, own) ? own : isSameAs(theirs, other) ? other : (buildBase(contents, rules) ?? own);
+  // A side that has everything is returned itself, so that the caller sees that nothing has changed.
+  let base = own;
+  if (!isSameAs(ours, own)) base = isSameAs(theirs, other) ? other : (buildBase(contents, rules) ?? own);
   return { ...floors, base: stillDropped(base, dropped, 0, rules) };
 }
 

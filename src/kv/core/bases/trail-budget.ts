@@ -1,6 +1,7 @@
 import { anyNeedsReplay, trailBytesOf, trailOf, unfold } from '../keys/trail.js';
 import type { KeyRules } from '../model/key-rules.js';
 import type { CoreLimits } from '../model/limits.js';
+import { firstItems } from '../model/sequences.js';
 import type { Write } from '../model/write.js';
 import type { ReplicaStorage } from '../ports/storage.js';
 import type { Archive } from './archive.js';
@@ -66,20 +67,20 @@ export class TrailBudget<Op, Value> {
     if (this.bytes === 0 || settled < Math.max(this.#earliest, 1)) return false;
     this.#pass ??= { after: null, earliest: Number.POSITIVE_INFINITY };
     const pass = this.#pass;
-    const keys: string[] = [];
-    for (const key of archive.heldTrails(pass.after)) if (keys.push(key) >= limits.compactionWrites) break;
+    const keys = firstItems(archive.heldTrails(pass.after), limits.compactionWrites);
     let room = limits.compactionBytes;
     for (const key of keys) {
       if (room < 0) return true;
       pass.after = key;
-      const { acceptTime = 0, bytes = 0 } = archive.heldTrail(key) ?? {};
+      const held = archive.heldTrail(key);
+      const acceptTime = held?.last.acceptTime ?? 0;
       const base = acceptTime > settled ? null : (storage.base(key) ?? archive.tombstone(key));
       // A late write that has arrived is still in the log, and needs the trail until it is compacted too.
       if (acceptTime > settled || anyNeedsReplay(base, storage.history(key), rules)) {
         pass.earliest = Math.min(pass.earliest, acceptTime);
         continue;
       }
-      room -= bytes;
+      room -= held?.bytes ?? 0;
       if (base?.summary?.trail === undefined) this.based(key, base);
       else this.#log.setBase(key, foldedBase(base, base.summary.trail.upTo, settled, rules));
     }

@@ -140,47 +140,47 @@ function compactKey<Op, Value>(
   const history = log.storage.history(key);
   const claimed = history.filter((stamp) => log.seen.includes(stamp));
   const due = claimed.filter(({ acceptTime }) => acceptTime <= upTo);
-  const [only] = due;
-  if (only === undefined) return;
+  if (due.length === 0) return;
   const stored = log.storage.base(key);
   log.ledger.compacting(stored, claimed, due.length);
   const effects = new Effects(claimed, log.rules);
   const effective = due.filter((write) => effects.take(write));
-  const taken = new Set(effective);
   for (const { origin, acceptTime } of due) log.baseVector.raise(origin, acceptTime);
-  // A retry of a compacted write would take effect without it.
-  const repeats = history.filter(
-    (write) => write.acceptTime > upTo && !isDeviceClient(write.client) && effects.yields(write),
-  );
-  // So would a write that a compacted one overrules.
-  const losers = history.filter((it) => it.acceptTime > upTo && effects.overrules(it) && !isOverruled(it, machine));
+
+  // Some later writes take no effect only because of a due one, and would take effect once that has left the log. So a
+  // retry is dropped now, and an overruled write records its loss. The copies of a device's batch go by its mark instead.
+  const later = history.filter((write) => write.acceptTime > upTo);
+  const repeats = later.filter((write) => !isDeviceClient(write.client) && effects.yields(write));
+  const losers = later.filter((write) => effects.overrules(write) && !isOverruled(write, machine));
 
   const blind = effective.findLast((write) => setsValue(write, rules));
   const before = stored ?? (blind === undefined ? log.archive.tombstone(key) : null);
-  const explicit = before && log.withSummary(before, compacted);
+  const taken = new Set(effective);
   const retries = [...repeats, ...due.filter((write) => !taken.has(write) && !machine.isBlind(write.operation))];
   const operations = effective.filter(({ operation }) => !machine.isBlind(operation));
-  // A late write that stays in the log still needs the trail.
+  // An unclaimed write of an unfinished transfer stays in the log, and may precede these. It needs a trail to be replayed in.
   const staying = history.filter((write) => write.acceptTime > upTo || !log.seen.includes(write));
   const isAwaited = anyNeedsReplay(before, staying, rules) || staying.some(({ acceptTime }) => acceptTime <= upTo);
-  let base = nextBase(explicit, { blind, operations, retries, settled: isAwaited ? 0 : settled }, rules);
-  if (base === explicit) base = before;
-  else base &&= stillDropped(base, before, isAwaited ? 0 : settled, rules);
+  const folded = { blind, operations, retries, settled: isAwaited ? 0 : settled };
+  const summarized = before && log.withSummary(before, compacted);
+  const next = nextBase(summarized, folded, rules);
+  const base = next === summarized ? before : next && stillDropped(next, before, folded.settled, rules);
   if (base !== null && blind !== undefined) log.ledger.passing(staying, due, before, base);
   if (base !== null && base !== before) listLossToUnclaimed(log, base, staying);
 
   const isPrefix = history[due.length - 1] === due.at(-1);
   for (const write of repeats) log.drop(write);
   for (const write of losers) log.exchange(overruled(write), positionOf(log.storage.history(key), write, log.order));
+  const isDelete = base !== null && machine.isDelete(base.operation);
   // A base that is the last of these writes is not stored a second time.
-  if (isPrefix && base !== null && base === due.at(-1) && !machine.isDelete(base.operation)) {
+  if (isPrefix && base === due.at(-1) && !isDelete) {
     if (due.length > 1) log.remove(key, 0, due.length - 1);
     return log.settle(key);
   }
   if (isPrefix) log.remove(key, 0, due.length);
   else for (const write of due) log.drop(write);
-  if (base !== before || (base !== null && base === stored && machine.isDelete(base.operation)))
-    log.setCompacted(key, base);
+  // A delete that was the base only for the sake of these late writes returns to the archive.
+  if (base !== before || (isDelete && base === stored)) log.setCompacted(key, base);
 }
 
 /** The writes on one key that one step compacts. */
@@ -193,6 +193,7 @@ interface Due<Op> {
   readonly settled: number;
 }
 
+/** The base that results from applying the due writes to `base`. It is `base` itself if they change nothing. */
 export function nextBase<Op, Value>(
   base: Write<Op> | null,
   { blind, operations, retries, settled }: Due<Op>,

@@ -29,8 +29,10 @@ export function foldedBase<Op, Value>(
   for (const [at, write] of writes.entries()) {
     const isEffective = effects.take(write);
     if (at < count) continue;
-    if (!rules.machine.isBlind(write.operation)) (isEffective ? operations : retries).push(write);
-    else if (isEffective && setsValue(write, rules)) blind = write;
+    if (rules.machine.isBlind(write.operation)) {
+      if (isEffective && setsValue(write, rules)) blind = write;
+    } else if (isEffective) operations.push(write);
+    else retries.push(write);
   }
   return nextBase(state, { blind, operations, retries, settled: 0 }, rules);
 }

@@ -170,7 +170,8 @@ export class ConflictIndex<Op, Value> {
     for (const [key, from] of this.#changed) {
       // A walk continues only once there is room for more keys.
       if (!key.startsWith(prefix) && this.#walked === null) continue;
-      if (left-- === 0) return false;
+      if (left === 0) return false;
+      left -= 1;
       this.#judge(key, from);
     }
     return this.#walked === null;
@@ -194,7 +195,8 @@ export class ConflictIndex<Op, Value> {
     }
     let room = keysMax;
     for (const key of this.#unstored) {
-      if (room-- === 0) return true;
+      if (room === 0) return true;
+      room -= 1;
       this.#unstored.delete(key);
       // A key that has changed again stays stored until it is judged.
       this.#store(key, this.#changed.has(key) || this.#keys.get(key)?.isContested === true);
@@ -267,7 +269,8 @@ export class ConflictIndex<Op, Value> {
     for (const origin of log.storage.origins()) {
       for (const write of iterable(log.storage.run(origin, walked.get(origin), Number.POSITIVE_INFINITY))) {
         // The parts of a batch share a stamp.
-        if (left-- <= 0 && !walked.includes(write)) return;
+        if (left <= 0 && !walked.includes(write)) return;
+        left -= 1;
         walked.raise(origin, write.acceptTime);
         this.#unsaved += 1;
         for (const { key } of [write, ...log.dependentsOf(write.key, write)]) this.#mark(key, 0);

@@ -1,5 +1,6 @@
 import { deviceOfClient, isDeviceClient, MARK_KEYS } from '../../../base/device-id.js';
 import type { Archive } from '../bases/archive.js';
+import { labelled, type StoredConflict } from '../bases/archive-format.js';
 import { knows, names } from '../keys/causality.js';
 import { isExpired, startOf } from '../keys/key-history.js';
 import { nameOf } from '../keys/outcomes.js';
@@ -26,13 +27,6 @@ interface LedgerLog<Op, Value> {
   readonly conflicts: { recorded(key: string): void };
 }
 
-interface Entry<Op> {
-  readonly conflict: Conflict<Op>;
-  /** The replica's uptime when it recorded the conflict, in milliseconds. */
-  readonly at: number;
-  readonly label: string;
-}
-
 /** The circumstances in which a write arrives on a key that has a base. */
 interface Arrival {
   /** True if some replica has claimed the base without the write. Then the writer of the base had not seen the write. */
@@ -43,14 +37,12 @@ interface Arrival {
 
 const NONE: readonly never[] = [];
 
-type Label<Op> = [at: number, conflict: Omit<Conflict<Op>, 'operation' | 'causes'>];
-
 /** Stores the conflicts that the log cannot show, because one of their writes is compacted. */
 export class Ledger<Op, Value> {
   readonly #log: LedgerLog<Op, Value>;
   readonly #uptime: () => number;
   /** By the name of the losing write, oldest first. Loaded on first use. */
-  #loaded: Map<string, Entry<Op>> | null = null;
+  #loaded: Map<string, StoredConflict<Op>> | null = null;
   #bytes = 0;
   readonly #byKey = new Map<string, Set<Conflict<Op>>>();
   /** By client, the conflicts that it lost. Built on first use after a change. */
@@ -87,7 +79,7 @@ export class Ledger<Op, Value> {
   /** The accept time up to which a new write must spare its client's writes. Other replicas may have them in their logs. */
   sparedBy({ key, client }: Write<Op>): number {
     let spared = 0;
-    for (const { lost, winner } of (this.size === 0 ? undefined : this.#byKey.get(key)) ?? NONE) {
+    for (const { lost, winner } of this.on(key)) {
       const won = winner?.client === client ? winner.stamp.acceptTime : 0;
       spared = Math.max(spared, this.#log.baseTime, lost.stamp.acceptTime, won);
     }
@@ -115,8 +107,7 @@ export class Ledger<Op, Value> {
 
   /** `isShifted` is true if the conflict is listed under an earlier stamp than its own. */
   add(conflict: Conflict<Op>, isShifted = false): void {
-    const { operation, causes = [], ...rest } = conflict;
-    const { key, lost } = rest;
+    const { key, lost, operation } = conflict;
     const known = this.find(key, lost.stamp);
     const { isTotal, equal } = this.#log.rules.machine;
     // A total has the stamp of its last write, but includes earlier ones too.
@@ -127,13 +118,9 @@ export class Ledger<Op, Value> {
       return this.add({ ...conflict, lost: { ...lost, stamp } }, true);
     }
     this.#remove(nameWrite({ key, ...lost.stamp }));
-    const at = this.#uptime();
-    const label = JSON.stringify([at, rest] satisfies Label<Op>);
-    const write = { ...lost.stamp, client: lost.client, clientTime: 0, key, operation };
-    // The label is a key of the storage, and has no room for the causes. They are stored as the names of the write.
-    const overToo = causes.filter(({ acceptTime }) => acceptTime <= write.acceptTime);
-    this.#log.archive.setConflict(label, overToo.length === 0 ? write : { ...write, overToo });
-    this.#index(this.#entries, { conflict, at, label });
+    const entry = labelled(conflict, this.#uptime());
+    this.#log.archive.addConflict(entry);
+    this.#index(this.#entries, entry);
     this.#log.conflicts.recorded(key);
     const { conflictsMax, conflictBytesMax } = this.#log.limits;
     this.evicted += this.#dropWhile(() => this.size > conflictsMax || this.#bytes > conflictBytesMax);
@@ -233,27 +220,38 @@ export class Ledger<Op, Value> {
     // The replay shows the conflicts with the operations of a trail.
     const base = needsReplay(compacted, write, rules) ? floorUnder(compacted, write, rules) : compacted;
     if (base === null) return;
-    const isBlind = machine.isBlind(write.operation);
     if (isOverruled(write, machine)) {
+      // After the base, the log shows this loss itself.
       if (order(write, base) < 0) this.overwritten(write, base);
-      return;
-    }
-    if (order(write, latestOf(base, order)) > 0) {
-      // The write follows the base, which loses only to the first put or delete after it, and only if that had not seen it.
-      if (!isBlind || isKnown || this.#hasSeenBase(write, base) || machine.isDelete(base.operation)) return;
-      if (isExpired(startOf(base, rules), dateOf(write))) return;
-      if (this.#isFirstAfter(base, write)) this.overwritten(base, write);
-      return;
-    }
+    } else if (order(write, latestOf(base, order)) <= 0) this.#arrivedLate(write, base, isClaimed);
+    else if (!isKnown) this.#arrivedAfter(write, base);
+  }
+
+  /** The write follows the base, which loses only to the first put or delete after it, and only if that had not seen it. */
+  #arrivedAfter(write: Write<Op>, base: Write<Op>): void {
+    const { rules } = this.#log;
+    if (!rules.machine.isBlind(write.operation) || this.#hasSeenBase(write, base)) return;
+    // Overwriting a deleted or expired value loses nothing.
+    if (rules.machine.isDelete(base.operation) || isExpired(startOf(base, rules), dateOf(write))) return;
+    if (this.#isFirstAfter(base, write)) this.overwritten(base, write);
+  }
+
+  /** The write of a replica that was away precedes compacted ones, and cannot be replayed among them (invariant 6). */
+  #arrivedLate(write: Write<Op>, base: Write<Op>, isClaimed: boolean): void {
+    const { rules } = this.#log;
+    const { machine, order } = rules;
     if (write.valueDropped === true || machine.dismissed(write.operation) !== null) return;
     const summary = summaryOf(base, rules);
-    const { anchor } = summary;
-    if (anchor !== null && order(write, anchor) < 0) {
-      // An unclaimed base may have overwritten the write knowingly, in a transfer that is still delivering both.
+    if (summary.anchor !== null && order(write, summary.anchor) < 0) {
+      // A compacted put or delete overwrites it. If that is unclaimed, one transfer may still be delivering both, and it
+      // may be an ordinary update. It is then a conflict only if the names in the base show that it was not seen.
       const isUnseen = base.over !== undefined && order(base.over, write) < 0 && !knows(base, write);
       if (isClaimed || isUnseen) this.overwritten(write, base);
-    } else if (isIncluded(base, write, rules)) return;
-    else if (isBlind) {
+      return;
+    }
+    if (isIncluded(base, write, rules)) return;
+    if (machine.isBlind(write.operation)) {
+      // A put falls among folded operations. Unless the later ones can be told apart and applied to it, one side is lost.
       const late = anchored(write, rules);
       const { loser, isInexact } = join(base, late, rules);
       if (loser === late) this.#listMisplaced(write, base, 'overwritten');
@@ -337,7 +335,8 @@ export class Ledger<Op, Value> {
       if (conflict !== undefined) misplaced.set(nameStamp(write), conflict);
     }
     this.#misplaced.clear();
-    for (const write of misplaced.size === 0 ? [] : writes) {
+    if (misplaced.size === 0) return;
+    for (const write of writes) {
       const { winner } = misplaced.get(nameStamp(write)) ?? {};
       const { key, operation } = write;
       if (winner === undefined || key.startsWith(MARK_KEYS)) continue;
@@ -345,18 +344,15 @@ export class Ledger<Op, Value> {
     }
   }
 
-  get #entries(): Map<string, Entry<Op>> {
+  get #entries(): Map<string, StoredConflict<Op>> {
     if (this.#loaded !== null) return this.#loaded;
-    const entries = this.#log.archive.conflicts().map(([label, { operation, overToo: causes }]) => {
-      const [at, rest] = JSON.parse(label) as Label<Op>;
-      return { conflict: { ...rest, operation, ...(causes && { causes }) }, at, label };
-    });
+    const entries = this.#log.archive.conflicts().toSorted((a, b) => a.at - b.at);
     this.#loaded = new Map();
-    for (const entry of entries.sort((a, b) => a.at - b.at)) this.#index(this.#loaded, entry);
+    for (const entry of entries) this.#index(this.#loaded, entry);
     return this.#loaded;
   }
 
-  #index(entries: Map<string, Entry<Op>>, entry: Entry<Op>): void {
+  #index(entries: Map<string, StoredConflict<Op>>, entry: StoredConflict<Op>): void {
     const { key, lost } = entry.conflict;
     entries.set(nameWrite({ key, ...lost.stamp }), entry);
     this.#byKey.set(key, (this.#byKey.get(key) ?? new Set()).add(entry.conflict));
@@ -364,12 +360,12 @@ export class Ledger<Op, Value> {
     this.#byLoser = null;
   }
 
-  #bytesOf({ label, conflict }: Entry<Op>): number {
+  #bytesOf({ label, conflict }: StoredConflict<Op>): number {
     return label.length + this.#log.rules.machine.sizeOf(conflict.operation);
   }
 
   /** Drops the oldest conflicts while `isDue` holds, and returns their number. */
-  #dropWhile(isDue: (entry: Entry<Op>) => boolean): number {
+  #dropWhile(isDue: (entry: StoredConflict<Op>) => boolean): number {
     const before = this.size;
     for (const [name, entry] of this.#entries) {
       if (!isDue(entry)) break;
@@ -388,6 +384,6 @@ export class Ledger<Op, Value> {
     this.#log.conflicts.recorded(key);
     this.#bytes -= this.#bytesOf(entry);
     this.#byLoser = null;
-    this.#log.archive.setConflict(entry.label, null);
+    this.#log.archive.removeConflict(entry);
   }
 }

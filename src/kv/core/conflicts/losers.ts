@@ -84,6 +84,11 @@ function missesTrail<Op, Value>(
   return history.some((it) => rules.machine.isPatch(it.operation) && stamps.some((stamp) => !knows(it, stamp)));
 }
 
+/**
+ * Scans a history from its end, so that all which could excuse a write is known when the scan reaches it. Replica A may have
+ * pruned a put that replica B still has, and both must list the same. So a prunable put contributes only its names, which
+ * its replacement has taken over, and no verdict depends on a value that it may have been the input of.
+ */
 function losersOver<Op, Value>(
   base: Write<Op> | null,
   history: readonly Write<Op>[],
@@ -132,10 +137,12 @@ function losersOver<Op, Value>(
       else add(write);
       continue;
     }
-    const outcome = outcomes[--at] as Fate;
+    at -= 1;
+    const outcome = outcomes[at] as Fate;
     if (base !== null && isDecidedByBase(base, write, rules)) continue;
     const namers = later.namersOf(write);
     const by = 'by' in outcome ? outcome.by : null;
+    // A retry is no conflict, since its first copy has the effect.
     if (outcome.kind === 'no-effect' && outcome.rule !== 'inapplicable' && outcome.rule !== 'met') {
       if (by === null || outcome.rule === 'anew') continue;
       if (isBlind || machine.isPatch(operation)) deferred.push({ write, by: by.stamp });

@@ -15,8 +15,11 @@ export function tailOf<Op, Value>(log: WindowedLog<Op, Value>, key: string, from
   let start = countBefore(history.length, (at) => (history[at] as Write<Op>).acceptTime < from);
   const patches = history.slice(start).filter(({ operation }) => isPatch(operation));
   // A patch may replace the fields of an earlier one, within a limit.
-  for (let left = patches.length === 0 ? 0 : SUCCESSORS_MAX; left > 0 && start > 0; )
-    left -= Number(isPatch((history[--start] as Write<Op>).operation));
+  let left = patches.length === 0 ? 0 : SUCCESSORS_MAX;
+  while (left > 0 && start > 0) {
+    start -= 1;
+    if (isPatch((history[start] as Write<Op>).operation)) left -= 1;
+  }
   if (start === 0 || history.slice(start).some(({ operation }) => isBlind(operation))) return null;
   // It may also overwrite any earlier patch that its writer had not seen.
   const earlier = new VersionVector();

@@ -8,7 +8,7 @@ import { withoutTrail } from '../keys/trail.js';
 import type { WriteLog } from '../log/write-log.js';
 import type { Correction, Fork, PullBatch, RestampedRun } from '../messages/messages.js';
 import type { KeyRules } from '../model/key-rules.js';
-import { iterable } from '../model/sequences.js';
+import { iterable, listOf } from '../model/sequences.js';
 import { UNKNOWN } from '../model/starts.js';
 import type { VersionVector } from '../model/version-vector.js';
 import type { AcceptStamp, Draft, Write } from '../model/write.js';
@@ -327,7 +327,7 @@ function moving<Op, Value>(move: MovedRuns, rules: KeyRules<Op, Value>): Rewrite
   };
   return (write) => {
     const { summary } = write;
-    if (![write, summary?.anchor ?? [], summary?.shares ?? []].flat().some(isWrong)) return write;
+    if (![write, ...listOf(summary?.anchor), ...(summary?.shares ?? [])].some(isWrong)) return write;
     if (summary !== undefined && !isMovable(summary)) return write;
     const draft: Draft<Op> = restamped(write, corrected);
     // The write that set the value has set its expiry too.

@@ -73,9 +73,12 @@ export class ForkResolver<Op, Value> {
     const { timelines, archive } = log;
     const forks = (batch.forks ?? []).filter(({ origin }) => restrictions?.isTrustedFor(origin) !== false);
     // The request named the old entries, so its reply may lack writes.
-    if (forks.filter((fork) => this.resolve(fork)).length > 0) return ASK_AGAIN;
+    let hasNewFork = false;
+    for (const fork of forks) if (this.resolve(fork)) hasNewFork = true;
+    if (hasNewFork) return ASK_AGAIN;
     const excerpts = new Map(batch.starts?.map((excerpt) => [excerpt.origin, excerpt]));
     const agreeing: [Origin, Timeline][] = [];
+    // Two branches may reach the same accept time, and then no excerpt is sent. Only the digest shows that they differ.
     let isClear =
       restrictions !== null ||
       batch.startsDigest === undefined ||
@@ -99,6 +102,7 @@ export class ForkResolver<Op, Value> {
     for (const { origin, ...other } of recovered) {
       const stopped = this.#compare(peer, origin, other);
       if (stopped !== null) return stopped;
+      // The peer has recovered writes of this very origin from a hub. If they are not here, this disk went back.
       if (origin !== self) agreeing.push([origin, other]);
       else if (!log.seen.covers(self, other.reach)) this.#fence();
     }
@@ -135,7 +139,8 @@ export class ForkResolver<Op, Value> {
    */
   check(seen: VersionVector, comparesTimelines: boolean): void {
     const { log, self, isCut } = this.#parts;
-    for (const origin of comparesTimelines ? [self] : [...log.timelines.origins]) {
+    const origins = comparesTimelines ? [self] : [...log.timelines.origins];
+    for (const origin of origins) {
       const own = log.timelines.timelineOf(origin);
       const reach = seen.get(origin);
       const start = bypassing(own.starts, reach);

@@ -70,7 +70,8 @@ export function restamped<Op>(write: Write<Op>, moved: (stamp: AcceptStamp) => A
 export function dropWrites<Op, Value>(log: WriteLog<Op, Value>, origin: Origin, after: number): readonly Write<Op>[] {
   const writes = [...iterable(log.storage.run(origin, after, Number.POSITIVE_INFINITY))];
   for (const write of writes) log.drop(write);
-  // A vector that ends where a start bypassed would look like another branch.
+  // `after` may lie between two runs, where the origin has no write. A peer that found such a time in this replica's vector
+  // would take it for a write that a reverted disk has lost, and declare a fork. So the claim ends with the earlier run.
   const last = bypassing(log.timelines.startsOf(origin), after)?.after ?? after;
   log.timelines.truncate(origin, last);
   log.lowerSeen(origin, last);

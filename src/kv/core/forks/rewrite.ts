@@ -1,13 +1,15 @@
 import type { Origin } from '../../../base/ids.js';
 import type { Share, Summary } from '../../../base/summary-codec.js';
 import { buildBase } from '../bases/bases.js';
+import { namesOf } from '../keys/causality.js';
 import { positionOf } from '../keys/key-history.js';
-import { withoutSums } from '../keys/summary.js';
+import { NO_WRITES, withoutSums } from '../keys/summary.js';
 import { unfold, withoutTrail, withTrail } from '../keys/trail.js';
 import { branchOf } from '../log/timelines.js';
 import type { WriteLog } from '../log/write-log.js';
 import type { Fork } from '../messages/messages.js';
 import type { KeyRules } from '../model/key-rules.js';
+import { listOf } from '../model/sequences.js';
 import { type AcceptStamp, type Draft, hasSameStamp, type Write } from '../model/write.js';
 
 /* Rewrites every write that a replica holds. Each replica does so on its own, with the same result. */
@@ -32,7 +34,8 @@ export function rewriteAll<Op, Value>(
     const history = storage.history(write.key);
     const position = positionOf(history, write, order);
     // A peer that does not know of the fork may have relayed the write under its new name already.
-    if (!hasSameStamp(history[position] ?? { ...write, acceptTime: 0 }, write)) log.insert(write, position);
+    const there = history[position];
+    if (there === undefined || !hasSameStamp(there, write)) log.insert(write, position);
   }
   if (hasBases) replaceBases(log, (base) => rewriteBase(base, rewrite, rules));
 }
@@ -98,8 +101,9 @@ export function renaming<Op>(origin: Origin, fork: Fork): Rewrite<Op> {
   };
   return (write) => {
     const { over, overToo, summary } = write;
-    const named = [over ?? [], overToo ?? [], summary?.anchor ?? [], summary?.shares ?? [], summary?.repeats ?? []];
-    if (!isMoved(write) && !named.flat().some(isMoved)) return write;
+    const { anchor, shares, repeats } = summary ?? NO_WRITES;
+    const stamps = [write, ...namesOf(write), ...listOf(anchor), ...shares, ...repeats];
+    if (!stamps.some(isMoved)) return write;
     const draft: Draft<Op> = { ...moved(write) };
     if (over !== undefined) draft.over = moved(over);
     if (overToo !== undefined) draft.overToo = overToo.map(moved);

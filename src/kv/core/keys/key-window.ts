@@ -56,7 +56,9 @@ export function windowOf<Op, Value>(log: WindowedLog<Op, Value>, key: string, fr
     if (end === last && last < history.length) return whole;
     end += 1;
   }
-  const base = isInMiddle ? baseOf(log, log.histories.readBefore(key, start)) : start === 0 ? whole.base : null;
+  // A window that begins with a put or delete needs nothing before it.
+  let base: Write<Op> | null | undefined = start === 0 ? whole.base : null;
+  if (isInMiddle) base = baseOf(log, log.histories.readBefore(key, start));
   if (base === undefined) return whole;
   const writes = history.slice(start, end);
   if (!writes.every((_, i) => isSure(start + i))) return whole;

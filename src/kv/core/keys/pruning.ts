@@ -47,6 +47,7 @@ function covers<Op>(later: Write<Op>, write: Write<Op>, order: StampOrder): bool
   if (!replaces(later, write, order) || sparedBy(later, order) > sparedBy(write, order)) return false;
   const operations = namedOperationsOf(write, order);
   if (operations.length === 0) return true;
+  // The named operations reach back to `over`, so equal names need the same `over`.
   const isSameStart = later.over && write.over ? hasSameStamp(later.over, write.over) : later.over === write.over;
   return isSameStart && namedOperationsOf(later, order).length === operations.length;
 }
@@ -86,6 +87,7 @@ export function replacedSince<Op, Value>(
     if (isLate && !isClaimed()) unclaimed = write.acceptTime;
     if ((!isLate && reaches.size === 0) || write.acceptTime < since) break;
     if (!machine.isBlind(write.operation)) {
+      // The puts before an operation are its input, and no later put replaces them.
       if (!isLate) break;
       reaches.clear();
       continue;
@@ -223,7 +225,8 @@ export function overwrittenSince<Op, Value>(
     if (!seen.covers(origin, acceptTime)) continue;
     const isBlind = machine.isBlind(operation);
     const isHeavy = part !== true && setsValue(write, rules) && machine.sizeOf(operation) > keptBytesMax;
-    light = isHeavy ? 0 : light + Number(isOld);
+    if (isHeavy) light = 0;
+    else if (isOld) light += 1;
     const overwrites = (it: Write<Op>): boolean =>
       acceptTime <= (boundOf(it) ?? 0) && names(it, write, true, order) && sparedBy(it, order) < acceptTime;
     if (isHeavy && !machine.isTotal(operation) && later.findLast(overwrites) !== undefined) positions.push(at);

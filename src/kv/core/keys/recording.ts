@@ -90,23 +90,30 @@ export function causalityOf<Op, Value>(
   return causality;
 }
 
+/** Scans the history backwards for the last put or delete that the writer saw, and the operations after it. */
 function shownTo<Op, Value>({ rules, seen }: Log<Op, Value>, known: Knowledge<Op>, isPatch: boolean): Shown {
   const { base, history } = known;
   const { machine, order } = rules;
+  /** For each origin, the last operation. It is created on demand, since most writes overwrite only a put. */
   let last: VersionVector | null = null;
   let over: AcceptStamp | undefined;
   let position = history.length - 1;
   for (; position >= 0; position--) {
     const write = history[position] as Write<Op>;
+    if (!known.includes(write) || isVoid(write)) continue;
     // A write that arrived without its value was never shown, but a device may have seen a value that was dropped since.
-    if (!known.includes(write) || isVoid(write) || (write.valueDropped === true && !seen.includes(write))) continue;
+    if (write.valueDropped === true && !seen.includes(write)) continue;
     const isBlind = machine.isBlind(write.operation);
-    const isFar = isPatch && history.length - position > LOOKBACK;
     if (!isBlind) {
       last ??= new VersionVector();
       last.raise(write.origin, write.acceptTime);
     }
-    if (!isFar && (!isBlind || !known.takesEffect(position) || (base !== null && order(write, base) <= 0))) continue;
+    const isFar = isPatch && history.length - position > LOOKBACK;
+    if (!isFar) {
+      // A retry did not set the value, nor did a late put that the base has overwritten.
+      const hasSetValue = isBlind && known.takesEffect(position) && (base === null || order(write, base) > 0);
+      if (!hasSetValue) continue;
+    }
     over = stampOf(write);
     break;
   }
@@ -167,17 +174,20 @@ function previousOf<Op, Value>(
   for (let at = history.length - 1; at >= 0; at--) {
     const write = history[at] as Write<Op>;
     if (!rules.machine.isBlind(write.operation)) {
+      if (!known.includes(write)) continue;
       // An operation that the new write names is spared without a record.
-      if (known.includes(write)) return at > shown.position ? NO_PREVIOUS : sparing(write);
-    } else if (shown.position - at >= LOOKBACK) return sparing(write);
-    else if (write.client !== client) continue;
-    else if (at === shown.position || known.takesEffect(at)) {
+      return at > shown.position ? NO_PREVIOUS : sparing(write);
+    }
+    if (shown.position - at >= LOOKBACK) return sparing(write);
+    if (write.client !== client) continue;
+    if (at === shown.position || known.takesEffect(at)) {
       const hasLost = at < shown.position && !isNamed(known, at, rules);
       if (hasLost || write.acceptTime <= known.spared || hasWon(known, at, rules)) return sparing(write);
       return { previous: write, spares: sparedBy(write, rules.order) };
     }
-    // The names of a replaced write always count, but those of a retry must not.
-    else if (!isDeviceClient(client) && !isReplaced(history, at, rules)) return sparing(write);
+    // This is a retry of the client that took no effect. The names of a replaced write always count, because a replica that
+    // has pruned it cannot know that it was a retry. They would hide the conflicts of writes that it never overwrote.
+    if (!isDeviceClient(client) && !isReplaced(history, at, rules)) return sparing(write);
   }
   return NO_PREVIOUS;
 }

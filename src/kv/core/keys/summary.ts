@@ -63,7 +63,9 @@ export function withWrite<Op, Value>(
   const amount = typeof effect === 'number' && isEffective ? effect : 0;
   const next = withShare(summary, write, amount, rules.hasRestarted);
   if (effect === 'seed') return isEffective ? { ...next, isSeeded: true } : next;
-  const kind = typeof effect !== 'number' ? effect : isEffective ? 'sum' : 'other';
+  // An increment that failed, as on a text, might have succeeded at another position.
+  const ofIncrement = isEffective ? 'sum' : 'other';
+  const kind = typeof effect === 'number' ? ofIncrement : effect;
   const isSame = (summary.kind === 'none' || summary.kind === kind) && next.shares.every(isSafe);
   return isSame ? { ...next, kind } : withoutSums(next);
 }
@@ -117,7 +119,9 @@ export function commutes<Op, Value>(
   machine: StateMachine<Op, Value>,
 ): boolean {
   const effect = machine.effectOf(operation);
-  return (typeof effect === 'number' ? 'sum' : effect) === kind ? kind !== 'other' : kind === 'none' && !isSeeded;
+  const ownKind = typeof effect === 'number' ? 'sum' : effect;
+  if (ownKind === kind) return kind !== 'other';
+  return kind === 'none' && !isSeeded;
 }
 
 function covers(summary: Summary, stamp: AcceptStamp, order: StampOrder): boolean {
@@ -183,9 +187,11 @@ export interface Joined<Op> {
 /** Merges two bases of one key. If one includes the other, it is the result. */
 export function join<Op, Value>(a: Write<Op>, b: Write<Op>, rules: Rules<Op, Value>): Joined<Op> {
   const { order } = rules;
-  const [x, y] = [a, b].map((base) => sideOf(base, rules)) as [Side<Op, Value>, Side<Op, Value>];
+  const x = sideOf(a, rules);
+  const y = sideOf(b, rules);
   const [later, earlier] = rank(x, y, rules) >= 0 ? [x, y] : [y, x];
-  for (const [one, other] of [[later, earlier] as const, [earlier, later] as const]) {
+  const bothWays = [[later, earlier] as const, [earlier, later] as const];
+  for (const [one, other] of bothWays) {
     const { anchor, shares } = other.summary;
     const isOver = one.summary.anchor !== null && order(latestOf(other.base, order), one.summary.anchor) < 0;
     const stamps = anchor === null ? shares : [anchor, ...shares];
@@ -195,7 +201,10 @@ export function join<Op, Value>(a: Write<Op>, b: Write<Op>, rules: Rules<Op, Val
   }
   const { anchor } = later.summary;
   const isLive = (share: AcceptStamp): boolean => anchor === null || order(share, anchor) > 0;
-  const [last, lost] = order(a, b) === 0 ? [later, earlier] : order(a, b) > 0 ? [x, y] : [y, x];
+  // If the two cannot be combined, the side with the last write stays.
+  let last = later;
+  if (order(a, b) !== 0) last = order(a, b) > 0 ? x : y;
+  const lost = last === x ? y : x;
   const build = (start: Side<Op, Value>, value: Value | undefined, fields: Partial<Summary>): Write<Op> => {
     const other = start === x ? y : x;
     const further = furtherThan(start, other).filter(isLive);
@@ -207,7 +216,7 @@ export function join<Op, Value>(a: Write<Op>, b: Write<Op>, rules: Rules<Op, Val
     return totalOf(last.base, rules.machine.total(value, start.expires), summary, a.part ?? b.part);
   };
   // Start from the later put or delete if possible, else from the value before it. So no increment is lost.
-  for (const [start, other] of [[later, earlier] as const, [earlier, later] as const]) {
+  for (const [start, other] of bothWays) {
     const added = add(start, other, isLive, rules);
     if (added === null) continue;
     const isLost = start === earlier && !isSameAnchor(x, y);
@@ -314,8 +323,8 @@ function add<Op, Value>(
     const isAligned =
       first === 0 ? ours.opaqueUpTo === theirs.opaqueUpTo && (own?.first ?? 0) === 0 : first === own?.first;
     const isApart = first > (own?.acceptTime ?? ours.anchor?.acceptTime ?? 0) && first > ours.opaqueUpTo;
-    if (!isAligned && !isApart && !(first > 0 && own?.first !== 0 && isLive({ origin, acceptTime: first })))
-      return null;
+    const isAfterAnchor = first > 0 && own?.first !== 0 && isLive({ origin, acceptTime: first });
+    if (!isAligned && !isApart && !isAfterAnchor) return null;
     amount += sum - (own !== undefined && (isAligned || isLive(own)) ? own.sum : 0);
   }
   if (theirs.kind === 'none' && amount === 0) return { value: start.value, kind };

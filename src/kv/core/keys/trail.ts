@@ -2,6 +2,7 @@ import { isDeviceClient } from '../../../base/device-id.js';
 import type { Summary } from '../../../base/summary-codec.js';
 import { withdrawsCopies } from '../editions/resubmitted.js';
 import type { KeyRules } from '../model/key-rules.js';
+import { listOf } from '../model/sequences.js';
 import { isMoved, nameOperation, type StampOrder, type Write, withCausality } from '../model/write.js';
 import type { KeyEntry } from '../ports/storage.js';
 import { firstOf, join, latestOf, NO_WRITES, summaryOf, totalOf, withWrite } from './summary.js';
@@ -108,7 +109,7 @@ export function isFarRetry<Op, Value>(base: Write<Op>, write: Write<Op>, rules: 
   // The copies of a device's batch are dropped whole, by its mark.
   if (isDeviceClient(write.client) || withdrawsCopies(write)) return false;
   const trail = trailOf(base, rules) as Unfolded<Op>;
-  const names = NAMES.get(trail) ?? new Set([trail.floor ?? [], trail.writes].flat().map(nameOperation));
+  const names = NAMES.get(trail) ?? new Set([...listOf(trail.floor), ...trail.writes].map(nameOperation));
   NAMES.set(trail, names);
   return names.has(nameOperation(write));
 }
@@ -167,7 +168,8 @@ export function mergeWrites<Op>(
   for (let i = 0, j = 0; i < a.length || j < b.length; ) {
     const x = a[i];
     const y = b[j];
-    const side = x === undefined ? 1 : y === undefined ? -1 : order(x, y);
+    let side = x === undefined ? 1 : -1;
+    if (x !== undefined && y !== undefined) side = order(x, y);
     all.push((side <= 0 ? x : y) as Write<Op>);
     if (side <= 0) i += 1;
     if (side >= 0) j += 1;

@@ -4,6 +4,7 @@ import { type ClientId, incarnationOf, type Origin, originOf, type ReplicaId, re
 import { ORIGINS_MAX, TIME_MAX } from '../../../base/limits.js';
 import type { OperationBytes } from '../../../base/state-machine.js';
 import { readExtension, readSummary, writeExtension, writeSummary } from '../../../base/summary-codec.js';
+import { listOf } from '../model/sequences.js';
 import type { AcceptStamp, Draft, Write } from '../model/write.js';
 import { boundOf, setBound } from '../model/write.js';
 
@@ -87,7 +88,7 @@ export function encodeWrites<Op>(
     if (date !== undefined) bytes.number(date);
     if (bound !== undefined) bytes.number(acceptTime - bound);
     if (overToo !== undefined) bytes.number(overToo.length);
-    for (const stamp of [...(overToo ?? []), ...(over === undefined ? [] : [over])]) {
+    for (const stamp of [...(overToo ?? []), ...listOf(over)]) {
       writeOrigin(stamp.origin);
       bytes.number(acceptTime - stamp.acceptTime);
     }

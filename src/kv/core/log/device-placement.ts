@@ -11,6 +11,7 @@ import type { DeviceKnowledge } from '../messages/messages.js';
 import { VersionVector } from '../model/version-vector.js';
 import {
   type AcceptStamp,
+  boundOf,
   hasSameStamp,
   nameOperation,
   nameStamp,
@@ -25,44 +26,71 @@ import type { WriteLog } from './write-log.js';
 
 /** Decides whether a write is overruled, and otherwise names the writes that its device knowingly overwrites. */
 export function place<Op, Value>(log: WriteLog<Op, Value>, write: Write<Op>, knowledge: DeviceKnowledge): Write<Op> {
-  const { key, client, operation, after = 0 } = write;
+  const { key, operation } = write;
   const { isBlind, isPatch } = log.rules.machine;
   if (key.startsWith(MARK_KEYS) || !(isBlind(operation) || isPatch(operation))) return write;
-  const entry = { base: log.storage.base(key) ?? log.archive.tombstone(key), history: log.storage.history(key) };
+  const entry = { base: log.baseOrTombstone(key), history: log.storage.history(key) };
   const known = knownTo(log, write, entry, knowledge);
-  if (!isBlind(operation))
-    return withSeenWinners(log, withCausality(write, causalityOf(log, known, write, after)), knowledge.seen);
-  let placed = withCausality(
-    write,
-    causalityOf(log, keepingConflicts(log, write, known, knowledge.seen), write, after),
-  );
-  const takesEffect = (position: number): boolean => log.histories.takesEffect(key, position);
-  const spared = sparedBy(placed, log.order);
+  if (!isBlind(operation)) return withSeenWinners(log, naming(log, write, known), knowledge.seen);
+  const named = naming(log, write, keepingConflicts(log, write, known, knowledge.seen));
+  const spared = sparedBy(named, log.order);
   const isOwn = (it: Write<Op> | undefined): boolean =>
-    it !== undefined && (it.client === client || knowledge.isEarlier(it));
-  // A write replaces only those of its own writer. It names one from before the device was reopened, also if that was overruled.
-  const previous = entry.history.findLast(isOwn);
-  const isReopened = previous !== undefined && previous.client !== client && isBlind(previous.operation);
-  if (isReopened && previous.acceptTime > spared && (placed.over === undefined || log.order(placed.over, previous) < 0))
-    placed = withCausality(placed, { over: stampOf(previous) });
-  const last = entry.history.findLast((it, at) => isBlind(it.operation) && takesEffect(at)) ?? entry.base;
-  if (isOverruledNow(log, write, entry, knowledge.times.get(key) ?? 0)) {
-    // It overwrites nothing, so it must spare the put that the value begins with, and the input of any operation.
-    const isSpared = (it: Write<Op>): boolean => !isBlind(it.operation) || (it === last && it.client === client);
-    const spares = Math.max(spared, entry.history.findLast(isSpared)?.acceptTime ?? 0);
-    // Its own earlier write is no conflict if that is all that the device saw.
-    const { over } = placed;
-    const isOverOwn = over !== undefined && isOwn(log.get({ ...over, key }));
-    return overruled(withCausality(write, { ...(spares > 0 && { spares }), ...(isOverOwn && { over }) }));
-  }
-  const isDeleted = last !== null && last.client !== client && log.rules.machine.isDelete(last.operation);
-  const isAbsent = log.read(key) === null;
-  if (!isDeleted && !isAbsent) return placed;
-  // Overwriting a delete, or an absent key, loses nothing. So the write names them, even if the device has not seen them.
-  const all = { ...entry, includes: (it: Write<Op>): boolean => log.seen.includes(it), takesEffect, spared };
-  const named = isAbsent
-    ? withCausality(write, causalityOf(log, all, write, after))
-    : withCausality(placed, { over: stampOf(last as Write<Op>) });
+    it !== undefined && (it.client === write.client || knowledge.isEarlier(it));
+  const placed = overFormerWriter(log, named, entry.history.findLast(isOwn), spared);
+  const last =
+    entry.history.findLast((it, at) => isBlind(it.operation) && log.histories.takesEffect(key, at)) ?? entry.base;
+  if (!isOverruledNow(log, write, entry, knowledge.times.get(key) ?? 0))
+    return overAbsence(log, write, placed, { entry, last, spared });
+  // It overwrites nothing, so it must spare the put that the value begins with, and the input of any operation.
+  const isSpared = (it: Write<Op>): boolean => !isBlind(it.operation) || (it === last && it.client === write.client);
+  const spares = Math.max(spared, entry.history.findLast(isSpared)?.acceptTime ?? 0);
+  // Its own earlier write is no conflict if that is all that the device saw.
+  const { over } = placed;
+  const isOverOwn = over !== undefined && isOwn(log.get({ ...over, key }));
+  return overruled(withCausality(write, { ...(spares > 0 && { spares }), ...(isOverOwn && { over }) }));
+}
+
+/** Returns the write with the names that follow from what its device knew. */
+function naming<Op, Value>(log: WriteLog<Op, Value>, write: Write<Op>, known: Knowledge<Op>): Write<Op> {
+  return withCausality(write, causalityOf(log, known, write, boundOf(write) ?? 0));
+}
+
+/**
+ * A device puts a key, is reopened, and puts it again. It has a new writer, and so a new client ID, and a write replaces only
+ * those of its own client. So the second put names the first, `previous`, or the device would lose a conflict to itself.
+ */
+function overFormerWriter<Op, Value>(
+  { rules, order }: WriteLog<Op, Value>,
+  write: Write<Op>,
+  previous: Write<Op> | undefined,
+  spared: number,
+): Write<Op> {
+  if (previous === undefined || previous.client === write.client || !rules.machine.isBlind(previous.operation))
+    return write;
+  const namesLater = write.over !== undefined && order(write.over, previous) >= 0;
+  return previous.acceptTime <= spared || namesLater ? write : withCausality(write, { over: stampOf(previous) });
+}
+
+/**
+ * Another client deleted the key while the device was offline, or its value has gone otherwise. The device's write overwrites
+ * nothing that anyone could restore, so it names those writes although the device has not seen them. Otherwise returns `placed`.
+ * `last` is the key's last put or delete that takes effect.
+ */
+function overAbsence<Op, Value>(
+  log: WriteLog<Op, Value>,
+  write: Write<Op>,
+  placed: Write<Op>,
+  { entry, last, spared }: { readonly entry: KeyEntry<Op>; readonly last: Write<Op> | null; readonly spared: number },
+): Write<Op> {
+  const { key, client } = write;
+  let named: Write<Op>;
+  if (log.read(key) === null) {
+    const includes = (it: Write<Op>): boolean => log.seen.includes(it);
+    const takesEffect = (position: number): boolean => log.histories.takesEffect(key, position);
+    named = naming(log, write, { ...entry, includes, takesEffect, spared });
+  } else if (last !== null && last.client !== client && log.rules.machine.isDelete(last.operation)) {
+    named = withCausality(placed, { over: stampOf(last) });
+  } else return placed;
   // Its names no longer show whether the device had seen a winner, so it says what it spares even if that is nothing.
   return named.over === undefined ? named : withCausality(named, { spares: Math.max(spared, 1) });
 }
@@ -90,15 +118,18 @@ function isOverruledNow<Op, Value>(
   { base, history }: KeyEntry<Op>,
   saw: number,
 ): boolean {
-  const { key, after = 0 } = write;
-  // The key was deleted, and its tombstone is gone.
+  const { key } = write;
+  const madeAt = boundOf(write) ?? 0;
+  // The device had a value, which was deleted so long ago that the tombstone is gone. The delete may have been made later,
+  // and an old put must not bring the key back (invariant 8).
   const isForgotten = base === null && history.length === 0 && saw > 0 && saw < log.archive.forgotten.highestTime();
   if (isForgotten || (base !== null && overrules(base, write))) return true;
   const value = log.read(key);
   const changedAt = value?.kind === 'value' ? value.last.acceptTime : 0;
-  for (let at = history.length - 1; (history[at]?.acceptTime ?? 0) > after; at--) {
+  for (let at = history.length - 1; (history[at]?.acceptTime ?? 0) > madeAt; at--) {
     const other = history[at] as Write<Op>;
     if (!overrules(other, write)) continue;
+    // An operation after the last change of the value had no effect, and so must not make the put lose.
     const isChange = log.rules.machine.isBlind(other.operation) || other.acceptTime <= changedAt;
     if (isChange && log.seen.includes(other) && log.histories.takesEffect(key, at)) return true;
   }
@@ -151,45 +182,36 @@ function knownTo<Op, Value>(
  */
 function keepingConflicts<Op, Value>(
   log: WriteLog<Op, Value>,
-  { key, client, acceptTime }: Write<Op>,
+  write: Write<Op>,
   known: Knowledge<Op>,
   seen: VersionVector,
 ): Knowledge<Op> {
   const { isBlind } = log.rules.machine;
-  const lost = new Set<string>();
-  /** For each inapplicable operation, the write that left the value on which it failed. */
-  const failedOn = new Map<string, AcceptStamp>();
-  let spared = 0;
-  for (const { lost: loser, winner, rule } of log.conflicts.on(key)) {
-    // The device may have had another copy of a winner that was retried.
-    const won = winner === null ? undefined : log.get({ key, ...winner.stamp });
-    const hasSeenCopy = won !== undefined && won.client !== client && known.includes(won);
-    const hasSeenWinner = winner === null || seen.includes(winner.stamp) || hasSeenCopy;
-    if (!hasSeenWinner && deviceOfClient(loser.client) === deviceOfClient(client)) continue;
-    if (rule === 'inapplicable' || hasSeenWinner) spared = Math.max(spared, loser.stamp.acceptTime);
-    if (winner?.client === client) spared = Math.max(spared, winner.stamp.acceptTime);
-    // A winner that the device saw may have been overruled since, and then no longer hides the loser.
-    const isOverwritten = rule === 'overwritten' && won !== undefined && isBlind(won.operation);
-    if (!hasSeenWinner || isOverwritten) lost.add(nameStamp(loser.stamp));
-    else if (rule === 'inapplicable' && winner !== null) failedOn.set(nameStamp(loser.stamp), winner.stamp);
-  }
-  spared = Math.min(spared, acceptTime - 1);
+  const { lost, failedOn, spared } = standingConflicts(log, write, known, seen);
   if (lost.size === 0) return { ...known, spared };
   const { base, history, includes, takesEffect } = known;
+  /** The position of the put or delete that the device's value began with; -1 if that is in the base. */
   const shown = history.findLastIndex((it, at) => isBlind(it.operation) && includes(it) && takesEffect(at));
-  const start = history[shown] === undefined && base !== null ? stampsOf(base) : history.slice(shown, shown + 1);
+  const start = shown < 0 && base !== null ? stampsOf(base) : history.slice(shown, shown + 1);
   const isShownLost = start.some((it) => lost.has(nameStamp(it)));
-  // Naming an operation also names the earlier ones of its origin, back to the put or delete that is named.
-  const unnamed = new Set(isShownLost ? history.slice(0, shown + 1) : []);
-  const closed = new Set([...unnamed].flatMap((it) => (isBlind(it.operation) ? [] : it.origin)));
-  for (const { origin } of isShownLost ? (base?.summary?.shares ?? []) : []) closed.add(origin);
-  // Without that put or delete, the names would also reach back to the compacted losers.
-  for (const { lost: loser } of isShownLost ? log.ledger.on(key) : []) closed.add(loser.stamp.origin);
+  const unnamed = new Set<Write<Op>>();
+  // Naming an operation also names the earlier ones of its origin, back to the put or delete that is named. So once one
+  // operation of an origin must stay unnamed, the origin is closed, and its later ones stay unnamed too.
+  const closed = new Set<Origin>();
+  if (isShownLost) {
+    for (const it of history.slice(0, shown + 1)) {
+      unnamed.add(it);
+      if (!isBlind(it.operation)) closed.add(it.origin);
+    }
+    for (const { origin } of base?.summary?.shares ?? []) closed.add(origin);
+    // Without that put or delete, the names would also reach back to the compacted losers.
+    for (const { lost: loser } of log.ledger.on(write.key)) closed.add(loser.stamp.origin);
+  }
   // Naming a retry names its first copy.
   const operations = new Set(history.filter((it) => lost.has(nameStamp(it))).map(nameOperation));
   const isUnnamed = (stamp: AcceptStamp): boolean => {
-    const write = writeAt(history, stamp, log.order);
-    return write === undefined ? isShownLost : unnamed.has(write);
+    const there = writeAt(history, stamp, log.order);
+    return there === undefined ? isShownLost : unnamed.has(there);
   };
   for (const it of history.slice(shown + 1)) {
     if (isBlind(it.operation)) continue;
@@ -198,12 +220,43 @@ function keepingConflicts<Op, Value>(
     if (operations.has(nameOperation(it)) || (input !== undefined && isUnnamed(input))) closed.add(it.origin);
     if (closed.has(it.origin)) unnamed.add(it);
   }
-  return {
-    ...known,
-    base: isShownLost ? null : base,
-    includes: (it) => !unnamed.has(it) && includes(it),
-    spared,
-  };
+  return { ...known, base: isShownLost ? null : base, includes: (it) => !unnamed.has(it) && includes(it), spared };
+}
+
+/** The conflicts on a key that must outlast a device's put or delete. */
+interface StandingConflicts {
+  /** The stamps of the losers that the write must not name. */
+  readonly lost: ReadonlySet<string>;
+  /** For each inapplicable operation, the write that left the value on which it failed. */
+  readonly failedOn: ReadonlyMap<string, AcceptStamp>;
+  /** The accept time up to which the write must not replace those of its client. */
+  readonly spared: number;
+}
+
+function standingConflicts<Op, Value>(
+  log: WriteLog<Op, Value>,
+  { key, client, acceptTime }: Write<Op>,
+  known: Knowledge<Op>,
+  seen: VersionVector,
+): StandingConflicts {
+  const lost = new Set<string>();
+  const failedOn = new Map<string, AcceptStamp>();
+  let spared = 0;
+  for (const { lost: loser, winner, rule } of log.conflicts.on(key)) {
+    // The device may have had another copy of a winner that was retried.
+    const won = winner === null ? undefined : log.get({ key, ...winner.stamp });
+    const hasSeenCopy = won !== undefined && won.client !== client && known.includes(won);
+    const hasSeenWinner = winner === null || seen.includes(winner.stamp) || hasSeenCopy;
+    // The device had replaced its own loser before it saw the winner, so that conflict may go.
+    if (!hasSeenWinner && deviceOfClient(loser.client) === deviceOfClient(client)) continue;
+    if (rule === 'inapplicable' || hasSeenWinner) spared = Math.max(spared, loser.stamp.acceptTime);
+    if (winner?.client === client) spared = Math.max(spared, winner.stamp.acceptTime);
+    // A winner that the device saw may have been overruled since, and then no longer hides the loser.
+    const isOverwritten = rule === 'overwritten' && won !== undefined && log.rules.machine.isBlind(won.operation);
+    if (!hasSeenWinner || isOverwritten) lost.add(nameStamp(loser.stamp));
+    else if (rule === 'inapplicable' && winner !== null) failedOn.set(nameStamp(loser.stamp), winner.stamp);
+  }
+  return { lost, failedOn, spared: Math.min(spared, acceptTime - 1) };
 }
 
 /**
@@ -218,11 +271,12 @@ function nameableOf<Op>(
 ): ReadonlySet<Write<Op>> {
   const nameable = new Set<Write<Op>>();
   const withUnknown = new Set<Origin>();
-  for (const write of history.some(isEarlier) ? history : []) {
+  if (!history.some(isEarlier)) return nameable;
+  for (const write of history) {
     const isChange = !isBlind(write.operation);
-    if (!isEarlier(write)) {
-      if (isChange && !isKnown(write)) withUnknown.add(write.origin);
-    } else if (!(isChange && withUnknown.has(write.origin))) nameable.add(write);
+    if (isEarlier(write)) {
+      if (!isChange || !withUnknown.has(write.origin)) nameable.add(write);
+    } else if (isChange && !isKnown(write)) withUnknown.add(write.origin);
   }
   return nameable;
 }

@@ -33,7 +33,7 @@ export function acceptOfDevice<Op, Value>(
 
 function lastEarlierOn<Op, Value>(log: WriteLog<Op, Value>, key: string, saw: DeviceKnowledge): Write<Op> | undefined {
   if (key.startsWith(MARK_KEYS)) return undefined;
-  const base = log.storage.base(key) ?? log.archive.tombstone(key);
+  const base = log.baseOrTombstone(key);
   return log.storage.history(key).findLast(saw.isEarlier) ?? (base !== null && saw.isEarlier(base) ? base : undefined);
 }
 

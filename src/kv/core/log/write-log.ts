@@ -169,6 +169,11 @@ export class WriteLog<Op, Value> {
     return this.#oldest - 1;
   }
 
+  /** The result of the compacted writes on a key, also if that is a delete; null if there is none. */
+  baseOrTombstone(key: string): Write<Op> | null {
+    return this.storage.base(key) ?? this.archive.tombstone(key);
+  }
+
   read(key: string): ValueUnder<Op, Value> {
     return this.#noted(key, this.histories.read(key));
   }
@@ -315,27 +320,27 @@ export class WriteLog<Op, Value> {
   accept(writes: readonly Write<Op>[], after: number): void {
     const { isBlind, isPatch } = this.rules.machine;
     for (const write of writes) {
-      const { key, operation } = write;
-      const history = this.storage.history(key);
+      const history = this.storage.history(write.key);
       const last = history.at(-1);
       assert(last === undefined || this.order(last, write) < 0, 'invariant 4: an accepted write follows all others');
-      if (!isBlind(operation) && !isPatch(operation)) this.insert(write, history.length);
-      else {
-        const base = this.baseTime === 0 ? null : (this.storage.base(key) ?? this.archive.tombstone(key));
-        const takesEffect = (position: number): boolean => this.histories.takesEffect(key, position);
-        // Reads show the writes of an unfinished transfer too.
-        const known = {
-          base,
-          history,
-          includes: isAny,
-          takesEffect,
-          spared: Math.min(this.ledger.sparedBy(write), write.acceptTime - 1),
-        };
-        const causality = causalityOf(this, known, write, Math.min(after, write.acceptTime));
-        this.insert(withCausality(write, causality), history.length);
-      }
+      const overwrites = isBlind(write.operation) || isPatch(write.operation);
+      this.insert(overwrites ? this.#withKnowledge(write, history, after) : write, history.length);
     }
     this.#accepted(writes);
+  }
+
+  /** Records in a session's put, delete or patch what this replica knows of the key. */
+  #withKnowledge(write: Write<Op>, history: readonly Write<Op>[], after: number): Write<Op> {
+    const { key, acceptTime } = write;
+    const known = {
+      base: this.baseTime === 0 ? null : this.baseOrTombstone(key),
+      history,
+      // Reads show the writes of an unfinished transfer too.
+      includes: isAny,
+      takesEffect: (position: number): boolean => this.histories.takesEffect(key, position),
+      spared: Math.min(this.ledger.sparedBy(write), acceptTime - 1),
+    };
+    return withCausality(write, causalityOf(this, known, write, Math.min(after, acceptTime)));
   }
 
   /** Like `accept`, for writes that have their metadata. */
@@ -353,7 +358,10 @@ export class WriteLog<Op, Value> {
 
   /** Inserts a received write, unless it or its replacement is here. One far from the end is queued in `late`. */
   #insertReceived(received: Write<Op>, receipt: Receipt, late: Map<string, Late<Op>>): void {
-    if ((receipt.isRepair === true ? this.baseVector : this.seen).includes(received)) return;
+    // A repair brings writes that are claimed and yet missing, so only the compacted ones are known to be here.
+    const held = receipt.isRepair === true ? this.baseVector : this.seen;
+    if (held.includes(received)) return;
+    // A device may send a write to a second server at any time, also after the first copy was compacted everywhere.
     const isOfDevice = this.baseTime > 0 && isDeviceClient(received.client);
     if (isOfDevice && this.isCompactedCopy(received) && !this.precedesCopy(received)) return;
     const placed = isOfDevice ? this.#againstBase(received) : received;
@@ -369,12 +377,13 @@ export class WriteLog<Op, Value> {
     }
     if (this.options.prunes() && isPrunedOnArrival(this, history, position, write)) return;
     if (this.#isTaken(write) || (this.baseTime > 0 && !this.#checkAgainstBase(write, receipt))) return;
-    const others = late.size === 0 ? undefined : late.get(write.key);
-    if (others === undefined && history.length - position < this.limits.lateWritesMin)
-      return this.insert(write, position);
-    others?.positions.push(position + others.writes.length);
-    others?.writes.push(write);
-    if (others === undefined) late.set(write.key, { writes: [write], positions: [position] });
+    const queued = late.size === 0 ? undefined : late.get(write.key);
+    if (queued !== undefined) {
+      // The writes of the queue precede this one, and are not in the history yet.
+      queued.positions.push(position + queued.writes.length);
+      queued.writes.push(write);
+    } else if (history.length - position < this.limits.lateWritesMin) this.insert(write, position);
+    else late.set(write.key, { writes: [write], positions: [position] });
   }
 
   /** True if the write is a copy of a device's operation that is compacted already. */
@@ -396,7 +405,7 @@ export class WriteLog<Op, Value> {
 
   /** Returns a device's write with the record that the base of its key overrules it, if it does. */
   #againstBase(write: Write<Op>): Write<Op> {
-    const base = this.storage.base(write.key) ?? this.archive.tombstone(write.key);
+    const base = this.baseOrTombstone(write.key);
     return base !== null && isOverruledByBase(base, write, this.rules.machine) ? overruled(write) : write;
   }
 
@@ -406,23 +415,33 @@ export class WriteLog<Op, Value> {
     const stored = this.storage.base(key);
     const base = stored ?? this.#tombstoneAfter(write);
     if (base === null) return true;
-    // A replay finds the retries within the trail, whichever copy came first.
-    const floor = needsReplay(base, write, this.rules) ? floorUnder(base, write, this.rules) : base;
-    if (isRepeat(base, write)) return false;
-    if ((floor !== null && isRetryOf(floor, write, this.rules)) || isFarRetry(base, write, this.rules)) {
-      if (!this.rules.machine.isBlind(write.operation)) this.setBase(key, withRepeat(base, write, this.rules));
-      return false;
-    }
-    const isAfter = base.client === write.client && base.summary === undefined && this.order(base, write) < 0;
-    if (isAfter && !isDeviceClient(write.client) && yieldsTo(write, base, this.rules)) return false;
+    if (this.#isRetryOfBase(write, base)) return false;
     if (stored === null) {
+      // Reads do not look into the archive, so the delete becomes the base again for as long as the late write is in the
+      // log. Otherwise that write would bring the key back (invariant 8).
       this.#storage.setBase(key, base);
       this.#baseChanged(key);
     }
-    const hasBase = (vector?: VersionVector | null): boolean => vector?.includes(base) === true;
-    const isClaimed = hasBase(this.seen) || (hasBase(paged) && paged?.includes(write) === false);
-    this.ledger.arrived(write, base, { isClaimed, isKnown: hasBase(unnamed) });
+    // A replica that claimed the base without this write has compacted it without, so the base's writer had not seen it.
+    const isPagedWithout = paged?.includes(base) === true && !paged.includes(write);
+    const isClaimed = this.seen.includes(base) || isPagedWithout;
+    this.ledger.arrived(write, base, { isClaimed, isKnown: unnamed?.includes(base) === true });
     return true;
+  }
+
+  /** True if the write would yield to one that the base includes, and so must not enter the log (invariant 7). */
+  #isRetryOfBase(write: Write<Op>, base: Write<Op>): boolean {
+    const { rules } = this;
+    if (isRepeat(base, write)) return true;
+    // A replay finds the retries within the trail, whichever copy came first.
+    const floor = needsReplay(base, write, rules) ? floorUnder(base, write, rules) : base;
+    if ((floor !== null && isRetryOf(floor, write, rules)) || isFarRetry(base, write, rules)) {
+      if (!rules.machine.isBlind(write.operation)) this.setBase(write.key, withRepeat(base, write, rules));
+      return true;
+    }
+    // A client put 1 and then 2 at replica A. Its retry of 1 at replica B got a later stamp, and would undo the 2.
+    const followsOwnPut = base.client === write.client && base.summary === undefined && this.order(base, write) < 0;
+    return followsOwnPut && !isDeviceClient(write.client) && yieldsTo(write, base, rules);
   }
 
   /** The tombstone of the write's key, if the write may precede it by its stamp or by its date. */
@@ -480,10 +499,14 @@ export class WriteLog<Op, Value> {
   #isTaken(write: Write<Op>): boolean {
     const { origin, acceptTime } = write;
     const reached = this.#reached.get(origin);
-    const isBeyond = reached !== undefined && acceptTime > reached;
+    if (reached !== undefined && acceptTime > reached) {
+      this.#reached.set(origin, acceptTime);
+      return false;
+    }
+    // After a restart it is not known how far earlier transfers came, until a write is found to follow all stored ones.
     const upTo = reached === undefined ? Number.POSITIVE_INFINITY : acceptTime;
-    const there = isBeyond ? undefined : this.storage.run(origin, acceptTime - 1, upTo).next().value;
-    if (isBeyond || (reached === undefined && there === undefined)) this.#reached.set(origin, acceptTime);
+    const there = this.storage.run(origin, acceptTime - 1, upTo).next().value;
+    if (reached === undefined && there === undefined) this.#reached.set(origin, acceptTime);
     return there?.acceptTime === acceptTime && !areOneBatch(there, write);
   }
 
@@ -507,7 +530,8 @@ export class WriteLog<Op, Value> {
   prune(): boolean {
     let left = this.limits.pruneKeys;
     for (const [key, from] of this.#pruning) {
-      if (left-- === 0) return true;
+      if (left === 0) return true;
+      left -= 1;
       this.#pruning.delete(key);
       this.#pruneKey(key, from);
     }
@@ -516,8 +540,8 @@ export class WriteLog<Op, Value> {
 
   #noteReceived(key: string, from: number): void {
     const noted = this.#received.get(key);
-    if (noted === undefined ? this.#received.size < this.limits.pruningKeysMax : from < noted)
-      this.#received.set(key, from);
+    if (noted !== undefined) this.#received.set(key, Math.min(noted, from));
+    else if (this.#received.size < this.limits.pruningKeysMax) this.#received.set(key, from);
   }
 
   /** True if the snapshot includes writes that `vector` does not cover. */

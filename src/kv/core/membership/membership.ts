@@ -212,7 +212,8 @@ export class Membership {
     clock.advance(now);
     const held = Math.min(this.held(clock.latest), heldMax);
     const last = this.#own;
-    // Attestations are ordered by clock, so a changed one needs a higher clock.
+    // Attestations are ordered by clock. On an idle logical clock, peers would keep the last one, and never learn that this
+    // replica holds more. After a restart the last one is not known, and may have had this clock too.
     if (last === null || ((last.held !== held || last.view !== this.#viewName) && last.clock === clock.latest)) {
       clock.observe(clock.latest + 1);
     }

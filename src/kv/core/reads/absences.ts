@@ -97,11 +97,12 @@ export class Absences<Op, Value> {
     let left = log.limits.absentKeysMax;
     archive.walkDeleted(after, reverse, (key, tombstone) => {
       if (!reaches(key)) return false;
-      if (left-- === 0) {
+      if (left === 0) {
         // A page must not take longer the more keys were deleted in its range. These writes include all those deletes.
         list.addUnnamed(gaps.salvaged(this.#servable(log.baseVector.join(awaited()))));
         return false;
       }
+      left -= 1;
       const isStored = storage.base(key) !== null || storage.history(key).length > 0;
       if (!isStored) list.add(key, gaps.salvaged(vectorOf(stampsOf(tombstone))));
       return true;

@@ -202,7 +202,7 @@ export class ClaimedState<Op, Value> {
     if (clock.kind === 'logical') return 0;
     const estimate = clock.before((this.utc(now) ?? 0) - utcMs, now);
     const entries = keys.map((key) => ({
-      base: log.storage.base(key) ?? log.archive.tombstone(key),
+      base: log.baseOrTombstone(key),
       history: log.storage.history(key),
     }));
     return placedByDate(estimate, clock.ticksOf(utcMs + 1) - 1, entries);

@@ -46,7 +46,9 @@ export class PrefixWalk<Op, Value> {
     try {
       for (let write = merge.peek(); write !== undefined; merge.advance(), write = merge.peek()) {
         yield write;
-        if (write.key.startsWith(prefix) || ++others <= limits.watchOtherWrites) continue;
+        if (write.key.startsWith(prefix)) continue;
+        others += 1;
+        if (others <= limits.watchOtherWrites) continue;
         search ??= this.#search(prefix, told);
         const found = advance(search, STEPS_PER_WRITE);
         const last = write;
@@ -82,7 +84,8 @@ export class PrefixWalk<Op, Value> {
     // A watch that has received nothing needs neither deletes nor overwritten writes.
     const isResumed = told.highestTime() > 0;
     const losers = new Map<string, Conflict<Op>>();
-    for (const conflict of isResumed ? ledger.all : []) {
+    const conflicts = isResumed ? ledger.all : [];
+    for (const conflict of conflicts) {
       if (conflict.key.startsWith(prefix) && isNew(conflict.lost.stamp)) losers.set(conflict.key, conflict);
     }
     for (const key of this.#keys(prefix, after, isResumed)) {
@@ -133,7 +136,8 @@ export class PrefixWalk<Op, Value> {
     if (after === null && prefix !== '' && !prefix.startsWith(ARCHIVE_KEYS)) yield prefix;
     const from = after ?? (prefix === '' ? null : prefix);
     const present = archive.keys(from ?? undefined);
-    for (const key of withDeleted ? merged(present, archive.deleted(from)) : present) {
+    const keys = withDeleted ? merged(present, archive.deleted(from)) : present;
+    for (const key of keys) {
       if (!key.startsWith(prefix)) break;
       yield key;
     }

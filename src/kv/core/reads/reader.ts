@@ -24,6 +24,7 @@ import type {
   WriteState,
 } from '../messages/read.js';
 import type { WatchReply, WatchRequest } from '../messages/watch.js';
+import { listOf } from '../model/sequences.js';
 import { VersionVector } from '../model/version-vector.js';
 import { type AcceptStamp, stampOf, type Write } from '../model/write.js';
 import type { KeyEntry } from '../ports/storage.js';
@@ -125,8 +126,8 @@ export class Reader<Op, Value> {
     const isShown = ([origin, acceptTime]: [Origin, number]): boolean => {
       if (key === undefined) return false;
       const last = log.storage.history(key).at(-1);
-      const base = log.storage.base(key) ?? log.archive.tombstone(key);
-      return [last ?? [], base ?? []].flat().some((write) => log.order(write, { origin, acceptTime }) >= 0);
+      const base = log.baseOrTombstone(key);
+      return [...listOf(last), ...listOf(base)].some((write) => log.order(write, { origin, acceptTime }) >= 0);
     };
     const unmet = [
       ...[...(missing?.entries() ?? [])].filter((entry) => !isSalvaged(entry)),

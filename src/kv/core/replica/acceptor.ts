@@ -69,6 +69,7 @@ export class Acceptor<Op, Value> {
     assert(acceptTime > members.attested, 'invariant 5: a replica issues no stamp at or below its attested clock');
     const stamp = { origin: this.movedTo ?? self, acceptTime };
     const today = clock.dateOf(acceptTime, now);
+    // The session has found a value expired at a replica whose clock is slightly ahead. Its write must find it so too.
     const date = Math.max(today, clock.honoured(request.asOf ?? 0, today));
     const after = (ms: number): number => clock.expiryOf(date, ms, now);
     const accepted = (operation: Op): Op => log.rules.machine.accepted(operation, after, editions.lacksExactMerges);

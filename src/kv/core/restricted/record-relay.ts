@@ -1,6 +1,7 @@
 import { isSameReplica, type Origin, type ReplicaId, replicaIdOf } from '../../../base/ids.js';
 import type { WriteLog } from '../log/write-log.js';
 import type { PullRequest, WriteRequest } from '../messages/messages.js';
+import { listOf } from '../model/sequences.js';
 import { VersionVector } from '../model/version-vector.js';
 import type { Write } from '../model/write.js';
 import type { RestrictedPeers } from './restricted-peers.js';
@@ -117,7 +118,7 @@ export class RecordRelay<Op, Value> {
   /** The writes of a record that still have its value, oldest first. */
   #writesOn(key: string): readonly Write<Op>[] {
     const { storage } = this.#parts.log;
-    return [storage.base(key) ?? [], storage.history(key)].flat().filter(({ valueDropped }) => valueDropped !== true);
+    return [...listOf(storage.base(key)), ...storage.history(key)].filter(({ valueDropped }) => valueDropped !== true);
   }
 }
 

@@ -21,7 +21,8 @@ export function* clockNotices(id: string, clocks: Clocks): Generator<[string, st
     yield ['clock', `the clock of replica ${id} (this machine) ${errorOf(own, agreed)}. ${advice}`];
   }
   const time = agreed ?? own;
-  for (const { peer, time: theirs } of time === null ? [] : differingFrom(time, clocks).slice(0, NAMED_MAX)) {
+  const differing = time === null ? [] : differingFrom(time, clocks).slice(0, NAMED_MAX);
+  for (const { peer, time: theirs } of differing) {
     const topic = `clock of ${peer}`;
     if (theirs === null) yield [topic, `the clock of replica ${peer} is not set. ${advice}`];
     else if (agreed !== null) yield [topic, `the clock of replica ${peer} ${errorOf(theirs, agreed)}. ${advice}`];

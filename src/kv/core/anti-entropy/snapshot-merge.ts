@@ -1,0 +1,262 @@
+import { compareKeys } from '../../../base/ids.js';
+import { joinBases, withIneffective } from '../bases/bases.js';
+import { exactReplay, losslessReplay } from '../bases/exact-replay.js';
+import { setsValue } from '../keys/effects.js';
+import { startOf } from '../keys/key-history.js';
+import {
+  anchored,
+  firstOf,
+  isIncluded,
+  isRepeat,
+  isRetryOf,
+  type Joined,
+  latestOf,
+  stampsOf,
+  summaryOf,
+  withRepeat,
+} from '../keys/summary.js';
+import { isFarRetry, mergeWrites, type Unfolded, unfold } from '../keys/trail.js';
+import { recordOverruled } from '../log/device-writes.js';
+import type { WriteLog } from '../log/write-log.js';
+import type { SnapshotPage } from '../messages/messages.js';
+import type { KeyRules } from '../model/key-rules.js';
+import type { VersionVector } from '../model/version-vector.js';
+import { type AcceptStamp, hasSameStamp, type Write } from '../model/write.js';
+import { writesOfConflict } from './snapshot-transfer.js';
+
+/* Merges the pages of a peer's snapshot into the local bases, key by key. */
+
+/**
+ * Merges a page of a peer's snapshot into the local bases, and returns the number of changed keys. A merge only adds
+ * information, so a transfer may stop after any page. `theirs` is the peer's vector.
+ */
+export function joinPage<Op, Value>(log: WriteLog<Op, Value>, page: SnapshotPage<Op>, theirs: VersionVector): number {
+  const { seen, ledger } = log;
+  log.baseTime = Math.max(log.baseTime, page.time);
+  for (const conflict of page.lost ?? []) {
+    // If this replica has compacted both writes, it has found the conflict itself. It may have been dismissed since,
+    // and would come back.
+    const isOpen = (stamp: AcceptStamp): boolean =>
+      !seen.includes(stamp) || log.get({ key: conflict.key, ...stamp }) !== undefined;
+    if (writesOfConflict(conflict).some(isOpen)) ledger.add(conflict);
+  }
+  return joinEntries(log, page.entries, page.vector, theirs, page.merged);
+}
+
+/** Merges the bases of a peer that has compacted the writes which `compacted` covers. See `SnapshotPage.merged`. */
+export function joinEntries<Op, Value>(
+  log: WriteLog<Op, Value>,
+  entries: readonly Write<Op>[],
+  compacted: VersionVector,
+  theirs: VersionVector,
+  merged?: VersionVector,
+): number {
+  const atSource = merged?.join(theirs) ?? theirs;
+  let changed = 0;
+  for (const entry of entries) {
+    // An entry that the peer does not claim came from a third replica, which has compared it with its own writes.
+    if (joinEntry(log, entry, compacted, theirs.includes(entry) ? theirs : atSource)) changed += 1;
+  }
+  return changed;
+}
+
+/**
+ * Merges one base of a peer, which has compacted the writes that `compacted` covers. `theirs` covers the writes whose conflicts
+ * with `entry` the peer has listed. True if the local base has changed.
+ */
+export function joinEntry<Op, Value>(
+  log: WriteLog<Op, Value>,
+  entry: Write<Op>,
+  compacted: VersionVector,
+  theirs: VersionVector,
+): boolean {
+  const { storage, rules, seen, ledger } = log;
+  const { key } = entry;
+  // The peer may have dropped the tombstone of a delete that is still in this log, and recreated the key. Merged with
+  // the base from before that delete, its entry would bring the deleted value back (invariant 8).
+  if (entry.summary?.anchor === null && entry.summary.opaqueUpTo === 0) keepOmitted(log, key, compacted, true);
+  const stored = log.baseOrTombstone(key);
+  const own = stored && log.withSummary(stored, log.baseVector);
+  const local = { base: own, ...unfold(own, rules) };
+  const remote = takeRemote(log, entry, compacted, local.writes);
+  const other = remote.base;
+
+  const claimed = storage.history(key).filter((write) => seen.includes(write));
+  const joined = joinExactly(own, other, claimed, rules);
+  const { base } = joined;
+  listLoser(log, joined, local, remote, theirs);
+  if (own !== null && local.writes.length + remote.writes.length > 0) {
+    // To each side, the operations in the other's trail are late writes.
+    const lateHere = remote.writes.filter((write) => !log.baseVector.includes(write));
+    ledger.joining(own, lateHere, seen);
+    const lateThere = local.writes.filter((write) => !compacted.includes(write));
+    ledger.joining(other, lateThere, theirs);
+    if (base !== own && base !== other) ledger.joined(base, [own, other]);
+  }
+  if (base === own) return false;
+  replaceBase(log, base, claimed, theirs);
+  return true;
+}
+
+/** One of the two bases that are merged, and its parts. */
+interface Side<Op, Base> extends Unfolded<Op> {
+  readonly base: Base;
+}
+
+/** Drops the local retries of the operations in a peer's base, and records in that base what only this replica knows. */
+function takeRemote<Op, Value>(
+  log: WriteLog<Op, Value>,
+  entry: Write<Op>,
+  compacted: VersionVector,
+  localTrail: readonly Write<Op>[],
+): Side<Op, Write<Op>> {
+  const { storage, rules } = log;
+  const { isBlind } = rules.machine;
+  let base = log.withSummary(entry, compacted);
+  const { floor, writes } = unfold(base, rules);
+  // A client sent an increment to the peer and retried it here. The peer has compacted its copy, so the local one would
+  // have nothing to yield to, and count again. The base names it, for third replicas that have it too.
+  for (const write of [...storage.history(entry.key)]) {
+    const isNamed = isRepeat(entry, write);
+    const isRetry = (floor !== null && isRetryOf(floor, write, rules)) || isFarRetry(entry, write, rules);
+    if (!isNamed && !isRetry) continue;
+    log.drop(write);
+    if (!isNamed && !isBlind(write.operation)) base = withRepeat(base, write, rules);
+  }
+  if (entry.summary?.trail !== undefined) return { base, floor, writes };
+  // The peer has compacted these operations. If its base does not include one, that had no effect there, and must not be
+  // applied after the merge as if the peer had missed it.
+  const isCompacted = (write: Write<Op>): boolean =>
+    !isBlind(write.operation) && compacted.includes(write) && !log.options.mayBeOmitted(write.origin);
+  const ineffective = mergeWrites(storage.history(entry.key), localTrail, log.order).filter(isCompacted);
+  return { base: withIneffective(base, ineffective, rules), floor, writes };
+}
+
+/** Joins two bases. If one side still has the single operations that the other has folded, their replay is preferred. */
+function joinExactly<Op, Value>(
+  own: Write<Op> | null,
+  other: Write<Op>,
+  logged: readonly Write<Op>[],
+  rules: KeyRules<Op, Value>,
+): Joined<Op> {
+  const joined = own === null ? { base: other, loser: null, isInexact: false } : joinBases(own, other, rules);
+  const hasDroppedSide = joined.isInexact && joined.loser !== null;
+  const replay = hasDroppedSide ? losslessReplay : exactReplay;
+  const replayed = replay({ own, logged, other }, joined.base, rules);
+  if (replayed === null) return joined;
+  // The replay has the operations of the side that the join had dropped.
+  return { base: replayed, loser: joined.isInexact ? null : joined.loser, isInexact: joined.isInexact };
+}
+
+/** Lists the side whose value is not in the merged base, unless it was overwritten knowingly, or is listed already. */
+function listLoser<Op, Value>(
+  { seen, ledger, rules }: WriteLog<Op, Value>,
+  { base, loser, isInexact }: Joined<Op>,
+  local: Side<Op, Write<Op> | null>,
+  remote: Side<Op, Write<Op>>,
+  theirs: VersionVector,
+): void {
+  if (loser === null) return;
+  const isLocal = local.floor !== null && hasSameStamp(loser, local.floor) && loser.operation === local.floor.operation;
+  if (isInexact) return ledger.lost(loser, isLocal ? remote.base : (local.base ?? remote.base), 'overwritten');
+  if (rules.machine.isDelete(loser.operation)) return;
+  const winner = (isLocal ? remote.floor : local.floor) ?? base;
+  // A peer whose own transfer was interrupted holds the winner without claiming what that overwrote. Only the winner's
+  // name for the loser then shows that it was an ordinary update.
+  const isNamed = loser.summary === undefined && winner.over !== undefined && hasSameStamp(winner.over, loser);
+  const ofWinner = isLocal ? theirs : seen;
+  const ofLoser = isLocal ? seen : theirs;
+  // A side that claims both writes has compared them, and lists the conflict if there is one.
+  const isCompared = ofWinner.includes(loser) || (ofLoser.includes(loser) && ofLoser.includes(winner));
+  if (!isNamed && !isCompared) ledger.overwritten(loser, winner);
+}
+
+/** Stores the merged base, and lists its conflicts with the writes in the log. `claimed` are the claimed ones of those. */
+function replaceBase<Op, Value>(
+  log: WriteLog<Op, Value>,
+  base: Write<Op>,
+  claimed: readonly Write<Op>[],
+  theirs: VersionVector,
+): void {
+  const { storage, seen, ledger } = log;
+  const { key } = base;
+  // The conflicts that the log shows up to the new base must outlast the removal of their losers from it.
+  const count = claimed.findIndex((write) => hasSameStamp(write, base)) + 1;
+  if (count > 0) ledger.compacting(storage.base(key), claimed, count);
+  log.setBase(key, base);
+  recordOverruled(log, base);
+  for (const write of storage.history(key)) {
+    const isJudgedByPeer = theirs.includes(write) && log.order(write, base) <= 0;
+    if (isJudgedByPeer) continue;
+    // If the base's write is claimed here, a later write may have overwritten it knowingly without naming it. That doubt
+    // ends if it is still in the log and writes do name what they overwrite: the conflict must then outlast its removal.
+    const isShown = (write.over !== undefined || log.options.areMembersCurrent()) && log.get(base) !== undefined;
+    ledger.arrived(write, base, { isClaimed: true, isKnown: seen.includes(base) && !isShown });
+  }
+}
+
+/**
+ * Deletes the bases in a page's range that the peer has deleted without keeping a tombstone. This replica was away for so
+ * long that the delete has left no trace, and it would keep the key for ever, and bring it back to the others. The proof is
+ * that the peer has compacted every write of the base, and has no put or delete for its key. True if there were any.
+ */
+export function dropForgotten<Op, Value>(log: WriteLog<Op, Value>, page: SnapshotPage<Op>): boolean {
+  const { archive, rules, storage } = log;
+  const { vector, forgotten = vector, after, upTo } = page;
+  if (log.seen.dominates(forgotten)) return false;
+  const latest = forgotten.highestTime();
+  const keys: string[] = [];
+  for (const key of archive.keys(after ?? undefined)) {
+    if (upTo !== null && compareKeys(key, upTo) > 0) break;
+    keys.push(key);
+  }
+  const entries = new Map(keys.length === 0 ? [] : page.entries.map((entry) => [entry.key, entry]));
+  let isAny = false;
+  for (const key of keys) {
+    const own = storage.base(key);
+    const entry = entries.get(key);
+    if (own === null || own.acceptTime > latest || rules.machine.isDelete(own.operation)) continue;
+    if (entry !== undefined && summaryOf(entry, rules).anchor !== null) continue;
+    if (!stampsOf(own).every((stamp) => vector.includes(stamp))) continue;
+    log.setBase(key, null);
+    isAny = true;
+  }
+  if (upTo === null) archive.forgotten.merge(forgotten);
+  return isAny;
+}
+
+/** Makes the last put or delete of a key its base, if the peer has compacted it and yet sent no base with it. */
+export function keepOmitted<Op, Value>(
+  log: WriteLog<Op, Value>,
+  key: string,
+  snapshot: VersionVector,
+  isComplete: boolean,
+): void {
+  const { storage, archive, histories, rules } = log;
+  const isLast = (write: Write<Op>, at: number): boolean =>
+    snapshot.includes(write) && setsValue(write, rules) && histories.takesEffect(key, at);
+  const last = storage.history(key).findLast(isLast);
+  const stored = storage.base(key);
+  const base = stored ?? archive.tombstone(key);
+  if (last === undefined) return;
+  // The peer has dropped the tombstone of a delete or an expired put. The older base would show again (invariant 8).
+  const hides = stored !== null && (rules.machine.isDelete(last.operation) || startOf(last, rules).expires !== null);
+  if (base !== null && log.order(last, latestOf(base, log.order)) <= 0) {
+    if (hides && isAmong(last, base, rules)) log.setBase(key, joinBases(base, anchored(last, rules), rules).base);
+    return;
+  }
+  // The peer pruned the put when its client wrote the key again, and that write is in the log after the snapshot. If that
+  // log has not arrived, the key would have neither (invariant 1). An old put is dropped all the same: the peer may have
+  // deleted it, and dropped the tombstone.
+  const isPruned = !isComplete && last.acceptTime > archive.forgotten.highestTime();
+  if (hides || isPruned) log.setBase(key, anchored(last, rules));
+}
+
+/** True if the write is late for the base, and follows some of its writes. */
+function isAmong<Op, Value>(write: Write<Op>, base: Write<Op>, rules: KeyRules<Op, Value>): boolean {
+  const summary = summaryOf(base, rules);
+  const first = summary.anchor ?? firstOf(summary, rules.order);
+  return (
+    summary.opaqueUpTo === 0 && first !== undefined && rules.order(first, write) < 0 && !isIncluded(base, write, rules)
+  );
+}

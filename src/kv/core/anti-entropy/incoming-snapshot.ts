@@ -97,7 +97,7 @@ export class IncomingSnapshot<Op, Value> {
     if (page.after !== null) {
       if (earlier?.after !== page.after) return ASK_AGAIN;
       // The first pages came from A, which omitted a write that a later one had pruned. This peer lacks that later write,
-      // so its log would not deliver it, and the omitted one would be claimed in vain. The snapshot begins again.
+      // so this replica would claim the omitted one and have neither (invariant 1). The snapshot begins again.
       if (!target.dominates(earlier.target)) {
         this.pages = null;
         return ASK_AGAIN;

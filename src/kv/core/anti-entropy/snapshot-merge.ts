@@ -188,17 +188,20 @@ function replaceBase<Op, Value>(
   for (const write of storage.history(key)) {
     const isJudgedByPeer = theirs.includes(write) && log.order(write, base) <= 0;
     if (isJudgedByPeer) continue;
-    // If the base's write is claimed here, a later write may have overwritten it knowingly without naming it. That doubt
-    // ends if it is still in the log and writes do name what they overwrite: the conflict must then outlast its removal.
-    const isShown = (write.over !== undefined || log.options.areMembersCurrent()) && log.get(base) !== undefined;
-    ledger.arrived(write, base, { isClaimed: true, isKnown: seen.includes(base) && !isShown });
+    // The base may be a put P that is also in the local log, before this write. P is about to leave the log, and with it the
+    // evidence of a conflict between the two, so that is recorded now. But a write that names nothing may simply have
+    // overwritten P, if this replica had P. And if P has left the log already, its conflicts were recorded then.
+    const hasReliableNames = write.over !== undefined || log.options.areMembersCurrent();
+    const isJudgedNow = hasReliableNames && log.get(base) !== undefined;
+    ledger.arrived(write, base, { isClaimed: true, mayHaveSeenBase: seen.includes(base) && !isJudgedNow });
   }
 }
 
 /**
  * Deletes the bases in a page's range that the peer has deleted without keeping a tombstone. This replica was away for so
  * long that the delete has left no trace, and it would keep the key for ever, and bring it back to the others. The proof is
- * that the peer has compacted every write of the base, and has no put or delete for its key. True if there were any.
+ * that the peer has compacted every write of the base, and has no put or delete for its key. If it has
+ * only pruned that put, the replacement follows in its log, and this replica serves no session until then. True if there were any.
  */
 export function dropForgotten<Op, Value>(log: WriteLog<Op, Value>, page: SnapshotPage<Op>): boolean {
   const { archive, rules, storage } = log;
@@ -245,11 +248,11 @@ export function keepOmitted<Op, Value>(
     if (hides && isAmong(last, base, rules)) log.setBase(key, joinBases(base, anchored(last, rules), rules).base);
     return;
   }
-  // The peer pruned the put when its client wrote the key again, and that write is in the log after the snapshot. If that
-  // log has not arrived, the key would have neither (invariant 1). An old put is dropped all the same: the peer may have
-  // deleted it, and dropped the tombstone.
-  const isPruned = !isComplete && last.acceptTime > archive.forgotten.highestTime();
-  if (hides || isPruned) log.setBase(key, anchored(last, rules));
+  // The peer may have pruned the put when its client wrote the key again. That write is in the log after the snapshot, and
+  // if this log has not arrived, the key would have neither (invariant 1). A put from before the last forgotten delete may
+  // instead have been deleted, and keeping it would bring erased data back, which is worse (invariant 8).
+  const mayBePruned = !isComplete && last.acceptTime > archive.forgotten.highestTime();
+  if (hides || mayBePruned) log.setBase(key, anchored(last, rules));
 }
 
 /** True if the write is late for the base, and follows some of its writes. */

@@ -224,5 +224,5 @@ function listLossToUnclaimed<Op, Value>(
 ): void {
   const next = staying.find((write) => log.rules.machine.isBlind(write.operation) && log.order(write, base) > 0);
   if (next !== undefined && !log.seen.includes(next))
-    log.ledger.arrived(next, base, { isClaimed: true, isKnown: false });
+    log.ledger.arrived(next, base, { isClaimed: true, mayHaveSeenBase: false });
 }

@@ -32,7 +32,7 @@ interface Arrival {
   /** True if some replica has claimed the base without the write. Then the writer of the base had not seen the write. */
   readonly isClaimed: boolean;
   /** True if the writer may have seen the base without saying so. */
-  readonly isKnown: boolean;
+  readonly mayHaveSeenBase: boolean;
 }
 
 const NONE: readonly never[] = [];
@@ -113,7 +113,8 @@ export class Ledger<Op, Value> {
     // A total has the stamp of its last write, but includes earlier ones too.
     if (known !== undefined && (!isTotal(operation) || equal(operation, known.operation))) return;
     if (known !== undefined && (isShifted || isTotal(known.operation)) && lost.stamp.acceptTime > 1) {
-      // Two totals may end with the same write, and each may hold operations that the other lacks.
+      // Two totals may end with the same write, and each may hold operations that the other lacks. A conflict is
+      // identified by its loser's stamp, so the second is listed under the nearest earlier one that is free on this key.
       const stamp = { origin: lost.stamp.origin, acceptTime: lost.stamp.acceptTime - 1 };
       return this.add({ ...conflict, lost: { ...lost, stamp } }, true);
     }
@@ -193,7 +194,7 @@ export class Ledger<Op, Value> {
       const isNew = before === null || order(before, write) < 0;
       const next = due.find((it) => order(write, it) < 0 && machine.isBlind(it.operation));
       if (isNew && next !== undefined && !knows(next, write))
-        this.arrived(write, base, { isClaimed: true, isKnown: true });
+        this.arrived(write, base, { isClaimed: true, mayHaveSeenBase: true });
     }
   }
 
@@ -209,12 +210,12 @@ export class Ledger<Op, Value> {
       const anchor = floor?.summary?.anchor;
       const isAmong = floor?.summary !== undefined && order(write, latestOf(floor, order)) < 0;
       if (isAmong && (!anchor || order(anchor, write) < 0))
-        this.arrived(write, base, { isClaimed: true, isKnown: true });
+        this.arrived(write, base, { isClaimed: true, mayHaveSeenBase: true });
     }
   }
 
   /** Records the conflicts between an arriving write and the base of its key. */
-  arrived(write: Write<Op>, compacted: Write<Op>, { isClaimed, isKnown }: Arrival): void {
+  arrived(write: Write<Op>, compacted: Write<Op>, { isClaimed, mayHaveSeenBase }: Arrival): void {
     const { rules } = this.#log;
     const { machine, order } = rules;
     // The replay shows the conflicts with the operations of a trail.
@@ -224,7 +225,7 @@ export class Ledger<Op, Value> {
       // After the base, the log shows this loss itself.
       if (order(write, base) < 0) this.overwritten(write, base);
     } else if (order(write, latestOf(base, order)) <= 0) this.#arrivedLate(write, base, isClaimed);
-    else if (!isKnown) this.#arrivedAfter(write, base);
+    else if (!mayHaveSeenBase) this.#arrivedAfter(write, base);
   }
 
   /** The write follows the base, which loses only to the first put or delete after it, and only if that had not seen it. */
@@ -279,7 +280,7 @@ export class Ledger<Op, Value> {
   #hasSeenBase(write: Write<Op>, base: Write<Op>): boolean {
     const { rules } = this.#log;
     const { over } = write;
-    // The put that it names may have the accept time of the base.
+    // It overwrote a later put, so the base has not lost to this write. That put may have the accept time of the base.
     if (over !== undefined && rules.order(over, base) > 0) return true;
     if (!isDeviceClient(write.client)) return knows(write, base);
     const { anchor, shares } = summaryOf(base, rules);
@@ -292,7 +293,7 @@ export class Ledger<Op, Value> {
   /** Records the conflicts between a base and the operations in another replica's trail. `held` are its own writes. */
   joining(base: Write<Op>, writes: readonly Write<Op>[], held: VersionVector): void {
     for (const write of writes)
-      if (!held.includes(write)) this.arrived(write, base, { isClaimed: true, isKnown: false });
+      if (!held.includes(write)) this.arrived(write, base, { isClaimed: true, mayHaveSeenBase: false });
   }
 
   /** Records the losers in the trail of a merged base that had not lost on either side. */

@@ -105,9 +105,15 @@ function losersOver<Op, Value>(
   const later = new LaterWrites(rules);
   /** The next put or delete that takes effect. */
   let overwriter: Write<Op> | null = null;
-  /** The operations after this accept time are concurrent with a later put or delete, which may have pruned their input. */
+  /**
+   * The operations after this accept time are concurrent with a later put or delete, which may have pruned their input. This
+   * replica cannot know whether it has, so such an operation is never listed as inapplicable, only as overwritten.
+   */
   let intactUpTo = Number.POSITIVE_INFINITY;
-  /** The puts, deletes and patches that take no effect because of the earlier write `by`. They count only for writes before that. */
+  /**
+   * The puts, deletes and patches that yield to the earlier write `by`. A retry names what its second replica had, but it
+   * overwrote nothing after `by`. So its names count only once the scan has passed `by`, or they would hide real losses.
+   */
   let deferred: { readonly write: Write<Op>; readonly by: AcceptStamp }[] = [];
   /** The least that a later overruled write spares. It counts only before the put or delete that overrules it. */
   let spared = Number.POSITIVE_INFINITY;
@@ -157,6 +163,7 @@ function losersOver<Op, Value>(
     const isIntact = overwriter === null || write.acceptTime <= intactUpTo;
     const canLose = !replaced.has(write) && write.valueDropped !== true && machine.dismissed(operation) === null;
     const loss = canLose ? lossOf(write, { outcome, isOverruled, isIntact, namers, overwriter }, later) : null;
+    // Until the first copies arrived, those retries took effect and hid this loss. A cursor that lacks one must report it.
     if (loss !== null) losers.push({ write, ...loss, causes: deferred.map((it) => it.by) });
     if (machine.isPatch(operation)) later.addPatch(write);
     else if (!isBlind && !machine.isIdempotent(operation) && machine.dismissed(operation) === null)
@@ -275,6 +282,7 @@ export function retractedBy<Op, Value>(
       if (!recordsOverruling(next, machine)) overwriter = next;
     }
     if (winner === null || rule === 'late' || machine.isTotal(operation)) continue;
+    // The ledger does not keep the loser's client time. Any later-stamped write of its client is taken to follow it.
     const write = { ...lost.stamp, client: lost.client, clientTime: 0, key, operation };
     const won = writeAt(history, winner.stamp, order) ?? null;
     // A write that does not say what it spares, and has seen the winner, must not retract a conflict that is compacted whole.

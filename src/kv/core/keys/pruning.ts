@@ -57,6 +57,16 @@ function namesLacking<Op>(later: Write<Op>, write: Write<Op>, order: StampOrder)
   return namesOf(write).filter((stamp) => !names(later, stamp, true, order));
 }
 
+/** The claimed writes of one client that may replace its earlier ones, as a scan from the end of a history has found them. */
+interface OwnSuccessors<Op> {
+  /** Of the writes that were just added, the one with the highest client time. */
+  readonly added: Write<Op>;
+  /** The nearest later write that stays. If `added` spares it because of a conflict, it still replaces those before it. */
+  nearest: Write<Op>;
+  /** The client time below which the writes that were here before have replaced the others. */
+  reachedBefore: number;
+}
+
 /**
  * Finds the writes, from the accept time `since` on, that are replaced by new writes at or after `from`. `positions` are
  * their positions, descending. `unclaimed` is the accept time of the first new write that `seen` does not cover. A
@@ -76,32 +86,34 @@ export function replacedSince<Op, Value>(
     const isNew = only !== undefined && only.acceptTime >= from && !seen.includes(only);
     return { positions: [], unclaimed: isNew ? only.acceptTime : null };
   }
-  /** By client: its latest new write, its nearest write that stays, and the reach of its writes that are not new. */
-  const reaches = new Map<ClientId, { readonly late: Write<Op>; nearest: Write<Op>; early: number }>();
+  const byClient = new Map<ClientId, OwnSuccessors<Op>>();
   const covered: { readonly at: number; readonly by: Write<Op> }[] = [];
   let unclaimed: number | null = null;
   for (let at = history.length - 1; at >= 0; at--) {
     const write = history[at] as Write<Op>;
-    const isLate = write.acceptTime >= from;
+    const isAdded = write.acceptTime >= from;
     const isClaimed = (): boolean => seen.includes(write);
-    if (isLate && !isClaimed()) unclaimed = write.acceptTime;
-    if ((!isLate && reaches.size === 0) || write.acceptTime < since) break;
+    if (isAdded && !isClaimed()) unclaimed = write.acceptTime;
+    if ((!isAdded && byClient.size === 0) || write.acceptTime < since) break;
     if (!machine.isBlind(write.operation)) {
       // The puts before an operation are its input, and no later put replaces them.
-      if (!isLate) break;
-      reaches.clear();
+      if (!isAdded) break;
+      byClient.clear();
       continue;
     }
-    const reach = reaches.get(write.client);
-    const successors = reach === undefined || machine.isTotal(write.operation) ? NOTHING : [reach.late, reach.nearest];
+    const own = byClient.get(write.client);
+    const successors = own === undefined || machine.isTotal(write.operation) ? NOTHING : [own.added, own.nearest];
     const by = successors.find((later) => covers(later, write, order));
-    if (by !== undefined && (write.part !== true || write.clientTime >= (reach?.early ?? 0))) covered.push({ at, by });
+    // A part of a batch stays until all parts are replaced. It was tried when an earlier write replaced it, and trying it
+    // again with each later write on the key would only cost time.
+    if (by !== undefined && (write.part !== true || write.clientTime >= (own?.reachedBefore ?? 0)))
+      covered.push({ at, by });
     if (!isClaimed()) continue;
-    if (isLate && (reach === undefined || reachOf(write) > reachOf(reach.late))) {
-      reaches.set(write.client, { late: write, nearest: write, early: 0 });
-    } else if (reach !== undefined) {
-      if (by === undefined) reach.nearest = write;
-      if (!isLate) reach.early = Math.max(reach.early, reachOf(write));
+    if (isAdded && (own === undefined || reachOf(write) > reachOf(own.added))) {
+      byClient.set(write.client, { added: write, nearest: write, reachedBefore: 0 });
+    } else if (own !== undefined) {
+      if (by === undefined) own.nearest = write;
+      if (!isAdded) own.reachedBefore = Math.max(own.reachedBefore, reachOf(write));
     }
   }
   // A name is not needed once its write is pruned, so the earliest writes are decided first.

@@ -325,6 +325,8 @@ function add<Op, Value>(
     const isApart = first > (own?.acceptTime ?? ours.anchor?.acceptTime ?? 0) && first > ours.opaqueUpTo;
     const isAfterAnchor = first > 0 && own?.first !== 0 && isLive({ origin, acceptTime: first });
     if (!isAligned && !isApart && !isAfterAnchor) return null;
+    // A local share that still counts is replaced by the other. If the other begins later, its side has seen the local
+    // operations overwritten, since each origin's operations arrive in order.
     amount += sum - (own !== undefined && (isAligned || isLive(own)) ? own.sum : 0);
   }
   if (theirs.kind === 'none' && amount === 0) return { value: start.value, kind };

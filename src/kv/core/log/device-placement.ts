@@ -92,6 +92,7 @@ function overAbsence<Op, Value>(
     named = withCausality(placed, { over: stampOf(last) });
   } else return placed;
   // Its names no longer show whether the device had seen a winner, so it says what it spares even if that is nothing.
+  // The least value that the encoding has is 1, and sparing one write too many is harmless.
   return named.over === undefined ? named : withCausality(named, { spares: Math.max(spared, 1) });
 }
 
@@ -154,7 +155,9 @@ function knownTo<Op, Value>(
   const hadBase = had(base);
   const hasSeenCopy = (other: Write<Op>): boolean =>
     log.histories.named(key, other.client, other.clientTime).writes.some((copy) => seen.includes(copy));
-  // Naming a later change would imply that the device had the earlier ones of that origin, which may be in the base.
+  // Naming an operation also names the earlier ones of its origin. If the device lacked the base, those in the base would seem
+  // to be overwritten knowingly, and be lost without a conflict. So a put names no operation then, at the price of listing
+  // one that the device had. A patch omits only the origin of the last write in the base.
   const impliesBase = (other: Write<Op>): boolean =>
     !hadBase && !isBlind(other.operation) && (isBlind(operation) || other.origin === base?.origin);
   const isInState = (other: Write<Op>): boolean =>

@@ -27,7 +27,7 @@ export function acceptOfDevice<Op, Value>(
   log.append(placed);
   for (const write of placed) {
     const base = log.storage.base(write.key);
-    if (base !== null) log.ledger.arrived(write, base, { isClaimed: true, isKnown: false });
+    if (base !== null) log.ledger.arrived(write, base, { isClaimed: true, mayHaveSeenBase: false });
   }
 }
 

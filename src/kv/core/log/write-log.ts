@@ -425,7 +425,7 @@ export class WriteLog<Op, Value> {
     // A replica that claimed the base without this write has compacted it without, so the base's writer had not seen it.
     const isPagedWithout = paged?.includes(base) === true && !paged.includes(write);
     const isClaimed = this.seen.includes(base) || isPagedWithout;
-    this.ledger.arrived(write, base, { isClaimed, isKnown: unnamed?.includes(base) === true });
+    this.ledger.arrived(write, base, { isClaimed, mayHaveSeenBase: unnamed?.includes(base) === true });
     return true;
   }
 

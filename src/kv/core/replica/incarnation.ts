@@ -95,10 +95,12 @@ export class Incarnation<Op, Value> {
     const theirRun = runAt(theirs, lastOwn + 1);
     /** The last stamp from before this process began to write. */
     const begun = acceptor.isInRun ? (ownRun?.after ?? 0) : lastOwn;
-    // The peer keeps no starts. Writes that it has compacted stay, since they would count twice under a new origin.
-    if (theirs.length === 0) return Math.max(delivery.upTo, Math.min(begun, standing.base));
-    // A virtual machine resumed from a snapshot, and its wall clock took no step. So it continues the very run that the
-    // peer has further writes of.
+    // The peer runs an edition without starts. Writes that it may have compacted stay, since they would count twice under a
+    // new origin. Those of the present run move in any case, unless they are known to be delivered.
+    const compactedThere = standing.base;
+    if (theirs.length === 0) return Math.max(delivery.upTo, Math.min(begun, compactedThere));
+    // A virtual machine resumed from a snapshot. A step of its wall clock would have begun a new run (acceptor.ts), but there
+    // was none. So it continues the very run that the peer has further writes of.
     const isSameRun =
       theirRun !== undefined && isSameStart(ownRun, theirRun) && bypassing(theirs, lastOwn + 1) === undefined;
     return isSameRun && acceptor.isInRun ? Math.max(delivery.upTo, begun) : null;
@@ -109,7 +111,7 @@ export class Incarnation<Op, Value> {
    * waits for its own pull from that peer, whose starts say which writes must move. It believes the request only if no
    * such pull would show the loss, since the two would refuse each other for ever.
    *
-   * Returns `implausible` if it would, but cannot have issued these stamps by now.
+   * Returns `implausible`, and does nothing, if the request is the only evidence but its stamps are beyond this replica's clock.
    */
   lostStampsNamedBy(request: PullRequest, why: string, now: number): 'awaited' | 'fenced' | 'implausible' {
     const { self, log, clock, drift } = this.#parts;

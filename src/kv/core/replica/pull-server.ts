@@ -66,8 +66,9 @@ export class PullServer<Op, Value> {
     const refusal = this.refusalOf(request);
     if (refusal?.code === 'ERR_FORGED_STAMPS' && isTrusted) {
       const verdict = incarnation.lostStampsNamedBy(request, refusal.message, now);
-      // The peer's unfinished transfer names stamps that this disk has lost, and a logical clock cannot tell those from
-      // forged ones. If refused, the peer would ask for them until the next write here, so its transfer begins again.
+      // The peer's unfinished transfer names stamps that this disk has lost. A logical clock went back with the disk, so it
+      // cannot tell them from forged ones. The peer would repeat the request and be refused, until new writes here had passed
+      // those stamps. So its position is ignored, and the transfer begins again from what it claims.
       if (verdict === 'implausible' && request.resume !== null && terms.clock === 'logical')
         return this.serve({ ...request, resume: null }, now);
     }

@@ -71,15 +71,16 @@ export class Undeliverable<Op, Value> {
     const rest = { rule: 'inapplicable', winner: null, concurrent: 'unknown' } as const;
     for (const write of writes)
       log.ledger.add({ key: write.key, lost: nameOf(write), operation: write.operation, ...rest });
-    // A transfer in progress may have delivered some of the dropped writes, and would claim them when it completes.
+    // A transfer in progress may have delivered writes that a dropped one pruned on arrival, and would claim them at its end.
     resetPulls();
     if (!writes.some(({ operation }) => log.rules.machine.isBlind(operation))) return;
     for (const [origin, time] of [...log.seen.entries()]) {
       // Its own writes and those of its downstream replicas come from here, so no peer could restore such a claim. Nor
-      // could it restore the claim to stranded writes.
+      // could it restore the claim to stranded writes. Those claims stay, and background repair restores what was pruned.
       const isElsewhere = this.#stranded.vectors.some((seen) => seen.covers(origin, time));
-      const isOwn = trust?.own()?.isTrustedFor(origin) !== false;
-      if (!isOwn && (isElsewhere || !members.hasEnded(origin))) log.lowerSeen(origin, log.baseVector.get(origin));
+      const comesFromHere = trust?.own()?.isTrustedFor(origin) !== false;
+      if (!comesFromHere && (isElsewhere || !members.hasEnded(origin)))
+        log.lowerSeen(origin, log.baseVector.get(origin));
     }
     members.forgetAttestations();
   }

@@ -79,7 +79,7 @@ export class Pull<Op> {
       if (ahead === null || !substitutesFor(ahead.request, next.value)) return this.#request(next.value);
       ahead.answer.take((answer) => {
         if (this.isOver) return;
-        if (isUseful(ahead, answer.outcome)) this.#take(ahead.request, answer);
+        if (standsForNext(ahead, answer.outcome)) this.#take(ahead.request, answer);
         else this.#request(next.value);
       });
     });
@@ -178,8 +178,11 @@ function isAnswered(outcome: Outcome<unknown>): boolean {
   return outcome.ok || !(isUnreachable(outcome.error.code) || outcome.error.code === 'ERR_CLOSED');
 }
 
-/** False if a pipelined reply does not follow the last batch, or the peer refused its request. */
-function isUseful<Op>({ follows }: PipelinedRequest<Op>, outcome: Outcome<PullBatch<Op>>): boolean {
+/**
+ * False if the request must be sent again: its pipelined reply does not follow the last batch, or the peer refused it. If the
+ * peer was unreachable, that failure ends the pull, since another request would only wait for a second timeout.
+ */
+function standsForNext<Op>({ follows }: PipelinedRequest<Op>, outcome: Outcome<PullBatch<Op>>): boolean {
   if (follows === null) return true;
   return outcome.ok ? outcome.value.follows === follows : isUnreachable(outcome.error.code);
 }

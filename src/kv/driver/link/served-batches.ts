@@ -13,7 +13,7 @@ export class ServedBatches<Op> {
   #served: Following | null = null;
   #lastNumber: number;
 
-  /** `lastNumber` must be above the numbers of an earlier process. */
+  /** `lastNumber` differs between processes, so that a batch of this one is not taken to follow one of an earlier process. */
   constructor(lastNumber: number) {
     this.#lastNumber = lastNumber;
   }

@@ -5,7 +5,7 @@ import { createCluster } from 'barista/testing';
 import { SignJWT } from 'jose';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 
-/* environments.test.ts repeats this file under jsdom and happy-dom. */
+/* environments.slow.test.ts repeats this file under jsdom and happy-dom. */
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;

@@ -19,7 +19,7 @@ function project() {
   for (const name of ['react', 'react-dom', 'vitest', 'jose', '@testing-library/react'])
     symlinkSync(join(ROOT, 'node_modules', name), join(folder, 'node_modules', name));
   cpSync(join(ROOT, 'examples/order-pad'), folder, { recursive: true });
-  cpSync(join(ROOT, 'tests/testing/cluster.test.ts'), join(folder, 'cluster.test.ts'));
+  cpSync(join(ROOT, 'tests/testing/cluster.heavy.test.ts'), join(folder, 'cluster.heavy.test.ts'));
   return folder;
 }
 

@@ -1,4 +1,4 @@
-"""Two real replicas, a and b, and one of a cluster that keeps its history whole: tests/system/languages/python.test.ts starts them."""
+"""Two real replicas, a and b, and one of a cluster that keeps its history whole: tests/system/languages/python.heavy.test.ts starts them."""
 
 from __future__ import annotations
 

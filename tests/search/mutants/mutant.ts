@@ -51,7 +51,7 @@ function parseMutant(file: string, text: string): Mutant {
   return { name: file.slice(0, -'.txt'.length), what, edits, changes, checks, isSimulated };
 }
 
-/** `schedules`, `schedules > seed 278`, `tests/kv/core/session.test.ts`, or `tests/cli/client.test.ts > watch`. */
+/** `schedules`, `schedules > seed 278`, `tests/kv/core/session.test.ts`, or `tests/cli/client.heavy.test.ts > watch`. */
 function checkNamed(name: string): Check {
   const [first = '', only = ''] = name.split(' > ');
   const search = SEARCHES.find((known) => known === first);

@@ -46,7 +46,16 @@ export interface Story {
   readonly sides: readonly number[];
   /** 0 if the first machine is the hub of the final syncs, 1 if the last is. */
   readonly hub: number;
+  /** If given, the final syncs have no hub, and link the machines that are at most this far apart. 1 makes a chain. */
+  readonly reach?: number;
   readonly steps: readonly string[];
+}
+
+/** Each machine with each peer that it pulls from, if links reach this far along the row of machines. */
+export function linksOf<T>(machines: readonly T[], reach: number): (readonly [T, T])[] {
+  return machines.flatMap((to, i) =>
+    machines.filter((_, j) => i !== j && Math.abs(i - j) <= reach).map((from) => [to, from] as const),
+  );
 }
 
 export interface Machine {
@@ -126,7 +135,7 @@ export class OperatorCluster {
         isPatient: i % 2 === 1,
         has: new Set(),
       };
-      return this.#open(machine, this.#newOrigin('abcd'[i]));
+      return this.#open(machine, this.#newOrigin('abcde'[i]));
     });
     for (const [i, { replica }] of this.machines.entries()) {
       replica.setHorizon(world.horizonMs, 2);
@@ -165,12 +174,16 @@ export class OperatorCluster {
   /** Syncs until the replicas agree, with the clocks as wrong as they are. Returns what went wrong, or null. */
   heal(): string | null {
     const [hub, ...rest] = this.story.hub === 0 ? this.machines : this.machines.toReversed();
+    const star = [...rest.map((machine) => [hub, machine]), ...rest.map((machine) => [machine, hub])];
+    const links = this.story.reach === undefined ? star : linksOf(this.machines, this.story.reach);
     for (let round = 0; round < HEAL_ROUNDS; round++) {
+      const starts = this.#starts;
       // Finally for long enough that no snapshot is still held for a receiving peer.
       this.now += round < 4 ? 20 : round < 8 ? WINDOW_MS : 61_000;
-      for (const machine of rest) this.#pull(hub, machine, Number.POSITIVE_INFINITY);
-      for (const machine of rest) this.#pull(machine, hub, Number.POSITIVE_INFINITY);
+      for (const [to, from] of links) this.#pull(to, from, Number.POSITIVE_INFINITY);
       for (const machine of this.machines) this.#compact(machine, Number.POSITIVE_INFINITY);
+      // Replicas that keep taking new incarnations have not converged.
+      if (this.#starts > starts) continue;
       // A logical clock does not pass the retry window while nobody writes.
       const isDone = ({ replica }: Machine): boolean =>
         (replica.status.logSize === 0 || this.world.isLogical) && !replica.status.isBehind;
@@ -212,11 +225,11 @@ export class OperatorCluster {
   }
 
   #open(machine, origin): Machine {
-    const { tombstonesMax = 1_000, trailBytesMax = 1_000_000, isLogical } = this.world;
+    const { tombstonesMax = 1_000, trailBytesMax = 1_000_000, windowMs = WINDOW_MS, isLogical } = this.world;
     const aloneWritesMax = machine.isPatient ? 1_000 : 0;
     machine.replica = new Replica({
       origin,
-      terms: { ...TERMS, clock: isLogical ? 'logical' : 'hybrid', retryWindowMs: isLogical ? 4 : WINDOW_MS },
+      terms: { ...TERMS, clock: isLogical ? 'logical' : 'hybrid', retryWindowMs: isLogical ? 4 : windowMs },
       machine: kvMachine,
       storage: machine.storage,
       earliestMs: EARLIEST_CLOCK_MS,

@@ -17,7 +17,7 @@ test.each(Object.keys(WORLDS))(
     const { keys, ...excused } = tally;
     const reasons = Object.entries(excused).map(([reason, count]) => `${count} ${reason}`);
     if (SEEDS > 40) process.stdout.write(`${world}: ${keys} keys checked; excused: ${reasons.join(', ') || 'none'}\n`);
-    expect(keys).toBe(3 * SEEDS);
+    expect(keys).toBe((WORLDS[world].keyCount ?? 3) * SEEDS);
   },
 );
 

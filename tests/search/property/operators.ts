@@ -1,7 +1,19 @@
+import { DEFAULT_HORIZON_MS } from '../../../src/base/limits.js';
 import { pickOf, type Random, seededRandom } from '../../../src/base/random.js';
 import { OperatorCluster, type Story, USES, useOf } from './operator-cluster.js';
 import { Judge, type Tally } from './operator-judge.js';
+import { checkRelayedClaims, drawReturns } from './operator-returns.js';
 import type { WatchedCaches } from './watched-caches.js';
+
+/** Whole sides retire each other. With many keys, a later put rarely hides that a write is missing. */
+const RETURNING = {
+  horizonMs: DEFAULT_HORIZON_MS,
+  retires: true,
+  restores: true,
+  returns: true,
+  windowMs: 1_000,
+  keyCount: 12,
+};
 
 /** What operators do in each world, in addition to partitions, absences, restarts and interrupted transfers. */
 export const WORLDS = {
@@ -27,6 +39,8 @@ export const WORLDS = {
   logicalSnapshots: { horizonMs: 1_500, revertsDisks: true, isLogical: true },
   revertedSources: { horizonMs: 300, revertsDisks: true, revertsSources: true },
   damaged: { horizonMs: 1_500, retires: true, restores: true, foundsApart: true, losesRecords: true },
+  returningPuts: { ...RETURNING, use: 'puts' },
+  returningAppends: { ...RETURNING, use: 'text' },
 } as const;
 
 /** In years, unless they have a unit. The last two leave a clock unset. */
@@ -58,7 +72,7 @@ export function playStory(story: Story, caches?: WatchedCaches, tally?: Tally): 
       const machine = cluster.play(step);
       if (machine === null) continue;
       caches?.step(machine.replica, cluster.now);
-      const wrong = judge.claims(machine);
+      const wrong = judge.claims(machine) ?? (cluster.world.returns ? checkRelayedClaims(cluster, machine) : null);
       if (wrong !== null) return cluster.explained(wrong);
     }
     const wrong = cluster.heal() ?? judge.end() ?? caches?.judge(cluster.machines[0].replica, cluster.now) ?? null;
@@ -86,6 +100,7 @@ export function shrunk(story: Story): Story {
 
 function drawStory(random: Random, world: World): Story {
   const options = WORLDS[world];
+  if (options.returns) return drawReturns(random, world, options.use, options.keyCount);
   const keys = [0, 1, 2].map((i) => `${options.use ?? pickOf(COMMON_USES, random)}-${i}`);
   const isApart = options.foundsApart === true && random.below(2) === 0;
   const machines = Array.from({ length: 2 + random.below(3) }, () => ({

@@ -3,8 +3,7 @@ import { expect, test } from 'vitest';
 import { seededRandom } from '../../../src/base/random.js';
 import { runMembership } from './membership.js';
 import { Watchers } from './membership-watchers.js';
-import { playStory } from './operators.js';
-import { runReturns } from './returns.js';
+import { playStory, runOperators } from './operators.js';
 
 /* Random histories that have found a fault: as explicit steps where a search can print them, else as seeds. */
 
@@ -28,13 +27,13 @@ test.each([238_181_832, 611_000_499])('watches of a membership history, seed %i'
 });
 
 test.each([2_306, 3_346, 6_959, 29_134, 963, 14_884])('replicas return at once, seed %i', (seed) => {
-  expect(runReturns(seed)).toBeNull();
+  expect(runOperators(seed, 'returningPuts')).toBeNull();
 });
 
 test.each([1_089, 7_848, 12_965, 40_870, 40_985, 18_938, 71_601, 32_616, 82_633])(
   'replicas with appends return at once, seed %i',
   (seed) => {
-    expect(runReturns(seed, true)).toBeNull();
+    expect(runOperators(seed, 'returningAppends')).toBeNull();
   },
 );
 

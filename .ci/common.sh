@@ -30,7 +30,7 @@ install_packages() {
   apt-get install -y -qq --no-install-recommends "${missing[@]}" >/dev/null
 }
 
-# Runs two functions concurrently, one for each core, and prints the output of the first afterwards.
+# Runs two functions concurrently, and prints the output of the first afterwards.
 concurrently() {
   local output
   output=$(mktemp)

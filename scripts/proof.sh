@@ -1,8 +1,7 @@
 #!/usr/bin/env bash
 # Proof beyond the tests: what failed before, every run of small worlds, simulated hours with all faults, some of them over small limits,
 # every planted bug.
-# Needs a build. With --minutes N the simulated hours end after so long, or after one minute if N is less. With --after-tests it
-# leaves out what `npm test` and `npm run test:long` play, too: what failed before, and small worlds, of which they search larger ones.
+# Needs a build. With --minutes N the simulated hours end after so long, or after one minute if N is less.
 # BARISTA_FIRST_SEED is the first seed of the simulated hours. The scripts of failing seeds stay in .scratch/failing-seeds.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -10,13 +9,11 @@ cd "$(dirname "$0")/.."
 minutes=
 seeds=500
 first=${BARISTA_FIRST_SEED:-1}
-after_tests=
 while [ $# -gt 0 ]; do
   case $1 in
-    --after-tests) after_tests=yes && shift && continue ;;
     --minutes) minutes=$2 ;;
     --seeds) seeds=$2 ;;
-    *) echo 'usage: proof.sh [--minutes N] [--seeds N] [--after-tests]' >&2 && exit 2 ;;
+    *) echo 'usage: proof.sh [--minutes N] [--seeds N]' >&2 && exit 2 ;;
   esac
   shift 2
 done
@@ -65,8 +62,8 @@ failing=.scratch/failing-seeds
 mkdir -p "$failing"
 made=$(mktemp -d)
 trap 'rm -rf "$made"' EXIT
-[ -n "$after_tests" ] || step 'past failing seeds' past_failures
-[ -n "$after_tests" ] || step 'exhaustive small worlds' small_worlds
+step 'past failing seeds' past_failures
+step 'exhaustive small worlds' small_worlds
 step "$seeds seeds of one simulated hour, all faults" simulated_hours
 step 'the same with small limits' small_limits
 step 'devices under all faults' devices

@@ -9,35 +9,24 @@ const BENCHES = [
   'network',
   'latency',
   'watch',
-  'scan',
-  'files',
   'hot',
   'tokens',
-  'testing',
   'catchup',
-  'slow',
-  'resync',
-  'merge',
-  'refold',
-  'overwrite',
   'growth',
   'grow',
   'opening',
   'check',
-  'crowd',
   'devices',
   'indexes',
   'group',
   'sql',
-  'metrics',
   'pgbench',
   'tpcc',
   'hub',
-  'release',
 ];
 
 /** Run only when named, because they take many minutes and gigabytes, or measure nothing. */
-const BY_NAME = ['idle', 'large', 'limited', 'sql-large', 'document'];
+const BY_NAME = ['idle', 'limited', 'document'];
 
 const USAGE = `Usage: npm run bench -- [--quick] [NAME...] [document]
 

@@ -1,5 +1,5 @@
 import { type ChildProcess, spawn } from 'node:child_process';
-import { cpSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import type { Address } from '../src/base/address.js';
@@ -9,7 +9,7 @@ import type { StabilizeReply, Status } from '../src/kv/core/messages/admin.js';
 import { secureDialer } from '../src/net/secure-dialer.js';
 import { optionsOfReplica } from '../src/net/tls/folder.js';
 import { ReplicaConnection } from '../src/rpc/client.js';
-import { freshPath, killed, minded } from './scratch.js';
+import { killed, minded } from './scratch.js';
 
 /* Replicas in their own processes, started by the command that operators use. */
 
@@ -168,13 +168,6 @@ function failUnlessDone({ outcomes }: StabilizeReply): void {
   for (const { peer, done, error } of outcomes) {
     if (!done) throw new Error(`the pull from ${peer} did not end: ${error?.code} ${error?.message}`);
   }
-}
-
-/** A copy of a data directory that no server uses. */
-export function copyOf(dataDir: string): string {
-  const copy = freshPath('copy');
-  cpSync(dataDir, copy, { recursive: true });
-  return copy;
 }
 
 /** Reads /proc/PID/status: the peak resident size including mapped files, or the current anonymous memory. */

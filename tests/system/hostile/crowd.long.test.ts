@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test } from 'vitest';
-import { callOnce, fastClients, flood, getFrame, openCrowd } from '../../../bench/crowd-clients.js';
 import { HELD_BYTES_MAX } from '../../../src/net/limits.js';
+import { callOnce, fastClients, flood, getFrame, openCrowd } from './crowd-clients.js';
 import { GROWTH_MB_MAX, Target } from './target.js';
 
 const HELD_MB_MAX = HELD_BYTES_MAX / 1024 / 1024;

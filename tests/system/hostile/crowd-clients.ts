@@ -1,11 +1,11 @@
 import { connect, type Socket } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Address } from '../src/base/address.js';
-import type { ClientId } from '../src/base/ids.js';
-import { FRAME_BYTES_MAX } from '../src/net/limits.js';
-import { BinaryWriter } from '../src/net/thrift.js';
-import { METHODS, type Method } from '../src/rpc/services.js';
-import { eachFrame } from './round-trips.js';
+import { eachFrame } from '../../../bench/round-trips.js';
+import type { Address } from '../../../src/base/address.js';
+import type { ClientId } from '../../../src/base/ids.js';
+import { FRAME_BYTES_MAX } from '../../../src/net/limits.js';
+import { BinaryWriter } from '../../../src/net/thrift.js';
+import { METHODS, type Method } from '../../../src/rpc/services.js';
 
 /* Fast, slow and idle clients. They use raw sockets, so that thousands fit on the server's machine. */
 
@@ -207,11 +207,6 @@ export async function flood(address: Address, perSecond: number | null, duration
   while (clients.some(({ left }) => left > 0)) await delay(5);
   for (const { socket } of clients) socket.destroy();
   return { answered, refused, answeredPerSecond: answered / ((performance.now() - startedAt) / 1_000) };
-}
-
-export function quantile(values: readonly number[], part: number): number {
-  const sorted = values.toSorted((a, b) => a - b);
-  return sorted[Math.min(Math.floor(sorted.length * part), sorted.length - 1)] ?? Number.NaN;
 }
 
 function open(address: Address): Socket {

@@ -81,6 +81,6 @@ function rewrite(page: string, begin: string, render: (result: Result) => string
   writeFileSync(pathOf(page), after);
 }
 
-rewrite('docs/internals/measurements.md', '<!-- bench ([\\w-]+) -->\\n', tableOf);
+rewrite('bench/README.md', '<!-- bench ([\\w-]+) -->\\n', tableOf);
 rewrite('docs/PERFORMANCE.md', '<!-- headlines -->\\n', headlines);
 rewrite('README.md', '<!-- throughput -->', throughput);

@@ -1,12 +1,50 @@
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { releaseWithFormat3, releaseWithGroups } from '../../system/releases/released.js';
+import { releaseWithFormat3, releaseWithGroups, releaseWithSkips } from '../../system/releases/released.js';
 import { IDS, Site } from '../../system/runbooks/site.js';
 
-/* Version 2 of a group beside members of the first release with groups. */
+/* A group beside members of earlier releases. The first release of 0.1.0 had no groups. */
 
 const SLOW = { timeoutMs: 60_000 };
 const DAY = { ttlMs: 86_400_000, ...SLOW };
+
+test.each([
+  ['0.1.0', releaseWithGroups],
+  ['0.2.0', releaseWithFormat3],
+  ['0.3.0', releaseWithSkips],
+])(
+  'a group of %s keeps its keys and nodes, and accepts writes, while its members are upgraded one by one',
+  async (_, release) => {
+    const site = await new Site().begin({ program: release() });
+    const written = [];
+    const write = async (name, ids) => {
+      await site.withClient(ids, async ({ group }) => {
+        await group.keys.put(`upgrade/${name}`, name, SLOW);
+        await group.tree.put(`/${name}`, name, SLOW);
+      });
+      written.push(name);
+    };
+    await write('before', IDS);
+    for (const id of IDS) {
+      await site.stop([id]);
+      const others = IDS.filter((other) => other !== id);
+      await write(`without-${id}`, others);
+      await site.start([id]);
+      await write(`through-${id}`, [id]);
+    }
+    for (const id of IDS) {
+      // Reads are linearizable, so the leader's own state answers them.
+      await site.must(['group', 'lead', id], IDS);
+      await site.withClient([id], async ({ group }) => {
+        for (const name of written) {
+          expect(await group.keys.get(`upgrade/${name}`, SLOW)).toMatchObject({ value: name, version: 1 });
+          expect(await group.tree.get(`/${name}`, SLOW)).toMatchObject({ value: name });
+        }
+      });
+    }
+  },
+  600_000,
+);
 
 test('keys expire only after the last member is upgraded, and keep their time to live in a backup', async () => {
   const program = releaseWithGroups();

@@ -88,7 +88,7 @@ export function playRecovery(seed: number, tally: Tally = {}, trace?: (step: str
   if (early) return `before any acceptance, ${early}`;
   for (let turn = 0; turn < TURNS_MAX; turn++) {
     const isEnded = (to, from) => ['ERR_RETIRED', 'ERR_IDENTITY'].includes(to.errors.get(from.id));
-    const due = pairs.filter(([to, from]) => to.restrictions.blockedWith(from).strandedThere > 0 || isEnded(to, from));
+    const due = pairs.filter(([to, from]) => to.blockedWith(from).strandedThere > 0 || isEnded(to, from));
     for (const [to, from] of due.slice(0, 1 + random.below(3))) {
       trace?.(`${to.id} accepts ${from.id}`);
       to.accept(from);
@@ -100,13 +100,10 @@ export function playRecovery(seed: number, tally: Tally = {}, trace?: (step: str
     if (due.length === 0 && history.divergence() === null) break;
   }
   for (const event of events) tally[event] = (tally[event] ?? 0) + 1;
-  const left = pairs.find(
-    ([to, from]) => to.errors.get(from.id) || Object.values(to.restrictions.blockedWith(from)).some(isAny),
-  );
+  const left = pairs.find(([to, from]) => to.errors.get(from.id) || Object.values(to.blockedWith(from)).some(isAny));
   const [to, from] = left ?? [];
   const blocked =
-    left &&
-    `${to.id} has ${to.errors.get(from.id)} ${JSON.stringify(to.restrictions.blockedWith(from))} with ${from.id}`;
+    left && `${to.id} has ${to.errors.get(from.id)} ${JSON.stringify(to.blockedWith(from))} with ${from.id}`;
   return history.divergence() ?? blocked ?? null;
 }
 

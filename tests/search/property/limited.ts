@@ -223,8 +223,8 @@ export function playLimited(
         if (found !== value) return `${id} has ${found} under ${key}, not ${value}`;
         if (found !== textUnder(core('shore'), key, now)) return `${id} has ${found} under ${key}, unlike the shore`;
       }
-      for (const [other, { lastOwn, origin }] of others) {
-        if (!replica.seen().covers(origin, lastOwn)) return `${id} does not claim what ${other} wrote`;
+      for (const [other, { status, origin }] of others) {
+        if (!replica.seen().covers(origin, status.lastOwn)) return `${id} does not claim what ${other} wrote`;
       }
       for (const { key } of replica.reader.entries(null, now)) {
         if (!KEYS.includes(key) && !key.startsWith('thief/')) return `${id} has ${key}`;

@@ -49,7 +49,8 @@ function open(core: DeviceCore, files: SegmentFiles): Queries {
     if (watchers.size === 0 || event.kind === 'stored') return;
     const before = held;
     held = holdings();
-    const keys = held !== before ? null : event.kind === 'data' ? event.keys : [];
+    const written = event.kind === 'data' ? event.keys : [];
+    const keys = held === before ? written : null;
     for (const changed of watchers) changed(keys);
   });
   return queries;

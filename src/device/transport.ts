@@ -165,7 +165,9 @@ export function dialWith(WebSocket: SocketConstructor, fetch: Fetch): Dial {
         }
         isSending = false;
       };
-      flush = () => void (isSending || send().catch(fail));
+      flush = () => {
+        if (!isSending) send().catch(fail);
+      };
       flush();
       while (!isClosed) {
         const lines = (await post('poll', `${id} ${received}`)).split('\n');

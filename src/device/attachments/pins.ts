@@ -58,7 +58,7 @@ export class Pins {
     this.#isActive = isActive;
     clearTimeout(this.#timer);
     this.#timer = undefined;
-    for (const key of isActive ? this.#parts.contents.ledger.pins.keys() : []) this.#due.add(key);
+    if (isActive) for (const key of this.#parts.contents.ledger.pins.keys()) this.#due.add(key);
     this.#start();
   }
 
@@ -84,8 +84,8 @@ export class Pins {
   }
 
   #start(): void {
-    if (this.#due.size === 0) return;
-    for (const key of this.#isActive && this.#parts.keys.link.isCaughtUp ? this.#due : []) {
+    if (this.#due.size === 0 || !this.#isActive || !this.#parts.keys.link.isCaughtUp) return;
+    for (const key of this.#due) {
       if (this.#running.size >= FETCHES_MAX) return;
       if (this.#running.has(key)) continue;
       this.#due.delete(key);

@@ -86,11 +86,12 @@ export class Reader {
   /** Content that the device wrote comes first. It is complete, whereas a download may not be. */
   #copiesOf({ hash }: Held): readonly Entry[] {
     const { ledger } = this.#contents;
-    const fetched = ledger.entries.get(hash) ?? [];
+    const fetched = ledger.entries.get(hash);
+    const copies = fetched === undefined ? [] : [fetched];
     for (const entry of ledger.withHash(hash)) {
-      if (entry.stage !== undefined && entry.isEvicted !== true) return [entry, fetched].flat();
+      if (entry.stage !== undefined && entry.isEvicted !== true) return [entry, ...copies];
     }
-    return [fetched].flat();
+    return copies;
   }
 
   async #keep(held: Held, index: number, bytes: Uint8Array, isDurable: boolean): Promise<void> {
@@ -113,7 +114,9 @@ export class Reader {
     let until = performance.now() + checkedMs('timeoutMs', timeoutMs);
     for (let pauseMs = RETRY_MS; ; pauseMs = Math.min(1.5 * pauseMs, RETRY_MS_MAX)) {
       if (core.isPaused) throw new BaristaError('ERR_CONN', 'the device is paused, and does not have the content');
-      for (const server of new Set([core.linkState.server ?? [], this.#servers].flat())) {
+      const { server: connected } = core.linkState;
+      const servers = connected === null ? this.#servers : [connected, ...this.#servers];
+      for (const server of new Set(servers)) {
         try {
           checkLive(core, signal);
           if (reports.size > 0) return await http.poll(server, held, offset, options);

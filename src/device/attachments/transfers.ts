@@ -278,7 +278,10 @@ class Transfers implements AttachmentModule {
     const subscribe = (wake: () => void): (() => void) => {
       const all = (this.#waiting.get(id) ?? new Set()).add(wake);
       this.#waiting.set(id, all);
-      return () => void (all.delete(wake) && all.size === 0 && this.#waiting.delete(id));
+      return () => {
+        const wasWaiting = all.delete(wake);
+        if (wasWaiting && all.size === 0) this.#waiting.delete(id);
+      };
     };
     await write?.accepted({ ...limits, timeoutMs });
     for (let reported = 0; ; await pause(until - performance.now(), limits.signal, subscribe)) {

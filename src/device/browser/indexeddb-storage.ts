@@ -24,7 +24,8 @@ export class IndexedDbStorage implements DeviceStorage {
   #appending: Promise<void> | null = null;
   /**
    * After a lost connection, the database may be a new one. A commit that continued the old journal there would make
-   * the new outbox numbers count as sent, so only entries that follow a loaded one are added.
+   * the new outbox numbers count as sent, and its `outboxUpTo` would delete their records. So only entries that follow a
+   * loaded one are added.
    */
   #sequenceMax = Number.POSITIVE_INFINITY;
   #failedCommits = 0;
@@ -92,8 +93,10 @@ export class IndexedDbStorage implements DeviceStorage {
       if (results !== null) this.#sequenceMax = Math.max(this.#sequenceMax, sequence + 1);
       return results !== null;
     } catch (thrown) {
+      if (thrown instanceof BaristaError) throw thrown;
       // The caller loads the journal, which shows whether the entry was added, and decides again.
-      if (!(thrown instanceof BaristaError) && ++this.#failedCommits % ATTEMPTS_MAX > 0) return false;
+      this.#failedCommits += 1;
+      if (this.#failedCommits % ATTEMPTS_MAX > 0) return false;
       throw storageError(thrown);
     }
   }

@@ -162,7 +162,10 @@ export class Tab {
     if (this.#isLoading) return;
     const { stored, link } = this.#incoming;
     this.#incoming = {};
-    if (!stored) return void (link && core.closed === null && core.share(link));
+    if (!stored) {
+      if (link && core.closed === null) core.share(link);
+      return;
+    }
     this.#isLoading = true;
     core.refresh((outcome) => {
       this.#isLoading = false;

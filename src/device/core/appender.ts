@@ -69,7 +69,8 @@ export class Appender {
       throw new BaristaError('ERR_OVERLOADED', 'the outbox is full', { advice });
     }
     if (writer !== undefined) {
-      // If this append fails, the next write must begin the writer, so that one waits.
+      // Only this record names the new writer, so the next write waits for it. If it went ahead and this append failed, it
+      // would continue the former writer, which a copy of the storage may be using too.
       const number = yield* store.append(record, text);
       this.#hasWriter = true;
       return done(succeed(number));

@@ -171,9 +171,10 @@ export class DeviceCore {
     const session = link.isWelcomed ? this.#session : null;
     const isBehind = session?.welcome?.coverage === 'behind';
     const error = isBehind ? behindError(link.server) : (session?.pushError ?? link.error);
-    const idle = link.isDown ? 'offline' : 'connecting';
+    const unconnected = link.isDown ? 'offline' : 'connecting';
+    const connected = isBehind ? 'behind' : 'online';
     return {
-      link: session === null ? idle : isBehind ? 'behind' : 'online',
+      link: session === null ? unconnected : connected,
       server: session === null ? null : link.server,
       error: error && { code: error.code, message: error.message, advice: error.advice },
       caughtUp: session?.isCaughtUp === true,
@@ -215,7 +216,9 @@ export class DeviceCore {
     const link = this.#link;
     if (this.#closed !== null) return;
     if (isOwn) this.#emit({ kind: 'command', command });
-    if (link.isPaused === (command !== 'resume')) return;
+    // A paused link takes only `resume`, and a running one takes all other commands.
+    const hasEffect = command === 'resume' ? link.isPaused : !link.isPaused;
+    if (!hasEffect) return;
     link.isPaused = command === 'pause';
     // Reads wait for the new attempt.
     link.isDown = false;

@@ -143,6 +143,7 @@ export class Download {
       throw thrown;
     }
     const { store, version } = this.#store.meta;
+    // Another tab may have stored its own state right after this one. The server's next pages do not apply to that.
     if (next === null || (isStored && version !== (next as Partial<Meta>).version)) return false;
     this.#reset(false);
     this.#version = `${store} ${version}`;
@@ -157,7 +158,8 @@ export class Download {
     const problems = problemsOfState(store, welcome, end, this.#lost).filter(({ id }) => !store.problems.has(id));
     const facts = { cluster, loaded, denied, mark: mark.number, tag: mark.tag };
     const isSame = JSON.stringify([facts, cursor.seen]) === JSON.stringify([pick(meta, facts), meta.cursor?.seen]);
-    // Tabs that all sync would otherwise keep interrupting each other.
+    // A stored state gets a new version, which makes every other tab that syncs reconnect and store a state of its own. If
+    // a state without news were stored too, such tabs would interrupt each other for ever.
     if (isSame && this.#changes.size + problems.length + meta.partial.length === 0) return null;
     const stable = meta.stable.filter(([number]) => number <= mark.number);
     const trimmed = outbox.trimmable({ ...meta, ...facts, stable }, time);
@@ -221,16 +223,17 @@ export class Download {
   #wroteOutside(prefixes: readonly string[]): readonly string[] {
     const { meta, outbox } = this.#store;
     const keys = new Set<string>();
-    for (const { parts } of outbox
-      .after(meta.first - 1)
-      .slice()
-      .reverse()) {
-      for (const [key] of parts) if (!isUnder(prefixes, key) && keys.add(key).size === WROTE_MAX) return [...keys];
+    const add = (key: string): void => {
+      if (keys.size < WROTE_MAX) keys.add(key);
+    };
+    const latestFirst = [...outbox.after(meta.first - 1)].reverse();
+    for (const { parts } of latestFirst) {
+      if (keys.size === WROTE_MAX) break;
+      for (const [key] of parts) if (!isUnder(prefixes, key)) add(key);
     }
-    // The server may deny a loaded prefix, after it has accepted these.
-    for (const { parts } of outbox.after(meta.mark, WROTE_MAX)) {
-      for (const [key] of parts) if (keys.add(key).size === WROTE_MAX) return [...keys];
-    }
+    // The server may deny a loaded prefix, after it has accepted these. It would then watch neither the key nor its prefix,
+    // and a lost conflict would go unreported.
+    for (const { parts } of outbox.after(meta.mark, WROTE_MAX)) for (const [key] of parts) add(key);
     return [...keys];
   }
 

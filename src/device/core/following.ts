@@ -20,9 +20,8 @@ export function followed(store: Store, mode: FollowMode, prefixes: readonly stri
     const advice = 'Remove some with device.unfollow() or device.followOnly().';
     throw new BaristaError('ERR_OPTION', `a device follows at most ${PREFIXES_MAX} prefixes`, { advice });
   }
-  const called = follow.filter(
-    (it) => meta.called.includes(it) || (mode !== 'open' && mode !== 'remove' && named.includes(it)),
-  );
+  const isCall = mode === 'add' || mode === 'only';
+  const called = follow.filter((it) => meta.called.includes(it) || (isCall && named.includes(it)));
   if (meta.follow.every((prefix) => follow.includes(prefix))) {
     // A device must open without a commit, since its storage may be full.
     const isSame = follow.length === meta.follow.length && called.length === meta.called.length;

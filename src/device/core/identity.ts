@@ -1,6 +1,7 @@
 import { MARK_TTL_MS, WRITER_DIGITS } from '../../base/device-id.js';
 import type { Random } from '../../base/random.js';
 import type { Mark, MarkReport, Writer } from '../protocol/messages.js';
+import { mayPrecede } from './editions.js';
 import type { Update } from './journal.js';
 import { randomHex, settledOf } from './meta.js';
 import type { QueuedWrite } from './outbox.js';
@@ -30,21 +31,21 @@ export interface Doubt {
 export function copiedBy(store: Store, mark: Mark, sentUpTo: number): Doubt | null {
   const { meta, outbox } = store;
   if (mark.number === 0) return null;
-  const own = mark.number === meta.mark ? meta.tag : outbox.find(mark.number)?.tag;
-  if (own === mark.tag) return null;
+  const ownTag = mark.number === meta.mark ? meta.tag : outbox.find(mark.number)?.tag;
+  if (ownTag === mark.tag) return null;
   const writers = writersOf(store);
   const at = writers.findLastIndex(([name]) => name === mark.writer);
-  const before = (at < 0 ? undefined : writers[at + 1]?.[1]) ?? Number.POSITIVE_INFINITY;
-  if (own === undefined && mark.number <= meta.trimmed && mark.number < before) return null;
+  const nextWriter = at < 0 ? undefined : writers[at + 1];
+  const before = nextWriter?.[1] ?? Number.POSITIVE_INFINITY;
+  // A server that is far behind may have the mark of a write that has left the outbox, so that no tag is left to compare.
+  // That is no sign of a copy, unless the device had begun another writer by that number.
+  if (ownTag === undefined && mark.number <= meta.trimmed && mark.number < before) return null;
   return {
     message: 'the device was copied or restored, and its copy may have sent the write',
     before,
     isShared: true,
-    // A write that both copies have has the same `at` in both, so that comparison holds however wrong any clock was. An
-    // earlier release marks only `made`, which follows the clock of one server, and that may have been ahead.
-    isUnsure: ({ number, made, at }) =>
-      number <= sentUpTo ||
-      (number <= mark.number && (mark.at === undefined ? Math.min(made || at, at) <= mark.made : at <= mark.at)),
+    // Either this instance has sent the write, or it was pending when the copy was made, and the original has sent it.
+    isUnsure: (write) => write.number <= sentUpTo || (write.number <= mark.number && mayPrecede(write, mark)),
   };
 }
 
@@ -56,8 +57,11 @@ export function expiredAt({ meta, outbox }: Store, report: MarkReport, isRewound
   // A write without a time may have been sent at the last contact.
   const isUnsure = ({ made }: QueuedWrite): boolean => meta.contact > 0 && (made || meta.contact) < now - EXPIRED_MS;
   const [oldest] = outbox.after(settledOf(meta), 1);
+  // The server has all writes of the device's state, and yet a lower mark than that state.
   const isGone = mark.number < meta.mark && !isRewound;
-  if (!isGone && !(mark.number === 0 && oldest !== undefined && isUnsure(oldest))) return null;
+  // The server has no mark. Either the oldest pending write never arrived, or it did so long ago that its mark has expired.
+  const mayBeGone = mark.number === 0 && oldest !== undefined && isUnsure(oldest);
+  if (!isGone && !mayBeGone) return null;
   const message = 'the write is so old that no server remembers whether it was accepted';
   return { message, before: Number.POSITIVE_INFINITY, isShared: false, isUnsure };
 }
@@ -67,11 +71,17 @@ export function renewed(store: Store, { message, before, isShared, isUnsure }: D
   const { meta, outbox } = store;
   const pending = outbox.after(settledOf(meta)).filter(({ number }) => number < before);
   const unsure = pending.slice(0, pending.findLastIndex(isUnsure) + 1);
-  const first = Math.max(Math.min((unsure.at(-1)?.number ?? settledOf(meta)) + 1, before), meta.first);
-  // Another replica may have accepted the later writes since the mark expired here. Only their writer identifies them.
+  const lastGivenUp = unsure.at(-1)?.number ?? settledOf(meta);
+  const first = Math.max(Math.min(lastGivenUp + 1, before), meta.first);
+  // The writes from `first` on need a new writer only if a copy shares theirs. If the mark has merely expired at this
+  // server, another replica may have accepted them since. It recognizes them only by their writer, so under a new one they
+  // would count twice.
   const [own] = writersOf(store).findLast(([, from]) => from <= first) as Writer;
-  const writer: Writer[] = first < before ? [[isShared ? randomHex(random, WRITER_DIGITS) : own, first]] : [];
-  const writers = [...meta.writers.filter(([, from]) => from !== first || first >= before), ...writer];
+  let writers = [...meta.writers];
+  if (first < before) {
+    writers = writers.filter(([, from]) => from !== first);
+    writers.push([isShared ? randomHex(random, WRITER_DIGITS) : own, first]);
+  }
   const marks = meta.mark >= first ? {} : { mark: 0, tag: 0 };
   const history = first >= before ? {} : { confirmed: 0, stable: [] };
   return {

@@ -1,7 +1,6 @@
-import { DEVICE_DIGITS } from '../../base/device-id.js';
 import { hashText } from '../../base/hash.js';
 import type { Change, Entry } from '../protocol/messages.js';
-import { FORMAT, type Meta, withRefusals } from './meta.js';
+import { FORMAT, type Meta } from './meta.js';
 import { type PageName, type Pages, sizeOf } from './pages.js';
 import type { ProblemChanges, ProblemList, ProblemPage, StoredProblem } from './problem-list.js';
 
@@ -80,7 +79,8 @@ export function plan(state: Planned, update: Update, { text, age }: Last, newId:
   const isEmptied = state.problems.pages.length > 0 && problems.removed.length === state.problems.size;
   const isDue = age >= JOURNAL_MAX || isEmptied || state.meta.format !== FORMAT;
   const { added, ...keys } = planKeys(state, update, isDue, newId);
-  let entry: JournalEntry = { meta, ...keys, ...(problems.added.length + problems.removed.length > 0 && { problems }) };
+  const changesProblems = problems.added.length + problems.removed.length > 0;
+  let entry: JournalEntry = { meta, ...keys, ...(changesProblems && { problems }) };
   if (keys.pages !== undefined) {
     const paged = state.problems.paged(problems, newId);
     const kept = new Set(paged.pages.map(([, id]) => id));
@@ -103,7 +103,8 @@ function planKeys(
   let length = 0;
   if (changes.size > 0)
     for (const all of [overlay, changes]) for (const change of all.values()) length += sizeOf(change);
-  if (mode === 'rewrite' || length > OVERLAY_LENGTH_MAX || overlay.size + changes.size > OVERLAY_KEYS_MAX) {
+  const isOverlayFull = length > OVERLAY_LENGTH_MAX || overlay.size + changes.size > OVERLAY_KEYS_MAX;
+  if (mode === 'rewrite' || isOverlayFull) {
     const { names: rewritten, added } = pages.rewritten(changes, droppable, newId);
     const kept = new Set(rewritten.map(([, id]) => id));
     return { added, pages: rewritten, garbage: names.map(([, id]) => id).filter((id) => !kept.has(id)) };
@@ -123,27 +124,4 @@ export function isUnbroken(entries: readonly LoadedEntry[]): boolean {
     const [before, text] = entries[i] as LoadedEntry;
     return sequence === before + 1 && (pages === undefined || follows === hashText(text));
   });
-}
-
-/** The fields of format 1 that format 2 stores otherwise. */
-interface FormerMeta extends Partial<Meta> {
-  readonly problems?: readonly StoredProblem[];
-  readonly refused?: readonly number[];
-}
-
-/** Converts the `meta` of an entry of format 1, which has one writer and lists all problems whenever they change. */
-export function upgraded({ problems, refused, ...meta }: FormerMeta): {
-  readonly meta: Partial<Meta>;
-  readonly problems: readonly StoredProblem[] | undefined;
-} {
-  const { id, first = 1, format } = meta;
-  return {
-    meta: {
-      ...(format !== undefined && { renewals: 0, called: [], partial: [] }),
-      ...meta,
-      ...(id !== undefined && { writers: [[id.slice(DEVICE_DIGITS), first]] }),
-      ...(refused !== undefined && { refusals: withRefusals([], refused, 0) }),
-    },
-    problems,
-  };
 }

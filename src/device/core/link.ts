@@ -107,10 +107,11 @@ export class Link {
     if (this.#failures > 0 || !this.isWelcomed) this.#position += 1;
     this.#end();
     this.error = error;
-    const round = Math.floor(this.#failures++ / servers.length);
+    const round = Math.floor(this.#failures / servers.length);
+    this.#failures += 1;
     this.isDown ||= this.#failures >= servers.length;
-    const pauseMs =
-      this.#failures % servers.length === 0 ? Math.min(RETRY_MS * 2 ** round, RETRY_MS_MAX) : RETRY_MS / 8;
+    const isRoundOver = this.#failures % servers.length === 0;
+    const pauseMs = isRoundOver ? Math.min(RETRY_MS * 2 ** round, RETRY_MS_MAX) : RETRY_MS / 8;
     this.#arm(pauseMs - random.below(Math.ceil(pauseMs / 2)), () => this.restart());
     if (this.isDown) this.#failRequests(error);
     this.#parts.changed();
@@ -188,7 +189,8 @@ export class Link {
   }
 
   #sendRequests(): void {
-    for (const [id, { request }] of this.isWelcomed ? this.#asked : []) {
+    if (!this.isWelcomed) return;
+    for (const [id, { request }] of this.#asked) {
       if (this.#sent.has(id) || this.#sent.size >= REQUESTS_MAX) continue;
       this.#sent.add(id);
       this.send({ type: 'ask', id, request });

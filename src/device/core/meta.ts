@@ -4,7 +4,7 @@ import type { Random } from '../../base/random.js';
 import type { Cursor, Writer } from '../protocol/messages.js';
 import { isUnder } from '../protocol/values.js';
 
-/** The version of the journal and outbox records. The next commit upgrades a storage of version 1 (journal.ts). */
+/** The version of the journal and outbox records. The next commit upgrades a storage of version 1 (editions.ts). */
 export const FORMAT = 2;
 
 type NumberRange = readonly [first: number, last: number];

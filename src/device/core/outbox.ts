@@ -131,6 +131,7 @@ export class Outbox {
     this.#refusals = meta.refusals;
     this.#settled = settled;
     if (settled < before) {
+      // The mark has gone back, as after the restore of a server. Writes that were settled are pending again.
       this.pendingOn = new PendingKeys();
       this.pendingLength = 0;
       for (const write of this.after(settled)) this.#index(write, changed);
@@ -148,7 +149,8 @@ export class Outbox {
     }
     this.pendingOn.invalidateReading(changed);
     const trimmed = Math.min(meta.trimmed, settled);
-    if (writes.splice(0, countUpTo(writes, trimmed)).some(({ writer }) => writer !== undefined)) {
+    const forgotten = writes.splice(0, countUpTo(writes, trimmed));
+    if (forgotten.some(({ writer }) => writer !== undefined)) {
       this.writers = this.writers.filter(([, from]) => from > trimmed);
     }
   }
@@ -162,14 +164,16 @@ export class Outbox {
       const write = this.#writes[at] as QueuedWrite;
       length += write.length;
       if (write.number <= upTo) break;
-      if (++count > RETAINED_MAX || length > RETAINED_LENGTH_MAX) upTo = write.number;
+      count += 1;
+      if (count > RETAINED_MAX || length > RETAINED_LENGTH_MAX) upTo = write.number;
     }
     return Math.max(upTo, trimmed, first - 1);
   }
 
   #index({ number, parts, length }: QueuedWrite, changed: Set<string>): void {
     this.pendingLength += length;
-    for (const [key, operation] of this.isRefused(number) ? [] : parts) {
+    if (this.isRefused(number)) return;
+    for (const [key, operation] of parts) {
       this.pendingOn.add(key, { number, operation });
       changed.add(key);
     }

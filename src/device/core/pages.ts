@@ -111,8 +111,9 @@ export class Pages {
 
   /** Frees memory. No read may be waiting for pages. */
   trim(): void {
-    for (const id of this.#cached > CACHE_LENGTH_MAX ? this.#cache.keys() : []) {
-      if (this.#cached > CACHE_LENGTH_MAX) this.#evict(id);
+    for (const id of this.#cache.keys()) {
+      if (this.#cached <= CACHE_LENGTH_MAX) return;
+      this.#evict(id);
     }
   }
 

@@ -59,7 +59,8 @@ export class PendingKeys {
 
   /** The keys of a range, in order. A change invalidates the iterator. */
   *keysIn(range: Range, reverse = false): Generator<string, undefined> {
-    for (const key of reverse ? this.#sorted.keysDescending(range.before ?? undefined) : this.#keysFrom(range.from)) {
+    const keys = reverse ? this.#sorted.keysDescending(range.before ?? undefined) : this.#keysFrom(range.from);
+    for (const key of keys) {
       if (!isIn(range, key)) return;
       yield key;
     }

@@ -70,9 +70,11 @@ export class ServerClock {
     const proposed = this.#proposed;
     this.#origin = origin;
     this.#stored = stored();
-    if (this.#stored !== before) this.#proposed = null;
-    // The other tab has seen the same step, which must count once.
-    if (this.#stored !== before && this.#stored !== proposed) this.#adopt(this.#stored);
+    const hasChanged = this.#stored !== before;
+    if (hasChanged) this.#proposed = null;
+    // All tabs share the clock. If another has stored an offset, it has seen the same step and allowed for it. Applying
+    // the step to that offset would count it twice.
+    if (hasChanged && this.#stored !== proposed) this.#adopt(this.#stored);
     else if (Math.abs(step) > STEP_MS) this.#stepped(step);
   }
 

@@ -3,7 +3,8 @@ import { type Done, succeed } from '../../base/outcome.js';
 import type { Random } from '../../base/random.js';
 import { runTask, type Task, until } from '../../base/task.js';
 import type { Change, Entry } from '../protocol/messages.js';
-import { isUnbroken, type JournalEntry, type LoadedEntry, plan, type Update, upgraded } from './journal.js';
+import { upgraded } from './editions.js';
+import { isUnbroken, type JournalEntry, type LoadedEntry, plan, type Update } from './journal.js';
 import { FORMAT, type Meta, newMeta, randomHex, settledOf } from './meta.js';
 import { Outbox, type OutboxRecord, type Parts, type QueuedWrite, type UnstoredWrite } from './outbox.js';
 import { Pages, PagesMissing } from './pages.js';
@@ -34,6 +35,14 @@ interface Loaded {
 /**
  * A device's storage, as one of possibly several tabs sees it. Any tab may append to the outbox or commit the next
  * entry of the journal. No lock is needed: a commit fails if another tab has taken its number.
+ *
+ * The storage may also be erased under an open tab, which is not told. The outbox then numbers its writes from 1 again,
+ * and the first tab that notices stores a new device ID. Two things must not happen meanwhile:
+ *
+ * - A write is sent under the old ID and under the new one. The servers would apply it twice.
+ * - A new write is compared with the old mark. It would count as accepted, and never be sent.
+ *
+ * `refresh`, `append` and `isForeign` each detect an erasure from the evidence that they have.
  */
 export class Store {
   meta: Meta;
@@ -66,16 +75,22 @@ export class Store {
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       const sequence = this.#sequence;
       const { store } = this.meta;
+      // Normally only the records after the known ones are needed.
       if (sequence > 0) {
         const loaded = yield* this.#load(this.outbox.highest, sequence);
         if (loaded === null || store !== this.meta.store) continue;
-        // A commit in flight can leave its entry in an erased journal, and the first write has no number that would show
-        // the erasure. It would be sent under this ID, and again under the one that the next tab creates. Only the whole
-        // journal shows whether its checkpoint is still there.
+        // A commit that was in flight during an erasure leaves its entry in the empty journal, which then seems to
+        // continue. If the device had no write before, the number 1 does not show the erasure either. This tab would send
+        // the write under the old ID, and the next tab under a new one. Only the whole journal shows whether its
+        // checkpoint is still there.
         const isFirstWrite = this.outbox.highest === 0 && loaded.outbox.length > 0;
-        if (!isFirstWrite && this.#take(loaded, loaded.isContinued ? 'continued' : 'same store')) return;
+        if (!isFirstWrite) {
+          const isTaken = this.#take(loaded, loaded.isContinued ? 'continued' : 'same store');
+          if (isTaken) return;
+        }
       }
       const all = yield* this.#load(0, 0);
+      // Another task of this tab may have applied later records during the load.
       if (all === null || store !== this.meta.store || sequence !== this.#sequence) continue;
       if (this.#take(all, 'whole')) return;
       yield* this.#initialize((all.journal.at(-1)?.[0] ?? 0) + 1, writesOf(all.outbox));
@@ -97,11 +112,12 @@ export class Store {
       }
       throw busy();
     } finally {
-      if (--this.#reads === 0) this.pages.trim();
+      this.#reads -= 1;
+      if (this.#reads === 0) this.pages.trim();
     }
   }
 
-  /** Reads the stored changes of an incomplete download. It skips damaged pages, whose keys are downloaded again. */
+  /** Reads the stored changes of an incomplete download. It omits damaged pages, whose keys are downloaded again. */
   *readPartial(): Task<readonly (readonly Change[])[]> {
     return (yield* this.#texts(this.meta.partial)).map((text) => pageOf<Change>(text) ?? []);
   }
@@ -121,13 +137,17 @@ export class Store {
       const { update, entry, added, texts, sequence, store } = planned;
       const text = JSON.stringify(entry);
       const pages = Array.from(added, ([id, entries]) => [id, JSON.stringify(entries)] as const);
-      // Under another writer the pending writes would count again. A server forgets a refusal once the device has heard
-      // it. An earlier release would send the next writes under the wrong writer.
+      // A power failure may undo most commits, since the server sends their state again. It must not undo these:
+      // - The device gives up a writer. It would send the pending writes under yet another, and they would count again.
+      // - It lists a problem. The server forgets a refusal once the device has heard it, so nobody would know of it.
+      // - It upgrades the format. An earlier release could open the storage, and send writes under the wrong writer.
       const isDurable =
         update.meta.renewals !== undefined || (entry.problems?.added.length ?? 0) > 0 || this.meta.format !== FORMAT;
       const cleanup = { dropPages: this.#garbage, journalBefore: this.#checkpoint, outboxUpTo: this.meta.trimmed };
       const commit = { sequence, entry: text, pages: [...pages, ...texts], isDurable, ...cleanup };
-      if (!(yield* until((done: Done<boolean>) => this.#storage.commit(commit, done)))) continue;
+      const isCommitted = yield* until<boolean>((done) => this.#storage.commit(commit, done));
+      if (!isCommitted) continue;
+      // A refresh during the commit may have loaded the entry already, or found the storage erased.
       if (sequence === this.#sequence + 1 && store === this.meta.store) {
         const changed = new Set(update.changes?.keys());
         this.#apply(sequence, text, entry);
@@ -136,7 +156,7 @@ export class Store {
         this.#events.changed(update.pages === 'clear' ? null : changed);
       }
       this.#events.stored();
-      // If this fails, the next commit deletes the replaced data.
+      // An empty commit deletes the data that this one has replaced. If it fails, the next commit does.
       if (entry.pages !== undefined || entry.unused !== undefined)
         runTask(
           this.update(() => ({ meta: {} })),
@@ -164,11 +184,16 @@ export class Store {
     const { outbox, meta } = this;
     const before = outbox.highest;
     const number = yield* until<number>((done) => this.#storage.append(text, done));
-    // An erased storage numbers its writes from 1 again, so that number never proves that the storage is the same.
-    if ((number === 1 && before > 0) || number <= settledOf(meta)) this.#erased = meta.store;
-    // Its later numbers may continue the old outbox by chance, and the write would be sent under both IDs.
+    // A storage never reuses a number, unless it was erased.
+    const isReused = (number === 1 && before > 0) || number <= settledOf(meta);
+    if (isReused) this.#erased = meta.store;
+    // Suppose that the outbox ended at 2, the storage is erased, and the application makes three writes at once. The
+    // third gets the number 3, which seems to continue the old outbox. This tab would send it under the old ID, and after
+    // the refresh under the new one. So no number is trusted while an earlier append waits for a refresh.
     const isInDoubt = this.#awaiting !== null || this.#erased === meta.store;
-    if (!isInDoubt && number > 1 && number === this.outbox.highest + 1 && outbox === this.outbox) {
+    // The number 1 never proves that the storage is the same, since an erased one begins there too.
+    const isNext = number > 1 && number === this.outbox.highest + 1 && outbox === this.outbox;
+    if (isNext && !isInDoubt) {
       const changed = new Set<string>();
       outbox.add({ ...record, number, length: text.length }, changed);
       this.#events.changed(changed);
@@ -177,7 +202,8 @@ export class Store {
       yield* until<void>((done) => this.#refreshShared(done));
       const missing = meta.store === this.meta.store ? undefined : this.outbox.unstored(record.tag);
       if (missing !== undefined) {
-        // The storage was erased just after it had taken the write, which no refresh will load.
+        // The storage was erased just after it had taken the write, so no refresh will load it. It would stay in the view
+        // as pending, and never be sent.
         this.withdraw(missing);
         yield* this.update(() => ({ meta: {}, problems: [erased({ ...record, number, length: text.length })] }));
       }
@@ -188,7 +214,10 @@ export class Store {
 
   /** Each refresh loads all new records, so the appends that end while one runs share the next. It never fails. */
   #refreshShared(done: Done<void>): void {
-    if (this.#awaiting !== null) return void this.#awaiting.push(done);
+    if (this.#awaiting !== null) {
+      this.#awaiting.push(done);
+      return;
+    }
     const awaiting: Done<void>[] = [];
     this.#awaiting = awaiting;
     runTask(this.refresh(), () => {
@@ -239,8 +268,13 @@ export class Store {
     const { format = FORMAT } = checkpoint?.[2].meta ?? {};
     const ids = format > FORMAT ? [] : (checkpoint?.[2].problemPages ?? []).map(([, id]) => id);
     const pages = (yield* this.#texts(ids)).map((text) => pageOf<PlacedProblem>(text));
-    if (pages.includes(undefined) && (yield* load()).journal.at(-1)?.[1] !== texts.at(-1)?.[1]) return null;
-    if (pages.includes(undefined)) throw damaged(undefined);
+    if (pages.includes(undefined)) {
+      // The journal and the pages are read in two transactions. Between them, another tab may have committed a checkpoint
+      // and deleted the pages that it replaces. Only if the journal has not moved is a missing page damage.
+      const { journal: latest } = yield* load();
+      if (latest.at(-1)?.[1] !== texts.at(-1)?.[1]) return null;
+      throw damaged(undefined);
+    }
     return { outbox, journal, isContinued, problems: pages.flatMap((page) => page ?? []) };
   }
 
@@ -248,7 +282,13 @@ export class Store {
     return ids.length === 0 ? [] : yield* until((done) => this.#storage.pages(ids, done));
   }
 
-  /** Applies loaded records. False if they neither continue the journal nor have a checkpoint that can be used. */
+  /**
+   * Applies loaded records. False if they neither continue the journal nor have a checkpoint that can be used.
+   *
+   * - `continued`: the entries follow the last one that was applied.
+   * - `same store`: some are missing, so a checkpoint of the same storage must replace them.
+   * - `whole`: these are all records, perhaps of another storage. They replace the outbox too.
+   */
   #take({ outbox, journal, problems }: Loaded, from: 'continued' | 'same store' | 'whole'): boolean {
     const entries = journal.filter(([sequence]) => from === 'whole' || sequence > this.#sequence);
     const start = entries.findLastIndex(([, , { pages }]) => pages !== undefined);
@@ -265,7 +305,8 @@ export class Store {
     if (from !== 'continued') this.problems.replace(problems);
     const changed = new Set<string>();
     // A checkpoint has only its own changes of the problems, so a continued journal is applied whole.
-    for (const [sequence, text, entry] of entries.slice(from === 'continued' ? 0 : start)) {
+    const applied = from === 'continued' ? entries : entries.slice(start);
+    for (const [sequence, text, entry] of applied) {
       this.#apply(sequence, text, entry);
       for (const [key] of entry.changes ?? []) changed.add(key);
     }

@@ -1,13 +1,22 @@
-import { DEVICE_DIGITS } from '../../base/device-id.js';
 import { BaristaError } from '../../base/errors.js';
 import type { Done } from '../../base/outcome.js';
 import type { Random } from '../../base/random.js';
 import { type Task, type TaskQueue, until } from '../../base/task.js';
 import type { Cancel, Clock, Timers } from '../../base/time.js';
 import { DEVICE_PROTOCOL, nextPageBytes, PAGE_BYTES_MIN, PUSH_WRITES_MAX } from '../protocol/limits.js';
-import type { Mark, MarkReport, PushedWrite, ServerMessage, StatePage, Welcome, Writer } from '../protocol/messages.js';
+import type {
+  Mark,
+  MarkReport,
+  PushedWrite,
+  ServerMessage,
+  StatePage,
+  Welcome,
+  WireError,
+  Writer,
+} from '../protocol/messages.js';
 import { fromWireError } from '../protocol/values.js';
 import type { Download } from './download.js';
+import { lastWriterIn, olderError } from './editions.js';
 import { copiedBy, type Doubt, expiredAt, renewed } from './identity.js';
 import type { Link, Session } from './link.js';
 import { randomHex, settledOf } from './meta.js';
@@ -51,7 +60,16 @@ export interface SyncContext {
 
 type Received = Extract<ServerMessage, { type: 'welcome' | 'state' | 'pushed' }>;
 
-/** The device's side of one connection: it stores the server's states, and sends the writes that its mark lacks. */
+/**
+ * The device's side of one connection: it stores the server's states, and sends the writes that its mark lacks.
+ *
+ * 1. `#hello` names the device's writers, its prefixes and its cursor.
+ * 2. `#welcomed` checks the server's mark, and normally starts the first push.
+ * 3. `#page` collects a state, and stores it when it is whole. Only that settles a pending write.
+ * 4. `#pushed` checks the next mark, and starts the next push. One push is in flight at a time.
+ *
+ * These steps run one after another. Whenever one waits, the connection may end, and another tab may change the storage.
+ */
 export class SyncSession implements Session {
   welcome: Welcome | null = null;
   /** True if the last message completed a state, and that is stored. */
@@ -71,13 +89,18 @@ export class SyncSession implements Session {
   #helloAt = 0;
   /** The server's mark; null while a push is in flight, or none may be sent. */
   #mark: Mark | null = null;
+  /** The last push, and the limits of the next. */
   #push = {
+    /** When it was sent; 0 before the first. */
     at: 0,
+    /** The number of the server's mark that it follows, and that of the stored state's mark at that time. */
     after: 0,
     heard: 0,
     bytes: PAGE_BYTES_MIN,
     count: PUSH_WRITES_MAX,
+    /** True if it reached `bytes`. Only such a push shows what the link can carry. */
     isFull: false,
+    /** `sentUpTo` without this push. */
     sentBefore: 0,
     failures: 0,
   };
@@ -132,9 +155,9 @@ export class SyncSession implements Session {
   }
 
   /** False if the device has a writer that the server did not know. The mark may then omit writes that the server has. */
-  #coversWriters({ lastWriter }: MarkReport): boolean {
+  #coversWriters(report: MarkReport): boolean {
     const { store } = this.#context;
-    return (lastWriter ?? store.meta.id.slice(DEVICE_DIGITS)) === lastWriterOf(store)[0];
+    return lastWriterIn(report, store.meta) === lastWriterOf(store)[0];
   }
 
   #step(task: Task<void>): void {
@@ -210,7 +233,8 @@ export class SyncSession implements Session {
     this.#nameWriters();
     if (this.#hasEnded) return;
     if (!this.#syncs) return link.worked();
-    // From now on a server may have the device's writes.
+    // The first contact is stored before the first push. `expiredAt` relies on it: a device without one has sent nothing,
+    // so a missing mark cannot be an expired one.
     if (store.meta.contact === 0)
       yield* store.update(() => ({ meta: { contact: time, ahead, offset: serverClock.propose(), cluster } }));
     if (yield* this.#isRenewed(mark, coverage === 'behind' ? null : welcome)) return;
@@ -218,23 +242,26 @@ export class SyncSession implements Session {
       this.#timers.get('behind')?.();
       yield* download.begin(welcome);
     } else if (serverCount > 1) this.#after('behind', BEHIND_MS, () => link.fail(behindError(link.server)));
-    // After a restore, the device first learns which of its writes are pending again.
-    if (isFirst && coverage !== 'rewound' && expiredAt(store, welcome, coverage === 'behind') === null)
-      this.#pushAfter(mark);
+    // In two cases the first push waits for a state. After a restore of the server, the device first learns from it which
+    // writes are pending again. And if the mark may have expired, the state decides which writes may still be sent.
+    if (!isFirst || coverage === 'rewound') return;
+    if (expiredAt(store, welcome, coverage === 'behind') === null) this.#pushAfter(mark);
   }
 
   /** Gives up a writer if the mark calls for that. True if the session ends. */
   *#isRenewed(mark: Mark, report: MarkReport | null = null): Task<boolean> {
     const context = this.#context;
     const { store, download } = context;
-    // The mark may only be older than a state or a writer that another tab has stored since the hello.
+    // A mark below the stored one normally has expired. But another tab may have stored a later state, or begun a writer,
+    // since the server read it. Such a report is merely old, and must not make the device give up its pending writes.
     const expired = (): Doubt | null =>
       report !== null && download.isCurrent && this.#coversWriters(report)
         ? expiredAt(store, report, this.welcome?.coverage === 'rewound')
         : null;
     const doubt = (): Doubt | null => copiedBy(store, mark, context.sentUpTo) ?? expired();
     if (doubt() === null) return this.#hasEnded;
-    // Another tab may have made the write, or given up the writer already.
+    // `update` loads what the other tabs have stored, and the doubt is judged again. The unknown write of the mark may be
+    // one of theirs, or one of them may have given up the writer already.
     const isRenewed = yield* store.update(() => {
       const found = this.#terms === this.#currentTerms ? doubt() : null;
       return found && renewed(store, found, context.random);
@@ -250,10 +277,14 @@ export class SyncSession implements Session {
     if (welcome === null) return;
     this.isCaughtUp = false;
     if (end === undefined) link.send({ type: 'ack' });
-    if (!(yield* download.take(page))) return void (this.#hasEnded || link.restart());
-    if (end === undefined) return;
+    const isMatching = yield* download.take(page);
+    // The stored keys differ from the server's. Only a hello can ask for their comparison.
+    if (!isMatching && !this.#hasEnded) link.restart();
+    if (!isMatching || end === undefined) return;
     const isRewound = welcome.coverage === 'rewound';
     if (yield* this.#isRenewed(end.mark, end)) return;
+    // Another tab may have begun a writer, and sent its writes, before this server was told of it. The state may then have
+    // their effects without their mark, and the view would apply them a second time. Such a state is not stored.
     const isCurrent = (): boolean => this.#terms === this.#currentTerms && this.#coversWriters(end);
     const more = () => (isCurrent() ? { version: randomHex(random, 16), offset: serverClock.propose() } : null);
     const { loaded } = store.meta;
@@ -261,15 +292,18 @@ export class SyncSession implements Session {
     if (this.#hasEnded) return;
     // The server sends another state when it hears of the new writer. That one continues these pages.
     if (!isStored && download.isCurrent && !this.#coversWriters(end)) return link.send({ type: 'ack' });
-    // The server searches unfollowed keys for conflicts only if a hello names them.
+    // If the state has dropped a prefix under which the device has written, no later change would show a conflict there.
+    // The server searches unfollowed keys only if a hello names them.
     if (!isStored || download.hasLeft(loaded)) return link.restart();
     link.send({ type: 'ack' });
     link.worked();
     this.isCaughtUp = true;
     if (isRewound) this.welcome = { ...welcome, coverage: 'covered' };
+    // A push may have waited for this state: either the first, or one that the server delayed with ERR_BEHIND.
     if (this.#push.at === 0) this.#pushAfter(end.mark);
     else if (this.pushError?.code === 'ERR_BEHIND') this.#sendPush();
-    if (!this.#timers.has('stable') && end.mark.number > (store.meta.stable.at(-1)?.[0] ?? 0)) this.#checkStable();
+    const stableUpTo = store.meta.stable.at(-1)?.[0] ?? 0;
+    if (end.mark.number > stableUpTo && !this.#timers.has('stable')) this.#checkStable();
   }
 
   #pushAfter(mark: Mark): void {
@@ -284,13 +318,16 @@ export class SyncSession implements Session {
     const welcome = this.welcome;
     if (mark === null || welcome === null || this.#hasEnded) return;
     const last = Math.max(mark.number, meta.first - 1);
-    // A server that is behind will get the writes that the device cannot, or may not, send again from its peers.
-    if (welcome.coverage === 'behind' && last < (welcome.resend ? meta.trimmed : meta.confirmed)) return;
+    // A server that is behind may lack writes that have left the outbox, or that it does not accept a second time. Later
+    // writes must not overtake them, so the device waits until the server has them from its peers.
+    const unsendableUpTo = welcome.resend ? meta.trimmed : meta.confirmed;
+    if (welcome.coverage === 'behind' && last < unsendableUpTo) return;
     const writes: PushedWrite[] = [];
     let room = this.#push.bytes;
     for (const write of outbox.after(last, this.#push.count)) {
       if (room <= 0) break;
       const { number, tag, after, seen } = write;
+      // A server that has not heard of a refusal would accept the write, which the application may have repeated since.
       const parts = outbox.isRefused(number) ? [] : write.parts;
       const again = number <= meta.confirmed ? { again: true as const } : {};
       writes.push({ number, tag, made: this.#madeOf(write), at: Math.max(write.at, 0), after, seen, parts, ...again });
@@ -323,39 +360,52 @@ export class SyncSession implements Session {
 
   *#pushed({ mark, error }: Extract<Received, { type: 'pushed' }>): Task<void> {
     const context = this.#context;
-    const { clock, random, store } = context;
+    const { clock, store } = context;
     const push = this.#push;
     if (push.isFull) push.bytes = nextPageBytes(push.bytes, clock.now() - push.at);
     // A server takes only a few refused writes at a time, and the rest of a long push would be sent many times.
     push.count = error === undefined ? Math.min(2 * push.count, PUSH_WRITES_MAX) : PUSH_WRITES_MIN;
-    // A server accepts nothing after the mark of a copy.
+    // A copy of the device has moved the mark first, so the server has accepted nothing of this push. Its writes need not
+    // become unsure.
     if (copiedBy(store, mark, 0) !== null) context.sentUpTo = push.sentBefore;
     if (yield* this.#isRenewed(mark)) return;
-    // The mark has expired, so the next welcome must decide which writes may be sent.
+    // The mark has expired during the connection. Pushing after it would send accepted writes again, and they would count
+    // twice. The next welcome decides which writes may be sent.
     if (mark.number < push.after) return context.link.restart();
     if (error?.code === 'ERR_DENIED' && this.#authorized < (store.outbox.after(mark.number, 1)[0]?.number ?? 0)) {
-      // The user may have gained the permission since the hello. Without a token, a cookie may have changed.
+      // The denied write is newer than the token, so the user may have gained the permission since the hello. The server
+      // has only delayed it. If the token is the same, the next push gets the refusal. Another token needs another hello,
+      // and so does a device without one, whose cookie may have changed.
       const token = yield* this.#currentToken();
       if (this.#hasEnded) return;
       return token !== undefined && token === this.#token ? this.#pushAfter(mark) : context.link.restart();
     }
-    // Without a pause, the same push would be repeated at once, and for ever.
+    this.#pushNext(mark, error);
+  }
+
+  /** Continues after the reply to a push: at once, or after a pause if the server has delayed writes. */
+  #pushNext(mark: Mark, error: WireError | undefined): void {
+    const { random, store } = this.#context;
+    const push = this.#push;
+    // A reply with neither progress nor an error counts as a delay. Otherwise the same push would be repeated at once, and
+    // for ever.
     const stuck =
       mark.number === push.after ? { code: 'ERR_OUTCOME', message: 'the server did not record the writes' } : undefined;
     const delay = error ?? stuck;
     this.pushError = delay === undefined ? null : fromWireError(delay);
-    if (this.pushError === null) {
+    const isBehind = error?.code === 'ERR_BEHIND';
+    // A mark holds only a few refusals, so the server may wait for the device to store them. Their state normally repeats
+    // the push (`#page`), but it can arrive before this reply.
+    const hasHeardMore = isBehind && store.meta.mark > push.heard;
+    if (this.pushError === null || hasHeardMore) {
       push.failures = 0;
       return this.#pushAfter(mark);
     }
-    // The server may wait for the device to store refusals, and their state can arrive before this reply.
-    if (error?.code === 'ERR_BEHIND' && store.meta.mark > push.heard) {
-      push.failures = 0;
-      return this.#pushAfter(mark);
-    }
-    if (mark.number > settledOf(store.meta) && error?.code === 'ERR_BEHIND') push.failures = 0;
+    // The state with this mark is still on its way, so the delay is no reason to try another server.
+    if (isBehind && mark.number > settledOf(store.meta)) push.failures = 0;
     if (push.failures >= PUSH_RETRIES_MAX) throw this.pushError;
-    const pauseMs = PUSH_RETRY_MS * 2 ** push.failures++;
+    const pauseMs = PUSH_RETRY_MS * 2 ** push.failures;
+    push.failures += 1;
     this.#mark = mark;
     this.#after('push', pauseMs - random.below(pauseMs / 2), () => this.#sendPush());
   }
@@ -385,9 +435,4 @@ export function behindError(server: string): BaristaError {
   const advice =
     'The device syncs once the server has caught up. If its data is gone, start it with --web-rewind or the web option rewind: true. If another replica is gone, run barista retire ID.';
   return new BaristaError('ERR_BEHIND', `${server} lacks writes that the device has seen`, { advice });
-}
-
-function olderError(server: string): BaristaError {
-  const advice = 'Upgrade the server. The writes wait in the outbox.';
-  return new BaristaError('ERR_VERSION_MISMATCH', `${server} runs an earlier release than the device`, { advice });
 }

@@ -58,7 +58,7 @@ export class View {
    */
   getMany(keys: readonly string[], isPartial = false): Shown[] {
     const { pages } = this;
-    for (const key of isPartial ? [] : keys) if (!this.#knows(key)) this.#checkLoaded(key);
+    if (!isPartial) for (const key of keys) if (!this.#knows(key)) this.#checkLoaded(key);
     pages.need(keys);
     return keys.flatMap((key) => this.#show(key, pages.get(key)) ?? []);
   }
@@ -126,7 +126,7 @@ export class View {
     return value && { key, value, isPending: true, expiresAt: preview.folding.expires };
   }
 
-  /** A preview that skips the operations before the last put or delete. */
+  /** A preview that omits the operations before the last put or delete. */
   #begun(parts: readonly PendingPart[], end: number, base: Entry | undefined): Preview {
     let count = Math.max(end - 1, 0);
     while (count > 0 && !isDeciding(parts[count] as PendingPart)) count--;
@@ -138,6 +138,8 @@ export class View {
   #continued({ preview }: KeyWrites, entry: Entry | undefined): Preview | null {
     if (preview === null || preview.expiresAt <= this.now) return null;
     if (preview.base === entry && preview.settled.length === 0) return preview;
+    // A state has settled some of the applied operations. If they alone explain its entry, no other client has changed the
+    // key, and the preview still holds. Otherwise each state would replay the key's whole backlog.
     const expected = this.#begun([], 0, preview.base);
     for (const part of preview.settled) this.#apply(expected, part, 0);
     const { folding } = expected;
@@ -172,10 +174,11 @@ function* rowsOf(
   pending: Iterator<string, undefined>,
   reverse: boolean,
 ): Generator<readonly [key: string, entry: Entry | undefined]> {
+  const direction = reverse ? -1 : 1;
   let key = pending.next().value;
   for (let i = 0; i < entries.length; i++) {
     const entry = entries[reverse ? entries.length - 1 - i : i] as Entry;
-    for (; key !== undefined && compareKeys(key, entry[0]) * (reverse ? -1 : 1) <= 0; key = pending.next().value) {
+    for (; key !== undefined && compareKeys(key, entry[0]) * direction <= 0; key = pending.next().value) {
       if (key !== entry[0]) yield [key, undefined];
     }
     yield [entry[0], entry];

@@ -104,7 +104,8 @@ export class DirectoryStorage implements DeviceStorage {
 
   append(record: string): Promise<number> {
     return new Promise((resolve, reject) => {
-      if (this.#appends.push({ record, resolve, reject }) === 1) setImmediate(() => this.#flushAppends());
+      this.#appends.push({ record, resolve, reject });
+      if (this.#appends.length === 1) setImmediate(() => this.#flushAppends());
     });
   }
 

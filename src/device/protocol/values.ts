@@ -90,7 +90,9 @@ export function fromWire(operation: WireOperation): KvOperation {
       return { kind: operation.kind, member: operation.member };
     case 'merge': {
       const { value, procedure, expects, reads } = operation;
-      const expected = expects === undefined ? null : expects === false ? 'absent' : fromData(expects);
+      let expected: Uint8Array | 'absent' | null = null;
+      if (expects === false) expected = 'absent';
+      else if (expects !== undefined) expected = fromData(expects);
       return { kind: 'merge', value: fromData(value), procedure, expects: expected, ...(reads && { reads }) };
     }
   }

@@ -52,7 +52,8 @@ export class Budget {
       if (error !== undefined) {
         if (error.code !== 'ERR_STORAGE' || attempt > ATTEMPTS_MAX) throw error;
         if (yield* this.#makeRoom(error, use)) late = LATE_ATTEMPTS;
-        else if (late-- === 0) throw error;
+        else if (late === 0) throw error;
+        else late -= 1;
         yield* this.settle();
       }
       const outcome = yield* until<Outcome<T>>((done) => start((result) => done(succeed(result))));
@@ -124,7 +125,8 @@ export class Budget {
   /** True if it has evicted something. Concurrent writes share one eviction. */
   #makeRoom(error: BaristaError, use: Use): Task<boolean> {
     return until((done) => {
-      if (this.#waiting[use].push(done) > 1) return;
+      this.#waiting[use].push(done);
+      if (this.#waiting[use].length > 1) return;
       runTask(this.#evict(use, /full|quota|space/i.test(error.message)), (outcome) => {
         for (const waiting of this.#waiting[use].splice(0)) waiting(succeed(outcome.ok && outcome.value));
       });
@@ -141,7 +143,10 @@ export class Budget {
     const entries = yield* listed(blobs, ENTRIES);
     const pinned = new Set((yield* listed<Pin>(blobs, PINS)).map(({ hash }) => hash));
     const queued = new Set((yield* listed(blobs, UPLOADS)).map(({ id }) => id));
-    const rankOf = ({ stage, isReplicated }: Held): number => (stage === undefined ? 0 : isReplicated ? 1 : 2);
+    const rankOf = ({ stage, isReplicated }: Held): number => {
+      if (stage === undefined) return 0;
+      return isReplicated ? 1 : 2;
+    };
     const cached = entries
       .filter((held) => !held.isEvicted && !queued.has(held.id) && !pinned.has(held.hash) && !this.isQueued(held))
       .filter((held) => (use !== 'fetched' && isFull) || rankOf(held) < 2)

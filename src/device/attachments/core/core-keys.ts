@@ -55,7 +55,9 @@ export class CoreKeys implements Keys {
     const { link, server, caughtUp, error } = this.#core.linkState;
     // A full storage ends each connection at its first state, and only uploads can make room for that state.
     const isFull = error?.code === 'ERR_STORAGE' && (link === 'offline' || link === 'connecting');
-    const servers = link === 'online' && server !== null ? [server] : isFull ? this.#servers : [];
+    let servers: readonly string[] = [];
+    if (link === 'online' && server !== null) servers = [server];
+    else if (isFull) servers = this.#servers;
     return { servers, isCaughtUp: caughtUp, isStuck: this.#isStuck };
   }
 

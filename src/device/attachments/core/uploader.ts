@@ -278,7 +278,7 @@ export class Uploader {
     const { keys, ledger, blockBytes, send, progressed } = this.#parts;
     const { id, key, size } = first;
     let index: number = -1;
-    let block: Uint8Array | undefined = undefined;
+    let block: Uint8Array | undefined;
     // Content that a server has had, or should not need, is only asked about.
     let offset = rank === CHECK || first.holders !== undefined ? null : (this.#offsets.get(id) ?? 0);
     for (let stalls = 0; ; ) {
@@ -311,8 +311,9 @@ export class Uploader {
       }
       if (!entry.isQueued) {
         ledger.save({ ...entry, holders: [], isQueued: true, isReplicated: false });
-      } else if (bytes !== null && receipt.bytes <= at && ++stalls > 1) {
-        throw BaristaError.of('ERR_CONN', `${server} keeps losing the beginning of an upload`);
+      } else if (bytes !== null && receipt.bytes <= at) {
+        stalls += 1;
+        if (stalls > 1) throw BaristaError.of('ERR_CONN', `${server} keeps losing the beginning of an upload`);
       }
       if (bytes !== null && receipt.bytes > at) this.#backoffs.delete(id);
       offset = receipt.bytes;
@@ -392,12 +393,14 @@ export class Uploader {
     this.#failed = id;
     const backoff = this.#pause(id, entry.problem === undefined ? PAUSE_MS_MAX : IDLE_MS_MAX);
     backoff.hasFailed = true;
-    if (!OF_LINK.test(code) && ++backoff.refusals >= FAILURES_MAX) {
-      const isLost = code === 'ERR_NO_CONTENT' || code === 'ERR_CONTENT_MISMATCH';
-      this.#list(entry, { kind: isLost ? 'lost' : code === 'ERR_GONE' ? 'unsure' : 'refused', code, message });
+    const isOfLink = OF_LINK.test(code);
+    if (!isOfLink) {
+      backoff.refusals += 1;
+      if (backoff.refusals >= FAILURES_MAX) this.#list(entry, { kind: problemKindOf(code), code, message });
     }
     // Credentials that the server does not accept fail all content alike.
-    if (!(OF_LINK.test(code) || code === 'ERR_DENIED') || this.#cancelPause !== null) return;
+    const failsAll = isOfLink || code === 'ERR_DENIED';
+    if (!failsAll || this.#cancelPause !== null) return;
     this.#cancelPause = timers.after(Math.min(PAUSE_MS * 2 ** this.#failures++, PAUSE_MS_MAX) / 4, () => {
       this.#cancelPause = null;
       this.#start();
@@ -422,4 +425,10 @@ export class Uploader {
     });
     return backoff;
   }
+}
+
+/** The problem that content becomes after repeated failures with this code. */
+function problemKindOf(code: string): 'lost' | 'unsure' | 'refused' {
+  if (code === 'ERR_NO_CONTENT' || code === 'ERR_CONTENT_MISMATCH') return 'lost';
+  return code === 'ERR_GONE' ? 'unsure' : 'refused';
 }

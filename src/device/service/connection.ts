@@ -6,7 +6,16 @@ import type { VersionVector } from '../../kv/core/model/version-vector.js';
 import type { Rewind } from '../../kv/core/reads/claimed-state.js';
 import { STEP_MS } from '../../kv/core/time/time-of-day.js';
 import { REQUESTS_MAX } from '../protocol/limits.js';
-import type { Channel, DeviceMessage, Hello, Push, ServerMessage, Writer } from '../protocol/messages.js';
+import type {
+  Channel,
+  DeviceMessage,
+  Hello,
+  Push,
+  ServerMessage,
+  SyncRequest,
+  Welcome,
+  Writer,
+} from '../protocol/messages.js';
 import { isUnder, outermost, toWireError } from '../protocol/values.js';
 import { Downloads, vectorOf } from './downloads.js';
 import { timesOf } from './marks.js';
@@ -45,7 +54,11 @@ interface Admitted<G extends Grant> {
   readonly grant: G;
   readonly uploads: Uploads<G>;
   readonly requests: Requests;
+  readonly suspects: Suspects;
 }
+
+/** The prefixes of a connection, as its welcome names them. */
+type Scope = Pick<Welcome, 'prefixes' | 'kept' | 'denied'>;
 
 /** The server's side of one device's connection. Any invalid message ends it with an `error` message. */
 export class DeviceConnection<G extends Grant> {
@@ -103,10 +116,15 @@ export class DeviceConnection<G extends Grant> {
     const admitted = this.#admitted;
     if (admitted === null || message.type === 'hello')
       return this.fail(malformed(`unexpected ${message.type} message`));
-    if (message.type === 'ack' && this.#downloads?.acknowledged() === true) return;
-    if (this.#hasExpired()) return;
+    // An acknowledgement that was due does not count towards the rate, since the server sets the pace of those.
+    if (message.type === 'ack') {
+      const wasDue = this.#downloads?.acknowledged() === true;
+      if (wasDue) return;
+    }
+    if (this.#endIfExpired()) return;
     if (message.type === 'push') return runTask(this.#push(admitted, message), this.#failOnError);
-    if (this.#spend(1_000 / MESSAGES_PER_SECOND) > BURST_MS) {
+    const excessMs = this.#spend(1_000 / MESSAGES_PER_SECOND);
+    if (excessMs > BURST_MS) {
       return this.fail(new BaristaError('ERR_OVERLOADED', `more than ${MESSAGES_PER_SECOND} messages per second`));
     }
     if (message.type === 'ping') this.#send({ type: 'pong' });
@@ -117,7 +135,7 @@ export class DeviceConnection<G extends Grant> {
   /** Ends the connection if it has been silent for too long, its token has expired, or the time of day has jumped. */
   checkTime(): void {
     const limitMs = this.#admitted === null ? HELLO_MS : SILENT_MS;
-    if (this.#context.clock.now() - this.#heardAt <= limitMs) this.#hasExpired();
+    if (this.#context.clock.now() - this.#heardAt <= limitMs) this.#endIfExpired();
     else this.fail(new BaristaError('ERR_TIMEOUT', `the device was silent for ${limitMs / 1_000} seconds`));
   }
 
@@ -153,9 +171,11 @@ export class DeviceConnection<G extends Grant> {
   }
 
   /** Ends the connection if its token or its time of day no longer holds. True if it did. */
-  #hasExpired(): boolean {
+  #endIfExpired(): boolean {
     const base = this.#timeBase;
     const current = this.#currentBase;
+    // The device measures the offset of its clock only at its first welcome. After a jump here, it would date its writes
+    // and expire its values by the former time, so it must connect again.
     if (base !== null && (base.steps !== current.steps || Math.abs(base.offset - current.offset) > STEP_MS)) {
       this.fail(new BaristaError('ERR_CONN', "the server's time of day has changed"));
       return true;
@@ -192,56 +212,63 @@ export class DeviceConnection<G extends Grant> {
       const message = `the token belongs to ${JSON.stringify(grant.user)}, but the device to ${JSON.stringify(user)}`;
       throw new BaristaError('ERR_DENIED', message);
     }
-    const follow = sync?.follow ?? [];
-    const prefixes = outermost(follow.filter((prefix) => isUnder(grant.read, prefix)));
-    const denied = follow.filter((prefix) => !isUnder(grant.read, prefix));
-    const loaded = sync?.cursor == null ? [] : sync.loaded;
-    const kept = sync?.ranges === undefined ? prefixes.filter((prefix) => isUnder(loaded, prefix)) : prefixes;
-    const wrote = (sync?.wrote ?? []).filter((key) => !isUnder(kept, key));
-    const suspects = new Suspects(prefixes, wrote);
+    const scope = scopeOf(sync, grant);
+    const wrote = (sync?.wrote ?? []).filter((key) => !isUnder(scope.kept, key));
+    const suspects = new Suspects(scope.prefixes, wrote);
     const writers = new Writers(hello);
     const uploads = new Uploads(context, writers, grant, suspects);
-    this.#admitted = { writers, grant, uploads, requests: new Requests(context, grant) };
+    this.#admitted = { writers, grant, uploads, suspects, requests: new Requests(context, grant) };
+    yield* this.#startSync(this.#admitted, scope, sync);
+  }
+
+  /**
+   * Welcomes the device, and starts its states once the replica has the writes of its cursor. An earlier state would take
+   * values from the device that it has already shown. Until then the device may push, and a second welcome ends the wait.
+   */
+  *#startSync(admitted: Admitted<G>, scope: Scope, sync: SyncRequest | undefined): Task<void> {
+    const context = this.#context;
     const cursor = vectorOf(sync?.cursor ?? null);
     for (let isFirst = true; !this.#isClosed; isFirst = false) {
       const { core } = context.host.feeds;
-      const coverage = core.reader.claimed.isReadable ? core.reader.claimed.coverageOf(cursor, this.#rewind) : 'behind';
-      uploads.isBehind = coverage === 'behind';
-      if (isFirst || coverage !== 'behind') {
-        const { cluster } = core.terms;
-        const { mark } = uploads.mark;
-        const lastWriter = writers.last;
-        const resend = context.resend !== false;
-        yield* until<void>(context.host.feeds.settle);
-        this.#timeBase ??= this.#currentBase;
-        this.#send({
-          type: 'welcome',
-          cluster,
-          mark,
-          lastWriter,
-          ...timesOf(core.reader.claimed, context.clock.now()),
-          coverage,
-          prefixes,
-          kept,
-          denied,
-          resend,
-        });
-      }
+      const { claimed } = core.reader;
+      const coverage = claimed.isReadable ? claimed.coverageOf(cursor, this.#rewind) : 'behind';
+      const isBehind = coverage === 'behind';
+      admitted.uploads.isBehind = isBehind;
+      if (isFirst || !isBehind) yield* this.#welcome(admitted, scope, coverage);
       if (sync === undefined || this.#isClosed) return;
-      if (coverage !== 'behind') {
+      if (!isBehind) {
+        // The welcome has waited for a flush. A core that was opened meanwhile may hold less than the cursor.
         if (core !== context.host.feeds.core) throw new BaristaError('ERR_CONN', 'the replica reopened its data');
-        const send = (message: ServerMessage): void => void (this.#hasExpired() || this.#send(message));
-        this.#downloads = new Downloads(context, { writers, suspects, send, fail: (it) => this.fail(it) }, sync, {
-          prefixes,
-          kept,
-        });
-        return this.#downloads.send();
+        return this.#startDownloads(admitted, scope, sync);
       }
       context.search(cursor);
       yield* this.#sleep(BEHIND_CHECK_MS, (cancel) => {
         this.#cancelCheck = cancel;
       });
     }
+  }
+
+  *#welcome({ uploads, writers }: Admitted<G>, scope: Scope, coverage: Welcome['coverage']): Task<void> {
+    const { host, clock } = this.#context;
+    const { core } = host.feeds;
+    const { cluster } = core.terms;
+    const { mark } = uploads.mark;
+    const lastWriter = writers.last;
+    const resend = this.#context.resend !== false;
+    // The mark is read before the flush, so the device never hears of a write that a crash could undo.
+    yield* until<void>(host.feeds.settle);
+    this.#timeBase ??= this.#currentBase;
+    const times = timesOf(core.reader.claimed, clock.now());
+    this.#send({ type: 'welcome', cluster, mark, lastWriter, ...times, coverage, ...scope, resend });
+  }
+
+  #startDownloads({ writers, suspects }: Admitted<G>, scope: Scope, sync: SyncRequest): void {
+    const send = (message: ServerMessage): void => {
+      if (!this.#endIfExpired()) this.#send(message);
+    };
+    const fail = (error: BaristaError): void => this.fail(error);
+    this.#downloads = new Downloads(this.#context, { writers, suspects, send, fail }, sync, scope);
+    this.#downloads.send();
   }
 
   #sleep(ms: number, keep: (cancel: Cancel) => void = () => undefined): Task<void> {
@@ -285,4 +312,15 @@ export class DeviceConnection<G extends Grant> {
   #send(message: ServerMessage): void {
     if (!this.#isClosed) this.#channel.send(JSON.stringify(message));
   }
+}
+
+/** Divides the followed prefixes by the user's permissions, and by what the device has loaded. */
+function scopeOf(sync: SyncRequest | undefined, grant: Grant): Scope {
+  const follow = sync?.follow ?? [];
+  const prefixes = outermost(follow.filter((prefix) => isUnder(grant.read, prefix)));
+  const denied = follow.filter((prefix) => !isUnder(grant.read, prefix));
+  const loaded = sync?.cursor == null ? [] : sync.loaded;
+  // A comparison verifies all keys of the device, so it may also keep those of an incomplete download.
+  const kept = sync?.ranges === undefined ? prefixes.filter((prefix) => isUnder(loaded, prefix)) : prefixes;
+  return { prefixes, kept, denied };
 }

@@ -7,6 +7,7 @@ import type { Conflict } from '../../kv/core/messages/conflict.js';
 import { VersionVector } from '../../kv/core/model/version-vector.js';
 import { type AcceptStamp, nameWrite } from '../../kv/core/model/write.js';
 import type { Feed, FeedPage, FoundValue } from '../../kv/feed/feed.js';
+import { inSteps } from '../../kv/feed/steps.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import { nextPageBytes, PAGE_BYTES_MAX, PAGE_BYTES_MIN } from '../protocol/limits.js';
 import type { Entry, StatePage, SyncRequest, Welcome, WireConflict } from '../protocol/messages.js';
@@ -137,7 +138,7 @@ export class Downloads {
 
   #messagesOf({ changes, differing, unchanged, cursor }: FeedPage): readonly StatePage[] {
     const { host, clock, counts } = this.#context;
-    const state = host.feeds.core.reader.claimed;
+    const { claimed: state } = host.feeds.core.reader;
     const { writers } = this.#peer;
     // A comparison sends nothing while it walks, and most states have only one page of changes.
     const total = cursor === null && changes.length > 0 ? this.#countFurther() : undefined;
@@ -149,16 +150,11 @@ export class Downloads {
       ...(unchanged !== undefined && { unchanged }),
       ...(total !== undefined && { total }),
     };
-    if (cursor === null) return changes.length > 0 || differing || unchanged !== undefined ? [page] : [];
-    const isNew = (stamp: AcceptStamp | undefined): boolean => stamp !== undefined && !this.#seen.includes(stamp);
-    const { keys, before } = this.#peer.suspects.take();
-    const open = state.lostBy(this.#device, keys);
-    const lost = open.filter(({ lost, winner, causes = [] }) => [lost.stamp, winner?.stamp, ...causes].some(isNew));
-    const ids = new Set(before.size === 0 ? [] : open.map(({ key, lost }) => nameWrite({ key, ...lost.stamp })));
-    // A key with a long history is not searched, so its conflicts only seem to be gone.
-    const retracted = [...before]
-      .flatMap(([key, had]) => (state.isSearched(key) ? had : []))
-      .filter((id) => !ids.has(id));
+    if (cursor === null) {
+      const isEmpty = changes.length === 0 && differing === undefined && unchanged === undefined;
+      return isEmpty ? [] : [page];
+    }
+    const { lost, retracted } = this.#takeConflicts();
     this.#seen = cursor.seen;
     this.#counting = null;
     counts.states += 1;
@@ -173,13 +169,29 @@ export class Downloads {
       ...timesOf(state, now),
       droppable: state.droppable(now),
     };
+    return [...lostPages(lost.map((conflict) => this.#wireConflictOf(conflict))), { ...page, end }];
+  }
+
+  /** The conflicts that the device has lost since its last state, and the IDs of those that its writes have retracted. */
+  #takeConflicts(): { readonly lost: readonly Conflict<KvOperation>[]; readonly retracted: readonly string[] } {
+    const state = this.#context.host.feeds.core.reader.claimed;
+    const { keys, before } = this.#peer.suspects.take();
+    const open = state.lostBy(this.#device, keys);
+    // If the last state covered all writes of a conflict, it has reported that conflict.
+    const isNew = (stamp: AcceptStamp | undefined): boolean => stamp !== undefined && !this.#seen.includes(stamp);
+    const lost = open.filter(({ lost, winner, causes = [] }) => [lost.stamp, winner?.stamp, ...causes].some(isNew));
+    if (before.size === 0) return { lost, retracted: [] };
+    const openIds = new Set(open.map(({ key, lost }) => nameWrite({ key, ...lost.stamp })));
+    // A key with a long history is not searched, so its conflicts only seem to be gone.
+    const formerIds = [...before].flatMap(([key, ids]) => (state.isSearched(key) ? ids : []));
+    return { lost, retracted: formerIds.filter((id) => !openIds.has(id)) };
+  }
+
+  #wireConflictOf(conflict: Conflict<KvOperation>): WireConflict {
     // The device may write keys that it may not read, and must not learn who else writes them.
-    const { prefixes } = this.#feed.request;
-    const conflicts = lost.map((it) => ({
-      ...toWireConflict(isUnder(prefixes, it.key) ? it : { ...it, winner: null }, host.feeds.core.terms.clock),
-      writers: this.#writersOf(it),
-    }));
-    return [...lostPages(conflicts), { ...page, end }];
+    const isFollowed = isUnder(this.#feed.request.prefixes, conflict.key);
+    const shown = isFollowed ? conflict : { ...conflict, winner: null };
+    return { ...toWireConflict(shown, this.#context.host.feeds.core.terms.clock), writers: this.#writersOf(conflict) };
   }
 
   #writersOf({ lost, winner }: Conflict<KvOperation>): readonly string[] {
@@ -199,15 +211,14 @@ export class Downloads {
     let count = 0;
     let walked = 0;
     for (const prefix of prefixes) {
-      for (let after: string | null = null; ; yield) {
-        const stopped: string[] = [];
+      const steps = inSteps((after, pauseAt) => {
         this.#context.host.feeds.core.reader.claimed.walk(prefix, after, (key) => {
           if (!isReservedKey(key)) count += 1;
-          return ++walked % COUNTED_MAX > 0 || stopped.push(key) === 0;
+          walked += 1;
+          return walked % COUNTED_MAX === 0 ? pauseAt(key) : true;
         });
-        if (stopped[0] === undefined) break;
-        after = stopped[0];
-      }
+      });
+      for (const _ of steps) yield;
     }
     return count;
   }

@@ -27,7 +27,8 @@ export const NO_MARK: StoredMark = { mark: { number: 0, tag: 0, made: 0 }, refus
 /** Reads a writer's mark from the claimed state. */
 export function readMark(state: Claimed, client: ClientId, now: number): StoredMark {
   const key = markKeyOf(client);
-  // A clock that is years ahead would otherwise hide the mark of a write that the replica has just received.
+  // An expired mark counts for as long as it is stored. A replica whose clock is years ahead would otherwise hide the mark
+  // of a write that it has just received from a peer, and ask the device for that write again.
   const found = state.read(key, state.entryOf(key), now, true);
   if (found === null || isRefused(found)) return NO_MARK;
   const [number, tag, made, ...entries] = JSON.parse(lossyTextOf(found.value)) as MarkValue;

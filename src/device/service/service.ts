@@ -56,10 +56,12 @@ export class DeviceService<G extends Grant = Grant> {
   /** Waiting for a write to be stable makes the replica pull from its peers, and ask them for reports. */
   #search(cursor: VersionVector): void {
     const { host } = this.#context;
-    const [missing] = this.#isSearching ? [] : (host.feeds.core.reader.claimed.seen.missing(cursor)?.entries() ?? []);
+    if (this.#isSearching) return;
+    const [missing] = host.feeds.core.reader.claimed.seen.missing(cursor)?.entries() ?? [];
     if (missing === undefined) return;
     this.#isSearching = true;
-    const stamp = { origin: missing[0], acceptTime: missing[1] };
+    const [origin, acceptTime] = missing;
+    const stamp = { origin, acceptTime };
     host.writeState({ stamp, holders: 0, stable: true, budgetMs: PROGRESS_WAIT_MS }, () => {
       this.#isSearching = false;
     });

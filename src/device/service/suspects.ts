@@ -34,7 +34,8 @@ export class Suspects {
     if (isUnder(this.#followed, key)) return;
     const unfollowed = this.#unfollowed;
     unfollowed.delete(key);
-    if (unfollowed.add(key).size > WROTE_MAX) unfollowed.delete(unfollowed.values().next().value as string);
+    unfollowed.add(key);
+    if (unfollowed.size > WROTE_MAX) unfollowed.delete(unfollowed.values().next().value as string);
   }
 
   /**

@@ -12,6 +12,7 @@ import { checkOperation, type KvOperation, kvMachine } from '../../kv/machine/kv
 import { checkParts } from '../../kv/machine/kv-batch.js';
 import { SEEN_MAX } from '../protocol/limits.js';
 import {
+  type Mark,
   OUT_OF_ORDER,
   type Part,
   type Push,
@@ -47,7 +48,7 @@ export class Uploads<G extends Grant> {
   readonly #grant: G;
   readonly #suspects: Suspects;
   /** The refusal that waits while the device asks for a new token. The hook judges each write once for a connection. */
-  #delayed: readonly [number: number, tag: number, refusal: BaristaError] | null = null;
+  #delayed: { readonly number: number; readonly tag: number; readonly refusal: BaristaError } | null = null;
 
   constructor(context: ServiceContext<G>, writers: Writers, grant: G, suspects: Suspects) {
     this.#context = context;
@@ -63,66 +64,96 @@ export class Uploads<G extends Grant> {
 
   /** Accepts or refuses the writes in order. It stops if the mark is not the expected one, and throws to delay the rest. */
   *push({ after, heard, authorized = Number.POSITIVE_INFINITY, writes }: Push): Task<void> {
-    const { host, counts } = this.#context;
     let [number, tag] = after;
-    const current = (): StoredMark | null => {
-      const { core } = host.feeds;
-      // During a snapshot transfer the mark may be ahead of the writes that it stands for.
-      if (!core.reader.claimed.isReadable) throw behind('the replica is catching up');
-      if (core.editions.isMixed) {
-        const message = 'the cluster accepts writes of devices once all its replicas are upgraded';
-        throw new BaristaError('ERR_VERSION_MISMATCH', message);
-      }
-      const stored = this.mark;
-      return stored.mark.number === number && stored.mark.tag === tag ? stored : null;
-    };
     for (const write of writes) {
-      if (current() === null || write.number <= number) return;
+      if (this.#markIfAt(number, tag) === null || write.number <= number) return;
       const parts = write.parts.map(([key, operation]) => ({ key, operation: this.#operationOf(write, operation) }));
-      const delayed = this.#delayed?.[0] === write.number && this.#delayed[1] === write.tag ? this.#delayed[2] : null;
-      let refusal =
-        parts.length === 0 ? null : (delayed ?? this.#refusalOf(write, parts) ?? (yield* this.#validate(parts)));
-      this.#delayed = null;
-      if (refusal?.code === 'ERR_DENIED' && write.number > authorized) {
-        this.#delayed = [write.number, write.tag, refusal];
-        throw refusal;
-      }
+      const denial = yield* this.#judge(write, parts, authorized);
       // Another connection of the device may have written while the hook ran.
-      const stored = current();
+      const stored = this.#markIfAt(number, tag);
       if (stored === null) return;
-      const refused = stored.refused.filter(([of]) => of > heard);
-      if (refusal === null) {
-        const doubts: Refusal[] = this.#isOutOfOrder(write) ? [[write.number, OUT_OF_ORDER, OUT_OF_ORDER_MESSAGE]] : [];
-        if (doubts.length > 0 && refused.length >= REFUSALS_MAX) throw behind(UNHEARD);
-        refusal = this.#accept(write, parts, stored, [...refused, ...doubts]);
-        if (refusal !== null && !PERMANENT.has(refusal.code)) throw refusal;
-      }
-      if (refusal === null) {
-        counts.accepted += 1;
-        for (const { key } of parts) this.#suspects.add(key);
-      } else {
-        // The device ignores a refusal of a write that its state includes. Either the write arrives from a peer, or the
-        // device first stores a state without it.
-        if (write.number <= heard) throw behind('the replica lacks a write that another has accepted');
-        if (refused.length >= REFUSALS_MAX) throw behind(UNHEARD);
-        const entry: Refusal = [write.number, refusal.code, refusal.message.slice(0, REFUSAL_LENGTH_MAX)];
-        const error = this.#accept(write, [], stored, [...refused, entry]);
-        // Only a replica that may write all keys may write a mark.
-        if (error?.code === 'ERR_DENIED') throw error.told('a restricted replica cannot accept writes of devices');
-        if (error !== null) throw error;
-        counts.refused += 1;
-      }
+      const refusal = denial ?? this.#accept(write, parts, stored, heard);
+      if (refusal !== null) this.#refuse(write, refusal, stored, heard);
       ({ number, tag } = write);
     }
+  }
+
+  /** The device's mark if it is that of this write; else null. Throws while the replica cannot accept writes of devices. */
+  #markIfAt(number: number, tag: number): StoredMark | null {
+    const { core } = this.#context.host.feeds;
+    // During a snapshot transfer the mark may be ahead of the writes that it stands for.
+    if (!core.reader.claimed.isReadable) throw behind('the replica is catching up');
+    // A replica of an earlier edition would apply an overruled write, and the replicas would diverge.
+    if (core.editions.isMixed) {
+      const message = 'the cluster accepts writes of devices once all its replicas are upgraded';
+      throw new BaristaError('ERR_VERSION_MISMATCH', message);
+    }
+    const stored = this.mark;
+    return stored.mark.number === number && stored.mark.tag === tag ? stored : null;
+  }
+
+  /** Checks a write against the permissions and the application's hook. Returns its refusal, or null. */
+  *#judge(write: PushedWrite, parts: Parts, authorized: number): Task<BaristaError | null> {
+    const { number, tag } = write;
+    const delayed = this.#delayed;
+    let refusal: BaristaError | null = null;
+    // A write without operations was refused before, and only advances the mark.
+    if (parts.length > 0) {
+      if (delayed?.number === number && delayed.tag === tag) refusal = delayed.refusal;
+      else refusal = this.#refusalOf(write, parts) ?? (yield* this.#validate(parts));
+    }
+    this.#delayed = null;
+    // The write is newer than the connection's token, so the user may have gained the permission in between. A refusal is
+    // final. The write is therefore delayed until the device has asked for its token again.
+    if (refusal?.code === 'ERR_DENIED' && number > authorized) {
+      this.#delayed = { number, tag, refusal };
+      throw refusal;
+    }
+    return refusal;
+  }
+
+  /** Stamps a permitted write. Returns a permanent error of the replica, and throws any other to delay the write. */
+  #accept(write: PushedWrite, parts: Parts, stored: StoredMark, heard: number): BaristaError | null {
+    const refused = unheardOf(stored, heard);
+    if (this.#isOutOfOrder(write)) {
+      if (refused.length >= REFUSALS_MAX) throw behind(UNHEARD);
+      refused.push([write.number, OUT_OF_ORDER, OUT_OF_ORDER_MESSAGE]);
+    }
+    const error = this.#stamp(write, parts, stored, refused);
+    if (error !== null) {
+      if (PERMANENT.has(error.code)) return error;
+      throw error;
+    }
+    this.#context.counts.accepted += 1;
+    for (const { key } of parts) this.#suspects.add(key);
+    return null;
+  }
+
+  /** Advances the mark past a write without its operations, and lists the refusal there. Throws to delay that. */
+  #refuse(write: PushedWrite, refusal: BaristaError, stored: StoredMark, heard: number): void {
+    // Another replica has accepted this write, and the device's state includes it. The device would ignore the refusal, so
+    // if that replica were then lost, the write would vanish without a problem. So the refusal waits. Either the write
+    // arrives from a peer, or the device first stores a state without it.
+    if (write.number <= heard) throw behind('the replica lacks a write that another has accepted');
+    const refused = unheardOf(stored, heard);
+    if (refused.length >= REFUSALS_MAX) throw behind(UNHEARD);
+    refused.push([write.number, refusal.code, refusal.message.slice(0, REFUSAL_LENGTH_MAX)]);
+    const error = this.#stamp(write, [], stored, refused);
+    // Only a replica that may write all keys may write a mark.
+    if (error?.code === 'ERR_DENIED') throw error.told('a restricted replica cannot accept writes of devices');
+    if (error !== null) throw error;
+    this.#context.counts.refused += 1;
   }
 
   /** A value that is sent again has only the rest of its time to live. */
   #operationOf({ again, made }: PushedWrite, wire: WireOperation): KvOperation {
     const operation = fromWire(wire);
-    if (again !== true || made === 0 || !('ttlMs' in operation) || !((operation.ttlMs ?? 0) > 0)) return operation;
+    if (again !== true || made === 0 || !('ttlMs' in operation)) return operation;
+    const ttlMs = operation.ttlMs ?? 0;
+    if (!(ttlMs > 0)) return operation;
     const { host, clock } = this.#context;
     const ageMs = Math.max((host.feeds.core.reader.claimed.utc(clock.now()) ?? 0) - made, 0);
-    return { ...operation, ttlMs: Math.max((operation.ttlMs ?? 0) - ageMs, 1) };
+    return { ...operation, ttlMs: Math.max(ttlMs - ageMs, 1) };
   }
 
   /**
@@ -174,26 +205,24 @@ export class Uploads<G extends Grant> {
   }
 
   /** Stamps the batch, without waiting for the flush. Returns the replica's error, or null. */
-  #accept(write: PushedWrite, parts: Parts, stored: StoredMark, refused: readonly Refusal[]): BaristaError | null {
+  #stamp(write: PushedWrite, parts: Parts, stored: StoredMark, refused: readonly Refusal[]): BaristaError | null {
     const { host, clock } = this.#context;
     const { core } = host.feeds;
     const now = clock.now();
     const reading = core.reading(now);
-    // The write must follow what the device had, but a device must not move the replica's clock.
+    // The write must be stamped after the writes that the device had. But `after` is only the device's word, and must not
+    // move the replica's clock. A replica that is behind therefore waits for those writes, and any other limits `after`.
     if (write.after > reading && this.isBehind) return behind('the replica lacks writes that the device has seen');
     const { claimed } = core.reader;
     const utc = claimed.utc(now);
+    // A write was made after the one before it, and not in the future, where it would win against later writes.
     const madeMs = Math.min(Math.max(write.made, stored.mark.made), utc ?? stored.mark.made);
     const overwritten = parts.flatMap(({ key, operation }) => (kvMachine.isBlind(operation) ? key : []));
     const byClock = utc === null ? 0 : claimed.acceptTimeAt(madeMs, overwritten, now);
     const { number, tag } = write;
-    // The device's clock may have been set back since an earlier write.
-    const at = write.at === undefined ? {} : { at: Math.max(write.at, stored.mark.at ?? 0) };
-    const unlisted = stored.refused.filter((it) => !refused.includes(it)).map(([of]) => of);
-    const heard = Math.max(stored.mark.heard ?? 0, ...unlisted);
     const writers = this.#writers;
     const client = this.#writers.clientOf(number);
-    const mark = { number, tag, made: madeMs, ...at, ...(heard > 0 && { heard }) };
+    const mark = markAfter(stored, write, madeMs, refused);
     const request: BatchRequest<KvOperation> = {
       client,
       clientTime: number * TAGS + (tag % TAGS),
@@ -220,6 +249,22 @@ export class Uploads<G extends Grant> {
     for (const [origin] of this.#context.host.feeds.core.reader.claimed.seen.entries()) vector.raise(origin, earliest);
     return vector;
   }
+}
+
+/** The refusals in a mark that the device has not stored yet. */
+function unheardOf({ refused }: StoredMark, heard: number): Refusal[] {
+  return refused.filter(([number]) => number > heard);
+}
+
+/** The mark that follows `stored` for a write, if it lists these refusals. */
+function markAfter(stored: StoredMark, write: PushedWrite, made: number, refused: readonly Refusal[]): Mark {
+  // A copy of the device takes its pending writes up to `at` for ones that the original may have sent. The device's clock
+  // may have been set back since an earlier write, so the mark keeps the highest reading.
+  const at = write.at === undefined ? {} : { at: Math.max(write.at, stored.mark.at ?? 0) };
+  // A copy has not heard the refusals that leave the mark. Without `heard`, it would take those writes for accepted.
+  const unlisted = stored.refused.filter((it) => !refused.includes(it)).map(([number]) => number);
+  const heard = Math.max(stored.mark.heard ?? 0, ...unlisted);
+  return { number: write.number, tag: write.tag, made, ...at, ...(heard > 0 && { heard }) };
 }
 
 function behind(message: string): BaristaError {

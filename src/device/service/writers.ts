@@ -45,7 +45,8 @@ export class Writers {
     if (all.at(-1)?.[1] === writers[0]?.[1]) all.pop();
     for (const writer of writers) {
       if (writer[1] <= (all.at(-1)?.[1] ?? -1)) throw malformed('the writers are out of order');
-      if (all.push(writer) > WRITERS_MAX) throw malformed(`a connection names at most ${WRITERS_MAX} writers`);
+      all.push(writer);
+      if (all.length > WRITERS_MAX) throw malformed(`a connection names at most ${WRITERS_MAX} writers`);
     }
   }
 
@@ -65,25 +66,36 @@ export class Writers {
     return at >= 0 && at < this.#positionOf(number) && client === this.#clientAt(at);
   }
 
+  /** The device's mark. A device may have thousands of writers, so the search continues from the last result. */
   mark(state: Claimed, now: number): StoredMark {
-    const read = (at: number): StoredMark =>
-      at >= 0 && at < this.#all.length ? readMark(state, this.#clientAt(at), now) : NO_MARK;
-    let at = this.#marked;
-    let found = read(this.#marked);
-    if (found.stamp === null) {
-      for (at = this.#all.length; found.stamp === null && at >= 0; ) found = read(--at);
-    } else {
-      // A device may have thousands of writers ahead of its mark. One that replaced another may have no writes.
-      for (let next = at + 1; next <= at + 2; next++) {
-        const later = read(next);
-        if (later.stamp !== null) {
-          at = next;
-          found = later;
-        }
-      }
+    const known = this.#marked;
+    let found = this.#markAt(known, state, now);
+    if (found.stamp === null) return this.#searchMark(state, now);
+    // The mark normally moves to the next writer. One that replaced another may have no writes, so the search ends only
+    // after two writers in a row without a mark.
+    for (let next = known + 1; next <= this.#marked + 2; next++) {
+      const later = this.#markAt(next, state, now);
+      if (later.stamp === null) continue;
+      this.#marked = next;
+      found = later;
     }
-    this.#marked = at;
     return found;
+  }
+
+  /** Searches all writers, from the last one back. */
+  #searchMark(state: Claimed, now: number): StoredMark {
+    for (let at = this.#all.length - 1; at >= 0; at--) {
+      const found = this.#markAt(at, state, now);
+      if (found.stamp === null) continue;
+      this.#marked = at;
+      return found;
+    }
+    this.#marked = -1;
+    return NO_MARK;
+  }
+
+  #markAt(position: number, state: Claimed, now: number): StoredMark {
+    return position >= 0 && position < this.#all.length ? readMark(state, this.#clientAt(position), now) : NO_MARK;
   }
 
   #positionOf(number: number): number {

@@ -7,6 +7,7 @@ import type { VersionVector } from '../core/model/version-vector.js';
 import type { KeyEntry } from '../core/ports/storage.js';
 import type { ClaimedState, ClaimedValue } from '../core/reads/claimed-state.js';
 import type { KvOperation } from '../machine/kv.js';
+import { inSteps } from './steps.js';
 
 /** The most keys that one page examines. */
 const EXAMINED_MAX = 4_096;
@@ -117,9 +118,8 @@ export class Feed {
     this.#recent = recent;
     this.#onClose = onClose;
     this.#claims = state.claims;
-    const { cursor, fresh = [], ranges, walked, prefixes } = request;
-    const isPlain = cursor?.recent != null && fresh.length === 0 && ranges === undefined && walked === undefined;
-    const keys = request.keysOnly === true ? [] : isPlain ? recent.since(cursor.recent) : null;
+    const { ranges, prefixes } = request;
+    const keys = this.#changedSinceCursor();
     if (keys === null) this.#walk = ranges === undefined ? this.#resume() : this.#compare(ranges);
     else for (const key of keys) if (prefixes.some((prefix) => key.startsWith(prefix))) this.changing(key);
   }
@@ -164,6 +164,8 @@ export class Feed {
       if (step.done === true) this.#walk = null;
       return { changes, ...step.value, cursor: null };
     }
+    // A received write is in the log before the replica claims it, and the feed reads only claimed writes. The claim then
+    // changes the value without touching the key, so no call of `changing` announces it.
     if (this.#claims !== this.#state.claims) {
       this.#claims = this.#state.claims;
       for (const key of this.#unclaimed) this.#changed.add(key);
@@ -179,7 +181,8 @@ export class Feed {
     }
     this.#isOpen = this.#changed.size > 0;
     if (this.#isOpen) return { changes, cursor: null };
-    // A claim changes values without adding to the recent changes.
+    // A claim changes values without adding to the recent changes. A follower that resumed from this position after the
+    // claim would miss those keys, so it gets none, and resumes by a walk.
     const recent = this.#unclaimed.size === 0 ? this.#recent.position() : null;
     return { changes, cursor: { seen: this.#state.seen.clone(), recent } };
   }
@@ -189,25 +192,38 @@ export class Feed {
     this.#onClose();
   }
 
+  /** The keys that may have changed since the follower's state; null if only a walk can find them. */
+  #changedSinceCursor(): Iterable<string> | null {
+    const { cursor, fresh = [], ranges, walked, keysOnly } = this.request;
+    if (keysOnly === true) return [];
+    const hasWholeState = fresh.length === 0 && ranges === undefined && walked === undefined;
+    return hasWholeState && cursor?.recent != null ? this.#recent.since(cursor.recent) : null;
+  }
+
+  /** Walks the prefixes, and reports the keys with writes that the follower's vector for them does not cover. */
   *#resume(): Generator<Extras, Extras> {
     const { prefixes, cursor, fresh = [], walked, digestOf, onNewer } = this.request;
     const state = this.#state;
     const since = walked === undefined ? state.seen.clone() : state.rebased(walked.since);
     let unchanged = 0;
     for (const prefix of prefixes) {
+      // A fork may have renamed writes since the cursor was made. Its entry for that origin would hide the other branch.
       const had = fresh.includes(prefix) || cursor === null ? undefined : state.rebased(cursor.seen);
       const isWalked = (key: string): boolean => walked !== undefined && compareKeys(key, walked.upTo) <= 0;
       const visit = (key: string, entry: KeyEntry<KvOperation>): void => {
         const known = isWalked(key) ? since : had;
         if (known === undefined || state.isNewerThan(known, key, entry)) {
           const found = this.#read(key, entry);
-          // An interrupted walk may have delivered keys beyond `upTo`, which were deleted since.
-          if (found !== null || known !== undefined || walked !== undefined) this.#report(key, found);
+          // An absent key matters only to a follower that may have it. That includes one whose first walk was interrupted:
+          // it may have received keys beyond `upTo`, which were deleted since.
+          const mayHaveKey = known !== undefined || walked !== undefined;
+          if (found !== null || mayHaveKey) this.#report(key, found);
           else onNewer?.(key);
         } else if (digestOf !== undefined) unchanged = this.#withDigest(unchanged, key, entry);
       };
       for (const upTo of this.#eachKey(prefix, visit)) yield isWalked(upTo) ? {} : { walked: { upTo, since } };
-      // Compaction moves deletes from the keys to the tombstones, so those come second.
+      // Compaction may move a delete from the keys to the tombstones between two pages. If the tombstones came first, both
+      // walks could miss it.
       const known = had ?? walked?.since;
       if (known !== undefined) yield* this.#deletes(prefix, known);
     }
@@ -215,28 +231,23 @@ export class Feed {
   }
 
   *#deletes(prefix: string, known: VersionVector): Generator<Extras, void> {
-    for (let after: string | null = null; ; yield {}) {
-      const stopped: string[] = [];
+    const steps = inSteps((after, pauseAt) => {
       this.#state.walkDeleted(prefix, after, (key, stamp) => {
         this.#page.examined += 1;
-        if (!known.includes(stamp) && !this.#isHidden(key)) {
-          if (this.#read(key, this.#state.entryOf(key)) === null) this.#report(key, null);
-        }
-        return !this.#isFull || stopped.push(key) === 0;
+        const isNew = !known.includes(stamp) && !this.#isHidden(key);
+        // The key may have been written again since its delete.
+        if (isNew && this.#read(key, this.#state.entryOf(key)) === null) this.#report(key, null);
+        return this.#isFull ? pauseAt(key) : true;
       });
-      if (stopped[0] === undefined) return;
-      after = stopped[0];
-    }
+    });
+    for (const _ of steps) yield {};
   }
 
+  /** Walks the prefixes twice: to find the ranges whose digests differ, and then to report all keys of those. */
   *#compare(ranges: NonNullable<FeedRequest['ranges']>): Generator<Extras, Extras> {
     const { prefixes, cursor, onNewer } = this.request;
     const had = cursor && this.#state.rebased(cursor.seen);
-    let at = 0;
-    const rangeOf = (key: string): number => {
-      for (let next = ranges[at + 1]; next !== undefined && compareKeys(next[0], key) <= 0; next = ranges[at + 1]) at++;
-      return at;
-    };
+    let rangeOf = rangeFinder(ranges);
     const digests = ranges.map(() => 0);
     const add = (key: string, entry: KeyEntry<KvOperation>): void => {
       const range = rangeOf(key);
@@ -246,30 +257,28 @@ export class Feed {
     for (const prefix of prefixes) for (const _ of this.#eachKey(prefix, add)) yield {};
     const differing = new Set(ranges.flatMap(([, digest], range) => (digest === digests[range] ? [] : [range])));
     yield { differing: [...differing] };
-    at = 0;
+    if (differing.size === 0) return {};
+    rangeOf = rangeFinder(ranges);
     const report = (key: string, entry: KeyEntry<KvOperation>): void => {
       const found = differing.has(rangeOf(key)) ? this.#read(key, entry) : null;
       if (found !== null) this.#report(key, found);
     };
-    for (const prefix of differing.size === 0 ? [] : prefixes) for (const _ of this.#eachKey(prefix, report)) yield {};
+    for (const prefix of prefixes) for (const _ of this.#eachKey(prefix, report)) yield {};
     return {};
   }
 
   /** Visits the ordinary keys with a prefix. It yields the last one whenever the page is full. */
-  *#eachKey(prefix: string, visit: (key: string, entry: KeyEntry<KvOperation>) => void): Generator<string, void> {
-    for (let after: string | null = null; ; yield after) {
-      const stopped: string[] = [];
+  #eachKey(prefix: string, visit: (key: string, entry: KeyEntry<KvOperation>) => void): Generator<string, void> {
+    return inSteps((after, pauseAt) => {
       this.#state.walk(prefix, after, (key, entry) => {
         if (this.#isHidden(key)) this.#page.examined += 1;
         else {
           this.#examine(key, entry);
           visit(key, entry);
         }
-        return !this.#isFull || stopped.push(key) === 0;
+        return this.#isFull ? pauseAt(key) : true;
       });
-      if (stopped[0] === undefined) return;
-      after = stopped[0];
-    }
+    });
   }
 
   /** Values that expire count only in ranges. They leave without a change, so they would spoil `unchanged`. */
@@ -311,4 +320,16 @@ export class Feed {
     this.#page.changes.push({ key, found });
     this.#page.room -= CHANGE_BYTES + key.length + (found?.value.length ?? 0);
   }
+}
+
+/** Returns a function that finds the position of a key's range. The keys of its calls must ascend. */
+function rangeFinder(ranges: NonNullable<FeedRequest['ranges']>): (key: string) => number {
+  let at = 0;
+  return (key) => {
+    for (;;) {
+      const nextFrom = ranges[at + 1]?.[0];
+      if (nextFrom === undefined || compareKeys(nextFrom, key) > 0) return at;
+      at += 1;
+    }
+  };
 }

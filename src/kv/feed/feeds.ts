@@ -95,6 +95,7 @@ export class Feeds {
     if (this.#awaitingClaims.size > 0) {
       const { claims, isReadable } = this.core.reader.claimed;
       if (isReadable && claims !== this.#claims) for (const feed of this.#awaitingClaims) this.#due.add(feed);
+      // No feed has a page while the replica is unreadable. -1 wakes them afterwards, even if it has claimed nothing.
       this.#claims = isReadable ? claims : -1;
     }
     if (this.#due.size === 0 || this.#isWaking) return;
@@ -126,10 +127,11 @@ export class Feeds {
   #wake(): void {
     let left = WOKEN_MAX;
     for (const feed of this.#due) {
-      if (left-- === 0) {
+      if (left === 0) {
         this.#cancel = this.#parts.timers.after(0, () => this.#wake());
         return;
       }
+      left -= 1;
       this.#due.delete(feed);
       feed.request.onChange();
     }
@@ -166,7 +168,8 @@ class RecentKeys implements RecentChanges {
   }
 
   add(key: string): void {
-    this.#keys[this.#count++ % RECENT_KEYS_MAX] = key;
+    this.#keys[this.#count % RECENT_KEYS_MAX] = key;
+    this.#count += 1;
   }
 
   position(): readonly [number, number] {

@@ -200,7 +200,8 @@ export type RowKind = 'value' | 'deleted' | 'missed' | 'internal';
 
 export function kindOf({ key, value, isMissed }: Row): RowKind {
   if (key.startsWith(HUB_KEYS)) return 'internal';
-  return value !== null ? 'value' : isMissed === true ? 'missed' : 'deleted';
+  if (value !== null) return 'value';
+  return isMissed === true ? 'missed' : 'deleted';
 }
 
 /** The approximate size of a row in a message. */

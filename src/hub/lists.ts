@@ -6,7 +6,7 @@ import { quoted } from '../base/printable.js';
 import { isReservedKey } from '../base/reserved-keys.js';
 import type { Engine, Entry } from './engine.js';
 import { LIST_BYTES_MAX, LIST_ENTRIES_MAX } from './limits.js';
-import { sizeOf } from './site/feeds.js';
+import { sizeOf } from './site/feed-update.js';
 
 /** How often a list is compared again because another command has changed its feed. */
 const ATTEMPTS_MAX = 10;

@@ -4,7 +4,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
 import { loadList } from '../../src/hub/lists.js';
 import { Downloads } from '../../src/hub/site/downloads.js';
-import { FeedUpdate } from '../../src/hub/site/feeds.js';
+import { FeedUpdate } from '../../src/hub/site/feed-update.js';
 import { LocalStore } from '../../src/hub/site/local-store.js';
 import { feedPage } from '../../src/hub/worker/feed-pages.js';
 import { MISSING } from '../group/postgres/installed.js';

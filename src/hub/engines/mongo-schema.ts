@@ -17,7 +17,8 @@ export async function createSchema(client: Driver.MongoClient, isUpgrade: boolea
   }
   const rows = db.collection('rows');
   const states = db.collection('states');
-  for (const collection of isUpgrade ? [states] : [rows, states]) {
+  const added = isUpgrade ? [states] : [rows, states];
+  for (const collection of added) {
     if (isSharded) await admin.command({ shardCollection: collection.namespace, key: SHARD_KEY });
     else await collection.createIndex(SHARD_KEY);
   }

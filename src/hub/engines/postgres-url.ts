@@ -172,7 +172,8 @@ function sslOf(parameters: Parameters): Server['ssl'] {
     // Anybody can get a certificate from the system's CAs, so those need the check of the name.
     ...(mode !== 'verify-full' && ca !== undefined && { checkServerIdentity: () => undefined }),
   };
-  return mode === 'allow' ? [false, secure] : mode === 'prefer' ? [secure, false] : [secure];
+  if (mode === 'allow') return [false, secure];
+  return mode === 'prefer' ? [secure, false] : [secure];
 }
 
 /** Reads the named file, or libpq's default if that exists. */

@@ -1,22 +1,12 @@
-import { bytesOf, sameBytes, utf8Length } from '../../base/byte-codec.js';
-import { checkKey, checkValue } from '../../base/checks.js';
-import { BaristaError } from '../../base/errors.js';
-import { BATCH_BYTES_MAX, BATCH_PARTS_MAX } from '../../base/limits.js';
-import { isReservedKey } from '../../base/reserved-keys.js';
-import { stampsOf } from '../../kv/core/keys/summary.js';
-import type { Entry, Report } from '../engine.js';
-import { LIST_BYTES_MAX, LIST_ENTRIES_MAX } from '../limits.js';
-import { malformed } from '../protocol.js';
-import type { Downloads } from './downloads.js';
+import { bytesOf } from '../../base/byte-codec.js';
 import { FEED_KEYS } from './hub-view.js';
-import { HUB_CLIENTS, type LocalStore, type Part } from './local-store.js';
-import { numbersOf, REACHED_KEY, type Reached, reachedOf, recordReached } from './reached.js';
+import type { LocalStore, Part } from './local-store.js';
+import { numbersOf, type Reached, reachedOf } from './reached.js';
 
-/** The room in a batch, beside the framing of its parts. */
-const ENTRIES_BYTES_MAX = BATCH_BYTES_MAX - 8 * 1024;
+/* What a site stores about its feeds: their list, and a marker for each. feed-update.ts applies their entries. */
 
 /** Holds the names of the feeds that the site follows, as JSON. */
-const FOLLOWED_KEY = `${FEED_KEYS}s`;
+export const FOLLOWED_KEY = `${FEED_KEYS}s`;
 
 /** The feeds of a site in their order, each with its highest number. */
 export type Heads = ReadonlyMap<string, number>;
@@ -60,14 +50,6 @@ export function requireRecheck(store: LocalStore, before: Markers = []): void {
   store.write([followedPart({ ...followed, mustRecheck: true, before: [...earliest] })]);
 }
 
-/** Raises the markers after a recovery from release 63b92299, which does not send them, but reports them. */
-export function adoptMarkers(store: LocalStore, reported: Report['applied']): void {
-  const ahead = reported.filter(([feed, seq]) => seq > appliedOf(store, feed));
-  if (ahead.length === 0) return;
-  store.write(ahead.map(([feed, seq]) => markerPart(feed, appliedOf(store, feed), seq)));
-  requireRecheck(store);
-}
-
 /** True if the site has entries to apply, or must compare its keys with its feeds. */
 export function needsUpdate(store: LocalStore, heads: Heads): boolean {
   const followed = followedOf(store);
@@ -82,223 +64,19 @@ export function needsUpdate(store: LocalStore, heads: Heads): boolean {
 }
 
 /** A feed that the site no longer follows, or follows at another place, may have overwritten the keys of the others. */
-function needsRecheck({ feeds, mustRecheck }: Followed, reached: readonly Reached[], heads: Heads): boolean {
+export function needsRecheck({ feeds, mustRecheck }: Followed, reached: readonly Reached[], heads: Heads): boolean {
   const lists = [...(feeds === null ? [] : [feeds]), ...reached.map((one) => one.map(([feed]) => feed))];
   return mustRecheck === true || lists.some((list) => !isSameList(list, heads));
 }
 
-/** The progress of an update in one feed. */
-interface Reading {
-  readonly feed: string;
-  /** The site's marker. */
-  applied: number;
-  /** The entries up to this number were applied before, and are only compared. */
-  readonly comparedUpTo: number;
-  /** The site has the writes of the entries up to this number, if it has applied them. */
-  heldUpTo: number;
-  /** Numbers on which the site's values rely, and which the engine may have lost. They are checked one by one. */
-  unchecked: number[];
-  /** The numbers of unread entries that the pages of other feeds have relied on. */
-  readonly needed: Set<number>;
-  /** The numbers that stay unchecked while the site is ahead of the engine; null if it is not. */
-  readonly ahead: readonly number[] | null;
-  after: number;
-  isDone: boolean;
-}
-
-interface Change extends Entry {
-  readonly isCompared: boolean;
-  readonly isHeld: boolean;
-}
-
-/**
- * Downloads the new entries of a site's feeds, and then applies them in one tick. Scans, devices and peers therefore see
- * all of a list or none of it.
- */
-export class FeedUpdate {
-  readonly #store: LocalStore;
-  readonly #feeds: readonly string[];
-  readonly #followed: string | null;
-  #reached: string | null;
-  readonly #readings: readonly Reading[];
-  readonly #changes = new Map<string, Change>();
-  #bytes = 0;
-
-  constructor(store: LocalStore, heads: Heads) {
-    const followed = followedOf(store);
-    const reached = reachedOf(store);
-    const { feeds, before } = followed;
-    // Release 63b92299 applied several feeds in no order.
-    const isRechecked = needsRecheck(followed, reached, heads) || (feeds === null && heads.size > 1);
-    this.#store = store;
-    this.#feeds = [...heads.keys()];
-    this.#followed = store.text(FOLLOWED_KEY);
-    this.#reached = store.text(REACHED_KEY);
-    this.#readings = [...heads].map(([feed, head]) => {
-      const applied = appliedOf(store, feed);
-      const numbers = numbersOf(reached, feed);
-      const comparedUpTo = feeds !== null && !feeds.includes(feed) ? 0 : applied;
-      // While the site is ahead of a restored engine, it keeps its values, and the status reports that.
-      const ahead = applied > head ? numbers : null;
-      const known = new Set([applied, ...(ahead === null ? numbers : [])]);
-      // The update that had read least may have overwritten later values, also through the entries of another feed.
-      const after = isRechecked ? 0 : Math.min(...known);
-      const unchecked = isRechecked ? [] : [...known].filter((seq) => seq !== after);
-      const isDone = after >= head && unchecked.length === 0;
-      const heldUpTo = new Map(before).get(markerOf(feed)) ?? applied;
-      return { feed, applied, comparedUpTo, heldUpTo, unchecked, needed: new Set(), ahead, after, isDone };
-    });
-  }
-
-  /** False if the site's feeds have changed, or another replica has applied entries meanwhile. */
-  isValid(heads: Heads): boolean {
-    const store = this.#store;
-    const isUnmoved = this.#readings.every(({ feed, applied }) => appliedOf(store, feed) === applied);
-    const isUnwritten = store.text(FOLLOWED_KEY) === this.#followed && store.text(REACHED_KEY) === this.#reached;
-    return isUnmoved && isUnwritten && isSameList(this.#feeds, heads);
-  }
-
-  /** Downloads a page, or applies the entries. True once the update is complete. */
-  async step(downloads: Downloads): Promise<boolean> {
-    const reading = this.#readings.find(({ isDone }) => !isDone);
-    if (reading !== undefined && this.#changes.size <= LIST_ENTRIES_MAX && this.#bytes <= LIST_BYTES_MAX) {
-      await this.#download(reading, downloads);
-      return false;
-    }
-    this.#apply(reading === undefined);
-    await this.#store.settle();
-    return reading === undefined;
-  }
-
-  async #download(reading: Reading, downloads: Downloads): Promise<void> {
-    const [unchecked] = reading.unchecked;
-    const { head, rows } = await downloads.feed(reading.feed, this.#feeds, unchecked ?? reading.after);
-    reading.unchecked.shift();
-    if (head.isLost) this.#restart(reading);
-    if (head.isLost || unchecked !== undefined) return;
-    const overridden = new Set(head.overridden);
-    for (const [i, { key, value }] of rows.entries()) {
-      const seq = head.seqs[i] ?? 0;
-      if (seq <= reading.after || checkKey(key) !== null || isReservedKey(key) || (value && checkValue(value) !== null))
-        throw malformed(`entry ${seq} of the feed ${reading.feed} is invalid`);
-      // The value of another feed must not undo what the site has written since that feed's entry.
-      const isOld = seq <= reading.comparedUpTo || overridden.has(i);
-      const isCompared = isOld && this.#changes.get(key)?.isCompared !== false;
-      // The copy keeps the log from retaining the whole message.
-      const change = { key, value: value && new Uint8Array(value), isCompared, isHeld: seq <= reading.heldUpTo };
-      this.#changes.set(key, change);
-      this.#bytes += sizeOf(change);
-      reading.after = seq;
-      reading.needed.delete(seq);
-    }
-    // The rest of the other feed's list must take effect together with the part that these values include.
-    const needs = new Map(head.needs);
-    for (const other of this.#readings) {
-      const seq = needs.get(other.feed) ?? 0;
-      if (seq <= other.after) continue;
-      other.needed.add(seq);
-      other.isDone = false;
-    }
-    if (!head.isLast) return;
-    // A needed entry that has not come was replaced, or lost.
-    reading.unchecked = [...reading.needed];
-    reading.needed.clear();
-    reading.isDone = reading.unchecked.length === 0;
-  }
-
-  /** The engine was restored, and has lost entries that this site has applied. They may have hidden those of any feed. */
-  #restart(lost: Reading): void {
-    // The write of a lost entry may still arrive from a peer, and win against a value that equals the feed's now.
-    const isRecovered = [REACHED_KEY, ...this.#feeds.map(markerOf)].some((key) => this.#isRecovered(key));
-    for (const reading of this.#readings) {
-      if (isRecovered) reading.heldUpTo = 0;
-      if (reading.ahead !== null && reading !== lost) continue;
-      Object.assign(reading, { after: 0, isDone: false, unchecked: [] });
-      reading.needed.clear();
-    }
-  }
-
-  /** True if the key has a write that the replica knows only from the hub, perhaps without those that came with it. */
-  #isRecovered(key: string): boolean {
-    const { exchange } = this.#store.core;
-    const base = exchange.baseOf(key);
-    return base !== null && !stampsOf(base).every((stamp) => exchange.holds(stamp));
-  }
-
-  #apply(isLast: boolean): void {
-    const store = this.#store;
-    const due = [...this.#changes.values()].filter((change) => !change.isCompared || this.#isOutdated(change));
-    const moved = this.#readings.filter(({ applied, after }) => after > applied);
-    const parts = moved.map(({ feed, applied, after }) => markerPart(feed, applied, after));
-    const followed = { feeds: this.#feeds };
-    if (isLast && this.#followed !== JSON.stringify(followed)) parts.push(followedPart(followed));
-    // A restricted replica fails here, before it has applied the entries that it may write.
-    if (parts.length > 0) writeMarkers(store, parts);
-    for (const batch of batchesOf(due)) store.write(batch);
-    this.#changes.clear();
-    this.#bytes = 0;
-    for (const reading of moved) reading.applied = reading.after;
-    const reached: Reached = this.#readings.map(({ feed, after, unchecked, needed, ahead }) => [
-      feed,
-      [...new Set([after, ...unchecked, ...needed, ...(ahead ?? [])])],
-    ]);
-    if (due.length > 0 || JSON.stringify(reached) !== this.#reached) recordReached(store, reached);
-    this.#reached = store.text(REACHED_KEY);
-  }
-
-  /** True if the key differs from an entry that was applied before, and not because the site has changed it. */
-  #isOutdated({ key, value, isHeld }: Change): boolean {
-    const { exchange, rules } = this.#store.core;
-    // A recovered base may be later than the writes in the log.
-    const logged = exchange.claimedOn(key).at(-1) ?? null;
-    const base = exchange.baseOf(key);
-    const last = logged === null || (base !== null && rules.order(base, logged) > 0) ? base : logged;
-    if (last !== null && !last.client.startsWith(HUB_CLIENTS)) return false;
-    // An equal value is not enough: without the entry's write, that of an earlier entry could still arrive and win.
-    if (!isHeld && (last === null || exchange.holds(last))) return true;
-    return !sameBytes(this.#store.value(key) ?? undefined, value ?? undefined);
-  }
-}
-
-function writeMarkers(store: LocalStore, parts: readonly Part[]): void {
-  try {
-    store.write(parts);
-  } catch (cause) {
-    if (!(cause instanceof BaristaError) || cause.code !== 'ERR_DENIED') throw cause;
-    const message = `replica ${store.core.id} cannot apply feeds, because its permissions are restricted`;
-    throw new BaristaError('ERR_DENIED', message, { cause, advice: 'Run an unrestricted replica with --hub.' });
-  }
-}
-
-function followedOf(store: LocalStore): Followed {
+export function followedOf(store: LocalStore): Followed {
   return JSON.parse(store.text(FOLLOWED_KEY) ?? '{"feeds":null}');
 }
 
-function followedPart(followed: Followed): Part {
+export function followedPart(followed: Followed): Part {
   return { key: FOLLOWED_KEY, operation: { kind: 'put', value: bytesOf(JSON.stringify(followed)) } };
 }
 
-function isSameList(feeds: readonly string[], heads: Heads): boolean {
+export function isSameList(feeds: readonly string[], heads: Heads): boolean {
   return JSON.stringify(feeds) === JSON.stringify([...heads.keys()]);
-}
-
-function* batchesOf(entries: readonly Entry[]): Generator<readonly Part[]> {
-  let batch: Part[] = [];
-  let bytes = 0;
-  for (const entry of entries) {
-    if (batch.length === BATCH_PARTS_MAX || (batch.length > 0 && bytes + sizeOf(entry) > ENTRIES_BYTES_MAX)) {
-      yield batch;
-      batch = [];
-      bytes = 0;
-    }
-    const { key, value } = entry;
-    batch.push({ key, operation: value === null ? { kind: 'delete' } : { kind: 'put', value } });
-    bytes += sizeOf(entry);
-  }
-  if (batch.length > 0) yield batch;
-}
-
-/** The size of an entry, as it counts towards LIST_BYTES_MAX. */
-export function sizeOf({ key, value }: Entry): number {
-  return utf8Length(key) + (value?.length ?? 0);
 }

@@ -10,6 +10,7 @@ import { VersionVector } from '../../kv/core/model/version-vector.js';
 import type { AcceptStamp } from '../../kv/core/model/write.js';
 import type { Position } from '../engine.js';
 import { decodeCursor, type Merged, type SiteCursor } from './cursor.js';
+import { upgraded } from './editions/cursors.js';
 import type { SiteHistory } from './history.js';
 import type { LocalStore } from './local-store.js';
 import type { State } from './state-codec.js';
@@ -54,13 +55,13 @@ export class HubView {
     this.position = position;
     this.prefixes = prefixes;
     this.isHistoryNew = cursor.history === undefined;
-    // Release 63b92299 has sent the last page, so any row may be without a state.
-    const isEarlier = cursor.merged === undefined;
-    this.history = isEarlier ? { ...history, stateless: history.stateless.join(cursor.reached) } : history;
-    this.cursor = isEarlier ? { ...cursor, merged: { since: none, page: '' } } : cursor;
-    const { prefixes: before = null, seen } = cursor;
-    const isWider = before !== null && prefixes?.every((it) => before.some((old) => it.startsWith(old))) !== true;
-    if (isWider) this.cursor = { ...this.cursor, seen: seen && none, walked: null, pages: [] };
+    const current = upgraded(cursor, history);
+    this.cursor = current.cursor;
+    this.history = current.history;
+    // `seen` speaks only of the prefixes that were sent. If the site must send more, the hub lacks their old writes too, so
+    // the next walk must find all keys.
+    if (isWider(prefixes, cursor.prefixes ?? null))
+      this.cursor = { ...this.cursor, seen: cursor.seen && none, walked: null, pages: [] };
   }
 
   /** Covers the writes that the hub has completely. */
@@ -86,7 +87,8 @@ export class HubView {
   recoveredOf(origin: Origin): Recovered | null {
     const recovered: Recovered | null = JSON.parse(this.#store.text(recoveredKeyOf(origin)) ?? 'null');
     const { seen, forgotten } = this.#store.core.reader.claimed;
-    // Without the tombstone of a recovered delete, an older write of a returning replica has recreated its key.
+    // Suppose that the site has recovered a delete from the hub, and later dropped its tombstone. A lost replica returns
+    // with an older put, which recreates the key at the site, but not at the hub. Only another recovery deletes it again.
     const hasReturned = recovered?.claimed?.some(([other, time]) => seen.get(other) > time) === true;
     return hasReturned && forgotten.get(origin) > seen.get(origin) ? null : recovered;
   }
@@ -105,6 +107,8 @@ export class HubView {
   /** True if a row's state has a write that the replica lacked when it had the vector `seen`. */
   isAhead(state: State, lacking: ReadonlySet<Origin>, seen: VersionVector): boolean {
     const { exchange, reader } = this.#store.core;
+    // The replica reads its own state, and then waits for the row. A write that it has received meanwhile is not in that
+    // state. If that write counted as held, the state would replace the row without a merge, and the row would lose it.
     const isHeld = (stamp: AcceptStamp): boolean =>
       exchange.holds(stamp) && seen.includes(stamp) === reader.claimed.seen.includes(stamp);
     // A total from release 63b92299 does not say which writes it includes, and its cursor may not cover a row.
@@ -138,6 +142,8 @@ export class HubView {
     }
     const { core } = this.#store;
     const isReverted = !core.exchange.holds({ origin: core.origin, acceptTime: this.cursor.reached.get(core.origin) });
+    // The hub has writes of this very origin that the replica lacks. If it kept the origin, its next write would make its
+    // vector cover them.
     if (!core.incarnation.hasLeft && (isReverted || core.incarnation.copied !== null)) {
       driver.exchange(() =>
         core.incarnation.fence(`its disk went back: the hub has writes of ${core.origin} that it has lost`),
@@ -156,7 +162,8 @@ export class HubView {
       const own = timelines.timelineOf(origin);
       const sent = { starts: own.starts.filter(({ first }) => first <= reach), reach: Math.min(own.reach, reach) };
       const known = hubs.starts.length === 0 && sent.reach >= hubs.reach ? sent.starts : extended(hubs, sent);
-      // A replica may have recovered writes from a peer, without their runs. The last known run must not claim them.
+      // A replica may have recovered writes from a peer, without their runs. The last known run must not claim them: a
+      // replica that knows their real run would take the difference for a fork.
       const all = extended({ starts: known, reach: Math.max(hubs.reach, sent.reach) }, { starts: [], reach });
       const last = all.at(-1);
       const stored = starts.get(origin) ?? [];
@@ -205,4 +212,10 @@ export class HubView {
       merged: merged && { ...merged, since: renamedVector(merged.since, rename) },
     };
   }
+}
+
+/** True if `prefixes` cover a key that those `before` did not. Null stands for all keys. */
+function isWider(prefixes: readonly string[] | null, before: readonly string[] | null): boolean {
+  if (before === null) return false;
+  return prefixes === null || prefixes.some((prefix) => !before.some((old) => prefix.startsWith(old)));
 }

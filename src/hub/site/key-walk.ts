@@ -47,21 +47,25 @@ export class KeyWalk {
     if (this.phase === 'keys') {
       reader.claimed.walk('', this.upTo, (key, entry) => {
         this.upTo = key;
-        if (!this.#view.isSent(key)) return --left > 0;
-        if (reader.claimed.hasUnclaimed(key, entry)) unclaimed(key);
-        if (this.#isDue(key, entry)) found(key);
-        return --left > 0;
+        left -= 1;
+        if (this.#view.isSent(key)) {
+          if (reader.claimed.hasUnclaimed(key, entry)) unclaimed(key);
+          if (this.#isDue(key, entry)) found(key);
+        }
+        return left > 0;
       });
       if (left > 0) this.phase = 'tombstones';
       return;
     }
-    // Compaction moves deletes from the keys to the tombstones, so those come second.
+    // Compaction may move a delete from the keys to the tombstones between two steps. If the tombstones came first, both
+    // phases could miss it.
     reader.claimed.walkDeleted('', this.#tombstone, (key) => {
       this.#tombstone = key;
       const base = exchange.baseOf(key);
       const known = (base?.summary === undefined ? null : this.#inexactSince) ?? this.#seen;
       if (base !== null && this.#view.isSent(key) && !stampsOf(base).every((it) => known.includes(it))) found(key);
-      return --left > 0;
+      left -= 1;
+      return left > 0;
     });
     if (left > 0) this.phase = 'done';
   }

@@ -69,7 +69,8 @@ export class PageRows {
     const isAtHub = stampsOf(own).every((stamp) => seen.includes(stamp) || isIncluded(theirs, stamp, this.#core.rules));
     // A first copy does not report the values that expired before it.
     const isFirst = (cursor.seen?.size ?? 0) === 0;
-    if (isAtHub || (theirs === null ? isFirst : latestTimeOf(theirs) > latestTimeOf(own))) return;
+    const isObsolete = theirs === null ? isFirst : latestTimeOf(theirs) > latestTimeOf(own);
+    if (isAtHub || isObsolete) return;
     this.#push(own, own, true);
   }
 

@@ -18,7 +18,8 @@ export function reachedOf(store: LocalStore): readonly Reached[] {
 
 /** The distinct numbers of a feed in these records. */
 export function numbersOf(records: readonly Reached[], feed: string): readonly number[] {
-  return [...new Set(records.flat().flatMap(([name, seqs]) => (name === feed ? seqs : [])))];
+  const ofFeed = records.flat().filter(([name]) => name === feed);
+  return [...new Set(ofFeed.flatMap(([, seqs]) => seqs))];
 }
 
 /** Replaces the records that the replica has. Those that arrive later are kept. */

@@ -9,7 +9,7 @@ import { VersionVector } from '../../kv/core/model/version-vector.js';
 import type { Core } from '../../kv/driver/watch-handler.js';
 import type { Position, Row } from '../engine.js';
 import { EXPIRED_KEPT_MS } from '../limits.js';
-import { decodeCursor } from './cursor.js';
+import { decodeCursor, type SiteCursor } from './cursor.js';
 import { markersAmong, requireRecheck } from './feeds.js';
 import { FEED_KEYS, type HubView, type Recovered, recoveredKeyOf } from './hub-view.js';
 import type { LocalStore } from './local-store.js';
@@ -43,11 +43,7 @@ export class Recovery {
     store.driver.exchange(({ exchange }) => exchange.expect(this.#timelines));
     this.#forks = core.status.forks.length;
     this.#claimed = [...this.#lacking].map((origin) => [origin, core.reader.claimed.seen.get(origin)]);
-    this.since = [...this.#lacking].reduce((since, origin) => {
-      const recovered = view.recoveredOf(origin);
-      const held = Math.max(core.seen().get(origin), recovered?.forks === this.#forks ? recovered.upTo : 0);
-      return Math.min(since, held < view.cursor.reached.get(origin) ? held : core.seen().get(origin));
-    }, Number.MAX_SAFE_INTEGER);
+    this.since = Math.min(Number.MAX_SAFE_INTEGER, ...Array.from(this.#lacking, (origin) => this.#sinceOf(origin)));
   }
 
   /**
@@ -56,8 +52,12 @@ export class Recovery {
    */
   accepts({ cursor, copy }: Position): boolean {
     const isCurrent = this.#core === this.#store.core && this.#core.status.forks.length === this.#forks;
-    const [now, then] = [cursor, this.#view.position.cursor].map((text) => (text === null ? null : decodeCursor(text)));
-    const isSameHistory = now != null && now.history === this.#view.cursor.history;
+    const decoded = (text: string | null): SiteCursor | null => (text === null ? null : decodeCursor(text));
+    const now = decoded(cursor);
+    const then = decoded(this.#view.position.cursor);
+    const isSameHistory = now !== null && now.history === this.#view.cursor.history;
+    // After a restore of the engine, the rows may lack writes of the view. `finish` would record those as received
+    // although the replica has not read them, and it would later overwrite their rows instead of merging.
     const hasAll = then?.seen == null || now?.seen?.dominates(then.seen) === true;
     const isOpen = this.#core.reader.claimed.isReadable && !this.#core.incarnation.hasLeft;
     return isCurrent && isOpen && isSameHistory && hasAll && copy === this.#view.position.copy;
@@ -85,7 +85,8 @@ export class Recovery {
     const markers = states.map(({ key }) => key).filter((key) => key.startsWith(FEED_KEYS));
     const before = markersAmong(store, markers);
     store.driver.exchange(({ exchange }) => {
-      // A write without its timeline could be mistaken for one of a later branch.
+      // A row may have a write that reached the hub after the recovery began. If it were merged without its timeline, and
+      // its origin's disk then went back, it would be mistaken for a write of the later branch.
       exchange.expect(later);
       exchange.merge(states, view.cursor.reached);
     });
@@ -105,6 +106,14 @@ export class Recovery {
       const value = bytesOf(JSON.stringify(recovered));
       store.write([{ key: recoveredKeyOf(origin), operation: { kind: 'put', value } }]);
     }
+  }
+
+  /** The accept time up to which the replica needs no writes of a lacking origin. */
+  #sinceOf(origin: Origin): number {
+    const claimed = this.#core.seen().get(origin);
+    const recovered = this.#view.recoveredOf(origin);
+    const held = Math.max(claimed, recovered?.forks === this.#forks ? recovered.upTo : 0);
+    return held < this.#view.cursor.reached.get(origin) ? held : claimed;
   }
 
   /** The timelines of the writes in these states that have reached the hub since the view. */
@@ -130,7 +139,8 @@ export class Recovery {
     const isComputed = (base !== null && !isPlain(base)) || claimed.some((it) => !rules.machine.isBlind(it.operation));
     const state = stateOf(row, this.#core, view.history, isComputed);
     if (state === null) return null;
-    // A write of any origin may have overwritten a lacking one since the recovery began.
+    // A third replica may have overwritten a lacking write since the recovery began, so that the row no longer names it.
+    // That row is needed too. Otherwise the marker of a feed could arrive without any value for one of its entries.
     const later = stampsOf(state).filter((stamp) => !view.cursor.reached.includes(stamp));
     const origins = later.length === 0 ? this.#lacking : new Set([...this.#lacking, ...later.map((it) => it.origin)]);
     return view.isAhead(state, origins, this.#core.reader.claimed.seen) ? state : null;

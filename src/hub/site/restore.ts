@@ -3,7 +3,8 @@ import { assert } from '../../base/outcome.js';
 import { stampsOf } from '../../kv/core/keys/summary.js';
 import { VersionVector } from '../../kv/core/model/version-vector.js';
 import { type Engine, kindOf, type Row, type Site } from '../engine.js';
-import { adoptMarkers, appliedOf } from './feeds.js';
+import { adoptMarkers } from './editions/markers.js';
+import { appliedOf } from './feeds.js';
 import { HISTORY_KEY, historyOf } from './history.js';
 import { HubView } from './hub-view.js';
 import type { LocalStore } from './local-store.js';
@@ -40,10 +41,8 @@ export async function restoreRows(engine: Engine, site: Site, store: LocalStore)
   });
   recovery.finish();
   adoptMarkers(store, site.report?.applied.filter(([feed]) => appliedOf(store, feed) === 0) ?? []);
-  retireAll(
-    store,
-    [...view.cursor.reached.sorted()].map(([origin]) => origin),
-  );
+  const lost = view.cursor.reached.sorted().map(([origin]) => origin);
+  retireAll(store, lost);
   await store.settle();
   return keys;
 }

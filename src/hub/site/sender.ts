@@ -125,7 +125,10 @@ export class Sender {
     if (!this.#isCurrent || JSON.stringify(view.prefixes) !== JSON.stringify(first.prefixes)) return false;
     // A replica that has received all writes replaces the inexact rows, and needs a walk to find them.
     if (view.merged !== null && view.merged.page !== this.#replaces?.page && view.lacking().size === 0) return false;
+    // This sender has forgotten the keys of its committed pages. If the cursor does not name the last of them, the engine
+    // may have been restored without them, and only a new walk finds those keys.
     if (this.#page !== null) return page === this.#page;
+    // It has committed nothing yet, so it relies only on the view from which its walk began.
     if (view.position.page === first.position.page) return true;
     const isSameCopy = view.position.copy === first.position.copy && view.position.cursor !== null;
     return isSameCopy && first.cursor.walked === null && view.seen.dominates(first.seen);
@@ -141,15 +144,16 @@ export class Sender {
       this.#sweptTo = (await link.call({ call: 'sweep', after: this.#sweptTo })).head.next;
       return { kind: 'more' };
     }
-    // A small backlog goes into one page. A large one is sent in the order of its keys, so that it can be resumed.
-    if (this.#walk.phase === 'keys' && this.#pending.size === 0) this.#walkOn();
-    if (this.#walk.phase === 'tombstones' && this.#pending.size <= (this.#page === null ? FEW_KEYS : 0)) this.#walkOn();
+    this.#walkIfDue();
     if (this.#walk.phase === 'done' && this.#searchedTo !== null) {
       if (this.#known.dominates(claimed.forgotten)) this.#searchedTo = null;
       else if (this.#pending.size === 0) return this.#search(view, this.#searchedTo);
     }
     const isLive = this.#walk.phase === 'done' && this.#searchedTo === null;
-    if (isLive && !this.#readFeed(view)) return { kind: 'ended' };
+    if (isLive) {
+      const isIntact = this.#readFeed(view);
+      if (!isIntact) return { kind: 'ended' };
+    }
     const taken = this.#take(view);
     const isWhole = isLive && taken.length === this.#pending.size && this.#feed.waiting === 0;
     if (isWhole) this.#unwalked = 0;
@@ -162,7 +166,8 @@ export class Sender {
     // The hub must never have a write that a crash of this replica could undo.
     await store.settle();
     if (!this.#isCurrent) return { kind: 'ended' };
-    return this.#send(view, page, sent, isWhole && sent.length === taken.length ? complete : null);
+    const endsBacklog = isWhole && sent.length === taken.length;
+    return this.#send(view, page, sent, endsBacklog ? complete : null);
   }
 
   close(): void {
@@ -174,7 +179,15 @@ export class Sender {
   }
 
   #queue(key: string): void {
-    this.#pending.set(key, ++this.#changes);
+    this.#changes += 1;
+    this.#pending.set(key, this.#changes);
+  }
+
+  /** A small backlog goes into one page. A large one is sent in the order of its keys, so that it can be resumed. */
+  #walkIfDue(): void {
+    if (this.#walk.phase === 'keys' && this.#pending.size === 0) this.#walkOn();
+    const pendingMax = this.#page === null ? FEW_KEYS : 0;
+    if (this.#walk.phase === 'tombstones' && this.#pending.size <= pendingMax) this.#walkOn();
   }
 
   #walkOn(): void {
@@ -229,7 +242,8 @@ export class Sender {
         this.#setAside(key, state, view);
         continue;
       }
-      if (this.#unsendable.delete(key) && this.#unsendable.size === 0) this.problem = null;
+      const wasUnsendable = this.#unsendable.delete(key);
+      if (wasUnsendable && this.#unsendable.size === 0) this.problem = null;
       taken.push({ key, change, state });
       const bytes = state === null ? 0 : this.#core.rules.machine.sizeOf(state.operation);
       room -= ROW_BYTES + key.length + bytes + Math.min(trailBytesOf(state), TRAIL_BYTES_MAX + bytes);
@@ -283,7 +297,8 @@ export class Sender {
   ): Promise<Progress> {
     const { store, link, size, newId, report } = this.#parts;
     const id = newId();
-    const copy = view.position.copy + Number(view.position.cursor === null);
+    // A position without a cursor is that of a new site, or of one that was reset. Its first page begins a copy.
+    const copy = view.position.cursor === null ? view.position.copy + 1 : view.position.copy;
     const moved = this.#cursorAfter(view, id, page, complete);
     const extended = view.extendHistory(moved.reached);
     const isHistoryNew = view.isHistoryNew || extended !== view.history;
@@ -297,6 +312,7 @@ export class Sender {
     const position: Position = { page: id, cursor: encodeCursor(cursor), copy, isWhole: cursor.seen !== null };
     const rows = isHistoryNew ? [...page.rows, historyRowOf(history)] : page.rows;
     if (this.#attempts.size === ATTEMPTS_MAX) this.#attempts.clear();
+    // The page may commit although its reply is lost. `continues` then finds its ID in the cursor.
     this.#attempts.set(id, sent);
     // A busy site always has changes from the last milliseconds. They are no backlog.
     const backlog = complete === null ? Math.max(1, this.backlog - sent.length) : this.#unsendable.size;
@@ -325,7 +341,13 @@ export class Sender {
     const others = (before.pages ?? []).filter(([origin]) => origin !== self).slice(1 - SENDERS_MAX);
     return {
       ...before,
-      ...{ sender, terms, prefixes, reached, merged, news: [...news], isMerging: page.isMerging },
+      sender,
+      terms,
+      prefixes,
+      reached,
+      merged,
+      news: [...news],
+      isMerging: page.isMerging,
       seen: complete === null ? before.seen : complete.join(before.seen),
       pages: [...others, [self, id]],
     };
@@ -339,6 +361,7 @@ export class Sender {
 
   #confirm(page: string): void {
     for (const { key, change } of this.#attempts.get(page) ?? []) {
+      // A key that has changed again since the page was read stays pending.
       if (this.#pending.get(key) === change) this.#pending.delete(key);
     }
     this.#page = page;

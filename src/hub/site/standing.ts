@@ -101,9 +101,9 @@ export class Standing {
   mustTakeOver(view: HubView): boolean {
     const oldest = this.#sending.oldest;
     const isMoving = this.#steady() - this.#movedAt < this.#patienceMs && view.cursor.walked !== null;
-    return (
-      this.#isOverdue(this.#sending) && !(isMoving && oldest !== undefined && view.cursor.reached.dominates(oldest))
-    );
+    // That sender has the writes, and its walk will reach them. Taking over would only interrupt it.
+    const isOnItsWay = isMoving && oldest !== undefined && view.cursor.reached.dominates(oldest);
+    return this.#isOverdue(this.#sending) && !isOnItsWay;
   }
 
   /** Decides what to do about the writes that the replica lacks. `peers` is null if they are not known yet. */
@@ -122,6 +122,8 @@ export class Standing {
       peer.seen.some(([origin, time]) => lacking.has(origin as Origin) && time > seen.get(origin as Origin)),
     );
     const present = holders.find(({ silentMs }) => silentMs < this.#patienceMs);
+    // A replica with no origin in common with the hub is either the replacement of a lost one, or of another cluster with
+    // the same name. A lost replica would not have reported since. Recovering from a rival would mix two sites' data.
     const rival = view.isStranger ? holders.find(({ isConcurrent }) => isConcurrent) : undefined;
     if (rival !== undefined) {
       const message = `two clusters use the name ${terms.cluster}: replica ${id} has no history in common with replica ${rival.replica}, and sends nothing`;

@@ -1,16 +1,15 @@
-import { ByteReader, ByteWriter, lossyTextOf } from '../../base/byte-codec.js';
+import { ByteReader, ByteWriter } from '../../base/byte-codec.js';
 import { hashText } from '../../base/hash.js';
-import type { ClientId, Origin } from '../../base/ids.js';
 import { latestTimeOf } from '../../kv/core/anti-entropy/key-exchange.js';
 import { renaming, rewriteBase } from '../../kv/core/forks/rewrite.js';
 import { startOf } from '../../kv/core/keys/key-history.js';
-import { anchored, stampsOf, summaryOf, totalOf } from '../../kv/core/keys/summary.js';
+import { stampsOf } from '../../kv/core/keys/summary.js';
 import { decodeWrites, encodeWrites, NO_REFERENCE } from '../../kv/core/keys/write-codec.js';
-import { nameStamp, type Write, withOperation } from '../../kv/core/model/write.js';
-import { HYBRID_TICKS_PER_MS } from '../../kv/core/time/clock.js';
+import { nameStamp, type Write } from '../../kv/core/model/write.js';
 import type { Core } from '../../kv/driver/watch-handler.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import type { Row } from '../engine.js';
+import { guessed, withoutSkip } from './editions/rows.js';
 import type { SiteHistory } from './history.js';
 
 /*
@@ -19,12 +18,6 @@ import type { SiteHistory } from './history.js';
  */
 
 export type State = Write<KvOperation>;
-
-/** The values that increments and set additions produce. */
-const LOOKS_COMPUTED = /^(?:-?\d+$|\[")/;
-
-/** Release 0.3.0 made no shorter skip. */
-const SKIP_MS_MIN = 15 * 60_000;
 
 /** True if the state is one put or delete, so that no merge can get it wrong. */
 export function isPlain({ summary }: State): boolean {
@@ -52,28 +45,15 @@ export function stateOf(row: Row, core: Core, history: SiteHistory, isComputed: 
   try {
     const [state, era] = row.state === undefined ? [guessed(row, core, history, isComputed), 0] : decoded(row, core);
     if (state?.key !== row.key || !core.exchange.isSound(state)) return null;
-    return history.renames
-      .slice(era)
-      .reduce(
-        (base, { origin, fork }) => rewriteBase(base, renaming(origin, fork), rules),
-        withoutSkip(state, row, core),
-      );
+    // A row keeps the names under which it was written, so the renames since then still apply to it.
+    let renamed = withoutSkip(state, row, core);
+    for (const { origin, fork } of history.renames.slice(era))
+      renamed = rewriteBase(renamed, renaming(origin, fork), rules);
+    return renamed;
   } catch (thrown) {
     if (thrown instanceof RangeError) return null;
     throw thrown;
   }
-}
-
-/**
- * A skip of release 0.3.0 has postponed the expiries in the states, but not those of the rows. A site that was restored
- * from its hub knows of no skip, so its values would live longer by as much.
- */
-function withoutSkip(state: State, row: Row, { exchange, rules }: Core): State {
-  const { expires } = startOf(state, rules);
-  if (row.expires === null || expires === null) return state;
-  const by = expires - exchange.dateAt(row.expires);
-  if (by < SKIP_MS_MIN * HYBRID_TICKS_PER_MS || exchange.hasSkipped) return state;
-  return rewriteBase(state, (write) => withOperation(write, rules.machine.postponed(write.operation, by, -by)), rules);
 }
 
 /** The highest accept time in a row, without decoding its state. */
@@ -101,21 +81,4 @@ function decoded({ key, value, state }: Row, { rules }: Core): readonly [State |
   const era = reader.number();
   const rest = bytes.subarray(bytes.length - reader.remaining);
   return [decodeWrites(rest, rules.machine.bytes, { key, body: value ?? NO_REFERENCE.body })[0], era];
-}
-
-/** A row from release 63b92299 is taken for a put, or for a total of the kind that its replicas compacted. */
-function guessed(
-  row: Row,
-  { exchange, rules }: Core,
-  { stateless }: SiteHistory,
-  isComputed: boolean,
-): State | undefined {
-  const [, time, origin] = /^([1-9]\d{0,15})@(.+#[1-9]\d{0,15})$/s.exec(row.stamp) ?? [];
-  if (row.value === null || time === undefined) return undefined;
-  const expires = row.expires === null ? null : exchange.dateAt(row.expires);
-  const operation = rules.machine.total(new Uint8Array(row.value), expires);
-  const name = { client: 'restored' as ClientId, clientTime: Number(time) };
-  const total = { origin: origin as Origin, acceptTime: Number(time), ...name, key: row.key, operation };
-  if (!isComputed && !LOOKS_COMPUTED.test(lossyTextOf(row.value.subarray(0, 32)))) return anchored(total, rules);
-  return totalOf(total, operation, summaryOf(total, rules, stateless), undefined);
 }

@@ -10,13 +10,15 @@ import { EXPIRED_KEPT_MS, type Pace, PROBLEM_LENGTH_MAX } from '../limits.js';
 import type { HubCalls, Peer } from '../protocol.js';
 import { decodeCursor, type SiteCursor } from './cursor.js';
 import { Downloads } from './downloads.js';
-import { adoptMarkers, appliedOf, FeedUpdate, type Heads, markerOf, needsUpdate } from './feeds.js';
+import { adoptMarkers } from './editions/markers.js';
+import { FeedUpdate } from './feed-update.js';
+import { appliedOf, type Heads, markerOf, needsUpdate } from './feeds.js';
 import { HISTORY_KEY, historyOf, type SiteHistory } from './history.js';
 import { HubView } from './hub-view.js';
 import { LocalStore } from './local-store.js';
 import { PageSize } from './page-size.js';
 import { Recovery } from './recovery.js';
-import { Sender } from './sender.js';
+import { Sender, type SenderParts } from './sender.js';
 import { Standing } from './standing.js';
 import type { State } from './state-codec.js';
 
@@ -143,12 +145,15 @@ export class Uplink {
     while (!this.#isClosed) {
       try {
         // The pause of no length lets the replica serve its clients between two steps that need no call.
-        await ((await this.#turn()) ? this.#pause(0) : this.#idle());
+        const hasMore = await this.#turn();
+        if (hasMore) await this.#pause(0);
+        else await this.#idle();
         if (this.#errors.size === 0) this.#failures = 0;
       } catch {
         // `#attempt` has recorded the error. After any doubt, only the hub knows the position.
         this.#refreshAt = 0;
-        const ms = Math.min(FIRST_RETRY_MS * 2 ** this.#failures++, pace.retryMsMax);
+        const ms = Math.min(FIRST_RETRY_MS * 2 ** this.#failures, pace.retryMsMax);
+        this.#failures += 1;
         await this.#pause(ms * (0.5 + system.random() / 2));
       }
     }
@@ -159,11 +164,13 @@ export class Uplink {
     this.#isWoken = false;
     if (this.#parts.system.steady() >= this.#refreshAt) await this.#attempt('link', () => this.#refresh());
     const outcomes: (boolean | BaristaError)[] = [];
-    for (const [part, step] of [
+    const steps = [
       ['recover', (view: HubView) => this.#recover(view)],
       ['feed', (view: HubView) => this.#applyFeeds(view)],
       ['send', (view: HubView) => this.#send(view)],
-    ] as const) {
+    ] as const;
+    for (const [part, step] of steps) {
+      // The replica may have learned of a fork from a peer while the last step waited, so each step aligns the view again.
       const view = this.#view as HubView;
       const aligned = async (): Promise<boolean> => (view.align() ? step(view) : this.#refreshSoon());
       if (!this.#isClosed) outcomes.push(await this.#attempt(part, aligned).catch(toBaristaError));
@@ -186,8 +193,8 @@ export class Uplink {
   async #attempt<T>(part: Part, work: () => Promise<T>): Promise<T> {
     try {
       const result = await work();
-      if (this.#errors.delete(part) && this.#errors.size === 0)
-        this.#parts.log.info({}, 'the link to the hub works again');
+      const hadFailed = this.#errors.delete(part);
+      if (hadFailed && this.#errors.size === 0) this.#parts.log.info({}, 'the link to the hub works again');
       return result;
     } catch (thrown) {
       const error = toBaristaError(thrown);
@@ -223,17 +230,19 @@ export class Uplink {
     this.#reported = own === null ? '' : summaryOf(own);
     const history = await this.#historyAt(position);
     if (history === null) return this.#refresh();
-    const before = this.#view;
+    const hasMoved = this.#view?.position.page !== position.page;
     const view = new HubView(this.#store, position, history, prefixes);
     this.#view = view;
     this.#heads = new Map(heads);
     this.#peers = peers;
-    this.#standing.heard(askedAt, before?.position.page !== position.page);
+    this.#standing.heard(askedAt, hasMoved);
     if (!view.align()) return this.#standBy();
     this.#noteStanding();
     // A replica that had all writes has sent the last page, so it will send those of this one too.
-    const isRelieved = before?.position.page !== position.page && !this.#isLastSender && view.cursor.isMerging !== true;
-    if (this.#sender?.continues(view) === false || isRelieved) this.#standBy();
+    const isRelieved = hasMoved && !this.#isLastSender && view.cursor.isMerging !== true;
+    const canContinue = this.#sender?.continues(view) ?? true;
+    if (!canContinue || isRelieved) this.#standBy();
+    // A replica without peers may recover at once, but `judge` needs the hub's list of replicas, which this call omitted.
     if (this.#standing.isLacking && !wantsPeers && core.membership.alone) this.#refreshSoon();
     const { problem } = this.#standing.judge(view, this.#peers);
     if (problem !== null && problem.message !== this.#warned) this.#warn(problem);
@@ -244,13 +253,17 @@ export class Uplink {
   async #historyAt({ page, cursor }: Position): Promise<SiteHistory | null> {
     const wanted = cursor === null ? undefined : decodeCursor(cursor).history;
     const known = this.#history;
-    if (known !== null && (wanted === undefined ? known.page === page : known.history.page === wanted))
-      return known.history;
+    if (known !== null) {
+      // A cursor that names no history says nothing about changes of it, so that one holds only at the same position.
+      const isCurrent = wanted === undefined ? known.page === page : known.history.page === wanted;
+      if (isCurrent) return known.history;
+    }
     const history = historyOf((await this.#downloads.fetch([HISTORY_KEY])).rows.get(HISTORY_KEY));
     const isRepeated = known?.page === page && known.history.page === history.page;
     this.#history = { history, page };
     if (wanted === undefined || history.page === wanted) return history;
-    // Somebody has deleted the row. The next page stores another.
+    // The position and the row are read in two calls, so normally another replica has committed a page between them. If
+    // the same two meet again, nobody has: somebody has deleted the row, and the next page stores another.
     return isRepeated ? { ...history, page: null } : null;
   }
 
@@ -266,24 +279,14 @@ export class Uplink {
   }
 
   async #send(view: HubView): Promise<boolean> {
-    const { link, system, log } = this.#parts;
+    const { system } = this.#parts;
     if (this.#recovery !== null || view.isStranger) {
       this.#standBy();
       return false;
     }
     if (this.#sender === null) {
       if (!this.#isLastSender && !this.#standing.mustTakeOver(view)) return false;
-      const parts = {
-        store: this.#store,
-        link,
-        downloads: this.#downloads,
-        size: this.#uploadSize,
-        newId: system.newId,
-      };
-      const report = (backlog: number, cursor: SiteCursor): Report => this.#pageReport(backlog, cursor);
-      this.#sender = new Sender({ ...parts, report, onChange: () => this.#onChange() }, view);
-      if (view.position.cursor === null && view.position.copy > 0)
-        log.info({}, 'sending a new copy of all keys to the hub');
+      this.#sender = this.#newSender(view);
     }
     const begun = system.steady();
     const progress = await this.#sender.step(view);
@@ -296,8 +299,26 @@ export class Uplink {
     this.#history = { history: progress.view.history, page: progress.view.position.page };
     this.#standing.sent(begun);
     this.#smallPageAt = progress.isSmall ? system.steady() : null;
+    if (!progress.isLast) return true;
     // A feed may have waited for this replica to become the sender.
-    return !progress.isLast || (this.#update === null && this.#mayUpdate(progress.view) && !this.#errors.has('feed'));
+    return this.#update === null && this.#mayUpdate(progress.view) && !this.#errors.has('feed');
+  }
+
+  #newSender(view: HubView): Sender {
+    const { link, system, log } = this.#parts;
+    const parts: SenderParts = {
+      store: this.#store,
+      link,
+      downloads: this.#downloads,
+      size: this.#uploadSize,
+      newId: system.newId,
+      report: (backlog, cursor) => this.#pageReport(backlog, cursor),
+      onChange: () => this.#onChange(),
+    };
+    const sender = new Sender(parts, view);
+    if (view.position.cursor === null && view.position.copy > 0)
+      log.info({}, 'sending a new copy of all keys to the hub');
+    return sender;
   }
 
   #standBy(): void {
@@ -322,10 +343,12 @@ export class Uplink {
       if (!this.#isFeedAtHub) this.#update = new FeedUpdate(this.#store, this.#heads);
       return true;
     }
-    if (!(await this.#update.step(this.#downloads))) return true;
+    const isComplete = await this.#update.step(this.#downloads);
+    if (!isComplete) return true;
     this.#update = null;
-    // The heads may be from before the engine was restored.
     if (!needsUpdate(this.#store, this.#heads)) return true;
+    // The update has read every feed to its end, and has not reached the heads. They may be from before the engine was
+    // restored. Another update would start at once and find nothing, so they are lowered until the hub reports new ones.
     this.#heads = new Map([...this.#heads].map(([feed, head]) => [feed, Math.min(head, appliedOf(this.#store, feed))]));
     return this.#refreshSoon(this.#parts.pace.lingerMs);
   }
@@ -345,6 +368,8 @@ export class Uplink {
     if (view.lacking().size === 0) this.#recovery = null;
     else if (this.#recovery === null && this.#store.core.reader.claimed.isReadable) {
       const { verdict } = this.#standing.judge(view, this.#peers);
+      // With `link`, a peer should bring the writes. But the site's feeds stand still until this replica has the entries
+      // that the peer has applied, so it then takes them from the hub.
       if (verdict === 'recover' || (verdict === 'link' && this.#isFeedAtHub))
         this.#recovery = new Recovery(this.#store, view);
     }
@@ -352,8 +377,10 @@ export class Uplink {
     if (recovery === null) return false;
     this.#standBy();
     const { head, rows } = await this.#downloads.scan(recovery.after, recovery.since);
+    // The recovery continues only if this page is taken. After a refusal or an error, another one starts from a new view.
     this.#recovery = null;
-    if (!recovery.accepts(head.position) || !recovery.take(rows)) return this.#refreshSoon();
+    const isTaken = recovery.accepts(head.position) && recovery.take(rows);
+    if (!isTaken) return this.#refreshSoon();
     if (head.next === null) {
       recovery.finish();
       adoptMarkers(this.#store, this.#appliedEarlier);

@@ -29,21 +29,11 @@ export interface Caller {
 
 /** Answers a valid call of a replica. */
 export async function answer(request: Request, rows: readonly Row[], caller: Caller): Promise<Answer> {
-  const { engine, check, heads } = caller;
+  const { engine, check } = caller;
   const { name, feeds } = caller.site;
   switch (request.call) {
-    case 'state': {
-      const { report: given, wantsPeers } = request;
-      const applied = new Map(given?.applied);
-      const hasFeeds = feeds.every((feed) => (applied.get(feed) ?? 0) >= (heads.get(feed) ?? 0));
-      const report = given === null || hasFeeds ? given : { ...given, caughtUpWith: undefined };
-      const site = check(await (report === null ? engine.site(name) : engine.report(name, report)));
-      const own = site.feeds.map((feed) => [feed, heads.get(feed) ?? 0] as const);
-      const peers = wantsPeers === true && report !== null && { peers: await peersOf(engine, name, report) };
-      const { report: last } = site;
-      const earlier = last?.backlog === 0 && last.origin === undefined && { applied: last.applied };
-      return { head: { position: site.position, heads: own, prefixes: site.prefixes, ...peers, ...earlier }, rows: [] };
-    }
+    case 'state':
+      return { head: await stateOf(request, caller), rows: [] };
     case 'commit': {
       const reasons = await engine.commit(name, { ...request, rows });
       return { head: { isCommitted: reasons !== null }, rows: [], reasons: reasons ?? [] };
@@ -68,11 +58,36 @@ export async function answer(request: Request, rows: readonly Row[], caller: Cal
   }
 }
 
+/** Stores the caller's report, and returns the site's position and feeds. */
+async function stateOf(request: Request & { readonly call: 'state' }, caller: Caller): Promise<Replies['state']> {
+  const { engine, check, heads } = caller;
+  const { name, feeds } = caller.site;
+  const { report: given, wantsPeers } = request;
+  const applied = new Map(given?.applied);
+  // The replica judges by the heads of its last call. If a feed has grown since, it is not caught up.
+  const hasFeeds = feeds.every((feed) => (applied.get(feed) ?? 0) >= (heads.get(feed) ?? 0));
+  const report = given === null || hasFeeds ? given : { ...given, caughtUpWith: undefined };
+  const site = check(await (report === null ? engine.site(name) : engine.report(name, report)));
+  const own = site.feeds.map((feed) => [feed, heads.get(feed) ?? 0] as const);
+  const peers = wantsPeers === true && report !== null && { peers: await peersOf(engine, name, report) };
+  return { position: site.position, heads: own, prefixes: site.prefixes, ...peers, ...appliedEarlier(site) };
+}
+
+/**
+ * The entries whose writes a replica of release 63b92299 has sent. That release sends no markers, and its reports name no
+ * origin. If it had a backlog, the hub may lack the writes of the entries that it reported.
+ */
+function appliedEarlier({ report }: Site): Pick<Replies['state'], 'applied'> {
+  return report?.backlog === 0 && report.origin === undefined ? { applied: report.applied } : {};
+}
+
 async function peersOf(engine: AnsweringEngine, site: string, report: Report): Promise<readonly Peer[]> {
   const contacts = await engine.contacts(site);
   const own = contacts.find((contact) => reporterOf(contact.report) === reporterOf(report));
-  return contacts.flatMap(({ report: { replica, seen }, contactAt }, at) => {
-    if (own === undefined || contacts[at] === own || seen === undefined) return [];
+  if (own === undefined) return [];
+  const others = contacts.filter((contact) => contact !== own);
+  return others.flatMap(({ report: { replica, seen }, contactAt }) => {
+    if (seen === undefined) return [];
     return { replica, seen, silentMs: own.contactAt - contactAt, isConcurrent: contactAt > own.firstAt };
   });
 }

@@ -10,18 +10,13 @@ export async function feedPage(
   { feed, feeds = [feed], after, bytesMax }: Request & { readonly call: 'feed' },
 ): Promise<Message<Replies['feed']>> {
   const page = await engine.feed(feed, after);
-  let own = fitting(page, bytesMax);
-  const columns: (readonly (FeedEntry | null)[])[] = [];
-  for (const name of own.length === 0 ? [] : feeds) {
-    const keys = own.map(({ key }) => key);
-    const column = name === feed ? own : await engine.entriesOf(name, keys);
-    own = own.slice(0, column.length);
-    columns.push(column);
-  }
+  const { own, columns } = await lookUp(engine, feed, feeds, fitting(page, bytesMax));
+  // The last feed with a put decides a key. Otherwise an old delete in one feed would erase the value of another.
   const inForce = own.map(
     (entry, i) => columns.map((column) => column[i]).findLast((it) => it?.value != null) ?? entry,
   );
   const entries = fitting(inForce, bytesMax);
+  // These values may be part of a list in another feed. The site reads that feed this far before it applies any of them.
   const needs = columns.flatMap((column, at) => {
     const highest = Math.max(0, ...column.slice(0, entries.length).map((entry) => entry?.seq ?? 0));
     return highest === 0 || feeds[at] === feed ? [] : [[feeds[at] as string, highest] as const];
@@ -36,6 +31,31 @@ export async function feedPage(
     head: { seqs, isLast, isLost, ...(needs.length > 0 && { needs, overridden }) },
     rows: entries.map(({ key, value }) => ({ key, value, stamp: '', expires: null })),
   };
+}
+
+/** For each of a site's feeds in their order, its entries with the keys of `own`. */
+interface Columns {
+  readonly own: readonly FeedEntry[];
+  readonly columns: readonly (readonly (FeedEntry | null)[])[];
+}
+
+/** Looks up the keys of these entries in all feeds. The engine may answer only the first ones, which shortens `own`. */
+async function lookUp(
+  engine: FeedEngine,
+  feed: string,
+  feeds: readonly string[],
+  entries: readonly FeedEntry[],
+): Promise<Columns> {
+  let own = entries;
+  const columns: (readonly (FeedEntry | null)[])[] = [];
+  if (own.length === 0) return { own, columns };
+  for (const name of feeds) {
+    const keys = own.map(({ key }) => key);
+    const column = name === feed ? own : await engine.entriesOf(name, keys);
+    own = own.slice(0, column.length);
+    columns.push(column);
+  }
+  return { own, columns };
 }
 
 /** The leading rows that reach `bytesMax`, and at least one. */

@@ -24,8 +24,8 @@ export class UnknownSites {
     if (monotonicMs() > this.#noted.since + UNKNOWN_SITE_NOTED_MS)
       this.#noted = { since: monotonicMs(), clusters: new Set() };
     const { clusters } = this.#noted;
-    if ((tokenHash === null && chain.length === 0) || clusters.has(cluster) || clusters.size >= UNKNOWN_SITES_MAX)
-      return;
+    const hasCredentials = tokenHash !== null || chain.length > 0;
+    if (!hasCredentials || clusters.has(cluster) || clusters.size >= UNKNOWN_SITES_MAX) return;
     clusters.add(cluster);
     this.#engine.noteUnknown(cluster, false).catch(({ code, message }) => this.#log.warn({ code, cluster }, message));
   }

@@ -154,7 +154,9 @@ export class Worker {
       shared.heads = heads;
       const grown = new Set([...heads.keys()].filter((feed) => heads.get(feed) !== before.get(feed)));
       if (grown.size > 0) for (const connection of this.#connections) connection.wake(grown);
-      if (this.#polls++ % POLLS_PER_PROBE === 0 || this.engineError !== null) await this.#probe();
+      const isProbeDue = this.#polls % POLLS_PER_PROBE === 0;
+      this.#polls += 1;
+      if (isProbeDue || this.engineError !== null) await this.#probe();
       if (this.engineError !== null) shared.log.info({}, "the hub's database is available again");
       this.engineError = null;
     } catch (thrown) {
@@ -170,12 +172,13 @@ export class Worker {
 
   /** Answers the health checks of a load balancer. */
   #answer({ url }: IncomingMessage, response: ServerResponse): void {
-    const readiness =
-      this.engineError === null ? [200, 'ready'] : [503, 'not ready: the database does not accept writes'];
-    const other =
-      url === '/health' ? [200, 'alive'] : [426, 'this is a Barista hub; connect with barista server --hub'];
-    const [status, text] = url === '/ready' ? readiness : other;
-    response.writeHead(status as number, { 'content-type': 'text/plain', connection: 'close' }).end(`${text}\n`);
+    const send = (status: number, text: string): void => {
+      response.writeHead(status, { 'content-type': 'text/plain', connection: 'close' }).end(`${text}\n`);
+    };
+    if (url === '/health') send(200, 'alive');
+    else if (url !== '/ready') send(426, 'this is a Barista hub; connect with barista server --hub');
+    else if (this.engineError === null) send(200, 'ready');
+    else send(503, 'not ready: the database does not accept writes');
   }
 
   /** Keeps one site from taking the connections and memory of the others. */
@@ -225,8 +228,13 @@ export class Worker {
   }
 }
 
+function statusOf({ code }: BaristaError): number {
+  if (code === 'ERR_DENIED') return 401;
+  return code === 'ERR_VERSION_MISMATCH' ? 400 : 503;
+}
+
 function refuse(socket: Duplex, error: BaristaError): void {
-  const status = error.code === 'ERR_DENIED' ? 401 : error.code === 'ERR_VERSION_MISMATCH' ? 400 : 503;
+  const status = statusOf(error);
   const body = JSON.stringify(failureOf(error));
   const headers = `connection: close\r\ncontent-type: application/json\r\ncontent-length: ${Buffer.byteLength(body)}`;
   socket.end(`HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n${headers}\r\n\r\n${body}`, () => socket.destroy());

@@ -248,7 +248,8 @@ function bodyOfMerge(merge: Extract<KvOperation, { kind: 'merge' }>): Uint8Array
   body[start.length] = name.length;
   body.set(name, start.length + 1);
   let at = start.length + 1 + name.length;
-  body[at++] = expects === null ? EXPECTS_ANYTHING : expected === null ? EXPECTS_ABSENT : EXPECTS_VALUE;
+  const expectation = expected === null ? EXPECTS_ABSENT : EXPECTS_VALUE;
+  body[at++] = expects === null ? EXPECTS_ANYTHING : expectation;
   if (expected !== null) {
     new DataView(body.buffer).setUint32(at, expected.length);
     body.set(expected, at + 4);

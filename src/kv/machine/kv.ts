@@ -57,7 +57,8 @@ export function kvMachineWith(procedures: Procedures): StateMachine<KvOperation,
     isDelete: ({ kind }) => kind === 'delete',
     effectOf: (operation) => {
       if (operation.kind === 'increment') return operation.by;
-      return operation.kind === 'setAdd' ? 'union' : operation.kind === 'putIfAbsent' ? 'seed' : 'other';
+      if (operation.kind === 'setAdd') return 'union';
+      return operation.kind === 'putIfAbsent' ? 'seed' : 'other';
     },
     isIdempotent: (operation) => operation.kind === 'putIfAbsent' || slotsOf(operation) !== null,
     slotsOf,
@@ -68,9 +69,12 @@ export function kvMachineWith(procedures: Procedures): StateMachine<KvOperation,
     },
     union: (a, b) => {
       const folding = new KvFolding(a, null, finder);
-      for (const member of (b === undefined ? [] : membersOf(b)) ?? [null]) {
-        const adding = member === null ? null : ({ kind: 'setAdd', member } as const);
-        if (adding === null || !(folding.apply(adding, 0) || folding.isMet(adding, 0))) return undefined;
+      const members = b === undefined ? [] : membersOf(b);
+      if (members == null) return undefined;
+      for (const member of members) {
+        const adding = { kind: 'setAdd', member } as const;
+        const isAdded = folding.apply(adding, 0);
+        if (!isAdded && !folding.isMet(adding, 0)) return undefined;
       }
       return folding.value();
     },

@@ -546,7 +546,7 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
       } else {
         this.#parts = failure.parts;
         // The checkpoint failed, but the log still has everything in the layer.
-        layer.markPartlyStored();
+        layer.notePartlyStored();
         this.#layers.unfreeze();
         this.#leftKeys = this.#layers.live.entries.size;
         this.#config.onCheckpointFailure?.(failure.error);

@@ -455,7 +455,7 @@ export class Layer<Op> {
   }
 
   /** Records that a part of the layer was stored in the data below it. */
-  markPartlyStored(): void {
+  notePartlyStored(): void {
     this.#isPartlyStored = true;
     for (const run of this.runs.values()) run.isPartlyStored = true;
   }

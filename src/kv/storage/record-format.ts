@@ -260,8 +260,9 @@ export class RecordFormat<Op> {
       this.#writeVector(state.resume.received);
       this.#writeVector(state.resume.target);
     }
-    writer.number(state.store === null ? 0 : state.store.after === null ? 1 : 2);
-    if (state.store !== null) {
+    if (state.store === null) writer.number(0);
+    else {
+      writer.number(state.store.after === null ? 1 : 2);
       writer.number(state.store.time);
       if (state.store.after !== null) writer.text(state.store.after);
     }
@@ -285,8 +286,10 @@ export class RecordFormat<Op> {
     const clock = reader.number();
     const hasResume = reader.number() !== 0;
     const resume = hasResume ? { received: this.#readVector(reader), target: this.#readVector(reader) } : null;
-    const cursor = reader.number();
-    const store = cursor === 0 ? null : { time: reader.number(), after: cursor === 1 ? null : reader.text() };
+    // The number of fields that follow.
+    const storeFields = reader.number();
+    const readStore = () => ({ time: reader.number(), after: storeFields === 1 ? null : reader.text() });
+    const store = storeFields === 0 ? null : readStore();
     reader.text();
     // Earlier versions end the state here, or after one of the next fields.
     const formerStamps = reader.remaining > 0 ? this.#readVector(reader) : new VersionVector();
@@ -310,8 +313,8 @@ export class RecordFormat<Op> {
     const times = (bound === undefined ? 0 : HAS_AFTER) + (date === undefined ? 0 : HAS_DATE);
     const knows =
       times + hasOver + (spares === undefined ? 0 : HAS_SPARES) + (valueDropped ? VALUE_DROPPED : 0) + summarized;
-    const marks = (write.resubmitted === true ? RESUBMITTED : 0) + (write.part === true ? PART : 0);
-    writer.number(2 * this.#codec.kindOf(write.operation) + marks + (knows === 0 ? 0 : KNOWS));
+    const flags = (write.resubmitted === true ? RESUBMITTED : 0) + (write.part === true ? PART : 0);
+    writer.number(2 * this.#codec.kindOf(write.operation) + flags + (knows === 0 ? 0 : KNOWS));
     writer.bytes(this.#codec.bodyOf(write.operation));
     if (knows === 0) return;
     writer.number(knows);

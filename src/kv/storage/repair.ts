@@ -128,11 +128,13 @@ export function inspectLog<Op>(stored: Stored<Op>, first: number): LogFindings {
     }),
     damage,
   });
-  const upTo = (last: number, soundBytes: number, what: string): LogFindings =>
-    findings((segment) => (segment < last ? sizeOf(files, segment) : segment === last ? soundBytes : 0), {
-      segment: last,
-      what,
-    });
+  const upTo = (last: number, soundBytes: number, what: string): LogFindings => {
+    const kept = (segment: number): number => {
+      if (segment < last) return sizeOf(files, segment);
+      return segment === last ? soundBytes : 0;
+    };
+    return findings(kept, { segment: last, what });
+  };
 
   if (numbers.length === 0 && first === FIRST_SEGMENT) return findings(() => 0, null);
   let previous: SegmentEnd | null = null;

@@ -82,8 +82,10 @@ export function* readRun<Op>(
         if (!inLayers) inRun = IN_ENTRY;
         stored.next();
       }
-      for (const cursor of inLayers ? [frozen, live] : []) {
-        if (compareRunPositions(cursor?.key() ?? RUN_END, next) === 0) inRun = cursor?.take() ?? null;
+      if (inLayers) {
+        for (const cursor of [frozen, live]) {
+          if (compareRunPositions(cursor?.key() ?? RUN_END, next) === 0) inRun = cursor?.take() ?? null;
+        }
       }
       const write = inRun === IN_ENTRY ? layers.writeAt(next.key ?? '', origin, next.acceptTime) : inRun;
       if (write !== null) yield write;

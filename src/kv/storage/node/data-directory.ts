@@ -16,7 +16,7 @@ import {
   createIdentity,
   type Identity,
   isCopied,
-  ownMark,
+  ownMarker,
   readIdentity,
   type StoredIdentity,
   withLink,
@@ -180,7 +180,7 @@ function ownIdentity(
     id: wanted.id,
     incarnation,
     reopenedAs: incarnation,
-    mark: ownMark(path),
+    mark: ownMarker(path),
   });
 }
 

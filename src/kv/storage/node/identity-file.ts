@@ -28,11 +28,11 @@ import type { ClockKind } from '../../core/time/clock.js';
  *
  * Detected: copies made by cp, rsync, tar and the like; a directory restored from such a backup, even over existing
  * files; and a move to another file system. cp overwrites files in place, but recreates links. rsync keeps unchanged
- * links, but replaces files that differ, and every start touches the mark. Not detected: copies that preserve inodes
+ * links, but replaces files that differ, and every start touches the marker. Not detected: copies that preserve inodes
  * and their times, such as file system snapshots and disk or machine images.
  *
- * A restart, a rename within the file system, and a change of owner or mode affect neither the mark nor the link. If
- * the file system does not report creation times, only the inode number is compared. The mark of a restored backup may
+ * A restart, a rename within the file system, and a change of owner or mode affect neither the marker nor the link. If
+ * the file system does not report creation times, only the inode number is compared. The marker of a restored backup may
  * reuse the inode number if the original was removed first.
  */
 
@@ -81,9 +81,9 @@ export interface StoredIdentity extends Identity {
 const FORMAT = 5;
 const READABLE_FORMATS = [2, 3, 4, FORMAT];
 const IDENTITY_FILE = 'replica.json';
-const MARK_FILE = 'mark';
-const MARK_LINK = 'mark-link';
-const MARK_TEXT = 'This file tells the directory from a copy of it: see `barista help server`, --new-incarnation.\n';
+const MARKER_FILE = 'mark';
+const MARKER_LINK = 'mark-link';
+const MARKER_TEXT = 'This file tells the directory from a copy of it: see `barista help server`, --new-incarnation.\n';
 
 /**
  * Reads the identity; null if there is none. Throws ERR_CORRUPT if the file is corrupt, and ERR_STORAGE if it is
@@ -118,7 +118,7 @@ function parsed(text: string): StoredIdentity | null {
 
 /** Creates the identity of a new directory. */
 export function createIdentity(path: string, identity: Identity, incarnation: number): StoredIdentity {
-  const mark = ownMark(path);
+  const mark = ownMarker(path);
   return writeIdentity(path, { format: FORMAT, ...identity, incarnation, founded: incarnation, mark });
 }
 
@@ -158,9 +158,10 @@ function textOf(identity: StoredIdentity): string {
   return `${JSON.stringify({ ...identity, format: FORMAT }, null, 2)}\n`;
 }
 
-/** True if the directory is a copy of the one that `mark` was made in. */
-export function isCopied(path: string, mark: MarkerFile): boolean {
-  return isOther(join(path, MARK_FILE), mark) || (mark.link !== undefined && isOther(join(path, MARK_LINK), mark.link));
+/** True if the directory is a copy of the one that `marker` was made in. */
+export function isCopied(path: string, marker: MarkerFile): boolean {
+  if (isOther(join(path, MARKER_FILE), marker)) return true;
+  return marker.link !== undefined && isOther(join(path, MARKER_LINK), marker.link);
 }
 
 function isOther(file: string, birth: Birth): boolean {
@@ -186,12 +187,12 @@ export function withLink(path: string, identity: StoredIdentity): StoredIdentity
   return link === undefined ? identity : { ...identity, mark: { ...identity.mark, link } };
 }
 
-/** Identifies the mark of the directory, creating it if necessary. */
-export function ownMark(path: string): MarkerFile {
-  const file = join(path, MARK_FILE);
+/** Identifies the marker of the directory, creating it if necessary. */
+export function ownMarker(path: string): MarkerFile {
+  const file = join(path, MARKER_FILE);
   try {
     closeSync(openSync(file, 'a', 0o600));
-    writeFileSync(file, MARK_TEXT, { flush: true });
+    writeFileSync(file, MARKER_TEXT, { flush: true });
     const link = ownLink(path);
     syncDirectory(path);
     return { ...birthOf(file), ...(link === undefined ? {} : { link }) };
@@ -200,12 +201,12 @@ export function ownMark(path: string): MarkerFile {
   }
 }
 
-/** Creates a new link. Undefined if links are unsupported or the disk is full: the mark alone is enough. */
+/** Creates a new link. Undefined if links are unsupported or the disk is full: the marker alone is enough. */
 function ownLink(path: string): Birth | undefined {
-  const file = join(path, MARK_LINK);
+  const file = join(path, MARKER_LINK);
   try {
     rmSync(file, { force: true });
-    symlinkSync(MARK_FILE, file);
+    symlinkSync(MARKER_FILE, file);
     return birthOf(file);
   } catch {
     return undefined;

@@ -403,7 +403,7 @@ export class LmdbTable implements Table {
 
   #put({ key, head, tail }: EntryRecord): void {
     const { entries, tails } = this.#environment;
-    if (tail !== null) void tails?.put(key, marked(tail));
+    if (tail !== null) void tails?.put(key, ranged(tail));
     else void tails?.remove(key);
     if (head === null) {
       void entries.remove(key);
@@ -413,9 +413,9 @@ export class LmdbTable implements Table {
     if (typeof key !== 'string') this.#greatest = null;
     if (typeof key === 'string' && this.#greatest !== null && compareKeys(key, this.#greatest) > 0) {
       this.#greatest = key;
-      putLast(entries, key, marked(head));
+      putLast(entries, key, ranged(head));
     } else {
-      void entries.put(key, marked(head));
+      void entries.put(key, ranged(head));
     }
     const tailBytes = tail === null ? 0 : key.length + tail.end - tail.start;
     this.#changed.wrote(key.length + spaceOf(head.end - head.start, this.#environment.pageBytes) + tailBytes);
@@ -486,14 +486,14 @@ function openFile(path: string, options: EnvironmentOptions): LmdbEnvironment {
 }
 
 /** A range of bytes in the form in which lmdb's own encoders pass it, without a view for each value. */
-type MarkedBytes = Buffer & { start: number; end: number };
+type RangedBytes = Buffer & { start: number; end: number };
 
 /**
- * Marks the range that LMDB should store. LMDB keeps the bytes until they are written, and counts the range from the
+ * Sets the range that LMDB should store. LMDB keeps the bytes until they are written, and counts the range from the
  * start of their buffer.
  */
-function marked({ bytes, start, end }: BytesPart): Buffer {
-  const part = bytes as MarkedBytes;
+function ranged({ bytes, start, end }: BytesPart): Buffer {
+  const part = bytes as RangedBytes;
   part.start = bytes.byteOffset + start;
   part.end = bytes.byteOffset + end;
   return part;

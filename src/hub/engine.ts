@@ -13,7 +13,7 @@ export interface Row extends Entry {
   readonly stamp: string;
   /** Unix milliseconds; null if the value does not expire. */
   readonly expires: number | null;
-  /** What a merge needs besides the value (site/state-codec.ts). Absent in rows from release 63b92299. */
+  /** What a merge needs besides the value (site/state-codec.ts). Absent in rows from release 0.2.0. */
   readonly state?: Uint8Array | undefined;
   /** Set in a delete that stands for a value which expired before it was sent. */
   readonly isMissed?: boolean | undefined;
@@ -37,7 +37,7 @@ export interface Position {
   readonly isWhole: boolean;
 }
 
-/** A replica's account of itself. Release 63b92299 sends only the required fields. */
+/** A replica's account of itself. Release 0.2.0 sends only the required fields. */
 export interface Report {
   readonly replica: string;
   /** The approximate number of changes still to send; 0 only if there are none. */

@@ -19,7 +19,7 @@ import {
  */
 
 export const SUBPROTOCOL = 'barista-hub.2';
-/** That of release 63b92299. Its sites make a subset of the calls, so workers serve them too. */
+/** That of release 0.2.0. Its sites make a subset of the calls, so workers serve them too. */
 export const FIRST_SUBPROTOCOL = 'barista-hub.1';
 /** The request header with the name of the site's cluster, percent-encoded. */
 export const SITE_HEADER = 'barista-site';
@@ -37,7 +37,7 @@ export type Request =
   | {
       readonly call: 'feed';
       readonly feed: string;
-      /** All feeds of the site in their order, if it has several. Release 63b92299 does not send them. */
+      /** All feeds of the site in their order, if it has several. Release 0.2.0 does not send them. */
       readonly feeds?: readonly string[];
       readonly after: number;
       readonly bytesMax: number;
@@ -58,7 +58,7 @@ export interface Replies {
     readonly heads: readonly (readonly [feed: string, head: number])[];
     readonly prefixes: readonly string[] | null;
     readonly peers?: readonly Peer[];
-    /** The entries whose writes a replica of release 63b92299 has sent. That release sends no markers. */
+    /** The entries whose writes a replica of release 0.2.0 has sent. That release sends no markers. */
     readonly applied?: Report['applied'];
   };
   readonly commit: { readonly isCommitted: boolean };

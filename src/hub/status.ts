@@ -148,7 +148,7 @@ function hasEnded(line: Contact, other: Contact): boolean {
 function coverageOf({ position }: Site): (line: Contact) => boolean {
   let covered: ReadonlyMap<string, number> | null = null;
   return ({ report: { backlog, seen } }) => {
-    // Release 63b92299 has one sender, which takes over the backlog of the others.
+    // Release 0.2.0 has one sender, which takes over the backlog of the others.
     if (seen === undefined) return true;
     covered ??= seenAt(position);
     return backlog === 0 || seen.every(([origin, time]) => time <= (covered?.get(origin) ?? 0));
@@ -169,7 +169,7 @@ function replicaStatusOf(line: Contact, feeds: readonly string[], heads: Readonl
   const applied = new Map(line.report.applied);
   const lagging = feeds.filter((feed) => (applied.get(feed) ?? 0) < (heads.get(feed) ?? 0));
   // The number of an entry is its time in microseconds. A replica is not caught up from then on, even before it knows.
-  // Release 63b92299 does not count the feeds itself, and may have been behind since the last entry that it applied.
+  // Release 0.2.0 does not count the feeds itself, and may have been behind since the last entry that it applied.
   const entryAt = (feed: string): number =>
     Math.floor(((origin === undefined ? applied : heads).get(feed) ?? 0) / 1_000);
   const caughtUpAt = Math.min(line.caughtUpAt ?? 0, ...lagging.map(entryAt));

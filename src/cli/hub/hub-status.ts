@@ -24,7 +24,7 @@ export async function formatSites(sites: readonly SiteStatus[], now: number): Pr
       ];
     });
   });
-  // The replica is last, so that scripts find the other columns where release 63b92299 has them.
+  // The replica is last, so that scripts find the other columns where release 0.2.0 has them.
   const table = [['SITE', 'CONTACT', 'CAUGHT UP', 'BACKLOG', 'FEEDS', 'REPLICA'], ...lines];
   const widths = [0, 1, 2, 3, 4].map((i) => table.reduce((most, row) => Math.max(most, stringWidth(row[i] ?? '')), 0));
   const padded = (cell: string, i: number): string =>

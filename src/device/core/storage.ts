@@ -42,8 +42,10 @@ export interface DeviceStorage {
   load(outboxAfter: number, journalAfter: number): Promise<StoredRecords>;
   /** Reads pages; undefined for one that does not exist. */
   pages(ids: readonly string[]): Promise<readonly (string | undefined)[]>;
-  /** Resolves to false if the sequence number is taken. A power failure may undo the latest commits, each as a whole,
-   * but none that `isDurable`. */
+  /**
+   * Resolves to false if the sequence number is taken, or continues a journal that has been erased since. A power failure may
+   * undo the latest commits, each as a whole, but none that `isDurable`.
+   */
   commit(commit: StorageCommit): Promise<boolean>;
   /** Deletes all data, and closes the storage. */
   destroy(): Promise<void>;

@@ -50,7 +50,7 @@ export async function createSchema(client: Driver.MongoClient, isUpgrade: boolea
       return db.command({ collMod: name, viewOn, pipeline });
     });
   }
-  // The documents of release 63b92299 have a random `_id`. Without a shard key, only a pre-image names a deleted one.
+  // The documents of release 0.2.0 have a random `_id`. Without a shard key, only a pre-image names a deleted one.
   if (isUpgrade && !isSharded)
     await db.command({ collMod: rows.collectionName, changeStreamPreAndPostImages: { enabled: true } });
 }

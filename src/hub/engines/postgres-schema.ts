@@ -1,7 +1,7 @@
 import { DEFAULT_FEED, SCHEMA_REVISION, SCHEMA_VERSION } from '../engine.js';
 import { CHANGE, FUNCTIONS } from './postgres-functions.js';
 
-/** The tables of release 63b92299. `create schema if not exists` would need a privilege even if the schema exists. */
+/** The tables of release 0.2.0. `create schema if not exists` would need a privilege even if the schema exists. */
 const FIRST_REVISION = `
 do $$ begin if to_regnamespace('hub') is null then create schema hub; end if; end $$;
 create table if not exists hub.sites (

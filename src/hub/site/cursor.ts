@@ -4,7 +4,7 @@ import type { ClusterTerms } from '../../kv/core/messages/messages.js';
 import { VersionVector } from '../../kv/core/model/version-vector.js';
 import type { Walked } from '../../kv/feed/feed.js';
 
-/** Release 63b92299 reads this format too. It ignores the optional fields, and omits them from its own cursors. */
+/** Release 0.2.0 reads this format too. It ignores the optional fields, and omits them from its own cursors. */
 const FORMAT = 1;
 
 /** What the hub has of a site. Only the hub stores it, with each page, so that any replica can resume. */

@@ -68,7 +68,7 @@ export class FeedUpdate {
     const followed = followedOf(store);
     const reached = reachedOf(store);
     const { feeds, before } = followed;
-    // Release 63b92299 applied several feeds in no order.
+    // Release 0.2.0 applied several feeds in no order.
     const isRechecked = needsRecheck(followed, reached, heads) || (feeds === null && heads.size > 1);
     this.#store = store;
     this.#feeds = [...heads.keys()];

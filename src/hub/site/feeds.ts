@@ -54,7 +54,7 @@ export function requireRecheck(store: LocalStore, before: Markers = []): void {
 export function needsUpdate(store: LocalStore, heads: Heads): boolean {
   const followed = followedOf(store);
   const reached = reachedOf(store);
-  // A site from release 63b92299 has markers, and has yet to record its feeds.
+  // A site from release 0.2.0 has markers, and has yet to record its feeds.
   if (followed.feeds === null && [...heads.values()].some((head) => head > 0)) return true;
   const isOpen = ([feed, head]: readonly [string, number]): boolean => {
     const applied = appliedOf(store, feed);

@@ -111,7 +111,7 @@ export class HubView {
     // state. If that write counted as held, the state would replace the row without a merge, and the row would lose it.
     const isHeld = (stamp: AcceptStamp): boolean =>
       exchange.holds(stamp) && seen.includes(stamp) === reader.claimed.seen.includes(stamp);
-    // A total from release 63b92299 does not say which writes it includes, and its cursor may not cover a row.
+    // A total from release 0.2.0 does not say which writes it includes, and its cursor may not cover a row.
     const isUnnamed = (state.summary?.opaqueUpTo ?? 0) > 0 || !this.cursor.reached.has(state.origin);
     if (isUnnamed && lacking.size > 0) return true;
     const stamps = [...stampsOf(state), ...(state.summary?.repeats ?? [])];

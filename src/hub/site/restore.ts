@@ -21,7 +21,7 @@ export async function restoreRows(engine: Engine, site: Site, store: LocalStore)
       rows = await engine.states(site.name, (rows.at(-1) as Row).key);
     }
   };
-  // The cursor does not cover the rows from before a reset, or from before a restore by release 63b92299.
+  // The cursor does not cover the rows from before a reset, or from before a restore by release 0.2.0.
   if (view.cursor.seen === null || view.history.stateless.size > 0) {
     const reached = new VersionVector();
     await eachPage((rows) => {

@@ -74,7 +74,7 @@ async function stateOf(request: Request & { readonly call: 'state' }, caller: Ca
 }
 
 /**
- * The entries whose writes a replica of release 63b92299 has sent. That release sends no markers, and its reports name no
+ * The entries whose writes a replica of release 0.2.0 has sent. That release sends no markers, and its reports name no
  * origin. If it had a backlog, the hub may lack the writes of the entries that it reported.
  */
 function appliedEarlier({ report }: Site): Pick<Replies['state'], 'applied'> {

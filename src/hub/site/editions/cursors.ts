@@ -3,7 +3,7 @@ import type { SiteCursor } from '../cursor.js';
 import type { SiteHistory } from '../history.js';
 
 /**
- * Converts the cursor of release 63b92299, which omits `merged`. That release has sent the last page, so any row may be
+ * Converts the cursor of release 0.2.0, which omits `merged`. That release has sent the last page, so any row may be
  * without a state. All rows then count as inexact, and a replica with all writes sends them again.
  */
 export function upgraded(

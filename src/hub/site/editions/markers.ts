@@ -3,7 +3,7 @@ import { appliedOf, markerPart, requireRecheck } from '../feeds.js';
 import type { LocalStore } from '../local-store.js';
 
 /**
- * Raises the markers after a recovery from release 63b92299, which does not send them, but reports them. A replica that
+ * Raises the markers after a recovery from release 0.2.0, which does not send them, but reports them. A replica that
  * recovered the rows without them would apply each feed from its start, over the site's later changes.
  */
 export function adoptMarkers(store: LocalStore, reported: Report['applied']): void {

@@ -32,7 +32,7 @@ export function withoutSkip(state: State, row: Row, { exchange, rules }: Core): 
   return rewriteBase(state, (write) => withOperation(write, rules.machine.postponed(write.operation, by, -by)), rules);
 }
 
-/** A row from release 63b92299 is taken for a put, or for a total of the kind that its replicas compacted. */
+/** A row from release 0.2.0 is taken for a put, or for a total of the kind that its replicas compacted. */
 export function guessed(
   row: Row,
   { exchange, rules }: Core,

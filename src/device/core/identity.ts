@@ -28,7 +28,7 @@ export interface Doubt {
  * Not null if the mark is that of a write which the device does not have. The original of a copied storage has then
  * continued their common writer. The memory of a running device may have been copied too, so that both continued it.
  */
-export function copiedBy(store: Store, mark: Mark, sentUpTo: number): Doubt | null {
+export function doubtOfCopy(store: Store, mark: Mark, sentUpTo: number): Doubt | null {
   const { meta, outbox } = store;
   if (mark.number === 0) return null;
   const ownTag = mark.number === meta.mark ? meta.tag : outbox.find(mark.number)?.tag;
@@ -66,12 +66,13 @@ export function expiredAt({ meta, outbox }: Store, report: MarkReport, isRewound
   return { message, before: Number.POSITIVE_INFINITY, isShared: false, isUnsure };
 }
 
-/** The update after which the device sends no write up to the last unsure one. Those become problems. */
+/** The update after which the device sends no write up to the last unsure one. Those become problems. The writer may stay. */
 export function renewed(store: Store, { message, before, isShared, isUnsure }: Doubt, random: Random): Update {
   const { meta, outbox } = store;
   const pending = outbox.after(settledOf(meta)).filter(({ number }) => number < before);
   const unsure = pending.slice(0, pending.findLastIndex(isUnsure) + 1);
   const lastGivenUp = unsure.at(-1)?.number ?? settledOf(meta);
+  // The first number that may still be sent. It never goes back, and never reaches into the writes of a later writer.
   const first = Math.max(Math.min(lastGivenUp + 1, before), meta.first);
   // The writes from `first` on need a new writer only if a copy shares theirs. If the mark has merely expired at this
   // server, another replica may have accepted them since. It recognizes them only by their writer, so under a new one they
@@ -82,6 +83,7 @@ export function renewed(store: Store, { message, before, isShared, isUnsure }: D
     writers = writers.filter(([, from]) => from !== first);
     writers.push([isShared ? randomHex(random, WRITER_DIGITS) : own, first]);
   }
+  // A mark among the writes that were given up says nothing about the others.
   const marks = meta.mark >= first ? {} : { mark: 0, tag: 0 };
   const history = first >= before ? {} : { confirmed: 0, stable: [] };
   return {

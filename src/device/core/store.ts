@@ -59,7 +59,7 @@ export class Store {
   #garbage: readonly string[] = [];
   #reads = 0;
   /** The `store` that is known to be erased. A commit that was in flight may have left its journal entry behind. */
-  #erased = '';
+  #erasedStore = '';
   /** The appends that wait for the refresh which another append has started; null if none has. */
   #awaiting: Done<void>[] | null = null;
 
@@ -186,11 +186,12 @@ export class Store {
     const number = yield* until<number>((done) => this.#storage.append(text, done));
     // A storage never reuses a number, unless it was erased.
     const isReused = (number === 1 && before > 0) || number <= settledOf(meta);
-    if (isReused) this.#erased = meta.store;
+    if (isReused) this.#erasedStore = meta.store;
     // Suppose that the outbox ended at 2, the storage is erased, and the application makes three writes at once. The
     // third gets the number 3, which seems to continue the old outbox. This tab would send it under the old ID, and after
-    // the refresh under the new one. So no number is trusted while an earlier append waits for a refresh.
-    const isInDoubt = this.#awaiting !== null || this.#erased === meta.store;
+    // the refresh under the new one. So no number is trusted once the erasure is known, nor while an earlier append waits
+    // for a refresh: another tab may have got the number 1, and this one only a 2 that it cannot explain yet.
+    const isInDoubt = this.#awaiting !== null || this.#erasedStore === meta.store;
     // The number 1 never proves that the storage is the same, since an erased one begins there too.
     const isNext = number > 1 && number === this.outbox.highest + 1 && outbox === this.outbox;
     if (isNext && !isInDoubt) {
@@ -294,7 +295,7 @@ export class Store {
     const start = entries.findLastIndex(([, , { pages }]) => pages !== undefined);
     const own = this.meta.store;
     const { store = from === 'continued' ? own : undefined, format = FORMAT } = entries[start]?.[2].meta ?? {};
-    if (store === undefined || store === this.#erased || (from !== 'whole' && store !== own)) return false;
+    if (store === undefined || store === this.#erasedStore || (from !== 'whole' && store !== own)) return false;
     if (!(format <= FORMAT)) {
       const advice = 'Load the current version of the application.';
       throw new BaristaError('ERR_VERSION_MISMATCH', 'a later version of Barista has written the storage', { advice });

@@ -17,7 +17,7 @@ import type {
 import { fromWireError } from '../protocol/values.js';
 import type { Download } from './download.js';
 import { lastWriterIn, olderError } from './editions.js';
-import { copiedBy, type Doubt, expiredAt, renewed } from './identity.js';
+import { doubtOfCopy, type Doubt, expiredAt, renewed } from './identity.js';
 import type { Link, Session } from './link.js';
 import { randomHex, settledOf } from './meta.js';
 import { type QueuedWrite, withStable } from './outbox.js';
@@ -237,7 +237,7 @@ export class SyncSession implements Session {
     // so a missing mark cannot be an expired one.
     if (store.meta.contact === 0)
       yield* store.update(() => ({ meta: { contact: time, ahead, offset: serverClock.propose(), cluster } }));
-    if (yield* this.#isRenewed(mark, coverage === 'behind' ? null : welcome)) return;
+    if (yield* this.#renewIfInDoubt(mark, coverage === 'behind' ? null : welcome)) return;
     if (coverage !== 'behind') {
       this.#timers.get('behind')?.();
       yield* download.begin(welcome);
@@ -248,8 +248,8 @@ export class SyncSession implements Session {
     if (expiredAt(store, welcome, coverage === 'behind') === null) this.#pushAfter(mark);
   }
 
-  /** Gives up a writer if the mark calls for that. True if the session ends. */
-  *#isRenewed(mark: Mark, report: MarkReport | null = null): Task<boolean> {
+  /** Gives up the unsure writes if the mark is in doubt. True if the session has ended, as it does once a renewal is stored. */
+  *#renewIfInDoubt(mark: Mark, report: MarkReport | null = null): Task<boolean> {
     const context = this.#context;
     const { store, download } = context;
     // A mark below the stored one normally has expired. But another tab may have stored a later state, or begun a writer,
@@ -258,7 +258,7 @@ export class SyncSession implements Session {
       report !== null && download.isCurrent && this.#coversWriters(report)
         ? expiredAt(store, report, this.welcome?.coverage === 'rewound')
         : null;
-    const doubt = (): Doubt | null => copiedBy(store, mark, context.sentUpTo) ?? expired();
+    const doubt = (): Doubt | null => doubtOfCopy(store, mark, context.sentUpTo) ?? expired();
     if (doubt() === null) return this.#hasEnded;
     // `update` loads what the other tabs have stored, and the doubt is judged again. The unknown write of the mark may be
     // one of theirs, or one of them may have given up the writer already.
@@ -282,7 +282,7 @@ export class SyncSession implements Session {
     if (!isMatching && !this.#hasEnded) link.restart();
     if (!isMatching || end === undefined) return;
     const isRewound = welcome.coverage === 'rewound';
-    if (yield* this.#isRenewed(end.mark, end)) return;
+    if (yield* this.#renewIfInDoubt(end.mark, end)) return;
     // Another tab may have begun a writer, and sent its writes, before this server was told of it. The state may then have
     // their effects without their mark, and the view would apply them a second time. Such a state is not stored.
     const isCurrent = (): boolean => this.#terms === this.#currentTerms && this.#coversWriters(end);
@@ -367,8 +367,8 @@ export class SyncSession implements Session {
     push.count = error === undefined ? Math.min(2 * push.count, PUSH_WRITES_MAX) : PUSH_WRITES_MIN;
     // A copy of the device has moved the mark first, so the server has accepted nothing of this push. Its writes need not
     // become unsure.
-    if (copiedBy(store, mark, 0) !== null) context.sentUpTo = push.sentBefore;
-    if (yield* this.#isRenewed(mark)) return;
+    if (doubtOfCopy(store, mark, 0) !== null) context.sentUpTo = push.sentBefore;
+    if (yield* this.#renewIfInDoubt(mark)) return;
     // The mark has expired during the connection. Pushing after it would send accepted writes again, and they would count
     // twice. The next welcome decides which writes may be sent.
     if (mark.number < push.after) return context.link.restart();

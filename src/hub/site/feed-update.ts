@@ -28,11 +28,11 @@ const ENTRIES_BYTES_MAX = BATCH_BYTES_MAX - 8 * 1024;
 /** The progress of an update in one feed. */
 interface Reading {
   readonly feed: string;
-  /** The site's marker. */
+  /** The site's marker: the sequence number of the last entry that it has applied. All numbers here are such positions. */
   applied: number;
   /** The entries up to this number were applied before, and are only compared. */
   readonly comparedUpTo: number;
-  /** The site has the writes of the entries up to this number, if it has applied them. */
+  /** Up to here, the writes that applied the entries are at the site. A marker from a recovery may be beyond them. */
   heldUpTo: number;
   /** Numbers on which the site's values rely, and which the engine may have lost. They are checked one by one. */
   unchecked: number[];
@@ -40,6 +40,7 @@ interface Reading {
   readonly needed: Set<number>;
   /** The numbers that stay unchecked while the site is ahead of the engine; null if it is not. */
   readonly ahead: readonly number[] | null;
+  /** The next page begins after this number. */
   after: number;
   isDone: boolean;
 }

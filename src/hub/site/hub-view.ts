@@ -109,9 +109,10 @@ export class HubView {
     const { exchange, reader } = this.#store.core;
     // The replica reads its own state, and then waits for the row. A write that it has received meanwhile is not in that
     // state. If that write counted as held, the state would replace the row without a merge, and the row would lose it.
+    // The vectors must agree, and need not cover the write: neither covers one that is held under a corrected stamp.
     const isHeld = (stamp: AcceptStamp): boolean =>
       exchange.holds(stamp) && seen.includes(stamp) === reader.claimed.seen.includes(stamp);
-    // A total from release 0.2.0 does not say which writes it includes, and its cursor may not cover a row.
+    // A total from release 0.2.0 does not say which writes it includes, and the hub's cursor of that release may lack the row's origin.
     const isUnnamed = (state.summary?.opaqueUpTo ?? 0) > 0 || !this.cursor.reached.has(state.origin);
     if (isUnnamed && lacking.size > 0) return true;
     const stamps = [...stampsOf(state), ...(state.summary?.repeats ?? [])];

@@ -188,7 +188,7 @@ function replaceBase<Op, Value>(
   for (const write of storage.history(key)) {
     const isJudgedByPeer = theirs.includes(write) && log.order(write, base) <= 0;
     if (isJudgedByPeer) continue;
-    // The base may be a put P that is also in the local log, before this write. P is about to leave the log, and with it the
+    // The base may be a put P that is also in the local log, before this write. P leaves the log when the snapshot is claimed, and with it the
     // evidence of a conflict between the two, so that is recorded now. But a write that names nothing may simply have
     // overwritten P, if this replica had P. And if P has left the log already, its conflicts were recorded then.
     const hasReliableNames = write.over !== undefined || log.options.areMembersCurrent();

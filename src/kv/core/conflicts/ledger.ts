@@ -31,7 +31,7 @@ interface LedgerLog<Op, Value> {
 interface Arrival {
   /** True if some replica has claimed the base without the write. Then the writer of the base had not seen the write. */
   readonly isClaimed: boolean;
-  /** True if the writer may have seen the base without saying so. */
+  /** True if the base must not be listed as losing to the write: its writer may have seen it, or that was judged before. */
   readonly mayHaveSeenBase: boolean;
 }
 

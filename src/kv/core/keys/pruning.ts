@@ -63,7 +63,7 @@ interface OwnSuccessors<Op> {
   readonly added: Write<Op>;
   /** The nearest later write that stays. If `added` spares it because of a conflict, it still replaces those before it. */
   nearest: Write<Op>;
-  /** The client time below which the writes that were here before have replaced the others. */
+  /** The highest reach of the client's writes that were not just added. Writes below it were candidates for pruning then. */
   reachedBefore: number;
 }
 

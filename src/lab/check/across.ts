@@ -1,6 +1,6 @@
 import { quoted } from './describe.js';
 import type { Excuses } from './excuses.js';
-import { effective, foldTogether, mayShow, readsOf } from './fold.js';
+import { effective, type Fold, foldTogether, mayShow, readsOf } from './fold.js';
 import { covers, type StampedWrite } from './operation.js';
 import type { Recording } from './recording.js';
 import type { Findings } from './report.js';
@@ -62,8 +62,9 @@ export function checkTogether(
   for (const [key, folded] of folds) {
     findings.looked('changes');
     const shown = values.get(key) ?? null;
-    if (mayShow(folded, shown, state.asOf)) continue;
-    findings.judge('changes', excuses.ofGroup(keys, holds, state.at), () => {
+    const matches = (it: Fold): boolean => mayShow(it, shown, state.asOf);
+    if (matches(folded)) continue;
+    findings.judge('changes', excuses.ofGroup({ key, value: shown, matches }, keys, holds, state.at), () => {
       const comesTo = folded.value === null ? 'nothing' : quoted(folded.value);
       return `${describeState(state)} shows ${key} = ${quoted(shown)}, but its writes on that key and the keys that they read yield ${comesTo}`;
     });

@@ -2,7 +2,7 @@ import { countBefore } from '../../base/maps.js';
 import { checkTogether, groupsOf } from './across.js';
 import { describeRead, quoted } from './describe.js';
 import type { Excuses } from './excuses.js';
-import { effective, fold, isUnknown, mayShow, membersOf, readsOf } from './fold.js';
+import { effective, type Fold, fold, isUnknown, mayShow, membersOf, readsOf } from './fold.js';
 import type { Merges } from './merge.js';
 import { type Claims, covers, mayBeWritten, type Operation, type ReadStep, type StampedWrite } from './operation.js';
 import type { PossibleStamps } from './possible-stamps.js';
@@ -34,8 +34,6 @@ export function checkChanges(recording: Recording, stamps: PossibleStamps, excus
     for (const step of steps) if (step.kind === 'read') checks.get(step.key)?.checkRead(step);
   }
 }
-
-type Holds = (stamped: StampedWrite) => boolean;
 
 interface Bounds {
   readonly least: number;
@@ -90,11 +88,10 @@ class KeyCheck {
       this.#findings.looked('changes');
       const folded = fold(effective(this.#writes.filter(holds), this.#retryDistance), this.#merges);
       const { value } = folded;
-      if (mayShow(folded, shown, state.asOf)) return;
-      const excuse = this.#excuses.ofValue(this.#key, holds, state.at);
-      const isExcused =
-        excuse !== 'late-retry' || !this.#isCounter || this.#isSumWithRetries(shown, value, holds, state.at);
-      this.#report(describe, shown, value === null ? 'nothing' : quoted(value), isExcused ? excuse : null);
+      const matches = (it: Fold): boolean => mayShow(it, shown, state.asOf);
+      if (matches(folded)) return;
+      const excuse = this.#excuses.ofValue({ key: this.#key, value: shown, matches }, holds, state.at);
+      this.#report(describe, shown, value === null ? 'nothing' : quoted(value), excuse);
     } else if (this.#isCounter) {
       this.#checkBounds(shown, this.#bounds(holds), describe);
     } else if (this.#record.operations.every(({ change }) => change === 'setAdd')) {
@@ -102,19 +99,6 @@ class KeyCheck {
     } else if (this.#isAlone) {
       this.#findings.excused('changes', 'presumed');
     }
-  }
-
-  /** True if the counter exceeds the replay of its writes by exactly some of the retries that have an excuse. */
-  #isSumWithRetries(shown: string | null, replayed: string | null, holds: Holds, at: number): boolean {
-    let surpluses = new Set([0]);
-    for (const { stampedWrites, value } of this.#record.operations) {
-      const held = stampedWrites.filter(holds).sort(this.#stamps.order);
-      for (const [i, again] of held.entries()) {
-        if (held.slice(0, i).every((first) => this.#excuses.ofRetry(first, again, at) === null)) continue;
-        surpluses = new Set([...surpluses].flatMap((sum) => [sum, sum + Number(value)]));
-      }
-    }
-    return surpluses.has(Number(shown ?? 0) - Number(replayed ?? 0));
   }
 
   /** Checks only a lower bound, since the replica may hold writes beyond the vector that comes with a read. */

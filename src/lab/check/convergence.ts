@@ -51,7 +51,7 @@ function earliestLike(state: State, bySeen: Map<string, State>): State | undefin
 function compare(same: State, state: State, excuses: Excuses, findings: Findings): void {
   const excuseOf = (key: string): Excuse | null => {
     if (same.final && state.final) return null;
-    return excuses.ofValue(key, (stamped) => covers(state.seen, stamped), Math.max(same.at, state.at));
+    return excuses.ofDifference(key, (stamped) => covers(state.seen, stamped), Math.max(same.at, state.at));
   };
   const differences = differencesOf(same, state);
   const [key, difference] = differences.find(([it]) => excuseOf(it) === null) ?? differences[0] ?? [];

@@ -1,3 +1,4 @@
+import type { ShownValue } from './inexact-values.js';
 import type { Claims, Operation, ReadStep, StampedWrite } from './operation.js';
 import type { Excuse } from './report.js';
 
@@ -8,10 +9,17 @@ import type { Excuse } from './report.js';
 export interface Excuses {
   /** For a replica that covers the write at the time `at`, and holds neither it nor its replacement. */
   ofMissing(stamped: StampedWrite, seen: Claims, at: number): Excuse | null;
-  /** For a value that differs from the replay of the writes on a key that a replica `holds` at the time `at`. */
-  ofValue(key: string, holds: (stamped: StampedWrite) => boolean, at: number): Excuse | null;
-  /** Like `ofValue`, for keys whose merges read each other. */
-  ofGroup(keys: ReadonlySet<string>, holds: (stamped: StampedWrite) => boolean, at: number): Excuse | null;
+  /** For a value that differs from the replay of the writes on its key that a replica `holds` at the time `at`. */
+  ofValue(shown: ShownValue, holds: (stamped: StampedWrite) => boolean, at: number): Excuse | null;
+  /** Like `ofValue`, for one of several `keys` whose merges read each other. */
+  ofGroup(
+    shown: ShownValue,
+    keys: ReadonlySet<string>,
+    holds: (stamped: StampedWrite) => boolean,
+    at: number,
+  ): Excuse | null;
+  /** For two replicas that hold the same writes and differ in a key. Other checks judge each of the two values. */
+  ofDifference(key: string, holds: (stamped: StampedWrite) => boolean, at: number): Excuse | null;
   /** For an operation that takes effect at `again`, in addition to or instead of its lower stamp `first`. */
   ofRetry(first: StampedWrite, again: StampedWrite, at: number): Excuse | null;
   /** For a write that is visible although the `later` one has removed it. */

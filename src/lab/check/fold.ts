@@ -24,12 +24,17 @@ export function fold(writes: readonly StampedWrite[], merges: Merges): Fold {
   return folded;
 }
 
-const NOTHING: Fold = { value: null, expires: null };
+export const NOTHING: Fold = { value: null, expires: null };
 
 /**
  * Applies one more write. `heldBy` returns the value of another key at that point; without it no other keys are read.
  */
-function foldOne(before: Fold, write: StampedWrite, merges: Merges, heldBy?: (key: string) => string | null): Fold {
+export function foldOne(
+  before: Fold,
+  write: StampedWrite,
+  merges: Merges,
+  heldBy?: (key: string) => string | null,
+): Fold {
   const there = asOf(before, write.date ?? write.time);
   const next = after(there.value, write, merges, heldBy);
   if (next === undefined) return before;
@@ -37,7 +42,8 @@ function foldOne(before: Fold, write: StampedWrite, merges: Merges, heldBy?: (ke
   return { value: next, expires: isSet ? expiryOf(write) : there.expires };
 }
 
-function asOf(fold: Fold, time: number): Fold {
+/** Returns the value as it is at that time of day. */
+export function asOf(fold: Fold, time: number): Fold {
   return fold.expires !== null && fold.expires <= time ? NOTHING : fold;
 }
 

@@ -1,5 +1,6 @@
 import { baseIdOf, type ReplicaId } from '../../base/ids.js';
 import { type Excuses, lacksReplacement, leavesTombstone, TOMBSTONES_MAX } from './excuses.js';
+import type { ShownValue } from './inexact-values.js';
 import { type Claims, covers, type Operation, type Origin, type StampedWrite } from './operation.js';
 import type { PossibleStamps } from './possible-stamps.js';
 import type { Recording } from './recording.js';
@@ -34,8 +35,12 @@ export class PresumedExcuses implements Excuses {
     return presumed(this.#mayArriveLate(stamped) && lacksReplacement(stamped, this.#on(stamped.key), isCovered, at));
   }
 
+  ofValue({ key }: ShownValue): Excuse | null {
+    return this.ofDifference(key);
+  }
+
   /** A key with only puts and deletes, only increments, or only set additions has no excuse. */
-  ofValue(key: string): Excuse | null {
+  ofDifference(key: string): Excuse | null {
     let isInexact = this.#inexact.get(key);
     if (isInexact === undefined) {
       const operations = this.#on(key);
@@ -48,7 +53,7 @@ export class PresumedExcuses implements Excuses {
   }
 
   /** A late put, too, changes the value that a compacted merge should have read. */
-  ofGroup(keys: ReadonlySet<string>): Excuse | null {
+  ofGroup(_shown: ShownValue, keys: ReadonlySet<string>): Excuse | null {
     return presumed([...keys].some((key) => this.#on(key).some((operation) => this.mayBeLate(operation))));
   }
 

@@ -1,6 +1,8 @@
 import { type Excuses, lacksReplacement, leavesTombstone, TOMBSTONES_MAX } from './excuses.js';
-import { effective, readsOf } from './fold.js';
+import { expiryOf } from './expiry.js';
+import { effective, fold, foldOne, readsOf } from './fold.js';
 import type { Compaction } from './incidents.js';
+import { InexactValues, type ShownValue, type Touches } from './inexact-values.js';
 import { carriedByMerge } from './merge.js';
 import { type Claims, covers, type Operation, type Origin, type ReadStep, type StampedWrite } from './operation.js';
 import type { Recording } from './recording.js';
@@ -32,18 +34,18 @@ export class RecordedExcuses implements Excuses {
     return this.#ofSkipped(stamped, (it) => covers(seen, it), at);
   }
 
-  ofValue(key: string, holds: Holds, at: number): Excuse | null {
+  ofValue(shown: ShownValue, holds: Holds, at: number): Excuse | null {
+    const cause = this.ofDifference(shown.key, holds, at);
+    return cause && new InexactValues(this.#recording, this.#touches(holds, at)).excuse(shown, cause);
+  }
+
+  ofDifference(key: string, holds: Holds, at: number): Excuse | null {
     const { retryDistance, order } = this.#recording;
     const held = this.#on(key).filter(holds).sort(order);
     // A put or delete replaces whatever went wrong before it.
     const anchor = effective(held, retryDistance).findLast(({ change }) => change === null);
     const relevant = anchor === undefined ? held : held.slice(held.indexOf(anchor));
-    const isOnly = (kind: Operation['change']): boolean => this.#on(key).every(({ change }) => change === kind);
-    const commutes = isOnly('increment') || isOnly('setAdd');
-    const isLate = (late: StampedWrite, i: number): boolean =>
-      this.#missedBy(late).length > 0 &&
-      relevant.slice(i + 1).some((it) => it.change !== null && this.#wasFoldedWithout(it, late, at));
-    if (!commutes && relevant.some(isLate) && !this.#isUnlisted(key, at)) return 'late-write';
+    if (relevant.some((it) => this.#isLate(it, held, at)) && !this.#isUnlisted(key, at)) return 'late-write';
     for (const stamped of held) {
       const copies = stamped.operation?.stampedWrites ?? [];
       const excuse =
@@ -57,14 +59,15 @@ export class RecordedExcuses implements Excuses {
     return firstOf(held, (stamped) => firstOf(removals, (later) => this.ofOutliving(stamped, later)));
   }
 
-  ofGroup(keys: ReadonlySet<string>, holds: Holds, at: number): Excuse | null {
+  ofGroup(shown: ShownValue, keys: ReadonlySet<string>, holds: Holds, at: number): Excuse | null {
     const held = [...keys].flatMap((key) => this.#on(key).filter(holds));
     // The values that a merge has read under other keys are in no trail.
     const merges = held.filter((stamped) => readsOf(stamped).length > 0);
     const isLate = (late: StampedWrite): boolean =>
       this.#missedBy(late).length > 0 &&
       held.some((it) => (merges.includes(it) || merges.includes(late)) && this.#wasCompactedWithout(it, late, at));
-    return held.some(isLate) ? 'late-write' : firstOf([...keys], (key) => this.ofValue(key, holds, at));
+    const cause = held.some(isLate) ? 'late-write' : firstOf([...keys], (key) => this.ofDifference(key, holds, at));
+    return cause && new InexactValues(this.#recording, this.#touches(holds, at)).excuse(shown, cause);
   }
 
   ofRetry(first: StampedWrite, again: StampedWrite, at: number): Excuse | null {
@@ -96,6 +99,69 @@ export class RecordedExcuses implements Excuses {
 
   ofStale(needed: readonly StampedWrite[], { seen }: ReadStep): Excuse | null {
     return firstOf(needed, (stamped) => this.ofUncovered(stamped, seen));
+  }
+
+  #touches(holds: Holds, at: number): Touches {
+    const { order } = this.#recording;
+    const byKey = new Map<string, readonly StampedWrite[]>();
+    const heldOn = (key: string): readonly StampedWrite[] => {
+      const held = byKey.get(key) ?? this.#on(key).filter(holds).sort(order);
+      byKey.set(key, held);
+      return held;
+    };
+    const dropped = (key: string): readonly StampedWrite[] =>
+      this.#mayDropTombstones ? heldOn(key).filter(({ operation }) => operation && leavesTombstone(operation)) : [];
+    const removes = (removal: StampedWrite, it: StampedWrite): boolean =>
+      order(it, removal) <= 0 || (it.change !== null && (it.date ?? it.time) < (expiryOf(removal) ?? 0));
+    const outlives = (it: StampedWrite, removal: StampedWrite): boolean =>
+      removes(removal, it) && this.#wasCompactedWithout(removal, it, at);
+    const forgotten = new Map<StampedWrite, boolean>();
+    const isOutlived = (removal: StampedWrite): boolean => {
+      const result = forgotten.get(removal) ?? heldOn(removal.key).some((it) => outlives(it, removal));
+      forgotten.set(removal, result);
+      return result;
+    };
+    return {
+      heldOn,
+      isLate: (it) => this.#isLate(it, heldOn(it.key), at),
+      passedUpTo: (it) =>
+        this.#missedBy(it).reduce((upTo, missed) => (missed.at <= at ? Math.max(upTo, missed.base) : upTo), it.time),
+      mayBeMissing: (it) => this.#ofSkipped(it, holds, at) !== null || this.#wasFoldedIdle(it, heldOn(it.key), at),
+      areApart: (first, again) => this.ofRetry(first, again, at) !== null,
+      isForgotten: (it) => dropped(it.key).some((removal) => removes(removal, it) && isOutlived(removal)),
+      mayOutlive: (it) => dropped(it.key).some((removal) => outlives(it, removal)),
+      isMisread: (merge, read) =>
+        order(read, merge) < 0
+          ? this.#wasCompactedWithout(merge, read, at)
+          : this.#wasCompactedWithout(read, merge, at),
+    };
+  }
+
+  /** True if a replica without `late` has folded a later one of the `held` operations, and their order matters. */
+  #isLate(late: StampedWrite, held: readonly StampedWrite[], at: number): boolean {
+    if (this.#missedBy(late).length === 0) return false;
+    const isOnly = (kind: Operation['change']): boolean => this.#on(late.key).every(({ change }) => change === kind);
+    if (isOnly('increment') || isOnly('setAdd')) return false;
+    return held.slice(held.indexOf(late) + 1).some((it) => it.change !== null && this.#wasFoldedWithout(it, late, at));
+  }
+
+  /** True if a replica folded the operation without an earlier write, and found it without effect. It stays so. */
+  #wasFoldedIdle(stamped: StampedWrite, held: readonly StampedWrite[], at: number): boolean {
+    if (stamped.change === null || stamped.change === 'append') return false;
+    const { merges, retryDistance } = this.#recording;
+    const earlier = held.slice(0, held.indexOf(stamped));
+    const late = earlier.filter((it) => this.#isLate(it, held, at));
+    const compactions = new Set(late.flatMap((it) => this.#missedBy(it)));
+    const lacked = new Set<string>();
+    return [...compactions].some(({ at: compactedAt, base, seen }) => {
+      if (compactedAt > at || stamped.time > base || !covers(seen, stamped)) return false;
+      const name = late.map((it) => covers(seen, it)).join();
+      if (lacked.has(name)) return false;
+      lacked.add(name);
+      const known = earlier.filter((it) => covers(seen, it));
+      const before = fold(effective(known, retryDistance), merges);
+      return foldOne(before, stamped, merges) === before;
+    });
   }
 
   /** True if the run is over, and no replica lists a conflict on the key, although none can have been dropped. */

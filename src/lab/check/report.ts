@@ -52,6 +52,7 @@ export type Excuse =
   | 'lost-disk'
   | 'reverted-disk'
   | 'given-up'
+  | 'aged-content'
   | 'presumed';
 
 export interface Violation {

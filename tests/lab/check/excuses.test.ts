@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { DevicePart } from '../../../src/lab/check/device/events.js';
-import type { ChangeName, Stamp, StateEvent, Vector } from '../../../src/lab/check/history.js';
+import type { ChangeName, Header, Stamp, StateEvent, Vector } from '../../../src/lab/check/history.js';
 import { A1, A2, A3, B2, B3, logged, type Story, story } from './story.js';
 
 /*
@@ -82,6 +82,94 @@ describe('an operation that is applied out of order', () => {
       .write('d', 'k', 'y', append, { change: 'append' })
       .state(compacted([append, B2], ['k', 'xyy', append]));
     expect([history.broken(), history.judged()]).toEqual([[], ['changes']]);
+  });
+});
+
+describe('an inexact value', () => {
+  const at = (time: number): Stamp => [time, 'a', 1];
+  const append = { change: 'append' } as const;
+  const verdicts = (history: () => Story, last: Stamp, values: readonly string[], limits: Partial<Header> = {}) =>
+    values.map((value) =>
+      history()
+        .state(compacted([last, B2], ['k', value, last]))
+        .judged(limits)
+        .join(),
+    );
+
+  describe('after a late write', () => {
+    const history = (): Story =>
+      story()
+        .write('d', 'k', '1', A1, append)
+        .write('c', 'k', 'L', B2, append)
+        .write('d', 'k', '3', A3, append)
+        .inner(compaction([A3], 3, 3))
+        .write('d', 'k', '4', at(4), append);
+
+    test('may have that write after those that were compacted without it, or lack it', () => {
+      expect(new Set(verdicts(history, at(4), ['13L4', '134']))).toEqual(new Set(['excused: late-write']));
+    });
+
+    test('has each other write, in order', () => {
+      expect(new Set(verdicts(history, at(4), ['3L4', '1L4', '13L', '31L4']))).toEqual(new Set(['changes']));
+    });
+
+    test('has that write at most once, and at no other position', () => {
+      expect(verdicts(history, at(4), ['1L3L4', 'L134', '134L'])).toEqual(['changes', 'changes', 'changes']);
+    });
+  });
+
+  test('lacks an operation that was folded without effect, and no other', () => {
+    const history = (): Story =>
+      story()
+        .write('d', 'k', 'text', A1)
+        .write('c', 'k', '10', B2)
+        .write('d', 'k', '1', A3, { change: 'increment' })
+        .inner(compaction([A3], 3, 3))
+        .write('d', 'k', '!', at(4), append);
+    expect(verdicts(history, at(4), ['10!', 'text!', '10'])).toEqual([
+      'excused: late-write',
+      'excused: late-write',
+      'changes',
+    ]);
+  });
+
+  test('repeats only the retry that was folded without its first copy', () => {
+    const history = (): Story =>
+      story()
+        .inner(accepted(B2, 'c:1', 'k', 'R', 'append'))
+        .write('c', 'k', 'R', A3, { ...append, repeated: true })
+        .inner(compaction([A3], 3, 3))
+        .write('d', 'k', '4', at(4), append);
+    expect(verdicts(history, at(4), ['RR4', 'RR', 'R44'])).toEqual(['excused: late-write', 'changes', 'changes']);
+  });
+
+  test('keeps the writes that follow a dropped tombstone', () => {
+    const history = (): Story =>
+      story()
+        .write('c', 'k', 'old', B2)
+        .write('d', 'k', null, A3)
+        .inner(compaction([A3], 3, 3))
+        .write('d', 'k', '!', at(4), append);
+    expect(verdicts(history, at(4), ['old!', '!!'], { tombstonesMax: 0 })).toEqual([
+      'excused: dropped-tombstone',
+      'changes',
+    ]);
+  });
+
+  test('keeps the writes of a key whose merge has missed a write on another key', () => {
+    const merge = JSON.stringify({ procedure: 'unless-there@1', value: 'm', reads: ['j'] });
+    const judged = (k: string, j: string) =>
+      story()
+        .write('c', 'j', 'x', B2)
+        .write('d', 'k', merge, A3, { change: 'merge' })
+        .inner(compaction([A3], 3, 3))
+        .write('d', 'k', '!', at(4), append)
+        .write('d', 'j', '?', at(5), append)
+        .state(compacted([at(5), B2], ['j', j, at(5)], ['k', k, at(4)]))
+        .judged();
+    expect(judged('!', 'x?')).toEqual([]);
+    expect(judged('m!', 'x?')).toEqual(['excused: late-write']);
+    expect([judged('m', 'x?'), judged('!', '?')]).toEqual([['changes'], ['changes']]);
   });
 });
 
@@ -303,6 +391,22 @@ describe('a device', () => {
   test('shows no batch without its append, despite an absence', () => {
     const history = written(['d/n', 'increment', '1'], ['d/l', 'append', 'w1;']).device(view(['d/n', '1', false]));
     expect([history.broken(), history.judged()]).toEqual([[], ['device-batches']]);
+  });
+
+  test('loses content with its storage, unless the backup has its write', () => {
+    const life = (event: 'backup' | 'restore') => ({ type: 'deviceLife', device: 'd1', event }) as const;
+    const entries = [['d/r', 'w1']] as const;
+    const judged = (isInBackup: boolean) =>
+      story()
+        .device(life('backup'))
+        .device({ type: 'deviceContent', by: 'd1', state: 'stored', key: 'd/r', write: 'w1' })
+        .device({ type: 'deviceWrite', write: 'w1', by: 'd1', tab: 'd1.1', parts: [['d/r', 'put', 'w1']] })
+        .device({ type: 'deviceResult', write: 'w1', outcome: 'resolved' })
+        .device({ type: 'deviceMessage', device: 'd1', replica: 'a', allowed: [''], writes: ['w1'] })
+        .device(...(isInBackup ? [life('backup')] : []), life('restore'))
+        .device({ type: 'deviceStore', replica: 'a', entries, conflicts: null, clockErrorMs: 0 })
+        .judged();
+    expect([judged(false), judged(true)]).toEqual([['excused: lost-disk'], ['device-content']]);
   });
 
   test('loses no append, despite an absence', () => {

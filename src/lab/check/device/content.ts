@@ -1,4 +1,4 @@
-import type { Findings } from '../report.js';
+import type { Excuse, Findings } from '../report.js';
 import type { DeviceContentEvent } from './events.js';
 import type { DeviceRecord } from './record.js';
 
@@ -20,20 +20,29 @@ export function checkContent(record: DeviceRecord, findings: Findings): void {
     const stored = events.find(({ state }) => state === 'stored');
     if (stored === undefined) continue;
     const { by, at, key, write } = stored;
-    // The content may have been only in the storage that was replaced.
-    const isReplaced = record.lives.some(
-      (life) => life.device === by && life.at >= at && ['erase', 'restore', 'copy'].includes(life.event),
-    );
-    if (isReplaced && !has('kept')) continue;
-    // Excuses content that a replica received and lost, if the device had evicted it and its record had expired.
-    if (has('aged') && has('received') && !has('kept')) continue;
     findings.looked('device-content');
     const isKnown = has('listed') || (has('forbidden') && has('received'));
     if (has('kept') || (isKnown && (has('held') || has('received')))) continue;
     const why = isKnown ? 'it has deleted the only copy' : 'it lists no problem';
-    findings.violated(
+    // A device that has evicted content checks the replicas for it only until it drops its record.
+    const isAged = has('aged') && has('received');
+    findings.judge(
       'device-content',
+      isAged ? 'aged-content' : ofReplacedStorage(record, stored),
       () => `${key} refers to the content of ${write}, which no replica has; ${by} stored it at ${at} ms, and ${why}`,
     );
   }
+}
+
+/** Excuses content whose storage was replaced, unless the write that refers to it survives in a backup or a copy. */
+function ofReplacedStorage(
+  { lives, held, writes }: DeviceRecord,
+  { by, at, write }: DeviceContentEvent,
+): Excuse | null {
+  const isReplaced = lives.some(
+    (life) => life.device === by && life.at >= at && ['erase', 'restore', 'copy'].includes(life.event),
+  );
+  const recorded = writes.get(write);
+  const survives = recorded !== undefined && [...held.values()].some((it) => it.has(recorded));
+  return isReplaced && !survives ? 'lost-disk' : null;
 }

@@ -75,6 +75,10 @@ export interface Copy extends AcceptStamp {
   isRepeated: boolean;
   /** True if a replica without it has dropped the tombstone of a later delete or expiry, or the other way round. */
   isForgotten: boolean;
+  /** True if a destroyed record stood for it. */
+  isDestroyed: boolean;
+  /** The highest accept time that a replica without it has folded on its key, or whose tombstone it has dropped. */
+  passedUpTo: number;
 }
 
 const NO_EVENTS = {
@@ -84,6 +88,8 @@ const NO_EVENTS = {
   isOvertaken: false,
   isRepeated: false,
   isForgotten: false,
+  isDestroyed: false,
+  passedUpTo: 0,
 };
 
 export interface Written {
@@ -107,8 +113,8 @@ export class OperatorCluster {
   readonly world;
   readonly machines: Machine[];
   readonly written: Written[] = [];
-  /** The keys on which a record was destroyed. */
-  readonly damaged = new Set<string>();
+  /** For each origin whose disk went back in place, its last accept time on the oldest such disk. */
+  readonly #revertedTo = new Map<string, number>();
   now = 1_700_000_000_000;
   readonly #backups: { storage: MemoryStorage<KvOperation>; origin: string; has: Set<Copy> }[] = [];
   /** By key, the latest expiry of a value that some replica has dropped. */
@@ -190,6 +196,11 @@ export class OperatorCluster {
 
   on(key: string): Written[] {
     return this.written.filter((write) => write.key === key);
+  }
+
+  /** True if the disk of the copy's origin has gone back to before it. */
+  isOnBranch({ origin, acceptTime }: Copy): boolean {
+    return acceptTime > (this.#revertedTo.get(origin) ?? Number.POSITIVE_INFINITY);
   }
 
   explained(wrong: string): string {
@@ -339,6 +350,7 @@ export class OperatorCluster {
       const { key, copies } = copy.write;
       const foldedUpTo = folded.get(key);
       if (foldedUpTo >= copy.acceptTime) copy.isLate = true;
+      copy.passedUpTo = Math.max(copy.passedUpTo, foldedUpTo, compaction.forgotten.highestTime());
       const passes = (it: Copy): boolean => it !== copy && it.acceptTime >= copy.acceptTime && baseVector.includes(it);
       copy.isPassed ||= this.on(key).some((write) => write.copies.some(passes));
       for (const other of copies.filter((it) => it !== copy && isCompacted(it))) {
@@ -368,6 +380,10 @@ export class OperatorCluster {
     Object.assign(machine, { storage: copyOf(storage), has: new Set(has) });
     for (const copy of lost) if (!this.machines.some((other) => other.has.has(copy))) copy.isDoubtful = true;
     this.#open(machine, this.world.restores ? this.#newOrigin(id) : origin);
+    if (!this.world.restores) {
+      const last = Math.max(0, ...[...has].filter((it) => it.origin === origin).map(({ acceptTime }) => acceptTime));
+      this.#revertedTo.set(origin, Math.min(last, this.#revertedTo.get(origin) ?? last));
+    }
     if (machine.replica.incarnation.hasLeft) this.#renew(machine);
     this.#noteCompacted(machine);
   }
@@ -388,9 +404,15 @@ export class OperatorCluster {
   #damage(machine: Machine, key: string, choice: number): void {
     const { storage, replica } = machine;
     const { length } = storage.history(key);
+    const record = storage.history(key)[choice % length];
+    // A write also stands for those that it has pruned, and for its own retries.
+    const isInRecord = (copy: Copy): boolean =>
+      record === undefined
+        ? storage.loadState()?.baseVector.includes(copy) === true || machine.has.has(copy)
+        : copy.write.client === record.client && this.written.indexOf(copy.write) < record.clientTime;
+    for (const copy of this.on(key).flatMap(({ copies }) => copies)) copy.isDestroyed ||= isInRecord(copy);
     if (length > 0) storage.remove(key, choice % length);
     else storage.setBase(key, null);
-    this.damaged.add(key);
     this.#open(machine, replica.origin);
   }
 }

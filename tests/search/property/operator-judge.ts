@@ -2,14 +2,12 @@ import { isDeepStrictEqual } from 'node:util';
 import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
 import { stampOrder } from '../../../src/kv/core/model/write.js';
 import { kvMachine } from '../../../src/kv/machine/kv.js';
+import { type Placed, searchReplays } from '../../../src/lab/check/replays.js';
 import { conflictsOf } from '../../kv/core/replicas.js';
 import { type Copy, type Machine, nameOf, type OperatorCluster, useOf, type Written } from './operator-cluster.js';
 
 const order = stampOrder('higher');
 const decoder = new TextDecoder();
-
-/** The most replays that are tried for one key. */
-const REPLAYS_MAX = 4_096;
 
 /** The number of keys that were judged, and by each reason the number whose value differed from the exact one. */
 export type Tally = Record<string, number>;
@@ -30,15 +28,15 @@ export class Judge {
   /** A replica that serves a session which has seen a write shows that write, or a later put. */
   claims({ replica }: Machine): string | null {
     const cluster = this.#cluster;
-    // Two branches of a logical clock have the same stamps, so a session cannot say which one it has seen.
-    if (cluster.world.isLogical) return null;
     for (const key of cluster.story.keys) {
-      if (!['counter', 'puts'].includes(useOf(key)) || cluster.damaged.has(key)) continue;
+      if (!['counter', 'puts'].includes(useOf(key))) continue;
       const [shown, writes] = [cluster.shown(replica, key), cluster.on(key)];
       const put = writes.find(({ operation }) => operation.kind === 'put' && decoder.decode(operation.value) === shown);
       for (const write of writes) {
         const [copy, retry] = write.copies;
         const needs = new VersionVector([[copy.origin, copy.acceptTime]]);
+        // Two branches of a logical clock have the same stamps, so a session cannot say which one it has seen.
+        if (copy.isDestroyed || (cluster.world.isLogical && cluster.isOnBranch(copy))) continue;
         if (retry !== undefined || replica.reader.missing(needs, key) !== null) continue;
         const isLater = (other: Copy): boolean => order(other, copy) >= 0;
         const isShown = useOf(key) === 'counter' ? times(shown, write) > 0 : put?.copies.some(isLater);
@@ -66,13 +64,12 @@ export class Judge {
     const cluster = this.#cluster;
     const { world, machines } = cluster;
     this.#count('keys');
-    if (cluster.damaged.has(key)) return this.#count('record destroyed');
     const [shown, all] = [cluster.shown(machines[0].replica, key), cluster.on(key)];
     const copies = all.flatMap((write) => write.copies);
     const conflicts = machines.map((it) => conflictsOf(it.replica).filter((conflict) => conflict.key === key));
-    const late = copies.find(({ isLate }) => isLate);
+    const firstLate = copies.find(({ isLate }) => isLate);
     const mayFoldEarly = world.retires || world.revertsDisks || world.trailBytesMax;
-    if (late !== undefined && !mayFoldEarly) return `${nameOf(late.write)} was not waited for by a trail`;
+    if (firstLate !== undefined && !mayFoldEarly) return `${nameOf(firstLate.write)} was not waited for by a trail`;
     const firsts = all.map((write) => write.copies.toSorted(order).slice(0, 1));
     const exact = this.#replay(firsts);
     // A trail drops overwritten patches. Once it is full, or after a late delete, those decide where a field stands in the text.
@@ -84,23 +81,53 @@ export class Judge {
     if (exact === shown || isReordered) return this.#hidden(key, firsts) ?? this.#listed(all, conflicts);
     if (shown === null && this.#wasDropped(key, firsts)) return this.#count('dropped by a fast clock');
     const wrong = `${key} is ${shown}, and its writes come to ${exact}`;
-    const choices = all.map(choicesOf);
-    if (choices.reduce((count, { length }) => count * length, 1) <= REPLAYS_MAX) {
-      for (const chosen of product(choices))
-        if (this.#replay(chosen) === shown) return this.#count('lost disk or overtaken retry');
-    } else return this.#once(all, shown, conflicts) ?? this.#count('too many choices');
-    // Of two equal accept times, the origin decides, and a renamed branch has another.
-    const hasTie = copies.some((a) => copies.some((b) => a !== b && a.acceptTime === b.acceptTime));
-    if (hasTie && world.isLogical) return this.#once(all, shown, conflicts) ?? this.#count('renamed tie');
-    if (copies.some(({ isForgotten }) => isForgotten))
-      return this.#once(all, shown, conflicts) ?? this.#count('tombstone dropped');
+    const excuse = this.#excuse(all, shown, conflicts.flat().length > 0);
+    if (excuse === null) return conflicts.flat().length === 0 ? `${wrong}, and no conflict is listed` : wrong;
+    if (excuse === 'lost disk or overtaken retry' || copies.some(({ isDestroyed }) => isDestroyed))
+      return this.#count(excuse);
+    return this.#once(all, shown, conflicts) ?? this.#count(excuse);
+  }
+
+  /** Returns the first cause whose writes, with those of the causes before it, explain the value; null if none does. */
+  #excuse(all: readonly Written[], shown: string | null, isListed: boolean, asOf?: number): string | null {
+    const { world } = this.#cluster;
+    const use = useOf(all[0].key);
+    const copies = all.flatMap((write) => write.copies).sort(order);
     // These need no trail, or keep theirs after a retirement.
     const isAlwaysExact =
-      ['puts', 'deletes', 'tags'].includes(useOf(key)) ||
-      (!world.trailBytesMax && ['staff', 'document', 'coupon'].includes(useOf(key)));
-    if (late === undefined || isAlwaysExact) return wrong;
-    if (conflicts.flat().length === 0) return `${wrong}, and no conflict is listed`;
-    return this.#once(all, shown, conflicts) ?? this.#count('folded before a late write');
+      ['puts', 'deletes', 'tags', 'counter'].includes(use) ||
+      (!world.trailBytesMax && ['staff', 'document', 'coupon'].includes(use));
+    const causes: Record<string, (it: Placed<Copy>) => Placed<Copy>> = {
+      'lost disk or overtaken retry': (it) => it,
+      'record destroyed': (it) =>
+        it.write.isDestroyed ? { ...late(it, Number.POSITIVE_INFINITY), mayRepeat: true } : it,
+      'tombstone dropped': (it) => withoutTombstone(it, copies),
+      'folded before a late write': (it) => (it.write.isLate && isListed && !isAlwaysExact ? late(it) : it),
+    };
+    let placed = all.flatMap(placedOf).sort((a, b) => order(a.write, b.write));
+    for (const [cause, touch] of Object.entries(causes)) {
+      placed = placed.map(touch);
+      for (const ordered of world.isLogical ? tieOrders(placed) : [placed]) {
+        const result = this.#search(ordered, shown, asOf);
+        if (result === 'unknown') return 'too many replays';
+        if (result === 'found') return ordered === placed ? cause : 'renamed tie';
+      }
+    }
+    return null;
+  }
+
+  #search(placed: readonly Placed<Copy>[], shown: string | null, asOf?: number) {
+    const isText = useOf(placed[0].write.write.key) === 'text';
+    const resultOf = (applied: readonly Copy[]) => this.#fold(applied).value();
+    return searchReplays<Copy, readonly Copy[]>(placed, {
+      start: [],
+      apply: (before, copy) => {
+        const applied = kvMachine.isBlind(copy.operation) ? [copy] : [...before, copy];
+        return !isText || shown?.startsWith(decoder.decode(resultOf(applied))) ? [applied] : [];
+      },
+      isShown: (applied) => this.#shownBy(applied, asOf) === shown,
+      name: (applied) => `${this.#fold(applied).expires} ${resultOf(applied)}`,
+    });
   }
 
   /** Each increment, append and addition counts once, unless it was overwritten, or is in a listed value. */
@@ -133,11 +160,12 @@ export class Judge {
     const cluster = this.#cluster;
     if (!cluster.world.hasWrongClocks || !['mixed', 'cart'].includes(useOf(key))) return null;
     for (const { replica, skewMs } of cluster.machines) {
-      const [shown, exact] = [
-        cluster.shown(replica, key),
-        this.#replay(chosen, replica.timeOfDay(cluster.now + skewMs)),
-      ];
-      if (shown === exact || chosen.flat().some(({ isLate }) => isLate)) continue;
+      const shown = cluster.shown(replica, key);
+      const asOf = replica.timeOfDay(cluster.now + skewMs);
+      const exact = this.#replay(chosen, asOf);
+      if (shown === exact) continue;
+      if (chosen.flat().some(({ isLate }) => isLate) && this.#excuse(cluster.on(key), shown, true, asOf) !== null)
+        continue;
       if (shown === null && this.#wasDropped(key, chosen)) return this.#count('dropped by a fast clock');
       return `${key} is ${shown} at ${replica.origin}, and its writes come to ${exact}`;
     }
@@ -181,34 +209,65 @@ export class Judge {
 
   /** The value that results from these copies in stamp order, at a time of day. Default: that of the first machine. */
   #replay(chosen: readonly (readonly Copy[])[], asOf?: number): string | null {
-    const { now, world, machines } = this.#cluster;
+    return this.#shownBy(chosen.flat().sort(order), asOf);
+  }
+
+  #shownBy(applied: readonly Copy[], asOf?: number): string | null {
+    const { now, machines } = this.#cluster;
     const [{ replica, skewMs }] = machines;
-    const folding = kvMachine.begin(undefined);
-    for (const { write, acceptTime, date, operation } of chosen.flat().sort(order)) {
-      const after = (ms: number): number => acceptTime + ms * (world.isLogical ? 1 : 2_048);
-      folding.apply(world.hasWrongClocks ? operation : kvMachine.accepted(write.operation, after, false), date);
-    }
+    const folding = this.#fold(applied);
     const value = folding.value();
     const isExpired = (folding.expires ?? Number.POSITIVE_INFINITY) <= (asOf ?? replica.timeOfDay(now + skewMs));
     return value === undefined || isExpired ? null : decoder.decode(value);
   }
+
+  #fold(applied: readonly Copy[]) {
+    const { world } = this.#cluster;
+    const folding = kvMachine.begin(undefined);
+    for (const { write, acceptTime, date, operation } of applied) {
+      const after = (ms: number): number => acceptTime + ms * (world.isLogical ? 1 : 2_048);
+      folding.apply(world.hasWrongClocks ? operation : kvMachine.accepted(write.operation, after, false), date);
+    }
+    return folding;
+  }
 }
 
 /** The copies at which an operation may take effect: the first, unless that was lost or compaction overtook it. */
-function choicesOf({ copies }: Written): readonly (readonly Copy[])[] {
+function placedOf(operation: Written): Placed<Copy>[] {
+  const { copies } = operation;
   const [first, second] = copies.toSorted(order);
-  const choices = [[first]];
-  if (copies.every(({ isDoubtful }) => isDoubtful)) choices.push([]);
-  if (second === undefined) return choices;
-  if (first.isDoubtful || first.isOvertaken || second.isOvertaken) choices.push([second]);
-  if (first.isRepeated || second.isRepeated) choices.push([first, second]);
-  return choices;
+  const isDoubtful = copies.every((it) => it.isDoubtful);
+  const mayRepeat = copies.some((it) => it.isRepeated);
+  const common = { operation, late: null, isBlind: kvMachine.isBlind(operation.operation), mayRepeat };
+  const mayGiveWay = second !== undefined && (first.isOvertaken || second.isOvertaken);
+  const placed = [{ ...common, write: first, time: first.acceptTime, mayBeLost: first.isDoubtful || mayGiveWay }];
+  return second === undefined
+    ? placed
+    : [...placed, { ...common, write: second, time: second.acceptTime, mayBeLost: isDoubtful }];
 }
 
-function* product<T>(choices: readonly (readonly T[])[]): Generator<T[]> {
-  const [first, ...rest] = choices;
-  if (first === undefined) return yield [];
-  for (const tail of product(rest)) for (const head of first) yield [head, ...tail];
+function late(it: Placed<Copy>, upTo = Math.max(it.time, it.write.passedUpTo)): Placed<Copy> {
+  return { ...it, late: { origin: it.write.origin, upTo }, mayBeLost: true };
+}
+
+/** A write that a dropped tombstone would have removed may follow it. Their removal is then void. */
+function withoutTombstone(it: Placed<Copy>, copies: readonly Copy[]): Placed<Copy> {
+  const removes = (removal: Copy, copy: Copy): boolean =>
+    (removal.operation.kind === 'delete' || removal.operation.expires !== undefined) &&
+    (order(copy, removal) <= 0 || (!kvMachine.isBlind(copy.operation) && copy.date < removal.operation.expires));
+  const outlived = copies.filter((removal) =>
+    copies.some((copy) => copy !== removal && copy.isForgotten && removes(removal, copy)),
+  );
+  if (!outlived.some((removal) => removes(removal, it.write))) return it;
+  return it.write.isForgotten ? late(it) : { ...it, mayBeLost: true };
+}
+
+/** Yields the writes in each order of those with equal accept times. The origin decides it, and a renamed branch has another. */
+function* tieOrders(placed: readonly Placed<Copy>[], from = 0): Generator<readonly Placed<Copy>[]> {
+  if (from === placed.length) return yield placed;
+  yield* tieOrders(placed, from + 1);
+  for (let at = from + 1; placed[at]?.write.acceptTime === placed[from].write.acceptTime; at++)
+    yield* tieOrders(placed.with(from, placed[at]).with(at, placed[from]), from + 1);
 }
 
 /** How often the operation shows in the value. */

@@ -1,5 +1,5 @@
-import { baseIdOf, replicaIdOf } from '../../base/ids.js';
 import { INTERVALS } from '../../kv/core/compaction/retention.js';
+import { kvMachine } from '../../kv/machine/kv.js';
 import { shownOf } from './observe.js';
 import type { Plan } from './plan.js';
 import type { SimMachine } from './sim-machine.js';
@@ -125,17 +125,23 @@ function roundsMax(world: World, { antiEntropyMs }: Plan): number {
 
 /** Returns the time, in milliseconds, that all data of a replica needs over the slowest link, once for each machine. */
 function transferMs({ machines, network }: World): number {
-  let most = 0;
-  for (const { replica, wallMs } of machines.values()) {
-    let bytes = (replica?.status.logSize ?? 0) * WRITE_BYTES;
-    for (const { key, value } of replica?.reader.entries(null, wallMs) ?? [])
-      bytes += key.length + value.length + WRITE_BYTES;
-    // The log also holds values that no key shows any more, such as the losers of conflicts.
-    let logged = 0;
-    for (const write of replica?.log(null) ?? []) logged += (replica?.bytesOf(write) ?? 0) + WRITE_BYTES;
-    most = Math.max(most, bytes, logged);
-  }
+  const most = Math.max(0, ...[...machines.values()].map(bytesAt));
   return (1_000 * most * machines.size) / network.slowest;
+}
+
+/** Returns the size of a replica's data on the wire: its log, and the values that may rest on compacted writes. */
+function bytesAt({ replica, wallMs }: SimMachine): number {
+  if (replica === null) return 0;
+  let bytes = 0;
+  const overwritten = new Set<string>();
+  for (const write of replica.log(null)) {
+    bytes += replica.bytesOf(write) + WRITE_BYTES;
+    if (kvMachine.isBlind(write.operation)) overwritten.add(write.key);
+  }
+  for (const { key, value } of replica.reader.entries(null, wallMs)) {
+    if (!overwritten.has(key)) bytes += key.length + value.length + WRITE_BYTES;
+  }
+  return bytes;
 }
 
 /** Describes a difference between the replicas; null if there is none. */
@@ -187,7 +193,7 @@ function valuesOf({ replica, wallMs }: SimMachine, asOf: number): ReadonlyMap<st
 }
 
 /** Checks, after convergence, that every call has completed, every session is served, and no lost write is stable. */
-function checkServed({ machines, clients, losers, scheduler, recorder }: World): void {
+function checkServed({ machines, clients, scheduler, recorder }: World): void {
   for (const { id, host } of machines.values()) {
     for (const { name, since } of host.endpoint?.calls ?? []) {
       if (since < scheduler.now - ANSWER_MS_MAX) recorder.failed(`${id} never answered a ${name} of ${since} ms`);
@@ -207,7 +213,7 @@ function checkServed({ machines, clients, losers, scheduler, recorder }: World):
             recorder.failed(`${id} calls a write stable that it lacks: ${acceptTime}@${origin}`);
         }
         const lacking = [...reply.missing.entries()].filter(
-          ([origin]) => !losers.has(baseIdOf(replicaIdOf(origin))) && !losers.has(origin),
+          ([origin, acceptTime]) => !recorder.lostWrites.includes(origin, acceptTime),
         );
         if (lacking.length > 0)
           recorder.failed(`${id} cannot serve ${host.name} ${key}: it lacks ${lacking.join(' ')}`);

@@ -1,5 +1,6 @@
 import type { HistoryEvent } from '../check/history.js';
 import { EventHash } from './event-hash.js';
+import { LostWrites } from './lost-writes.js';
 import type { Scheduler } from './scheduler.js';
 
 /** Counts the operations of clients, by outcome. */
@@ -34,6 +35,7 @@ export class Recorder {
   /** Counts the errors of replicas and clients, by code. */
   readonly codes = new Map<string, number>();
   readonly failures: string[] = [];
+  readonly lostWrites = new LostWrites();
   messages = 0;
   /** The bytes of all messages, if the network counts them. */
   bytes = 0;
@@ -51,6 +53,7 @@ export class Recorder {
   }
 
   history(event: HistoryEvent): void {
+    this.lostWrites.take(event);
     this.#sink(event);
   }
 

@@ -51,8 +51,6 @@ export class World {
   readonly network: ReplicaNetwork;
   readonly machines = new Map<string, SimMachine>();
   readonly clients = new Map<string, SimClient>();
-  /** The replica ids and origins that lost data of which they may have held the only copy. */
-  readonly losers = new Set<string>();
   /** The time at which the operator last reacted to a problem. */
   operatorActedAt = 0;
   readonly #plan: Plan;
@@ -180,8 +178,8 @@ export class World {
 
   /** Records that the machine's data is lost, or is about to be. */
   lose(machine: SimMachine): void {
-    this.losers.add(machine.id);
     machine.witness.release();
+    this.recorder.lostWrites.lose(machine.id);
     this.#recordLifecycle(machine, 'lost');
   }
 
@@ -416,8 +414,8 @@ export class World {
   startOnOwn(machine: SimMachine): void {
     if (!machine.isAside) return;
     this.end(machine, 'kill');
-    this.losers.add(machine.origin);
     machine.witness.release();
+    this.recorder.lostWrites.lose(machine.id, machine.origin);
     this.#recordLifecycle(machine, 'lost');
     machine.putBack();
     this.start(machine);

@@ -1,4 +1,5 @@
 import { INTERVALS } from '../../kv/core/compaction/retention.js';
+import { CORE_LIMITS } from '../../kv/core/model/limits.js';
 import { kvMachine } from '../../kv/machine/kv.js';
 import { shownOf } from './observe.js';
 import type { Plan } from './plan.js';
@@ -118,9 +119,25 @@ function healMachine(world: World, machine: SimMachine): void {
 /**
  * Returns the most rounds until convergence. Slow links add the transfer time, with an allowance for retransmissions.
  */
-function roundsMax(world: World, { antiEntropyMs }: Plan): number {
-  if (world.network.slowest === Number.POSITIVE_INFINITY) return ROUNDS_MAX;
-  return SLOW_ROUNDS_MAX + (2 * transferMs(world)) / antiEntropyMs;
+function roundsMax(world: World, plan: Plan): number {
+  const { antiEntropyMs } = plan;
+  const repairRounds = repairMs(world, plan) / antiEntropyMs;
+  if (world.network.slowest === Number.POSITIVE_INFINITY) return ROUNDS_MAX + repairRounds;
+  return SLOW_ROUNDS_MAX + repairRounds + (2 * transferMs(world)) / antiEntropyMs;
+}
+
+/**
+ * Returns the time, in milliseconds, that background repair needs to reach every key at every neighbour, beyond its first range.
+ * It compares one range with one neighbour in each period of compaction. With the usual limits, one range has all keys of a run.
+ */
+function repairMs({ machines }: World, { compactMs }: Plan): number {
+  let ranges = 1;
+  for (const { replica } of machines.values()) {
+    if (replica === null) continue;
+    const { compareKeys } = replica.rules.limits ?? CORE_LIMITS;
+    ranges = Math.max(ranges, Math.ceil(replica.status.counts.keys / compareKeys));
+  }
+  return (ranges - 1) * (machines.size - 1) * compactMs;
 }
 
 /** Returns the time, in milliseconds, that all data of a replica needs over the slowest link, once for each machine. */

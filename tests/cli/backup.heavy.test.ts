@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, utimesSync, 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeEach, expect, onTestFinished, test, vi } from 'vitest';
-import { Replica } from '../../src/kv/core/replica/replica.js';
+import { ReplicaStatus } from '../../src/kv/core/replica/status.js';
 import { initFolder } from '../../src/net/tls/authority.js';
 import { openReplica } from '../../src/server/library.js';
 import { runHere } from './here.js';
@@ -66,7 +66,7 @@ test('the backup of a replica that is catching up warns, and displaces no comple
   const hub = await open('hub');
   const words = ['backup', folder, '--keep', '1', '--at', hub.at];
   expect(await runHere(words)).toMatchObject({ status: 0, error: '' });
-  const behind = vi.spyOn(Replica.prototype, 'awaitedSource', 'get').mockReturnValue('lost#1');
+  const behind = vi.spyOn(ReplicaStatus.prototype, 'awaitedSource', 'get').mockReturnValue('lost#1');
   onTestFinished(() => behind.mockRestore());
   const { out, error } = await runHere(words);
   expect(error).toMatch(/warning: .* the replica was catching up/);

@@ -17,7 +17,7 @@ import type {
 import { fromWireError } from '../protocol/values.js';
 import type { Download } from './download.js';
 import { lastWriterIn, olderError } from './editions.js';
-import { doubtOfCopy, type Doubt, expiredAt, renewed } from './identity.js';
+import { type Doubt, doubtOfCopy, expiredAt, renewed } from './identity.js';
 import type { Link, Session } from './link.js';
 import { randomHex, settledOf } from './meta.js';
 import { type QueuedWrite, withStable } from './outbox.js';

@@ -45,6 +45,8 @@ export class Downloads {
   #counting: Generator<void, number> | null;
   /** The vector of the device's last state. */
   #seen: VersionVector;
+  /** The prefixes that the device has loaded, and no longer follows or may read. Empty after the first state. */
+  #dropped: readonly string[];
   /** The unacknowledged messages. Only a full one shows what the link can carry. */
   readonly #sent: { readonly at: number; readonly isFull: boolean }[] = [];
   #pageBytes = PAGE_BYTES_MIN;
@@ -64,6 +66,7 @@ export class Downloads {
     const unloaded = prefixes.filter((prefix) => !isUnder(loaded, prefix));
     this.#counting = unloaded.length === 0 ? null : this.#count(unloaded);
     this.#seen = vectorOf(cursor);
+    this.#dropped = loaded.filter((prefix) => !isUnder(prefixes, prefix));
     this.#feed = context.host.feeds.follow({
       prefixes,
       cursor: cursor && { seen: this.#seen, recent: cursor.recent },
@@ -176,7 +179,11 @@ export class Downloads {
   #takeConflicts(): { readonly lost: readonly Conflict<KvOperation>[]; readonly retracted: readonly string[] } {
     const state = this.#context.host.feeds.core.reader.claimed;
     const { keys, before } = this.#peer.suspects.take();
-    const open = state.lostBy(this.#device, keys);
+    // While the device was offline, its write lost, and its user lost the right to read the key. No change of the key is
+    // sent, and the device names the key only in its next hello. By then its cursor would have passed the conflict.
+    const unwatched = state.keysLostUnder(this.#device, this.#dropped);
+    this.#dropped = [];
+    const open = state.lostBy(this.#device, [...keys, ...unwatched]);
     // If the last state covered all writes of a conflict, it has reported that conflict.
     const isNew = (stamp: AcceptStamp | undefined): boolean => stamp !== undefined && !this.#seen.includes(stamp);
     const lost = open.filter(({ lost, winner, causes = [] }) => [lost.stamp, winner?.stamp, ...causes].some(isNew));

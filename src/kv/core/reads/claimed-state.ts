@@ -16,6 +16,7 @@ import { type AcceptStamp, stampOf, type Write } from '../model/write.js';
 import type { KeyEntry } from '../ports/storage.js';
 import { type AcceptClock, acceptTimeSpan } from '../time/clock.js';
 import type { TimeOfDay } from '../time/time-of-day.js';
+import { JUDGED_KEYS_MAX } from './conflict-listing.js';
 
 /** The writes of a replica that no member knows count as lost once they have been awaited for this long. */
 const UNKNOWN_ORIGIN_MS = 86_400_000;
@@ -279,6 +280,15 @@ export class ClaimedState<Op, Value> {
     const mayBeLate = ({ client, operation }: Write<Op>): boolean =>
       isDeviceClient(client) && rules.machine.isPatch(operation);
     return history.some(mayBeLate) && unfold(storage.base(key), rules).writes.some(isOfDevice);
+  }
+
+  /** The keys under the prefixes on which a device has lost a conflict. */
+  keysLostUnder(device: string, prefixes: readonly string[]): readonly string[] {
+    if (prefixes.length === 0) return [];
+    const { conflicts } = this.#parts.log;
+    conflicts.refresh('', JUDGED_KEYS_MAX);
+    const keys = conflicts.all.filter(({ lost }) => deviceOfClient(lost.client) === device).map(({ key }) => key);
+    return keys.filter((key) => prefixes.some((prefix) => key.startsWith(prefix)));
   }
 
   /** The conflicts that a device has lost: those on these keys, and all that are compacted. */

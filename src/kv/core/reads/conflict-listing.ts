@@ -14,7 +14,7 @@ import type { LogWalk } from './log-walk.js';
 const CONFLICTS_MAX = 4_096;
 const BYTES_MAX = 1024 * 1024;
 /** The most changed keys that one reply judges. If more are left, the reply is empty. */
-const JUDGED_KEYS_MAX = 16_384;
+export const JUDGED_KEYS_MAX = 16_384;
 
 export interface ConflictsParts<Op, Value> {
   readonly log: WriteLog<Op, Value>;

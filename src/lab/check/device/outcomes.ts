@@ -86,18 +86,13 @@ class OutcomeCheck {
         excuse,
         () => `${replica} does not list that ${describeWrite(write)} lost ${key}`,
       );
-    } else if (this.#mayLearnOfLoss(write, key) && !record.reportsOf(write).includes('lost')) {
+    } else if (this.#holdersOf(write).length > 0 && !record.reportsOf(write).includes('lost')) {
       findings.judge(
         'device-conflicts',
         excuse,
         () => `${write.by} does not report that ${describeWrite(write)} lost ${key}`,
       );
     }
-  }
-
-  /** A report of a loss tells of another user's write, so only a device that may read the key receives one. */
-  #mayLearnOfLoss(write: RecordedWrite, key: string): boolean {
-    return this.#holdersOf(write).some((device) => isUnder(this.#record.readable.get(device) ?? [''], key));
   }
 
   /** Checks a write that has taken effect. */

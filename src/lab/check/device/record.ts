@@ -43,8 +43,6 @@ export class DeviceRecord {
   readonly held = new Map<string, Set<RecordedWrite>>();
   /** By device, the problems of its final view. */
   readonly problems = new Map<string, readonly ReportedProblem[]>();
-  /** By device, the prefixes that its user could read when a replica last sent it a state. */
-  readonly readable = new Map<string, readonly string[]>();
   readonly #kinds = new Map<string, 'register' | 'counter' | 'list' | null>();
 
   constructor(events: readonly DeviceEvent[]) {
@@ -58,9 +56,7 @@ export class DeviceRecord {
       else if (event.type === 'deviceStore') this.stores.push(event);
       else if (event.type === 'deviceMessage') {
         for (const write of event.writes ?? []) this.writes.get(write)?.sends.push(event);
-        if (event.keys === undefined) continue;
-        informed.set(event.device, event.at);
-        this.readable.set(event.device, event.allowed);
+        if (event.keys !== undefined) informed.set(event.device, event.at);
       } else if (event.type === 'deviceView') {
         if (event.problems !== undefined) shown.set(event.tab, event.problems);
         if (event.final !== undefined) this.problems.set(event.device, shown.get(event.tab) ?? []);

@@ -157,6 +157,23 @@ test('a device that may not read a key learns that its write lost, but not to wh
   expect(ana.problems).toMatchObject([{ kind: 'lost', wonBy: null, writes: [{ value: 'Monday' }] }]);
 });
 
+test.each(['in the log', 'compacted'])(
+  'a device learns of a loss that is %s, although its user has lost the key while it was offline',
+  async (where) => {
+    const { world, servers, ana, ben, write } = await cafe(['a'], { limits: { aloneWritesMax: 0 } });
+    await write(ana, 'Monday');
+    await write(ben, 'Tuesday');
+    await ana.sync();
+    await ana.offline();
+    await ben.sync();
+    if (where === 'compacted') await world.compact(servers);
+    servers[0].grant.read = [];
+    await ana.sync();
+    await ana.sync();
+    expect(ana.problems).toMatchObject([{ kind: 'lost', wonBy: null }]);
+  },
+);
+
 test('offline patches of different fields both apply, and those of one field conflict', async () => {
   const { world, servers, ana, ben } = await cafe(['a']);
   await ana.collection('order/', json()).merge('1', { drink: 'tea', table: 4 });

@@ -222,8 +222,9 @@ export class Uploader {
     const isOld = this.#isOld(entry);
     if (stage === 'storing' || stage === 'stored') return isOld && !this.#recent.has(id) ? LOCAL : null;
     const isKnown = this.#holders.size > 0 && [...this.#holders].every((holder) => holders.includes(holder));
-    // A step of the clock makes every record old, so the server is asked once more before one is dropped.
-    const isAsked = isKnown || this.#unasked.has(id);
+    // A step of the clock makes every record old, so the server is asked once more before one is dropped. An answer
+    // counts only while its connection lasts: the server may have lost its disk since, and nobody would report the loss.
+    const isAsked = this.#link.servers !== '' && (isKnown || this.#unasked.has(id));
     if (stage === 'refused' || (isEvicted === true && isOld && isAsked && problem === undefined)) return LOCAL;
     if (this.#unasked.has(id)) {
       return isQueued && this.#parts.keys.reference(key, hash).problem === null ? CHECK : null;

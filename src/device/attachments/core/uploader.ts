@@ -207,7 +207,11 @@ export class Uploader {
       return ledger.save({ ...entry, stage: 'written' });
     const isWaiting = isPending ? !this.#link.isStuck : isRefused;
     const isPaused = this.#running.has(id) || this.#backoffs.get(id)?.cancel != null;
-    this.#turns.set(id, isWaiting || isPaused ? null : this.#rankOf(entry));
+    const rank = this.#rankOf(entry);
+    // One server behind an address lacked the content, and the device has since reconnected to one that has it. No
+    // request follows that would clear the failure, so the status would report it for ever.
+    if (rank === null && !isPaused && this.#backoffs.get(id)?.hasFailed === true) this.#forget(id);
+    this.#turns.set(id, isWaiting || isPaused ? null : rank);
     this.#startSoon();
   }
 

@@ -40,13 +40,22 @@ export function compactLog<Op, Value>(log: WriteLog<Op, Value>, extent: Extent<O
   };
   if (log.dependencies === null) fold(log.rules);
   else log.dependencies.fold(due, log.hasBeyond(log.seen) ? isClaimed : null, fold);
-  for (const key of keys) if (key.startsWith(MARK_KEYS)) dropCopies(log, key);
+  for (const [key, clientTime] of highestMarks(due)) dropCopies(log, key, clientTime);
   if (due.length > 0) log.truncated();
   // The step has stopped short by this much. A write that stays in the log may be dated before an expiry, and read the value.
   const shortfall = extent.upTo - upTo;
   const dropped = dropExpired(log, expiredUpTo - shortfall, settled, keepsExpired);
   if (due.length + dropped > 0) log.baseTime = Math.max(log.baseTime, upTo);
   return more || dropped >= log.limits.compactionWrites;
+}
+
+/** By the key of each device's mark among these writes, its highest client time. */
+function highestMarks<Op>(writes: readonly Write<Op>[]): ReadonlyMap<string, number> {
+  const highest = new Map<string, number>();
+  for (const { key, clientTime } of writes) {
+    if (key.startsWith(MARK_KEYS)) highest.set(key, Math.max(highest.get(key) ?? 0, clientTime));
+  }
+  return highest;
 }
 
 /** The writes of one step, which are all claimed ones up to `upTo`. `more` is true if the size of a step has ended it. */

@@ -37,9 +37,17 @@ function lastEarlierOn<Op, Value>(log: WriteLog<Op, Value>, key: string, saw: De
   return log.storage.history(key).findLast(saw.isEarlier) ?? (base !== null && saw.isEarlier(base) ? base : undefined);
 }
 
-/** Drops the batches that repeat the compacted operations of the device with this mark. */
-export function dropCopies<Op, Value>(log: WriteLog<Op, Value>, markKey: string): void {
-  for (const mark of log.storage.history(markKey).filter((it) => log.isCompactedCopy(it))) {
+/**
+ * Drops the batches that repeat the compacted operations of the device with this mark. `justCompacted` is the highest
+ * client time among the marks that the caller has compacted.
+ *
+ * The base of the mark normally tells that time. But a repair may have brought the mark of the second copy from a peer
+ * that compacted it without the first. That base outlasts the first copy's, and does not count as compacted here. The
+ * second copy would stay in the log with nothing to yield to, and an increment would count twice.
+ */
+export function dropCopies<Op, Value>(log: WriteLog<Op, Value>, markKey: string, justCompacted = 0): void {
+  const isCopy = (mark: Write<Op>): boolean => mark.clientTime <= justCompacted || log.isCompactedCopy(mark);
+  for (const mark of log.storage.history(markKey).filter(isCopy)) {
     for (const part of batchOf(log, mark)) if (!log.precedesCopy(part)) log.drop(part);
   }
 }

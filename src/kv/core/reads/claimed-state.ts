@@ -22,7 +22,7 @@ import { JUDGED_KEYS_MAX } from './conflict-listing.js';
 const UNKNOWN_ORIGIN_MS = 86_400_000;
 /** The shorter wait if they are that old already. Their age alone proves nothing, since a clock may have jumped. */
 const OLD_ORIGIN_MS = 3_600_000;
-/** The wait if a later incarnation of that replica is a member, and knows nothing of the earlier one. */
+/** The wait if a later incarnation or run of that replica is a member, and knows nothing of the writes. */
 const SUPERSEDED_MS = 600_000;
 /** The most origins whose wait is timed. Followers are not trusted, and may name any number. */
 const AWAITED_MAX = 1_024;
@@ -53,6 +53,12 @@ export type Coverage = 'covered' | 'behind' | 'rewound';
  */
 export type Rewind = 'after-wait' | 'if-emptied' | 'at-once';
 
+/** The uptime and the latest accept time when a cursor first had missing writes of an origin, in this run. */
+interface WaitStart {
+  readonly uptime: number;
+  readonly acceptTime: number;
+}
+
 interface ClaimedStateParts<Op, Value> {
   readonly self: Origin;
   readonly log: WriteLog<Op, Value>;
@@ -67,8 +73,7 @@ interface ClaimedStateParts<Op, Value> {
 /** Reads the state that the claimed writes produce. It has whole batches only, and `seen` identifies it. */
 export class ClaimedState<Op, Value> {
   readonly #parts: ClaimedStateParts<Op, Value>;
-  /** By origin, the uptime at which a cursor first had writes of it that this replica lacks. */
-  readonly #awaited = new Map<Origin, number>();
+  readonly #awaited = new Map<Origin, WaitStart>();
 
   constructor(parts: ClaimedStateParts<Op, Value>) {
     this.#parts = parts;
@@ -131,21 +136,31 @@ export class ClaimedState<Op, Value> {
     if (members.hasEnded(origin)) return this.#awaitedMs(origin) >= SUPERSEDED_MS;
     // This replica ran without its data, or its disk went back. Only it can tell that the other run is over. A peer may
     // have the writes until it has attested a later time, which a logical clock never does while the cluster is idle.
-    if (isSameReplica(origin, self) && (clock.kind === 'logical' || stable >= time)) return true;
+    if (isSameReplica(origin, self)) {
+      if (clock.kind === 'logical' || stable >= time) return true;
+      // If the clock of the other run was fast, no member reaches that time for months, and the device could not write
+      // meanwhile. So it is enough that all have attested since the wait began, and had time to pass the writes on.
+      const haveAttested = stable > this.#waitFor(origin).acceptTime;
+      if (haveAttested && this.#awaitedMs(origin) >= SUPERSEDED_MS) return true;
+    }
     if (members.isMember(origin) && origin !== self) return false;
     const isOld = time + acceptTimeSpan(clock.kind, UNKNOWN_ORIGIN_MS) < stable;
     return this.#awaitedMs(origin) >= (isOld ? OLD_ORIGIN_MS : UNKNOWN_ORIGIN_MS);
   }
 
-  /** The uptime since a cursor first had missing writes of the origin, in this run. */
   #awaitedMs(origin: Origin): number {
-    const uptime = this.#parts.uptime();
-    const since = this.#awaited.get(origin) ?? uptime;
+    const { uptime } = this.#waitFor(origin);
+    return this.#parts.uptime() - uptime;
+  }
+
+  /** Begins the wait for the origin's writes, unless it has begun. */
+  #waitFor(origin: Origin): WaitStart {
+    const since = this.#awaited.get(origin) ?? { uptime: this.#parts.uptime(), acceptTime: this.#parts.clock.latest };
     // The origin that was named least recently is dropped first.
     this.#awaited.delete(origin);
     this.#awaited.set(origin, since);
     if (this.#awaited.size > AWAITED_MAX) this.#awaited.delete(this.#awaited.keys().next().value as Origin);
-    return uptime - since;
+    return since;
   }
 
   entryOf(key: string): KeyEntry<Op> {

@@ -235,6 +235,17 @@ describe('a bundle', () => {
     expect(['k', 'l', 'm'].map((key) => world.has(b, key))).toEqual([true, true, true]);
   });
 
+  test('is never split inside a batch for a replica that pulls one write at a time', () => {
+    const world = new World();
+    const [a, b] = [world.start('a'), world.start('b', { batchWritesMax: 1 })];
+    const operation = { kind: 'put', value: new Uint8Array() } as const;
+    const parts = ['k', 'l', 'm'].map((key) => ({ key, operation }));
+    const request = { client: 'c' as ClientId, clientTime: 1, parts, after: 0, needs: null };
+    expect(world.answer((answer) => a.line.write(request, 1_000, answer))).toMatchObject({ ok: true });
+    expect(imported(world, b, bundleOf(a))).toEqual(done);
+    expect(['k', 'l', 'm'].map((key) => world.has(b, key))).toEqual([true, true, true]);
+  });
+
   test('transfers the snapshot, and the log after it', () => {
     const world = new World();
     const terms = { ...TERMS, retryWindowMs: 0 };

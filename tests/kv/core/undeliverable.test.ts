@@ -153,6 +153,17 @@ describe('a write that the unrestricted replica claims without having it', () =>
   });
 });
 
+test('a restricted replica still replicates its write after one that it may not relay has overwritten it', () => {
+  const [shore, office, ship] = cluster('shore', 'office', 'ship');
+  const first = ship.put('ana', 'ship/log', 'first');
+  office.pull(ship);
+  office.put('ana', 'ship/log', 'second');
+  ship.pull(office);
+  shore.pull(ship);
+  expect(get(ship.replica, 'ship/log')).toBe('second');
+  expect(get(shore.replica, 'ship/log', needsOf(first))).toBe('first');
+});
+
 test('a chain of restricted replicas keeps the write of a retired one', () => {
   const [shore, office, ship, cabin] = cluster('shore', 'office', 'ship', 'cabin');
   office.put('bob', 'plan', 'secret');

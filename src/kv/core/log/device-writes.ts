@@ -21,7 +21,7 @@ export function acceptOfDevice<Op, Value>(
   saw: DeviceKnowledge,
 ): void {
   // Servers estimate the time differently, and a write must not be overruled by an earlier one of its device.
-  const earlier = writes.flatMap(({ key }) => lastEarlierOn(log, key, saw) ?? []);
+  const earlier = writes.flatMap((write) => lastEarlierOn(log, write, saw) ?? []);
   const madeAt = Math.max(made, ...earlier.map(madeOf));
   const placed = writes.map((write) => place(log, withBound(write, madeAt), saw));
   log.append(placed);
@@ -31,10 +31,19 @@ export function acceptOfDevice<Op, Value>(
   }
 }
 
-function lastEarlierOn<Op, Value>(log: WriteLog<Op, Value>, key: string, saw: DeviceKnowledge): Write<Op> | undefined {
+/** The last write of the same device on the key. */
+function lastEarlierOn<Op, Value>(
+  log: WriteLog<Op, Value>,
+  { key, client, clientTime }: Write<Op>,
+  saw: DeviceKnowledge,
+): Write<Op> | undefined {
   if (key.startsWith(MARK_KEYS)) return undefined;
   const base = log.baseOrTombstone(key);
-  return log.storage.history(key).findLast(saw.isEarlier) ?? (base !== null && saw.isEarlier(base) ? base : undefined);
+  // Its own writer counts too. Under a logical clock, a write is placed after what the device had seen, and a device
+  // whose storage is erased has seen less than before. Its delete would lose to a write that its earlier put has beaten.
+  const isEarlier = (other: Write<Op>): boolean =>
+    (other.client === client && other.clientTime < clientTime) || saw.isEarlier(other);
+  return log.storage.history(key).findLast(isEarlier) ?? (base !== null && isEarlier(base) ? base : undefined);
 }
 
 /**

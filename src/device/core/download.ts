@@ -143,7 +143,7 @@ export class Download {
       throw thrown;
     }
     const { store, version } = this.#store.meta;
-    // Another tab may have stored its own state right after this one. The server's next pages do not apply to that.
+    // Another tab may have committed a newer state meanwhile, to which the server's next pages do not apply.
     if (next === null || (isStored && version !== (next as Partial<Meta>).version)) return false;
     this.#reset(false);
     this.#version = `${store} ${version}`;

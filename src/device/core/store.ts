@@ -156,7 +156,7 @@ export class Store {
         this.#events.changed(update.pages === 'clear' ? null : changed);
       }
       this.#events.stored();
-      // An empty commit deletes the data that this one has replaced. If it fails, the next commit does.
+      // An empty commit deletes the superseded data. If it fails, the next commit deletes it.
       if (entry.pages !== undefined || entry.unused !== undefined)
         runTask(
           this.update(() => ({ meta: {} })),
@@ -190,7 +190,7 @@ export class Store {
     // Suppose that the outbox ended at 2, the storage is erased, and the application makes three writes at once. The
     // third gets the number 3, which seems to continue the old outbox. This tab would send it under the old ID, and after
     // the refresh under the new one. So no number is trusted once the erasure is known, nor while an earlier append waits
-    // for a refresh: another tab may have got the number 1, and this one only a 2 that it cannot explain yet.
+    // for a refresh: another tab may have been assigned the number 1, and this tab a 2 that is not verified yet.
     const isInDoubt = this.#awaiting !== null || this.#erasedStore === meta.store;
     // The number 1 never proves that the storage is the same, since an erased one begins there too.
     const isNext = number > 1 && number === this.outbox.highest + 1 && outbox === this.outbox;

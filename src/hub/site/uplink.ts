@@ -263,7 +263,7 @@ export class Uplink {
     this.#history = { history, page };
     if (wanted === undefined || history.page === wanted) return history;
     // The position and the row are read in two calls, so normally another replica has committed a page between them. If
-    // the same two meet again, nobody has: somebody has deleted the row, and the next page stores another.
+    // the same mismatch recurs, no page was committed: the row was deleted, and the next page recreates it.
     return isRepeated ? { ...history, page: null } : null;
   }
 

@@ -379,7 +379,7 @@ export class WriteLog<Op, Value> {
     if (this.#isTaken(write) || (this.baseTime > 0 && !this.#checkAgainstBase(write, receipt))) return;
     const queued = late.size === 0 ? undefined : late.get(write.key);
     if (queued !== undefined) {
-      // The writes of the queue precede this one, and are not in the history yet.
+      // The queued writes precede `write`, and are not in the history yet.
       queued.positions.push(position + queued.writes.length);
       queued.writes.push(write);
     } else if (history.length - position < this.limits.lateWritesMin) this.insert(write, position);

@@ -91,7 +91,7 @@ const OVERRULED_BOUND = 1;
 /** The earliest time at which a device's write counts as made. */
 export const MADE_MIN = OVERRULED_BOUND + 1;
 
-/** The accept time that the write follows wherever it is accepted. The disk and the wire store this one number. */
+/** The lower bound of the write's accept time at any replica. The disk and wire formats encode it as one field. */
 export function boundOf({ after, madeAt, overruled }: Bound): number | undefined {
   return overruled === true ? OVERRULED_BOUND : (after ?? madeAt);
 }

@@ -51,7 +51,7 @@ export class Incarnation<Op, Value> {
     return this.#parts.forks.fenced;
   }
 
-  /** Stops issuing stamps, because another replica or a hub has writes of this origin that this one lacks. */
+  /** Stops issuing stamps, because another replica or a hub has writes of this origin that the local log lacks. */
   fence(why: string): void {
     this.#parts.forks.fenced ??= why;
   }

@@ -205,6 +205,34 @@ describe.skipIf(MISSING !== null)('the feeds of a site', () => {
     await chain.untilCaughtUp('a');
   });
 
+  test('a lost entry does not return from a peer to a replica that has recovered only its number', async () => {
+    const chain = await newChain();
+    // The hub gets the site's marker of the feed, but not its prices.
+    await chain.add('shop', { prefixes: ['stock/'] });
+    const start = (id, options) => chain.replica('shop', id, { dataDir: join(chain.folder, id), ...options });
+    const lost = await start('lost');
+    const left = await start('left', { peers: [lost], hub: null });
+    const peer = await start('peer', { peers: [lost], hub: null });
+    await chain.send('all', { tea: '2.00' });
+    await untilHas(left, { tea: '2.00' });
+    await left.stop();
+    const restore = await chain.backUp();
+    await chain.send('all', { tea: '2.50' });
+    await untilHas(peer, { tea: '2.50' });
+    await peer.session.put('open', 'yes');
+    await untilHas(lost, { tea: '2.50', open: 'yes' });
+    await peer.stop();
+    await restore();
+    await lost.session.put('stock/tea', '7');
+    await chain.untilHubHas('shop', { 'stock/tea': '7' });
+    await lost.stop();
+    await chain.send('all', { milk: '1' });
+    const again = await start('left');
+    await untilHas(again, { tea: '2.00', 'stock/tea': '7', milk: '1' });
+    await start('peer', { peers: [again], hub: null });
+    await untilHas(again, { tea: '2.00', 'stock/tea': '7', milk: '1', open: 'yes' });
+  });
+
   test('a site that sends only some prefixes gets its prices again after it was emptied', async () => {
     const chain = await newChain();
     await chain.add('shop', { prefixes: ['stock/'] });

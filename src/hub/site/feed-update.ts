@@ -85,7 +85,8 @@ export class FeedUpdate {
       // Two replicas may have updated concurrently. The one that had read least may have written last, and so overwritten
       // later values, also through the entries of another feed. So the entries after its number are compared again.
       const after = isRechecked ? 0 : Math.min(...known);
-      const unchecked = isRechecked ? [] : [...known].filter((seq) => seq !== after);
+      // A recheck compares all entries, but only a lost number makes it write equal values (see `#restart`).
+      const unchecked = ahead === null ? [...known].filter((seq) => seq !== after) : [];
       const isDone = after >= head && unchecked.length === 0;
       const heldUpTo = new Map(before).get(markerOf(feed)) ?? applied;
       return { feed, applied, comparedUpTo, heldUpTo, unchecked, needed: new Set(), ahead, after, isDone };

@@ -85,7 +85,10 @@ export class Comparisons<Op, Value> {
     const log = this.#log;
     const { compareKeys: most } = log.limits;
     const { upTo, digest, asOf, page, writes = [] } = answer;
-    const own = log.hasBeyond(log.seen) ? null : this.#digest(asked.after, upTo, 2 * most, asOf, theirs).digest;
+    // This replica deleted a key and has dropped the tombstone, and the peer has yet to learn of that delete. The peer's
+    // value would look like one that was lost here, and a repair would bring it back to every replica (invariant 8).
+    const isComparable = !log.hasBeyond(log.seen) && theirs.dominates(log.archive.forgotten.meet(log.seen));
+    const own = isComparable ? this.#digest(asked.after, upTo, 2 * most, asOf, theirs).digest : null;
     const differs = own !== null && digest !== null && own !== digest;
     if (differs && page === undefined) {
       this.#next.set(peer, { after: asked.after, keysMax: Math.ceil(asked.keysMax / 2) });

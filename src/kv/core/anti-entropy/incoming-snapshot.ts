@@ -15,7 +15,7 @@ import type { AwaitedSnapshot, CompactionState, SnapshotProgress, StagedSnapshot
 import type { RestrictedPeers } from '../restricted/restricted-peers.js';
 import type { AcceptClock } from '../time/clock.js';
 import { dropCompacted } from './snapshot-claim.js';
-import { dropForgotten, joinPage } from './snapshot-merge.js';
+import { dropForgotten, joinPage, withoutForgotten } from './snapshot-merge.js';
 import { Staging } from './staging.js';
 import type { Transfers } from './transfers.js';
 
@@ -103,10 +103,11 @@ export class IncomingSnapshot<Op, Value> {
         return ASK_AGAIN;
       }
     }
+    const wanted = withoutForgotten(log, page);
     const isBehind = dropForgotten(log, page) || this.#isNew || this.isBehind;
     // The peer may have compacted more since the first page, which does not reflect that.
     const vector = (earlier ?? page).vector.meet(page.vector);
-    joinPage(log, { ...page, entries: this.staging.stage(page, from, target, vector) }, target);
+    joinPage(log, { ...page, entries: this.staging.stage(wanted, from, target, vector) }, target);
     if (target.has(from)) log.addMember(from);
     this.awaited = { from, vector: page.vector.join(this.awaited?.vector), isBehind };
     if (page.upTo !== null) {

@@ -228,6 +228,25 @@ export function dropForgotten<Op, Value>(log: WriteLog<Op, Value>, page: Snapsho
   return isAny;
 }
 
+/**
+ * The reverse of `dropForgotten`: returns the page without the bases that this replica has deleted without keeping a
+ * tombstone. A peer sends such a base if it has forgotten deletes of its own, because it then omits nothing. The proof is
+ * that this replica has compacted every write of that base, and no longer has them (invariant 8).
+ */
+export function withoutForgotten<Op, Value>(log: WriteLog<Op, Value>, page: SnapshotPage<Op>): SnapshotPage<Op> {
+  const { forgotten } = log.archive;
+  if (page.vector.dominates(forgotten)) return page;
+  const latest = forgotten.highestTime();
+  const isDeleted = (key: string, stamp: AcceptStamp): boolean =>
+    stamp.acceptTime <= latest &&
+    log.baseVector.includes(stamp) &&
+    !log.options.mayBeOmitted(stamp.origin) &&
+    !isIncluded(log.baseOrTombstone(key), stamp, log.rules);
+  const isKept = (entry: Write<Op>): boolean =>
+    log.rules.machine.isDelete(entry.operation) || !stampsOf(entry).every((stamp) => isDeleted(entry.key, stamp));
+  return { ...page, entries: page.entries.filter(isKept) };
+}
+
 /** Makes the last put or delete of a key its base, if the peer has compacted it and yet sent no base with it. */
 export function keepOmitted<Op, Value>(
   log: WriteLog<Op, Value>,

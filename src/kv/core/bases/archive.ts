@@ -19,7 +19,8 @@ import {
   type StoredConflict,
 } from './archive-format.js';
 
-const TOMBSTONES = `${ARCHIVE_KEYS}t`;
+/** The prefix under which a tombstone is stored. */
+export const TOMBSTONES = `${ARCHIVE_KEYS}t`;
 const TOMBSTONES_END = `${ARCHIVE_KEYS}u`;
 const CONFLICTS = `${ARCHIVE_KEYS}c`;
 const HELD_TRAILS = `${ARCHIVE_KEYS}r`;

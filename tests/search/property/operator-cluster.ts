@@ -1,6 +1,7 @@
 import { type ClientId, originOf, type ReplicaId } from '../../../src/base/ids.js';
 import { ARCHIVE_KEYS, EARLIEST_CLOCK_MS } from '../../../src/base/limits.js';
 import { renamedStamp } from '../../../src/kv/core/forks/rewrite.js';
+import { isIncluded } from '../../../src/kv/core/keys/summary.js';
 import { droppedAt, unfold } from '../../../src/kv/core/keys/trail.js';
 import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
 import { type AcceptStamp, dateOf, hasSameStamp } from '../../../src/kv/core/model/write.js';
@@ -110,6 +111,10 @@ export interface Written {
   /** The time at which it was really made. */
   readonly at: number;
   readonly knew: VersionVector;
+  /** The copies on its key that its replica had. A vector cannot tell the two branches of a reverted disk apart. */
+  readonly had: readonly Copy[];
+  /** Covers the deletes whose tombstones its replica had dropped. */
+  readonly forgot: VersionVector | undefined;
   /** True if its replica showed more than it claimed. */
   readonly isJoining: boolean;
   /** The value that its replica showed. */
@@ -289,6 +294,8 @@ export class OperatorCluster {
       copies: [],
       at: this.now,
       knew: machine.replica.seen(),
+      had: [...machine.has].filter((copy) => copy.write.key === key),
+      forgot: machine.storage.loadState()?.compaction.forgotten.clone(),
       isJoining,
       saw: this.shown(machine.replica, key),
     };
@@ -418,10 +425,12 @@ export class OperatorCluster {
     const { storage, replica } = machine;
     const { length } = storage.history(key);
     const record = storage.history(key)[choice % length];
+    // The page of an unfinished snapshot is in the base, and in no vector yet.
+    const isInBase = (copy: Copy): boolean => isIncluded(storage.base(key), copy, replica.rules);
     // A write also stands for those that it has pruned, and for its own retries.
     const isInRecord = (copy: Copy): boolean =>
       record === undefined
-        ? storage.loadState()?.baseVector.includes(copy) === true || machine.has.has(copy)
+        ? storage.loadState()?.baseVector.includes(copy) === true || machine.has.has(copy) || isInBase(copy)
         : copy.write.client === record.client && this.written.indexOf(copy.write) < record.clientTime;
     for (const copy of this.on(key).flatMap(({ copies }) => copies)) copy.isDestroyed ||= isInRecord(copy);
     if (length > 0) storage.remove(key, choice % length);

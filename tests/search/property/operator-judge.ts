@@ -38,7 +38,10 @@ export class Judge {
         // Two branches of a logical clock have the same stamps, so a session cannot say which one it has seen.
         if (copy.isDestroyed || (cluster.world.isLogical && cluster.isOnBranch(copy))) continue;
         if (retry !== undefined || replica.reader.missing(needs, key) !== null) continue;
-        const isLater = (other: Copy): boolean => order(other, copy) >= 0;
+        // A renamed branch breaks ties by its new name.
+        const isRenamedTie = (other: Copy): boolean =>
+          other.acceptTime === copy.acceptTime && cluster.isOnBranch(other);
+        const isLater = (other: Copy): boolean => order(other, copy) >= 0 || isRenamedTie(other);
         const isShown = useOf(key) === 'counter' ? times(shown, write) > 0 : put?.copies.some(isLater);
         if (!isShown) return `${replica.origin} claims ${nameOf(write)}, and shows ${key}=${shown}`;
       }
@@ -109,7 +112,6 @@ export class Judge {
       placed = placed.map(touch);
       for (const ordered of world.isLogical ? tieOrders(placed) : [placed]) {
         const result = this.#search(ordered, shown, asOf);
-        if (result === 'unknown') return 'too many replays';
         if (result === 'found') return ordered === placed ? cause : 'renamed tie';
       }
     }
@@ -181,8 +183,6 @@ export class Judge {
   #listed(all: readonly Written[], conflicts): string | null {
     const { world } = this.#cluster;
     if (all.length === 0 || !['puts', 'deletes'].includes(useOf(all[0].key))) return null;
-    // Conflicts are local, so a disk that goes back forgets them.
-    if (world.restores || world.revertsDisks || world.tombstonesMax === 0) return null;
     const sorted = all.toSorted((a, b) => order(a.copies[0], b.copies[0]));
     for (const [at, write] of sorted.slice(0, -1).entries()) {
       const later = sorted.slice(at + 1);
@@ -194,14 +194,23 @@ export class Judge {
       // A documented limit: a pruned write cannot say what it had seen, and a base does not.
       const isPruned = ({ client }: Written): boolean => all.filter((it) => it.client === client).length > 1;
       if (world.horizonMs !== null && later.length > 1 && later.some(isPruned)) continue;
-      const isSeen = later.some(
-        ({ knew, isJoining, saw }) =>
-          isJoining || knew.includes(stamp) || saw === decoder.decode(write.operation.value),
-      );
-      const listings = conflicts.filter((own) => own.some(({ lost }) => order(lost.stamp, stamp) === 0)).length;
-      if (write.operation.kind === 'put' && !isSeen && listings < conflicts.length)
+      // A destroyed record takes its knowledge, or its conflict, with it.
+      if ([write, ...later].some(({ copies }) => copies[0].isDestroyed)) continue;
+      const hasKnown = ({ knew, had }: Written): boolean =>
+        this.#cluster.isOnBranch(stamp) ? had.includes(stamp) : knew.includes(stamp);
+      const value = decoder.decode(write.operation.value);
+      const isSeen = later.some((it) => it.client === write.client || it.isJoining || hasKnown(it) || it.saw === value);
+      // A fork or a move gives a write an origin such as a~0#7, with the same accept time.
+      const isOfWrite = ({ lost }): boolean =>
+        lost.stamp.acceptTime === stamp.acceptTime && machineOf(lost.stamp) === machineOf(stamp);
+      const listings = conflicts.map((own) => own.some(isOfWrite));
+      // The only copy of the loser or of a winner went with a disk, or the loser arrived after its winner's tombstone was dropped.
+      const isUnmet = stamp.isForgotten || [write, ...later].some(({ copies }) => copies[0].isDoubtful);
+      if (write.operation.kind === 'put' && !isSeen && !isUnmet && listings.includes(false))
         return `${nameOf(write)} lost, and is not listed everywhere`;
-      if (listings > 0 && later.every(({ knew }) => knew.includes(stamp)))
+      // A put cannot name a delete whose tombstone its replica has dropped.
+      const isUnnamed = write.operation.kind === 'delete' && later.some(({ forgot }) => forgot?.includes(stamp));
+      if (listings.includes(true) && later.every(hasKnown) && !isUnnamed)
         return `${nameOf(write)} was seen, and is listed`;
     }
     return null;
@@ -233,6 +242,10 @@ export class Judge {
 }
 
 /** The copies at which an operation may take effect: the first, unless that was lost or compaction overtook it. */
+function machineOf({ origin }): string {
+  return origin.split(/[~#]/)[0];
+}
+
 function placedOf(operation: Written): Placed<Copy>[] {
   const { copies } = operation;
   const [first, second] = copies.toSorted(order);

@@ -57,7 +57,7 @@ export function converge(world: World, plan: Plan): number | null {
       settleDevices(world, plan);
       for (const client of world.clients.values()) client.probe();
       // The retention of an interrupted transfer's writes starts when compaction claims them.
-      if ([...world.machines.values()].some(hasUnclaimedWrites)) ageWrites(world, plan);
+      if ([...world.machines.values()].some((machine) => machine.hasUnclaimedWrites)) ageWrites(world, plan);
       ageWrites(world, plan);
       checkServed(world);
       // A device learns of a conflict on a key that it does not follow with its next state.
@@ -81,10 +81,6 @@ function ageWrites({ scheduler }: World, { retryWindowMs, antiEntropyMs, compact
   scheduler.skipped.uptimeMs += ms;
   const compactionMs = COMPACTION_ROUNDS * Math.max(antiEntropyMs, compactMs);
   scheduler.runUntil(scheduler.now + Math.max(ANSWER_MS_MAX, compactionMs), 3_000_000);
-}
-
-function hasUnclaimedWrites({ replica }: SimMachine): boolean {
-  return replica?.status.received.some((received) => !replica.seen().dominates(received)) ?? false;
 }
 
 /** Runs until the devices have sent their writes, and have the state on which the replicas agree. */

@@ -218,6 +218,17 @@ export class SimMachine {
     return this.#running === null ? null : this.#replica;
   }
 
+  /** True if an interrupted transfer has left writes. A restart forgets the transfer, so the log is examined too. */
+  get hasUnclaimedWrites(): boolean {
+    const { replica } = this;
+    const storage = this.#running?.storage;
+    if (replica === null || storage === undefined) return false;
+    const seen = replica.seen();
+    const isBeyond = (origin: Origin): boolean =>
+      storage.run(origin, seen.get(origin), Number.POSITIVE_INFINITY).next().done !== true;
+    return replica.status.received.some((it) => !seen.dominates(it)) || [...storage.origins()].some(isBeyond);
+  }
+
   /** Null unless its process runs. */
   get driver(): Driver | null {
     return this.#running?.driver ?? null;

@@ -22,6 +22,8 @@ export interface Header {
   readonly version: 1;
   /** Set if the observer saw inside the replicas, and recorded every `InnerEvent`. */
   readonly complete?: true;
+  /** Set if a complete history also has each `FoldEvent` and `DropEvent`. Release 0.3.0 did not record them. */
+  readonly bases?: true;
   /** Set if values expire by the time of day, which may be far from the accept times. Retries then yield at any distance. */
   readonly dated?: true;
   readonly tieBreak: 'higher' | 'lower';
@@ -213,6 +215,27 @@ export interface CompactionEvent {
   readonly seen: Vector;
 }
 
+/** The operations on a key that `compacted` covers, and that precede `trail`, can no longer be replayed at a replica. */
+export interface FoldEvent {
+  readonly type: 'fold';
+  readonly at: number;
+  readonly replica: string;
+  readonly key: string;
+  readonly compacted: Vector;
+  /** The first operation that is still in the trail, if there is one. */
+  readonly trail?: Stamp;
+}
+
+/** A replica has dropped the tombstone of a key, which stood for the writes that `seen` covers up to the accept time `upTo`. */
+export interface DropEvent {
+  readonly type: 'drop';
+  readonly at: number;
+  readonly replica: string;
+  readonly key: string;
+  readonly upTo: number;
+  readonly seen: Vector;
+}
+
 /** A replica has claimed the writes of an origin after `after`, although their transfer was never completed. */
 export interface GapEvent {
   readonly type: 'gap';
@@ -270,6 +293,8 @@ export interface SkipEvent {
 export type InnerEvent =
   | AcceptEvent
   | CompactionEvent
+  | FoldEvent
+  | DropEvent
   | GapEvent
   | MoveEvent
   | LossEvent

@@ -44,7 +44,7 @@ export class InexactValues {
     this.#touches = touches;
   }
 
-  /** Returns `cause` if a replay yields the value, and `presumed` if the search is abandoned. */
+  /** Returns `cause` if a replay yields the value. A search that is abandoned excuses nothing. */
   excuse(shown: ShownValue, cause: Excuse): Excuse | null {
     const placed = this.#placedOn(shown.key);
     const onlyGrows = placed.every(({ write }) => write.change === 'append');
@@ -55,7 +55,6 @@ export class InexactValues {
       isShown: (folded) => shown.matches(folded),
       name: ({ value, expires }) => `${expires} ${value === null ? '' : `=${value}`}`,
     });
-    if (result === 'unknown') return 'presumed';
     return result === 'found' ? cause : null;
   }
 

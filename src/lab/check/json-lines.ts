@@ -17,7 +17,18 @@ const RECORD =
 
 const OF_GROUP: ReadonlySet<string> = new Set(['groupChange', 'groupRead', 'transaction']);
 /** The lines that only a complete history has. */
-const INNER: ReadonlySet<string> = new Set(['accept', 'compaction', 'gap', 'move', 'loss', 'revert', 'fork', 'skip']);
+const INNER: ReadonlySet<string> = new Set([
+  'accept',
+  'compaction',
+  'fold',
+  'drop',
+  'gap',
+  'move',
+  'loss',
+  'revert',
+  'fork',
+  'skip',
+]);
 
 /** Reads a history line by line. */
 export class HistoryReader {

@@ -63,6 +63,7 @@ export const LINES: Readonly<Record<LineType, Fields>> = {
     fields: {
       version: { is: (value) => value === 1, what: '1' },
       complete: marked,
+      bases: marked,
       dated: marked,
       tieBreak: optional(oneOf('higher', 'lower')),
       retryWindow: optional(time),
@@ -143,6 +144,8 @@ export const LINES: Readonly<Record<LineType, Fields>> = {
   },
   accept: { fields: { at: moment, stamp, writes: listOf(isLogged, 'writes'), write: optional(name) } },
   compaction: { fields: { at: moment, replica: name, base: time, stable: time, seen: vector } },
+  fold: { fields: { at: moment, replica: name, key: name, compacted: vector, trail: optional(stamp) } },
+  drop: { fields: { at: moment, replica: name, key: name, upTo: time, seen: vector } },
   gap: { fields: { at: moment, replica: name, after: time, upTo: stamp } },
   move: { fields: { at: moment, after: time, upTo: stamp, writes: listOf(isLogged, 'writes') } },
   loss: {

@@ -81,7 +81,7 @@ export class RecordedExcuses implements Excuses {
     // A later put protects the key only until it is deleted or expires itself.
     const removals = this.#on(stamped.key).filter(({ operation }) => operation !== null && leavesTombstone(operation));
     const isDropped = removals.some(
-      (it) => this.#recording.order(stamped, it) < 0 && this.#wasCompactedWithout(it, stamped, ever),
+      (it) => this.#recording.order(stamped, it) < 0 && this.#wasDroppedWithout(it, stamped, ever),
     );
     return isDropped ? 'dropped-tombstone' : null;
   }
@@ -114,7 +114,7 @@ export class RecordedExcuses implements Excuses {
     const removes = (removal: StampedWrite, it: StampedWrite): boolean =>
       order(it, removal) <= 0 || (it.change !== null && (it.date ?? it.time) < (expiryOf(removal) ?? 0));
     const outlives = (it: StampedWrite, removal: StampedWrite): boolean =>
-      removes(removal, it) && this.#wasCompactedWithout(removal, it, at);
+      removes(removal, it) && this.#wasDroppedWithout(removal, it, at);
     const forgotten = new Map<StampedWrite, boolean>();
     const isOutlived = (removal: StampedWrite): boolean => {
       const result = forgotten.get(removal) ?? heldOn(removal.key).some((it) => outlives(it, removal));
@@ -194,11 +194,18 @@ export class RecordedExcuses implements Excuses {
 
   /** True if a replica compacted `stamped` by the time `at`, so that it could not replay it, while it lacked `late`. */
   #wasFoldedWithout(stamped: StampedWrite, late: StampedWrite, at: number): boolean {
-    const isFolded = ({ stable }: Compaction): boolean =>
-      stamped.change === null ||
-      this.#mayExceedTrail(stamped.key) ||
-      (stamped.time <= stable && !staysInTrail(stamped));
-    return this.#wasCompactedWithout(stamped, late, at, isFolded);
+    const isFinal = ({ stable }: Compaction): boolean =>
+      stamped.change === null || (stamped.time <= stable && !staysInTrail(stamped));
+    if (this.#wasCompactedWithout(stamped, late, at, isFinal)) return true;
+    // A trail that fits within the limit excuses nothing, whatever the replica did to it.
+    if (!this.#mayExceedTrail(stamped.key) || !this.#wasCompactedWithout(stamped, late, at)) return false;
+    return this.#recording.bases.wasFolded(stamped.key, stamped, late, at);
+  }
+
+  /** True if a replica dropped the tombstone of `removal` by the time `at`, while it lacked `late`. */
+  #wasDroppedWithout(removal: StampedWrite, late: StampedWrite, at: number): boolean {
+    const { bases } = this.#recording;
+    return this.#wasCompactedWithout(removal, late, at) && bases.wasDropped(removal.key, removal, late, at);
   }
 
   #wasCompactedWithout(

@@ -1,4 +1,5 @@
 import { baseIdOf, type ReplicaId } from '../../base/ids.js';
+import { BaseChanges } from './base-changes.js';
 import { describeChange, describeOperation, quoted } from './describe.js';
 import type { DeviceEvent } from './device/events.js';
 import { restoreGivenStamps } from './given-stamps.js';
@@ -57,6 +58,7 @@ export class Recording {
   readonly order: WriteOrder;
   readonly origins = new Origins();
   readonly incidents = new Incidents(this.origins);
+  readonly bases: BaseChanges;
   readonly clients = new Map<string, Client>();
   readonly keys = new Map<string, KeyRecord>();
   readonly operations: Operation[] = [];
@@ -91,6 +93,7 @@ export class Recording {
     this.header = header;
     this.merges = merges;
     this.order = writeOrder(header.tieBreak);
+    this.bases = new BaseChanges(this.origins, header.bases === true);
     this.#findings = findings;
   }
 
@@ -137,6 +140,10 @@ export class Recording {
       case 'gap':
       case 'loss':
         this.incidents.take(event);
+        break;
+      case 'fold':
+      case 'drop':
+        this.bases.take(event);
         break;
       case 'skip':
         break;

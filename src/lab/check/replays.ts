@@ -30,11 +30,13 @@ export interface Replayer<Write, Value> {
   name(value: Value): string;
 }
 
+type Place = readonly [queue: number, place: number];
+
 /** A partial replay. */
 interface Replay<Value> {
   /** For each queue, the number of writes that were applied or skipped. */
   readonly counts: readonly number[];
-  /** The retried operations that have taken effect, each as the index of its first copy, ascending. */
+  /** The retried operations that have taken effect and have a copy left, each as the index of its first copy, ascending. */
   readonly applied: readonly number[];
   readonly value: Value;
 }
@@ -91,6 +93,8 @@ class ReplaySearch<Write, Value> {
   readonly #firsts: ReadonlyMap<object, number>;
   /** Indexes of writes: first those that are on time, then the late ones of each origin. */
   readonly #queues: readonly (readonly number[])[];
+  /** For each retried operation, by the index of its first copy. */
+  readonly #placesOfCopies = new Map<number, readonly Place[]>();
 
   constructor(writes: readonly Placed<Write>[], replayer: Replayer<Write, Value>) {
     this.#writes = writes;
@@ -98,6 +102,13 @@ class ReplaySearch<Write, Value> {
     this.#firsts = firstCopiesOf(writes);
     const origins = new Set([undefined, ...writes.map(({ late }) => late?.origin)]);
     this.#queues = [...origins].map((origin) => writes.flatMap((it, at) => (it.late?.origin === origin ? [at] : [])));
+    for (const [queue, indexes] of this.#queues.entries()) {
+      for (const [place, at] of indexes.entries()) {
+        const first = this.#firsts.get((writes[at] as Placed<Write>).operation);
+        if (first === undefined) continue;
+        this.#placesOfCopies.set(first, [...(this.#placesOfCopies.get(first) ?? []), [queue, place]]);
+      }
+    }
     this.start = { counts: this.#queues.map(() => 0), applied: [], value: replayer.start };
   }
 
@@ -116,11 +127,17 @@ class ReplaySearch<Write, Value> {
       const first = this.#firsts.get(operation);
       const isRepeat = first !== undefined && applied.includes(first);
       const advanced = counts.with(queue, (counts[queue] ?? 0) + 1);
-      if (mayBeLost || isRepeat) yield { counts: advanced, applied, value };
+      if (mayBeLost || isRepeat) yield { counts: advanced, applied: this.#stillOpen(applied, advanced), value };
       if ((isRepeat && !mayRepeat) || (late !== null && late.upTo < lastOnTime)) continue;
       const withWrite = first === undefined || isRepeat ? applied : [...applied, first].sort((a, b) => a - b);
-      for (const next of this.#replayer.apply(value, write))
-        yield { counts: advanced, applied: withWrite, value: next };
+      const open = this.#stillOpen(withWrite, advanced);
+      for (const next of this.#replayer.apply(value, write)) yield { counts: advanced, applied: open, value: next };
     }
+  }
+
+  /** Omits the operations whose copies have all passed, so that replays which differ only in those are examined once. */
+  #stillOpen(applied: readonly number[], counts: readonly number[]): readonly number[] {
+    const isAhead = ([queue, place]: Place): boolean => place >= (counts[queue] ?? 0);
+    return applied.filter((first) => this.#placesOfCopies.get(first)?.some(isAhead));
   }
 }

@@ -75,6 +75,7 @@ export const checkPlan: PlanChecker = (plan, ports) => {
     type: 'history',
     version: 1,
     complete: true,
+    bases: true,
     ...(plan.clock === 'hybrid' && { dated: true }),
     tieBreak: plan.tieBreak,
     retryWindow: acceptTimeSpan(plan.clock, plan.retryWindowMs),

@@ -7,6 +7,7 @@ import type { Replica } from '../../kv/core/replica/replica.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import type { DurableStorage } from '../../kv/storage/durable.js';
 import type { AcceptEvent, LoggedWrite, Vector } from '../check/history.js';
+import { BaseWitness } from './base-witness.js';
 import { DEVICE_KEYS } from './device/actions.js';
 import { loggedOf, stampOf, vectorOf } from './observe.js';
 import type { Recorder } from './recorder.js';
@@ -76,6 +77,7 @@ export class Witness {
     }
     this.#forks = 0;
     this.#recordForks(replica);
+    const bases = new BaseWitness(recorder, replica, storage);
     const { accept, integrate, serve, compact, leave } = replica;
     replica.accept = (request, now) => {
       const before = replica.seen();
@@ -85,6 +87,7 @@ export class Witness {
     };
     replica.integrate = (...step) => {
       const outcome = integrate.apply(replica, step);
+      bases.record();
       this.#hasChanged = true;
       this.#recordForks(replica);
       return outcome;
@@ -99,6 +102,7 @@ export class Witness {
       const before = replica.seen();
       const more = compact.apply(replica, step);
       this.#compacted(replica, before);
+      bases.record();
       if (++steps % AUDIT_STEPS === 0) replica.audit();
       return more;
     };

@@ -63,6 +63,19 @@ describe('an operation that is applied out of order', () => {
     expect([history.judged(), history.judged({ trailBytesMax: 1 })]).toEqual([['changes'], ['excused: late-write']]);
   });
 
+  test('is excused by a short trail only if the later one has left it, in a base without the earlier', () => {
+    const judged = (fold: object, trailBytesMax = 1) =>
+      written()
+        .inner(compaction([A3], 3, 0))
+        .inner({ type: 'fold', replica: 'a', key: 'k', compacted: [A3], ...fold })
+        .state(wrong)
+        .judged({ bases: true, trailBytesMax });
+    expect(judged({})).toEqual(['excused: late-write']);
+    for (const fold of [{ trail: A3 }, { key: 'other' }, { compacted: [A3, B2] }])
+      expect(judged(fold)).toEqual(['changes']);
+    expect(judged({}, 1_000_000)).toEqual(['changes']);
+  });
+
   test('is not excused among set operations', () => {
     const history = story()
       .write('c', 'k', 'card', B2, { change: 'setRemove' })
@@ -141,6 +154,21 @@ describe('an inexact value', () => {
         .inner(compaction([A3], 3, 3))
         .write('d', 'k', '4', at(4), append);
     expect(verdicts(history, at(4), ['RR4', 'RR', 'R44'])).toEqual(['excused: late-write', 'changes', 'changes']);
+  });
+
+  test('outlives a delete only if that very tombstone was dropped without it', () => {
+    const judged = (drop: object) => {
+      const history = (): Story =>
+        story()
+          .write('c', 'k', 'old', B2)
+          .write('d', 'k', null, A3)
+          .inner(compaction([A3], 3, 3))
+          .inner({ type: 'drop', replica: 'a', key: 'k', upTo: 3, seen: [A3], ...drop })
+          .write('d', 'k', '!', at(4), append);
+      return verdicts(history, at(4), ['old!'], { bases: true, tombstonesMax: 0 });
+    };
+    expect(judged({})).toEqual(['excused: dropped-tombstone']);
+    for (const drop of [{ key: 'other' }, { upTo: 2 }, { seen: [A3, B2] }]) expect(judged(drop)).toEqual(['changes']);
   });
 
   test('keeps the writes that follow a dropped tombstone', () => {
@@ -407,6 +435,21 @@ describe('a device', () => {
         .device({ type: 'deviceStore', replica: 'a', entries, conflicts: null, clockErrorMs: 0 })
         .judged();
     expect([judged(false), judged(true)]).toEqual([['excused: lost-disk'], ['device-content']]);
+  });
+
+  test('must list the content that was erased before its write', () => {
+    const content = (state) => ({ type: 'deviceContent', by: 'd1', state, key: 'd/r', write: 'w1' }) as const;
+    const judged = (...last) =>
+      story()
+        .device(content('stored'))
+        .device({ type: 'deviceLife', device: 'd1', event: 'erase' })
+        .device({ type: 'deviceWrite', write: 'w1', by: 'd1', tab: 'd1.1', parts: [['d/r', 'put', 'w1']] })
+        .device({ type: 'deviceResult', write: 'w1', outcome: 'resolved' })
+        .device({ type: 'deviceMessage', device: 'd1', replica: 'a', allowed: [''], writes: ['w1'] })
+        .device({ type: 'deviceStore', replica: 'a', entries: [['d/r', 'w1']], conflicts: null, clockErrorMs: 0 })
+        .device(...last)
+        .judged();
+    expect([judged(content('listed')), judged()]).toEqual([['excused: lost-disk'], ['device-content']]);
   });
 
   test('loses no append, despite an absence', () => {

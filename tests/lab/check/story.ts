@@ -27,7 +27,7 @@ export const ALL: readonly GuaranteeName[] = [
 
 export const MERGES = mergesOf(new Procedures());
 
-const INNER = ['accept', 'compaction', 'gap', 'move', 'loss', 'revert', 'fork', 'skip'];
+const INNER = ['accept', 'compaction', 'fold', 'drop', 'gap', 'move', 'loss', 'revert', 'fork', 'skip'];
 
 type Timeless<Event> = Event extends unknown ? Omit<Event, 'at'> : never;
 

@@ -28,21 +28,27 @@ export function checkContent(record: DeviceRecord, findings: Findings): void {
     const isAged = has('aged') && has('received');
     findings.judge(
       'device-content',
-      isAged ? 'aged-content' : ofReplacedStorage(record, stored),
+      isAged ? 'aged-content' : ofReplacedStorage(record, stored, has('listed')),
       () => `${key} refers to the content of ${write}, which no replica has; ${by} stored it at ${at} ms, and ${why}`,
     );
   }
 }
 
-/** Excuses content whose storage was replaced, unless the write that refers to it survives in a backup or a copy. */
+/**
+ * Excuses content whose storage was replaced, unless the write that refers to it survives in a backup or a copy. If the
+ * replacement came between the content and that write, the device has only the write, and must list the problem.
+ */
 function ofReplacedStorage(
   { lives, held, writes }: DeviceRecord,
   { by, at, write }: DeviceContentEvent,
+  isListed: boolean,
 ): Excuse | null {
-  const isReplaced = lives.some(
+  const replacement = lives.find(
     (life) => life.device === by && life.at >= at && ['erase', 'restore', 'copy'].includes(life.event),
   );
+  if (replacement === undefined) return null;
   const recorded = writes.get(write);
+  if (isListed && recorded !== undefined && replacement.at < recorded.at) return 'lost-disk';
   const survives = recorded !== undefined && [...held.values()].some((it) => it.has(recorded));
-  return isReplaced && !survives ? 'lost-disk' : null;
+  return survives ? null : 'lost-disk';
 }

@@ -18,10 +18,10 @@ export interface DeviceExcuses {
   ofLost(write: RecordedWrite): Excuse | null;
   /** For an append that is missing from the list under `key` at the time `at`. */
   ofAppend(write: RecordedWrite, key: string, at: number): Excuse | null;
-  /** For a write that counts `count` times. */
-  ofRepeat(write: RecordedWrite, count: number): Excuse | null;
+  /** For a write that counts `count` times under `key`. */
+  ofRepeat(write: RecordedWrite, key: string, count: number): Excuse | null;
   /** For a put whose key is absent, although it was made after all these deletes. */
-  ofForgotten(write: RecordedWrite, deletes: readonly RecordedWrite[]): Excuse | null;
+  ofForgotten(write: RecordedWrite, key: string, deletes: readonly RecordedWrite[]): Excuse | null;
 }
 
 /** The excuses of a complete history. Each rests on a recorded event that touched a stamp of the write. */
@@ -58,39 +58,40 @@ export class RecordedDeviceExcuses implements DeviceExcuses {
 
   ofAppend(write: RecordedWrite, key: string, at: number): Excuse | null {
     const others = (this.#record.keys.get(key) ?? []).flatMap(([it]) => (it === write ? [] : this.#stampsOf(it)));
-    const isApart = (a: Position, b: Position): boolean => this.#wasFoldedWithout(a, b, others.length, at);
+    const isApart = (a: Position, b: Position): boolean => this.#wasFoldedWithout(key, a, b, at);
     const isLate = this.#stampsOf(write).some((own) => others.some((it) => isApart(own, it) && isApart(it, own)));
     return isLate ? 'late-write' : null;
   }
 
-  ofRepeat(write: RecordedWrite, count: number): Excuse | null {
+  ofRepeat(write: RecordedWrite, key: string, count: number): Excuse | null {
     const stamps = this.#stampsOf(write);
-    const writes = Math.max(...write.parts.map(([key]) => this.#record.keys.get(key)?.length ?? 0));
     const isFolded = (own: Position): boolean =>
-      stamps.some((it) => it !== own && this.#wasFoldedWithout(own, it, writes, Number.POSITIVE_INFINITY));
+      stamps.some((it) => it !== own && this.#wasFoldedWithout(key, own, it, Number.POSITIVE_INFINITY));
     return stamps.filter(isFolded).length >= count ? 'late-retry' : null;
   }
 
-  ofForgotten(write: RecordedWrite, deletes: readonly RecordedWrite[]): Excuse | null {
-    const { header, incidents } = this.#recording;
+  ofForgotten(write: RecordedWrite, key: string, deletes: readonly RecordedWrite[]): Excuse | null {
+    const { header, incidents, bases } = this.#recording;
     if (header.tombstonesMax === undefined) return null;
     const removals = deletes.flatMap((it) => this.#stampsOf(it));
+    const isCompacted = (removal: Position, by: number): boolean =>
+      incidents.compactions.some(({ at, base, seen }) => at <= by && removal.time <= base && covers(seen, removal));
     const isDropped = this.#stampsOf(write).some((own) =>
-      incidents.compactions.some(
-        ({ at, base, seen }) => at <= own.at && removals.some((it) => it.time <= base && covers(seen, it)),
-      ),
+      removals.some((it) => isCompacted(it, own.at) && bases.wasDropped(key, it, own, own.at)),
     );
     return isDropped ? 'dropped-tombstone' : null;
   }
 
-  /** True if a replica compacted `folded`, on a key with so many `writes`, for good while it lacked `late`. */
-  #wasFoldedWithout(folded: Position, late: Position, writes: number, at: number): boolean {
-    const { header, incidents } = this.#recording;
-    const mayExceed = (writes + 1) * TRAIL_ENTRY_BYTES > (header.trailBytesMax ?? Number.POSITIVE_INFINITY);
+  /** True if a replica compacted `folded` for good while it lacked `late`. */
+  #wasFoldedWithout(key: string, folded: Position, late: Position, at: number): boolean {
+    const { header, incidents, bases } = this.#recording;
+    const copies = (this.#record.keys.get(key) ?? []).reduce((sum, [it]) => sum + this.#stampsOf(it).length, 0);
+    const mayExceed = (copies + 1) * TRAIL_ENTRY_BYTES > (header.trailBytesMax ?? Number.POSITIVE_INFINITY);
+    const wasCut = mayExceed && bases.wasFolded(key, folded, late, at);
     return incidents.compactions.some(
       (it) =>
         it.at <= at &&
-        folded.time <= (mayExceed ? it.base : Math.min(it.base, it.stable)) &&
+        folded.time <= (wasCut ? it.base : Math.min(it.base, it.stable)) &&
         covers(it.seen, folded) &&
         !covers(it.seen, late),
     );

@@ -42,7 +42,7 @@ class OutcomeCheck {
       if (count > 0) this.#checkAllowed(write);
       if (count === 1 || (count === 0 && !this.#isOwed(write))) continue;
       const ofAppend = record.kindOf(key) === 'list' ? this.#excuses.ofAppend(write, key, this.#store.at) : null;
-      const excuse = count === 0 ? (this.#ofAbsence(write) ?? ofAppend) : this.#excuses.ofRepeat(write, count);
+      const excuse = count === 0 ? (this.#ofAbsence(write) ?? ofAppend) : this.#excuses.ofRepeat(write, key, count);
       const reported = count === 0 ? ', and no device reports it' : '';
       findings.judge('device-once', excuse, () => `${describeWrite(write)} counts ${count} times in ${key}${reported}`);
     }
@@ -62,7 +62,7 @@ class OutcomeCheck {
       findings.looked('device-later-wins');
       if (winners.every((other) => this.#isBefore(other, write))) {
         const what = winner === undefined ? 'is absent' : `has the earlier ${describeWrite(winner)}`;
-        const ofAbsent = winner === undefined ? this.#excuses.ofForgotten(write, deletes) : null;
+        const ofAbsent = winner === undefined ? this.#excuses.ofForgotten(write, key, deletes) : null;
         findings.judge(
           'device-later-wins',
           excuse ?? ofAbsent,

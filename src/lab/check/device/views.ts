@@ -109,7 +109,7 @@ class ViewCheck {
       if (count === 1) continue;
       findings.judge(
         'device-once',
-        this.#excuses.ofRepeat(write, count),
+        this.#excuses.ofRepeat(write, key, count),
         () => `${this.#name} shows ${describeWrite(write)} ${count} times in ${key}`,
       );
     }

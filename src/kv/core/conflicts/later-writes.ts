@@ -98,11 +98,19 @@ export class LaterWrites<Op, Value> {
   }
 
   /**
-   * Notes an operation that is not idempotent. Compaction folds it into the value with all patches before it, and does not
+   * Notes the write if it is an operation that is not idempotent. Compaction folds it into the value with all patches before it, and does not
    * wait for devices. So that every replica lists the same, no later patch of a device wins against those patches.
    */
   addFolding(write: Write<Op>): void {
-    this.#folding = write;
+    const { machine } = this.#rules;
+    const { operation } = write;
+    if (machine.isBlind(operation) || machine.isPatch(operation) || machine.isIdempotent(operation)) return;
+    if (machine.dismissed(operation) === null) this.#folding = write;
+  }
+
+  /** True if the patch is a device's, and such an operation lies between it and the write that the scan has reached. */
+  isBeyondFolding(patch: Write<Op>): boolean {
+    return this.#folding !== null && this.#rules.order(this.#folding, patch) < 0 && isDeviceClient(patch.client);
   }
 
   /** Notes that the later patches apply to another value, because the earlier one has expired. */
@@ -172,8 +180,7 @@ export class LaterWrites<Op, Value> {
         const isKnown = boundOf(other) === undefined || knows(other, patch);
         // The later patches of an origin know the patch too, unless they come from devices.
         if (isKnown && !hasDevices) break;
-        const isFolded = this.#folding !== null && order(this.#folding, other) < 0 && isDeviceClient(other.client);
-        if (isKnown || isFolded || other.client === patch.client) continue;
+        if (isKnown || this.isBeyondFolding(other) || other.client === patch.client) continue;
         if (!this.excuses(patch, namers, other, other.operation)) first = other;
       }
     }

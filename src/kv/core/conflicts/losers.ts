@@ -166,8 +166,7 @@ function losersOver<Op, Value>(
     // Until the first copies arrived, those retries took effect and hid this loss. A cursor that lacks one must report it.
     if (loss !== null) losers.push({ write, ...loss, causes: deferred.map((it) => it.by) });
     if (machine.isPatch(operation)) later.addPatch(write);
-    else if (!isBlind && !machine.isIdempotent(operation) && machine.dismissed(operation) === null)
-      later.addFolding(write);
+    later.addFolding(write);
     if (restarting.has(write)) later.forgetRivals();
     if (isOverruled) addOverruled(write);
     else if (isBlind) {
@@ -276,6 +275,7 @@ export function retractedBy<Op, Value>(
     for (let next = writes.at(-1); next !== undefined && order(next, lost.stamp) > 0; next = writes.at(-1)) {
       writes.pop();
       if (machine.isPatch(next.operation)) later.addPatch(next);
+      later.addFolding(next);
       if (!machine.isBlind(next.operation)) continue;
       replacers.add(next);
       later.addBlind(next);
@@ -300,8 +300,10 @@ export function retractedBy<Op, Value>(
     // A patch that no longer loses to its rival may still lose to a later put.
     const losesToPut =
       rival !== null && overwriter !== null && namers.length === 0 && !later.excuses(write, [], overwriter);
-    if (isReplaced || isNamed || (!losesToPut && later.excuses(write, namers, winner.stamp, rival)))
-      retracted.add(conflict);
+    // The loser was compacted while its rival was not yet stable, and an operation has since arrived between the two.
+    const isParted = rival !== null && later.isBeyondFolding(won as Write<Op>);
+    const isExcused = isParted || later.excuses(write, namers, winner.stamp, rival);
+    if (isReplaced || isNamed || (isExcused && !losesToPut)) retracted.add(conflict);
   }
   return retracted;
 }

@@ -136,7 +136,8 @@ export class Model {
       if (need !== undefined && !server.writes.has(need)) continue;
       const write = this.#winner(server, key);
       outcome = write?.value ?? 'ERR_KEY';
-      if (write != null && write.value !== null) {
+      // A read depends on a delete as it does on a put.
+      if (write !== null) {
         client.needs.set(key, write);
         client.highest = Math.max(client.highest, write.time);
       }

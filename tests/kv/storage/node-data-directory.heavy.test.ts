@@ -208,6 +208,12 @@ describe('a data directory', () => {
     expect(() => open()).toThrow(refusal('ERR_CORRUPT', /replica\.json has format 1, but this version reads 5$/));
   });
 
+  test('of a later version is not taken for damage', async () => {
+    await visit();
+    editIdentity((stored) => ({ ...stored, format: 6 }));
+    expect(() => open()).toThrow(expect.objectContaining({ advice: expect.stringMatching(/^A later version/) }));
+  });
+
   test('names the file and the place of damage in its log', async () => {
     const data = open();
     await put(data, 1);

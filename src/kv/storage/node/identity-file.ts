@@ -101,7 +101,10 @@ export function readIdentity(path: string): StoredIdentity | null {
   const stored = parsed(text);
   if (stored === null) throw new BaristaError('ERR_CORRUPT', `${file} is corrupt`);
   if (READABLE_FORMATS.includes(stored.format)) return stored;
-  throw new BaristaError('ERR_CORRUPT', `${file} has format ${stored.format}, but this version reads ${FORMAT}`);
+  const message = `${file} has format ${stored.format}, but this version reads ${FORMAT}`;
+  // The usual advice is a repair, but this directory is sound.
+  const advice = 'A later version has written this directory. Install that version; you cannot downgrade.';
+  throw new BaristaError('ERR_CORRUPT', message, stored.format > FORMAT ? { advice } : {});
 }
 
 function parsed(text: string): StoredIdentity | null {

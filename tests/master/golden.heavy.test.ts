@@ -54,7 +54,10 @@ test.each(UNDER_MASTER)(
         reject: false,
       });
       expect(exitCode).toBe(Number(status));
-      if (!existsSync(err)) expect(stderr).toBe('');
+      // It prints the errors that the script expects, each with its advice.
+      const expected = Array.from(script.matchAll(/^expect (ERR_\w+)$/gm), ([, code]) => code);
+      const printed = stderr.replace(/^\S+:\d+: (ERR_\w+): .*(?:\n {2}.*)?/gm, '$1');
+      if (!existsSync(err)) expect(printed).toBe(expected.join('\n'));
       return;
     }
     const printed = await run(script);

@@ -42,7 +42,8 @@ export class Chain {
     chain.url = url;
     chain.engine = await openEngine(url);
     chain.#ends.push(() => chain.engine.close());
-    await chain.engine.init();
+    // On a busy machine, sharding the collections of MongoDB can outlast the time limit of one call.
+    await until('the hub is initialized', () => chain.engine.init());
     chain.worker = await chain.startWorker(workerOptions);
     return chain;
   }

@@ -169,7 +169,7 @@ function previousOf<Op, Value>(
   client: ClientId,
   rules: KeyRules<Op, Value>,
 ): Previous<Op> {
-  const { history } = known;
+  const { base, history } = known;
   const sparing = ({ acceptTime }: Write<Op>): Previous<Op> => ({ previous: null, spares: acceptTime });
   for (let at = history.length - 1; at >= 0; at--) {
     const write = history[at] as Write<Op>;
@@ -189,7 +189,11 @@ function previousOf<Op, Value>(
     // has pruned it cannot know that it was a retry. They would hide the conflicts of writes that it never overwrote.
     if (!isDeviceClient(client) && !isReplaced(history, at, rules)) return sparing(write);
   }
-  return NO_PREVIOUS;
+  if (base === null) return NO_PREVIOUS;
+  // Other replicas may still have the writes before the base in their logs. One of them may be the client's, and the input of
+  // an operation: without a put that had expired, its increment would seem to have lost to the base.
+  const isOwn = base.client === client && base.summary === undefined;
+  return isOwn ? { previous: null, spares: sparedBy(base, rules.order) } : sparing(base);
 }
 
 /** True if a later put or delete replaces the write at `position`. Other replicas may have pruned it. */

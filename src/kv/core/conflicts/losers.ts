@@ -1,7 +1,7 @@
 import { isDeviceClient } from '../../../base/device-id.js';
 import type { Origin } from '../../../base/ids.js';
 import { isInCausalOrder } from '../editions/resubmitted.js';
-import { hasSeen, knows, names, sparedBy } from '../keys/causality.js';
+import { hasSeen, knows, names, replaces, sparedBy } from '../keys/causality.js';
 import { mayBeOverruled } from '../keys/effects.js';
 import { writeAt } from '../keys/key-history.js';
 import { isDecidedByBase, nameOf, outcomesOf } from '../keys/outcomes.js';
@@ -139,7 +139,10 @@ function losersOver<Op, Value>(
     const isBlind = machine.isBlind(operation);
     if (isBlind) later.addCopy(write);
     if (isPrunable(write)) {
-      if (mayBeOverruled(history, position, rules)) addOverruled(write);
+      // A replica that has pruned this write finds its names only in the retry that replaces it.
+      const heir = deferred.find((it) => machine.isBlind(it.write.operation) && replaces(it.write, write, order));
+      if (heir !== undefined) deferred.push({ write, by: heir.by });
+      else if (mayBeOverruled(history, position, rules)) addOverruled(write);
       else add(write);
       continue;
     }
@@ -297,13 +300,13 @@ export function retractedBy<Op, Value>(
     const namers = later.namersOf(write).filter((it) => !hasSameStamp(it, winner.stamp) && isInRange(it));
     const isNamed = namers.length > 0 && rule === 'overwritten' && !machine.isPatch(operation);
     const rival = rule === 'overwritten' && won !== null && machine.isPatch(won.operation) ? won.operation : null;
-    // A patch that no longer loses to its rival may still lose to a later put.
-    const losesToPut =
-      rival !== null && overwriter !== null && namers.length === 0 && !later.excuses(write, [], overwriter);
+    // A patch that no longer loses to its rival may still lose another field to a second patch, or all to a later put.
+    const losesToPut = overwriter !== null && namers.length === 0 && !later.excuses(write, [], overwriter);
+    const stillLoses = rival !== null && (losesToPut || later.rivalOf(write, namers, overwriter) !== undefined);
     // The loser was compacted while its rival was not yet stable, and an operation has since arrived between the two.
     const isParted = rival !== null && later.isBeyondFolding(won as Write<Op>);
     const isExcused = isParted || later.excuses(write, namers, winner.stamp, rival);
-    if (isReplaced || isNamed || (isExcused && !losesToPut)) retracted.add(conflict);
+    if (isReplaced || isNamed || (isExcused && !stillLoses)) retracted.add(conflict);
   }
   return retracted;
 }

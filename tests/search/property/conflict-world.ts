@@ -278,7 +278,15 @@ export class World {
         kvMachine.isPatch(it.operation) &&
         !whole.includes(nameOf(it)) &&
         this.#isReplacedByDevice(it);
-      const own = conflicts.filter((it) => it.key === key && !isKept(it)).map(nameOf);
+      // A compacted dismissal does not cover the later loss of its patch to a device.
+      const isNewLoss = (it) =>
+        replica.status.base > 0 &&
+        kvMachine.isPatch(it.operation) &&
+        this.#madeWith.has(it.winner && nameWrite({ key, ...it.winner.stamp })) &&
+        writes.some(
+          (write) => `${dismissed(write.operation)} ${write.key}` === nameOf(it) && order(write, it.winner.stamp) < 0,
+        );
+      const own = conflicts.filter((it) => it.key === key && !isKept(it) && !isNewLoss(it)).map(nameOf);
       expect(own, `the conflicts at ${replica.id}, and those of the whole history`).toEqual(whole);
     }
     for (const [name, [conflict, vector]] of this.#final) {

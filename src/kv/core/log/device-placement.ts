@@ -244,6 +244,8 @@ function standingConflicts<Op, Value>(
 ): StandingConflicts {
   const lost = new Set<string>();
   const failedOn = new Map<string, AcceptStamp>();
+  /** The writes that lost to a patch which the device has seen. */
+  const toPatches: string[] = [];
   let spared = 0;
   for (const { lost: loser, winner, rule } of log.conflicts.on(key)) {
     // The device may have had another copy of a winner that was retried.
@@ -256,9 +258,15 @@ function standingConflicts<Op, Value>(
     if (winner?.client === client) spared = Math.max(spared, winner.stamp.acceptTime);
     // A winner that the device saw may have been overruled since, and then no longer hides the loser.
     const isOverwritten = rule === 'overwritten' && won !== undefined && log.rules.machine.isBlind(won.operation);
-    if (!hasSeenWinner || isOverwritten) lost.add(nameStamp(loser.stamp));
+    // The loser has become the base if its winner's value was overwritten and dropped. The device saw the winner instead.
+    const isBase = rule === 'overwritten' && known.base !== null && hasSameStamp(known.base, loser.stamp);
+    if (!hasSeenWinner || isOverwritten || isBase) lost.add(nameStamp(loser.stamp));
     else if (rule === 'inapplicable' && winner !== null) failedOn.set(nameStamp(loser.stamp), winner.stamp);
+    else if (won !== undefined) toPatches.push(nameStamp(loser.stamp));
   }
+  // Another loser may keep the winning patch unnamed. A write that named only the patch that lost to it would then seem to
+  // have overwritten that one before it saw the winner.
+  if (lost.size > 0) for (const loser of toPatches) lost.add(loser);
   return { lost, failedOn, spared: Math.min(spared, acceptTime - 1) };
 }
 

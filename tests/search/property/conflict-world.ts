@@ -36,14 +36,14 @@ class Poller {
   readonly #pairs = new Set();
 
   /** Takes at most `taken` conflicts of a reply. False if the replica cannot serve it, or has no more. */
-  ask(replica, conflictsMax, taken, isRetried): boolean {
+  ask(replica, conflictsMax, taken, mayRepeat): boolean {
     const { from } = this;
     const reply = replica.reader.conflicts({ prefix: '', from, needs: null, conflictsMax });
     if (reply.kind !== 'conflicts') return false;
     const conflicts = reply.conflicts.slice(0, taken);
     for (const conflict of conflicts) {
       this.losers.add(nameOf(conflict));
-      if (conflict.rule !== 'overwritten' || isRetried(conflict.key) || !replica.seen().includes(conflict.winner.stamp))
+      if (conflict.rule !== 'overwritten' || mayRepeat(conflict) || !replica.seen().includes(conflict.winner.stamp))
         continue;
       const pair = `${nameOf(conflict)} ${nameStamp(conflict.winner.stamp)}`;
       expect(this.#pairs.has(pair), `${pair} is reported again`).toBe(false);
@@ -127,7 +127,7 @@ export class World {
     this.step({ kind: 'sync' });
     const [, replica] = this.#replicas;
     for (const poller of this.#pollers) {
-      while (poller.ask(replica, 2, 2, (key) => this.#retried.has(key)));
+      while (poller.ask(replica, 2, 2, (conflict) => this.#mayRepeat(conflict)));
       for (const conflict of conflictsOf(replica).filter(({ key }) => this.#exactKeys.includes(key)))
         expect(poller.losers, 'what was reported').toContain(nameOf(conflict));
     }
@@ -189,7 +189,7 @@ export class World {
   }
 
   ask({ who, most, taken }, replica): void {
-    this.#pollers[who].ask(replica, most, taken, (key) => this.#retried.has(key));
+    this.#pollers[who].ask(replica, most, taken, (conflict) => this.#mayRepeat(conflict));
   }
 
   /** A device makes a write, which waits in its outbox. */
@@ -301,6 +301,12 @@ export class World {
     }
     for (const write of writes)
       if (!listed.has(nameWrite(write)) && !dismissals.has(nameWrite(write))) this.#checkKept(write, writes);
+  }
+
+  /** True if a cursor may report the loser again with the same winner: after a retry, or as an operation on a key with an expiry. */
+  #mayRepeat({ key, operation }): boolean {
+    const expires = (it) => it.key === key && it.operation.expires !== undefined;
+    return this.#retried.has(key) || (!kvMachine.isBlind(operation) && [...this.#writes.values()].some(expires));
   }
 
   /** True if the loser is a device's, and that wrote the key again before it had seen the winner. */

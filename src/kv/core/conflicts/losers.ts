@@ -3,7 +3,7 @@ import type { Origin } from '../../../base/ids.js';
 import { isInCausalOrder } from '../editions/resubmitted.js';
 import { hasSeen, knows, names, replaces, sparedBy } from '../keys/causality.js';
 import { mayBeOverruled } from '../keys/effects.js';
-import { writeAt } from '../keys/key-history.js';
+import { startOf, writeAt } from '../keys/key-history.js';
 import { isDecidedByBase, nameOf, outcomesOf } from '../keys/outcomes.js';
 import { isOverruled as recordsOverruling } from '../keys/overruling.js';
 import { stampsOf } from '../keys/summary.js';
@@ -11,6 +11,7 @@ import { needsReplay, replayOf, unfold } from '../keys/trail.js';
 import type { Concurrent, Conflict, LossRule } from '../messages/conflict.js';
 import type { Fate, WriteName } from '../messages/history.js';
 import type { KeyRules } from '../model/key-rules.js';
+import { listOf } from '../model/sequences.js';
 import { VersionVector } from '../model/version-vector.js';
 import { type AcceptStamp, hasMetadata, hasSameStamp, type StampOrder, type Write } from '../model/write.js';
 import type { KeyEntry } from '../ports/storage.js';
@@ -230,18 +231,27 @@ function replacedIn<Op, Value>(
 /**
  * Adds to the causes of each inapplicable operation the earlier writes on its key, which made its input. `seen` stands for
  * the writes on other keys, if a merge has read any.
+ *
+ * The same holds for an overwritten operation after a value with an expiry. It was no conflict while it expired with that
+ * value, and becomes one when a put without an expiry arrives between the two.
  */
 export function withInputs<Op, Value>(
   losers: readonly Loser<Op>[],
   { base, history }: KeyEntry<Op>,
   seen: VersionVector,
-  { machine, order }: KeyRules<Op, Value>,
+  rules: KeyRules<Op, Value>,
 ): readonly Loser<Op>[] {
+  const { machine, order } = rules;
+  const isOperation = ({ write }: Loser<Op>): boolean => !machine.isBlind(write.operation);
+  const isStart = ({ operation }: Write<Op>): boolean =>
+    machine.isBlind(operation) || machine.effectOf(operation) === 'seed';
+  const expires = (write: Write<Op>): boolean => isStart(write) && startOf(write, rules).expires !== null;
+  const mayExpire = losers.some(isOperation) && [...listOf(base), ...history].some(expires);
   const inputs = new VersionVector();
   if (base !== null) inputs.raiseTo(stampsOf(base));
   let at = 0;
   return losers.map((loser) => {
-    if (loser.rule !== 'inapplicable') return loser;
+    if (loser.rule !== 'inapplicable' && !(mayExpire && isOperation(loser))) return loser;
     for (let write = history[at]; write !== undefined && order(write, loser.write) <= 0; write = history[++at]) {
       inputs.raise(write.origin, write.acceptTime);
       if (machine.reads(write.operation).length === 0) continue;

@@ -144,8 +144,15 @@ function knownTo<Op, Value>(
   entry: KeyEntry<Op>,
   { times, seen, isEarlier }: DeviceKnowledge,
 ): Knowledge<Op> {
-  const { isBlind } = log.rules.machine;
-  const saw = times.get(key) ?? 0;
+  const { isBlind, isIdempotent, isPatch } = log.rules.machine;
+  let saw = times.get(key) ?? 0;
+  // A device learns only the time of the last change. The additions that followed without effect are in its state too, and a
+  // replica that has compacted them counts them as seen.
+  const first = countBefore(entry.history.length, (at) => (entry.history[at] as Write<Op>).acceptTime <= saw);
+  for (const it of saw === 0 ? [] : entry.history.slice(first)) {
+    if (isBlind(it.operation) || isPatch(it.operation) || !isIdempotent(it.operation) || !seen.includes(it)) break;
+    saw = it.acceptTime;
+  }
   // A write that arrived after the device's state may still precede `saw`, so the vector decides.
   const had = (it: Write<Op> | null): boolean =>
     it === null || hasSeenBase(it, it.client === client || isEarlier(it), saw, seen);

@@ -2,30 +2,9 @@ import { readFileSync } from 'node:fs';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { searchLength } from '../../support/length.js';
+import { OPERATIONS, play, playStory, withOperation } from './conflict-steps.js';
 import { World } from './conflict-world.js';
 
-const value = (text: string): Uint8Array => new TextEncoder().encode(text);
-const patch = (text: string, procedure = 'json-merge-patch@1') => ({
-  kind: 'merge',
-  value: value(text),
-  expects: null,
-  procedure,
-});
-const OPERATIONS = {
-  number: { kind: 'put', value: value('1') },
-  text: { kind: 'put', value: value('text') },
-  large: { kind: 'put', value: value('x'.repeat(300)) },
-  brief: { kind: 'put', value: value('2'), ttlMs: 2 },
-  delete: { kind: 'delete' },
-  increment: { kind: 'increment', by: 1 },
-  putIfAbsent: { kind: 'putIfAbsent', value: value('2') },
-  setAdd: { kind: 'setAdd', member: 'm' },
-  keepBoth: { kind: 'merge', value: value('3'), expects: value('1'), procedure: 'keep-both@1' },
-  firstWins: { kind: 'merge', value: value('3'), expects: null, procedure: 'first-wins@1' },
-  patchA: patch('{"a":1}'),
-  patchAB: patch('{"a":2,"b":2}'),
-  patchB: patch('{"b":3}', 'json-merge-patch-existing@1'),
-};
 const BLIND = ['number', 'text', 'large', 'brief', 'delete'];
 
 const replica = fc.nat({ max: 2 });
@@ -54,14 +33,6 @@ function histories(names, { isCut = true, hasDevices = false } = {}) {
     stepOf(hasDevices ? 5 : 0, 'push', { who, at: replica }),
   );
   return fc.array(step, { maxLength: 50, size: 'max' });
-}
-
-const withOperation = (step) => ({ ...step, operation: OPERATIONS[step.operation] });
-
-function play(steps): void {
-  const world = new World('pruned');
-  for (const step of steps) world.step(withOperation(step));
-  world.end();
 }
 
 const search = {
@@ -101,27 +72,9 @@ test('a cluster that prunes and compacts lists the same conflicts as one that do
   fc.assert(fc.property(mixes({ isCut: false }), compare), search);
 });
 
-const STORY_FIELDS = {
-  write: ['at', 'client', 'operation', 'isBatch'],
-  retry: ['at', 'back'],
-  dismiss: ['at', 'back'],
-  pull: ['at', 'from', 'isCut'],
-  ask: ['at', 'who', 'most', 'taken'],
-  compact: ['at'],
-  edit: ['who', 'operation'],
-  push: ['who', 'at'],
-};
 const STORIES = readFileSync(new URL('conflict-stories.txt', import.meta.url), 'utf8')
   .trim()
   .split('\n')
   .slice(1);
 
-test.each(STORIES)('%s', (story) => {
-  const parsed = (word) => (/^(\d+|true)$/.test(word) ? JSON.parse(word) : word);
-  // A step is on the key k, unless it names another, as in `write:l`.
-  const stepIn = ([name, ...words]) => {
-    const [kind, key = 'k'] = name.split(':');
-    return { kind, key, ...Object.fromEntries(words.map((word, i) => [STORY_FIELDS[kind][i], parsed(word)])) };
-  };
-  play(story.split('; ').map((step) => stepIn(step.split(' '))));
-});
+test.each(STORIES)('%s', playStory);

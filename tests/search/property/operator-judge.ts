@@ -241,11 +241,11 @@ export class Judge {
   }
 }
 
-/** The copies at which an operation may take effect: the first, unless that was lost or compaction overtook it. */
 function machineOf({ origin }): string {
   return origin.split(/[~#]/)[0];
 }
 
+/** The copies at which an operation may take effect: the first, unless that was lost or compaction overtook it. */
 function placedOf(operation: Written): Placed<Copy>[] {
   const { copies } = operation;
   const [first, second] = copies.toSorted(order);

@@ -98,8 +98,9 @@ export class LaterWrites<Op, Value> {
   }
 
   /**
-   * Notes the write if it is an operation that is not idempotent. Compaction folds it into the value with all patches before it, and does not
-   * wait for devices. So that every replica lists the same, no later patch of a device wins against those patches.
+   * Notes the write if it is an operation that is not idempotent. Compaction folds it into the value with all patches before
+   * it, and does not wait for devices. So that every replica lists the same, no later patch of a device wins against those
+   * patches.
    */
   addFolding(write: Write<Op>): void {
     const { machine } = this.#rules;

@@ -12,7 +12,7 @@ import type { WriteLog } from '../log/write-log.js';
 import type { Membership } from '../membership/membership.js';
 import type { Conflict } from '../messages/conflict.js';
 import type { VersionVector } from '../model/version-vector.js';
-import { type AcceptStamp, stampOf, type Write } from '../model/write.js';
+import { type AcceptStamp, nameStamp, stampOf, type Write } from '../model/write.js';
 import type { KeyEntry } from '../ports/storage.js';
 import { type AcceptClock, acceptTimeSpan } from '../time/clock.js';
 import type { TimeOfDay } from '../time/time-of-day.js';
@@ -24,7 +24,7 @@ const UNKNOWN_ORIGIN_MS = 86_400_000;
 const OLD_ORIGIN_MS = 3_600_000;
 /** The wait if a later incarnation or run of that replica is a member, and knows nothing of the writes. */
 const SUPERSEDED_MS = 600_000;
-/** The most origins whose wait is timed. Followers are not trusted, and may name any number. */
+/** The most waits that are timed. Followers are not trusted, and may name any number. */
 const AWAITED_MAX = 1_024;
 /** A longer history is not searched for one client's conflicts. They are found once they are compacted. */
 const SEARCHED_WRITES_MAX = 512;
@@ -73,7 +73,7 @@ interface ClaimedStateParts<Op, Value> {
 /** Reads the state that the claimed writes produce. It has whole batches only, and `seen` identifies it. */
 export class ClaimedState<Op, Value> {
   readonly #parts: ClaimedStateParts<Op, Value>;
-  readonly #awaited = new Map<Origin, WaitStart>();
+  readonly #awaited = new Map<string, WaitStart>();
 
   constructor(parts: ClaimedStateParts<Op, Value>) {
     this.#parts = parts;
@@ -143,23 +143,36 @@ export class ClaimedState<Op, Value> {
       const haveAttested = stable > this.#waitFor(origin).acceptTime;
       if (haveAttested && this.#awaitedMs(origin) >= SUPERSEDED_MS) return true;
     }
-    if (members.isMember(origin) && origin !== self) return false;
+    if (members.isMember(origin) && origin !== self)
+      return this.#hasMemberLost({ origin, acceptTime: time }, stable, waits);
     const isOld = time + acceptTimeSpan(clock.kind, UNKNOWN_ORIGIN_MS) < stable;
     return this.#awaitedMs(origin) >= (isOld ? OLD_ORIGIN_MS : UNKNOWN_ORIGIN_MS);
   }
 
-  #awaitedMs(origin: Origin): number {
-    const { uptime } = this.#waitFor(origin);
+  /**
+   * True if another member no longer has a write that it accepted. A device has seen writes of A and of B, and both disks go
+   * back. If each server judged only its own writes, A would wait for those of B, and B for those of A, for ever.
+   */
+  #hasMemberLost(stamp: AcceptStamp, stable: number, waits: boolean): boolean {
+    // A member's writes are often missing for a moment, so each has its own wait. An earlier wait proves nothing about it.
+    const name = nameStamp(stamp);
+    const haveAttested = stable >= Math.min(stamp.acceptTime, this.#waitFor(name).acceptTime + 1);
+    // A second copy of that member may be running with the write, and gets the time to connect.
+    return haveAttested && (!waits || this.#awaitedMs(name) >= SUPERSEDED_MS);
+  }
+
+  #awaitedMs(name: string): number {
+    const { uptime } = this.#waitFor(name);
     return this.#parts.uptime() - uptime;
   }
 
-  /** Begins the wait for the origin's writes, unless it has begun. */
-  #waitFor(origin: Origin): WaitStart {
-    const since = this.#awaited.get(origin) ?? { uptime: this.#parts.uptime(), acceptTime: this.#parts.clock.latest };
-    // The origin that was named least recently is dropped first.
-    this.#awaited.delete(origin);
-    this.#awaited.set(origin, since);
-    if (this.#awaited.size > AWAITED_MAX) this.#awaited.delete(this.#awaited.keys().next().value as Origin);
+  /** Begins the wait for an origin's writes, or for the write with this stamp, unless it has begun. */
+  #waitFor(name: string): WaitStart {
+    const since = this.#awaited.get(name) ?? { uptime: this.#parts.uptime(), acceptTime: this.#parts.clock.latest };
+    // The one that was named least recently is dropped first.
+    this.#awaited.delete(name);
+    this.#awaited.set(name, since);
+    if (this.#awaited.size > AWAITED_MAX) this.#awaited.delete(this.#awaited.keys().next().value as string);
     return since;
   }
 

@@ -26,8 +26,8 @@ export interface Excuses {
   ofOutliving(stamped: StampedWrite, later: Operation): Excuse | null;
   /** For a replica that no longer claims the writes after `time` of the origin with this index. */
   ofShrinking(index: number, time: number): Excuse | null;
-  /** For a replica with the vector `seen` that serves a session, but does not cover the write that it depends on. */
-  ofUncovered(needed: StampedWrite, seen: Claims | null): Excuse | null;
+  /** For a replica that serves a session, but does not cover the write that it depends on. `read` is null for a write. */
+  ofUncovered(needed: StampedWrite, read: ReadStep | null): Excuse | null;
   /** For a read that shows a value which is ordered before the write that its session depends on. */
   ofStale(needed: readonly StampedWrite[], read: ReadStep): Excuse | null;
 }

@@ -1,3 +1,4 @@
+import { expiryOf } from './expiry.js';
 import { asOf, effective, type Fold, fold, foldOne, foldTogether, NOTHING, readsOf } from './fold.js';
 import type { StampedWrite } from './operation.js';
 import type { Recording } from './recording.js';
@@ -75,7 +76,7 @@ export class InexactValues {
     if (combinations !== undefined) return combinations;
     combinations = [new Map()];
     for (const key of readsOf(write)) {
-      const values = this.#mayMisread(write, key) ? this.#valuesOf(key) : [this.#valueBefore(write, key)];
+      const values = this.#mayMisread(write, key) ? this.#misreadValues(write, key) : [this.#valueBefore(write, key)];
       combinations = combinations.flatMap((reads) => values.map((value) => new Map([...reads, [key, value]])));
     }
     this.#reads.set(write, combinations);
@@ -93,16 +94,27 @@ export class InexactValues {
     return false;
   }
 
-  /** Returns the values that a misread may find: none, or the result of a write on the key, alone or in order. */
-  #valuesOf(key: string): readonly (string | null)[] {
-    const { merges } = this.#recording;
+  /**
+   * Returns the values that a misread may find: the result of a write on the key, alone or in order. It finds nothing from
+   * before the last put or delete that no event touched, and no later write unless that was compacted without the merge.
+   */
+  #misreadValues(merge: StampedWrite, key: string): readonly (string | null)[] {
+    const { merges, order } = this.#recording;
     const held = this.#touches.heldOn(key);
-    const values = held.flatMap((write, at) => [
-      fold(held.slice(0, at + 1), merges).value,
+    const isMisread = (it: StampedWrite): boolean => this.#touches.isMisread(merge, it);
+    const isFirm = ({ write, isBlind, late, mayBeLost }: Placed<StampedWrite>): boolean =>
+      isBlind && late === null && !mayBeLost && write.operation?.stampedWrites.length === 1 && !isMisread(write);
+    const firm = this.#placedOn(key).findLast((it) => order(it.write, merge) < 0 && isFirm(it));
+    const first = firm === undefined ? 0 : held.indexOf(firm.write);
+    const last = held.findLastIndex((it) => order(it, merge) < 0 || isMisread(it));
+    const found = held.slice(first, last + 1);
+    const values = found.flatMap((write, at) => [
+      fold(held.slice(0, first + at + 1), merges).value,
       foldOne(NOTHING, write, merges, () => '').value,
       foldOne(NOTHING, write, merges).value,
     ]);
-    return [...new Set([null, ...values])];
+    const mayBeAbsent = firm === undefined || found.some((it) => expiryOf(it) !== null);
+    return [...new Set(mayBeAbsent ? [null, ...values] : values)];
   }
 
   #valueBefore(merge: StampedWrite, key: string): string | null {

@@ -2,7 +2,7 @@ import { describeOperation, describeRead, describeWrite } from './describe.js';
 import type { Excuses } from './excuses.js';
 import { momentOf } from './expiry.js';
 import type { GuaranteeName } from './history.js';
-import type { Claims, Client, Operation, ReadStep } from './operation.js';
+import type { Client, Operation, ReadStep } from './operation.js';
 import { covers, type StampedWrite } from './operation.js';
 import type { PossibleStamps } from './possible-stamps.js';
 import type { Recording } from './recording.js';
@@ -155,7 +155,7 @@ class SessionCheck {
     if (read.seen === null || isFoundReplaced) return;
     this.#findings.looked('monotonic-reads-set');
     if (found.candidates.length > 0) return;
-    this.#checkCovered('monotonic-reads-set', read.seen, stampsOf(found), () => {
+    this.#checkCovered('monotonic-reads-set', read, stampsOf(found), () => {
       return `${describeRead(read)}: the replica does not claim ${describeWrite(found)}, which its client had read`;
     });
   }
@@ -170,7 +170,9 @@ class SessionCheck {
     if (expires > this.#expired) return;
     // The session's latest expiry is more than a minute beyond the time of day of the replica that served the read.
     const isEarly = this.#isDated && this.#expired > read.asOf[0] + HONOURED;
-    this.#findings.judge('monotonic-reads', isEarly ? 'hidden-early' : null, () => {
+    // That touches only the values that expire between the two times.
+    const isTouched = isEarly && expires > read.asOf[0];
+    this.#findings.judge('monotonic-reads', isTouched ? 'hidden-early' : null, () => {
       return `${describeRead(read)}, which expired at ${expires}: its client had already observed an expiry at ${this.#expired}`;
     });
   }
@@ -191,7 +193,7 @@ class SessionCheck {
     }
     if (seen === null || isRemovalReplaced || possible.length > 1) return;
     this.#findings.looked('monotonic-reads-set');
-    this.#checkCovered('monotonic-reads-set', seen, possible, () => {
+    this.#checkCovered('monotonic-reads-set', read, possible, () => {
       return `${describeRead(read)}: ${knew()}, which the replica does not claim`;
     });
   }
@@ -199,7 +201,7 @@ class SessionCheck {
   #checkHeld(read: ReadStep, own: Operation): void {
     if (read.seen === null) return;
     this.#findings.looked('read-your-writes-set');
-    this.#checkCovered('read-your-writes-set', read.seen, own.stampedWrites, () => {
+    this.#checkCovered('read-your-writes-set', read, own.stampedWrites, () => {
       return `${describeRead(read)}: the replica does not claim ${describeOperation(own)}, which its client had written`;
     });
   }
@@ -214,9 +216,9 @@ class SessionCheck {
     return !this.#stamps.mayWriteBeGone(found, momentOf(read));
   }
 
-  #checkCovered(check: CheckName, seen: Claims, stamps: readonly StampedWrite[], message: () => string): void {
-    if (stamps.some((stamped) => covers(seen, stamped))) return;
-    const excuse = stamps.map((stamped) => this.#excuses.ofUncovered(stamped, seen)).find((it) => it !== null);
+  #checkCovered(check: CheckName, read: ReadStep, stamps: readonly StampedWrite[], message: () => string): void {
+    if (stamps.some((stamped) => covers(read.seen ?? [], stamped))) return;
+    const excuse = stamps.map((stamped) => this.#excuses.ofUncovered(stamped, read)).find((it) => it !== null);
     this.#findings.judge(check, excuse ?? null, message);
   }
 

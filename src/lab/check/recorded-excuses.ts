@@ -93,12 +93,17 @@ export class RecordedExcuses implements Excuses {
     return incidents.isMoved({ origin, time: Math.max(time, origin.root?.time ?? 0) + 1 }) ? 'copied-replica' : null;
   }
 
-  ofUncovered(needed: StampedWrite, seen: Claims | null): Excuse | null {
-    return this.#recording.incidents.isMoved(needed) ? 'copied-replica' : this.#ofForked(needed, seen);
+  ofUncovered(needed: StampedWrite, read: ReadStep | null): Excuse | null {
+    const seen = read?.seen ?? null;
+    const ofFork = this.#ofForked(needed, seen);
+    if (!this.#recording.incidents.isMoved(needed)) return ofFork;
+    // The replica that moved the write still serves its former stamp. Any other can only mistake a copy's write for it.
+    const isMover = read?.replica == null || read.replica === needed.origin.replica.split('~')[0];
+    return isMover || seen === null || covers(seen, needed) || ofFork !== null ? 'copied-replica' : null;
   }
 
-  ofStale(needed: readonly StampedWrite[], { seen }: ReadStep): Excuse | null {
-    return firstOf(needed, (stamped) => this.ofUncovered(stamped, seen));
+  ofStale(needed: readonly StampedWrite[], read: ReadStep): Excuse | null {
+    return firstOf(needed, (stamped) => this.ofUncovered(stamped, read));
   }
 
   #touches(holds: Holds, at: number): Touches {

@@ -199,6 +199,18 @@ describe('an inexact value', () => {
     expect(judged('m!', 'x?')).toEqual(['excused: late-write']);
     expect([judged('m', 'x?'), judged('!', '?')]).toEqual([['changes'], ['changes']]);
   });
+
+  test('lets a merge miss only that write, and not a put that every replica had', () => {
+    const merge = JSON.stringify({ procedure: 'unless-there@1', value: 'm', reads: ['j'] });
+    const history = story()
+      .write('d', 'j', 'first', A1)
+      .write('c', 'j', 'x', B2)
+      .write('d', 'k', merge, A3, { change: 'merge' })
+      .inner(compaction([A3], 3, 3))
+      .write('d', 'k', '!', at(4), append)
+      .state(compacted([at(4), B2], ['j', 'x', B2], ['k', 'm!', at(4)]));
+    expect(history.judged()).toEqual(['changes']);
+  });
 });
 
 describe('a retried operation', () => {
@@ -290,6 +302,18 @@ describe('a replica that has moved writes', () => {
         });
     expect(shrunk([B2]).judged()).toEqual(['excused: copied-replica']);
     expect([shrunk([]).broken(), shrunk([]).judged()]).toEqual([[], ['vectors']]);
+  });
+
+  test('excuses a stale read only there, or where a copy has issued the same stamp', () => {
+    const judged = (replica: string, seen: Vector) =>
+      story('read-your-writes')
+        .write('c', 'k', 'old', B2)
+        .write('c', 'k', 'y', B3)
+        .inner(move)
+        .read('c', 'k', 'old', B2, seen, { replica })
+        .judged();
+    expect(judged('b', [B2])).toEqual(['excused: copied-replica']);
+    expect(judged('a', [B2])).toContain('read-your-writes');
   });
 
   test('excuses no session that then writes an earlier stamp', () => {

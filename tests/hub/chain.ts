@@ -43,7 +43,8 @@ export class Chain {
     chain.engine = await openEngine(url);
     chain.#ends.push(() => chain.engine.close());
     // On a busy machine, sharding the collections of MongoDB can outlast the time limit of one call.
-    await until('the hub is initialized', () => chain.engine.init());
+    if (url.startsWith('mongodb')) await until('the hub is initialized', () => chain.engine.init());
+    else await chain.engine.init();
     chain.worker = await chain.startWorker(workerOptions);
     return chain;
   }

@@ -9,7 +9,6 @@ import { World } from '../device/world.js';
 import { Shop } from '../kv/core/shop.js';
 import { append, DAY, HOUR, increment, lasting, MINUTE, put, Sites } from '../kv/core/sites.js';
 import { nameOf, on } from '../kv/core/watching.js';
-import { playStory } from '../search/property/conflict-steps.js';
 
 /*
  * The reproducers of the bugs in docs/reference/known-issues.md. Each asserts the wrong result, so a fix makes it fail.
@@ -232,25 +231,6 @@ bug('device-conflicts-with-itself', async () => {
   await formsOf(reopened).put('form', { ana: 2 });
   await reopened.sync();
   expect(server.losers()).toEqual(['{"ben":1}', '{"ana":1}']);
-});
-
-/** Plays a history after which a replica lists other conflicts than the whole history has. */
-function expectOtherList(story: string): void {
-  expect(() => playStory(story)).toThrow(/and those of the whole history/);
-}
-
-bug('own-operation-listed', () =>
-  expectOtherList(
-    'write 0 ben putIfAbsent true; write:l 1 ben number; sync; write 1 ben number true; write:l 0 ben number; compact 0',
-  ),
-);
-
-bug('device-put-changes-list', () => {
-  expectOtherList('write 0 ana patchAB; sync; edit 0 patchA; push 1 0; compact 0; edit 1 text; write 1 ana text');
-  expectOtherList(
-    'write 1 ana number; write 1 ana putIfAbsent; pull 2 1; edit 1 number; write 2 ana number; pull 0 2 true; push 1 0; ' +
-      'edit 1 number; write 1 ana number; write 0 ana number',
-  );
 });
 
 test('the page lists exactly these bugs', () => {

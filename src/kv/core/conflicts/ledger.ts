@@ -1,12 +1,12 @@
 import { deviceOfClient, isDeviceClient, MARK_KEYS } from '../../../base/device-id.js';
 import type { Archive } from '../bases/archive.js';
 import { labelled, type StoredConflict } from '../bases/archive-format.js';
-import { knows, names } from '../keys/causality.js';
+import { knows, names, replaces } from '../keys/causality.js';
 import { isExpired, startOf } from '../keys/key-history.js';
 import { nameOf } from '../keys/outcomes.js';
 import { isOverruled } from '../keys/overruling.js';
 import { anchored, commutes, isIncluded, isRepeat, join, latestOf, summaryOf } from '../keys/summary.js';
-import { floorUnder, needsReplay, unfold } from '../keys/trail.js';
+import { floorUnder, mergeWrites, needsReplay, type Unfolded, unfold } from '../keys/trail.js';
 import type { Conflict } from '../messages/conflict.js';
 import type { KeyRules } from '../model/key-rules.js';
 import type { CoreLimits } from '../model/limits.js';
@@ -231,10 +231,33 @@ export class Ledger<Op, Value> {
   /** The write follows the base, which loses only to the first put or delete after it, and only if that had not seen it. */
   #arrivedAfter(write: Write<Op>, base: Write<Op>): void {
     const { rules } = this.#log;
-    if (!rules.machine.isBlind(write.operation) || this.#hasSeenBase(write, base)) return;
+    if (!rules.machine.isBlind(write.operation) || !this.#isFirstAfter(base, write)) return;
+    const trail = isDeviceClient(write.client) ? unfold(base, rules) : null;
+    if (trail !== null && trail.writes.length > 0) return this.#arrivedAfterTrail(write, trail);
     // Overwriting a deleted or expired value loses nothing.
     if (rules.machine.isDelete(base.operation) || isExpired(startOf(base, rules), dateOf(write))) return;
-    if (this.#isFirstAfter(base, write)) this.overwritten(base, write);
+    if (!this.#hasSeenBase(write, base)) this.overwritten(base, write);
+  }
+
+  /**
+   * Compaction does not wait for devices, so other replicas may still have the writes of a trail in their logs. They list
+   * each one that loses to the device's put, and retract it if a later write shows that it was overwritten knowingly. A total
+   * could not be retracted, so the trail is judged by the same rule as a log.
+   */
+  #arrivedAfterTrail(put: Write<Op>, { floor, writes }: Unfolded<Op>): void {
+    const { rules, storage, seen } = this.#log;
+    const { machine, order } = rules;
+    const total = floor !== null && machine.isTotal(floor.operation) ? floor : null;
+    if (total !== null) this.#arrivedAfter(put, total);
+    const compacted = floor === null || total !== null ? writes : [floor, ...writes];
+    // Those that lost among themselves were listed when they were compacted, and may have been dismissed since.
+    const unlisted = new Set(compacted);
+    for (const { write } of losersOf(total, compacted, rules, false)) unlisted.delete(write);
+    const between = storage.history(put.key).filter((it) => order(it, put) < 0 && seen.includes(it));
+    for (const { write, winner } of losersOf(total, mergeWrites(compacted, [...between, put], order), rules, false)) {
+      const losesToPut = winner !== null && hasSameStamp(winner.stamp, put);
+      if (losesToPut && unlisted.has(write)) this.lost(write, put, 'overwritten');
+    }
   }
 
   /** The write of a replica that was away precedes compacted ones, and cannot be replayed among them (invariant 6). */
@@ -263,16 +286,20 @@ export class Ledger<Op, Value> {
     }
   }
 
-  /** True if no put or delete lies between the base and the write. */
+  /** True if the write is the one that the base must be compared with: no other put or delete has taken that place. */
   #isFirstAfter(base: Write<Op>, write: Write<Op>): boolean {
-    const { rules, storage, baseTime } = this.#log;
+    const { rules, storage, seen, baseTime } = this.#log;
     const { machine, order } = rules;
     const isBetween = (other: AcceptStamp): boolean => order(base, other) < 0 && order(other, write) < 0;
     // A put whose value was dropped leaves no base when it is compacted. Only the write that overwrote it names it.
     const namesDropped = ({ over }: Write<Op>): boolean =>
       over !== undefined && over.acceptTime <= baseTime && isBetween(over);
+    // A client puts the key at B, again at B, and then at A. A has pruned the first put and compacted the base when the
+    // second arrives. The base was judged against the third, and the second would list what the client itself replaced.
+    const standsIn = (other: Write<Op>): boolean =>
+      order(write, other) < 0 && replaces(other, write, order) && seen.includes(other) && seen.includes(base);
     const overwrites = (other: Write<Op>): boolean =>
-      isBetween(other) && machine.isBlind(other.operation) && !isOverruled(other, machine);
+      (isBetween(other) || standsIn(other)) && machine.isBlind(other.operation) && !isOverruled(other, machine);
     return !storage.history(write.key).some((other) => overwrites(other) || namesDropped(other));
   }
 

@@ -2,7 +2,7 @@ import { isDeviceClient } from '../../../base/device-id.js';
 import type { Origin } from '../../../base/ids.js';
 import { isInCausalOrder } from '../editions/resubmitted.js';
 import { hasSeen, knows, names, replaces, sparedBy } from '../keys/causality.js';
-import { mayBeOverruled } from '../keys/effects.js';
+import { mayBeOverruledAfter } from '../keys/effects.js';
 import { startOf, writeAt } from '../keys/key-history.js';
 import { isDecidedByBase, nameOf, outcomesOf } from '../keys/outcomes.js';
 import { isOverruled as recordsOverruling } from '../keys/overruling.js';
@@ -143,7 +143,8 @@ function losersOver<Op, Value>(
       // A replica that has pruned this write finds its names only in the retry that replaces it.
       const heir = deferred.find((it) => machine.isBlind(it.write.operation) && replaces(it.write, write, order));
       if (heir !== undefined) deferred.push({ write, by: heir.by });
-      else if (mayBeOverruled(history, position, rules)) addOverruled(write);
+      // A replica that has pruned the overruling put sees this one take effect, so only the kept writes decide.
+      else if (mayBeOverruledAfter(kept, at, write, rules)) addOverruled(write);
       else add(write);
       continue;
     }

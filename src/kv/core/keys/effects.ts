@@ -122,13 +122,22 @@ export function isSuperseded<Op, Value>(
 export function mayBeOverruled<Op, Value>(
   history: readonly Write<Op>[],
   position: number,
+  rules: KeyRules<Op, Value>,
+): boolean {
+  return mayBeOverruledAfter(history, position, history[position] as Write<Op>, rules);
+}
+
+/** Like `mayBeOverruled`, for a write that follows the first `count` writes of the history, and need not be in it. */
+export function mayBeOverruledAfter<Op, Value>(
+  history: readonly Write<Op>[],
+  count: number,
+  write: Write<Op>,
   { machine }: KeyRules<Op, Value>,
 ): boolean {
-  const write = history[position] as Write<Op>;
   if (!isOverrulable(write, machine)) return false;
   if (isOverruled(write, machine)) return true;
   const made = madeOf(write);
-  for (let at = position - 1; at >= 0 && (history[at] as Write<Op>).acceptTime > made; at--) {
+  for (let at = count - 1; at >= 0 && (history[at] as Write<Op>).acceptTime > made; at--) {
     const earlier = history[at] as Write<Op>;
     if (overrules(earlier, write) && machine.isBlind(earlier.operation)) return true;
   }

@@ -156,9 +156,8 @@ function knownTo<Op, Value>(
   // A write that arrived after the device's state may still precede `saw`, so the vector decides.
   const had = (it: Write<Op> | null): boolean =>
     it === null || hasSeenBase(it, it.client === client || isEarlier(it), saw, seen);
-  // A patch conflicts with single patches, which the trail of the base still has.
-  const isUnfolded = !isBlind(operation) && !had(entry.base);
-  const { base, history } = isUnfolded ? replayOf(entry.base, entry.history, log.rules) : entry;
+  // The device may have had a part of the base. The trail still has its single writes, which can be named.
+  const { base, history } = had(entry.base) ? entry : replayOf(entry.base, entry.history, log.rules);
   const hadBase = had(base);
   const hasSeenCopy = (other: Write<Op>): boolean =>
     log.histories.named(key, other.client, other.clientTime).writes.some((copy) => seen.includes(copy));

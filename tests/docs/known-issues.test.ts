@@ -9,6 +9,7 @@ import { World } from '../device/world.js';
 import { Shop } from '../kv/core/shop.js';
 import { append, DAY, HOUR, increment, lasting, MINUTE, put, Sites } from '../kv/core/sites.js';
 import { nameOf, on } from '../kv/core/watching.js';
+import { playStory } from '../search/property/conflict-steps.js';
 
 /*
  * The reproducers of the bugs in docs/reference/known-issues.md. Each asserts the wrong result, so a fix makes it fail.
@@ -231,6 +232,12 @@ bug('device-conflicts-with-itself', async () => {
   await formsOf(reopened).put('form', { ana: 2 });
   await reopened.sync();
   expect(server.losers()).toEqual(['{"ben":1}', '{"ana":1}']);
+});
+
+bug('cursor-misses-expired-operation', () => {
+  const story =
+    'write 1 ana increment; write 0 ben brief; ask 0 0 1 0; edit 0 number; push 0 1; pull 1 0; write 0 ben number; ask 1 0 1 0';
+  expect(() => playStory(story)).toThrow(/what was reported/);
 });
 
 test('the page lists exactly these bugs', () => {

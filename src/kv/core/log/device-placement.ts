@@ -218,6 +218,8 @@ function keepingConflicts<Op, Value>(
   }
   // Naming a retry names its first copy.
   const operations = new Set(history.filter((it) => lost.has(nameStamp(it))).map(nameOperation));
+  const failed = history.filter((it) => failedOn.has(nameStamp(it)));
+  const inputs = new Map(failed.map((it) => [nameOperation(it), failedOn.get(nameStamp(it))]));
   const isUnnamed = (stamp: AcceptStamp): boolean => {
     const there = writeAt(history, stamp, log.order);
     return there === undefined ? isShownLost : unnamed.has(there);
@@ -225,7 +227,7 @@ function keepingConflicts<Op, Value>(
   for (const it of history.slice(shown + 1)) {
     if (isBlind(it.operation)) continue;
     // A write that names a failed operation, but not its input, would seem to have seen it succeed.
-    const input = failedOn.get(nameStamp(it));
+    const input = inputs.get(nameOperation(it));
     if (operations.has(nameOperation(it)) || (input !== undefined && isUnnamed(input))) closed.add(it.origin);
     if (closed.has(it.origin)) unnamed.add(it);
   }

@@ -260,6 +260,7 @@ export class World {
     const conflicts = conflictsOf(replica);
     const listed = new Set(conflicts.map(nameOf));
     const rules = { machine: kvMachine, order, retryWindow: 0, mayJump: true };
+    for (const conflict of conflicts) if (this.#isFoldedTotal(conflict)) this.#totalled.add(conflict.key);
     const keys = this.#exactKeys;
     // A write is compared with the base of its key when it arrives, before it is claimed.
     const isEarly = (key) =>
@@ -301,6 +302,21 @@ export class World {
     }
     for (const write of writes)
       if (!listed.has(nameWrite(write)) && !dismissals.has(nameWrite(write))) this.#checkKept(write, writes);
+  }
+
+  /**
+   * True for a total that has lost to a device, and has an operation that no trail keeps. The device may have seen all of it, since
+   * its put does not name the operations that follow a conflict.
+   */
+  #isFoldedTotal({ key, operation, winner }): boolean {
+    const leavesTrail = (it) =>
+      it.key === key &&
+      this.#old.includes(it) &&
+      !kvMachine.isBlind(it.operation) &&
+      !kvMachine.isIdempotent(it.operation) &&
+      dismissed(it.operation) === null;
+    const isToDevice = winner !== null && this.#madeWith.has(nameWrite({ key, ...winner.stamp }));
+    return kvMachine.isTotal(operation) && isToDevice && [...this.#writes.values()].some(leavesTrail);
   }
 
   /** True if a cursor may report the loser again with the same winner: after a retry, or as an operation on a key with an expiry. */

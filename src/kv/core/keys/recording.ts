@@ -247,10 +247,11 @@ function hasWon<Op, Value>(known: Knowledge<Op>, position: number, rules: KeyRul
  * unfinished transfer, but conflicts are listed among claimed writes, where the chain may be missing.
  */
 function namedByUnclaimed<Op, Value>(
-  { seen, rules }: Log<Op, Value>,
+  log: Log<Op, Value>,
   { base, history }: KeyEntry<Op>,
   last: AcceptStamp,
 ): readonly AcceptStamp[] {
+  const { seen, rules } = log;
   const { machine, order } = rules;
   const named: AcceptStamp[] = [];
   const clients = new Set<ClientId>();
@@ -264,7 +265,7 @@ function namedByUnclaimed<Op, Value>(
     first = at;
     clients.add(write.client);
     // The earliest come first, because they are claimed first and the list is cut.
-    named.unshift(...namesOf(write));
+    named.unshift(...claimedOperationsOf(write, { base, history }, log), ...namesOf(write));
     named.splice(INHERITED_MAX);
   }
   // A write does not name the earlier one of its client, which it replaces only once it is claimed.
@@ -276,4 +277,23 @@ function namedByUnclaimed<Op, Value>(
   if (base !== null && base.summary === undefined && isReplaced([base, ...history.slice(first, end + 1)], 0, rules))
     named.unshift(stampOf(base));
   return named.slice(0, INHERITED_MAX);
+}
+
+/**
+ * For each unclaimed operation that the write names, the last claimed one of its origin that this name includes. An inherited
+ * name includes the earlier operations only where its own is claimed, so until then they would be listed as overwritten.
+ */
+function claimedOperationsOf<Op, Value>(
+  write: Write<Op>,
+  { base, history }: KeyEntry<Op>,
+  { seen, rules }: Log<Op, Value>,
+): readonly AcceptStamp[] {
+  const { machine, order } = rules;
+  if (namedOperationsOf(write, order).every((stamp) => seen.includes(stamp))) return [];
+  const logged = history.filter(({ operation }) => !machine.isBlind(operation));
+  const last = new VersionVector();
+  for (const stamp of [...(base?.summary?.shares ?? []), ...logged]) {
+    if (seen.includes(stamp) && names(write, stamp, false, order)) last.raise(stamp.origin, stamp.acceptTime);
+  }
+  return Array.from(last.entries(), ([origin, acceptTime]) => ({ origin, acceptTime }));
 }

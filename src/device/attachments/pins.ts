@@ -109,6 +109,8 @@ export class Pins {
   async #update(key: string): Promise<void> {
     const { contents, keys, referenceOf } = this.#parts;
     const { pins } = contents.ledger;
+    // The device has unfollowed the prefix, or a server has denied it. The cache never evicts pinned content, so the
+    // content would stay on the device for ever.
     if (!isUnder(keys.readable, key)) return this.unpin(key);
     const reference = await referenceOf(key);
     const hash = reference?.hash ?? '';

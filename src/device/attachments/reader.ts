@@ -63,6 +63,7 @@ export class Reader {
       const last = Math.min(first + BLOCK_BYTES, end);
       let cached: Uint8Array | undefined;
       for (const copy of this.#copiesOf(wanted)) cached ??= await run(ledger.block(copy, index));
+      // Only a whole block is cached. A later read would take the part that a range has fetched for the whole block.
       const isKept = offset === first && (last < end || end === wanted.size) && fits;
       const pieces: Uint8Array[] = [];
       while (offset < last) {
@@ -119,6 +120,8 @@ export class Reader {
       for (const server of new Set(servers)) {
         try {
           checkLive(core, signal);
+          // A server has the reference, but not the content yet. Repeated downloads would occupy the window that all
+          // downloads share, and shrink the pieces of content that is available.
           if (reports.size > 0) return await http.poll(server, held, offset, options);
           return await http.download(server, held, offset, end, options);
         } catch (thrown) {
@@ -130,6 +133,8 @@ export class Reader {
             until = performance.now() + timeoutMs;
         }
       }
+      // At offset 0, an offline device fails the read without waiting. At a later offset, the connection may have
+      // dropped during a long download, which gets the timeout to resume.
       const isOffline = offset === 0 && error.code === 'ERR_CONN' && core.linkState.link === 'offline';
       if (isOffline || performance.now() > until) throw error;
       await pause(Math.min(pauseMs, until - performance.now() + 1), signal, (end) =>

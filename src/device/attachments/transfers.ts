@@ -177,6 +177,8 @@ class Transfers implements AttachmentModule {
       delete: async (key) => {
         const drafts = uploadsOn(key);
         const write = await this.#order.overwrite(fullKey(prefix, key), references.delete(key));
+        // `upload` has stored content for a batch that was never written. No server will take it, so it would count as
+        // an upload, and block a logout, for days.
         for (const { id } of drafts) if (ledger.entries.get(id)?.stage === 'stored') await this.#discard(id);
         return write;
       },
@@ -214,6 +216,8 @@ class Transfers implements AttachmentModule {
   ): Promise<AttachmentWrite> {
     const { ttlMs } = options;
     const held = await this.#store(key, source, options, true);
+    // A later put or delete in this tab has written the key while this put was storing its content. Writing the
+    // reference now would undo that call, so this put counts as overwritten.
     if (call.isOverwritten !== undefined && (await call.isOverwritten)) {
       await this.#discard(held.id);
       const later = lastWrite(this.#parts.core);
@@ -315,6 +319,7 @@ class Transfers implements AttachmentModule {
       throw new BaristaError('ERR_OPTION', `the write of ${JSON.stringify(key)} is listed as a problem`, { advice });
     }
     const isShown = shown === undefined ? isWritten && !isReplaced : shown === hash;
+    // The user has put the same content under this key twice. Deleting the key would also undo the other put.
     const hasTwin = ledger.onKey(key).some((other) => other.id !== id && other.hash === hash && other.stage);
     if (stage !== 'stored' && isShown && !hasTwin) {
       await this.#references.delete(key).catch(async (thrown) => {

@@ -76,6 +76,8 @@ export class Budget {
     let isRetrying = false;
     const retry = (): void => {
       const [first] = delayed;
+      // An append in flight may be an earlier one that also fails, or a later one that succeeds. A retry before its
+      // outcome is known could store two writes of this tab in the wrong order.
       if (first === undefined || inFlight > 0 || isRetrying) return;
       isRetrying = true;
       runTask(
@@ -165,6 +167,8 @@ export class Budget {
     }
     let bytes = Math.max(YIELD_BYTES_MIN, cached.reduce((sum, { size }) => sum + size, 0) / 4);
     for (const held of cached) {
+      // One eviction takes only one rank, and then the write is tried again. Otherwise, with little fetched content, it
+      // could also delete content that only one server has, although the write already fits.
       if (bytes <= 0 || rankOf(held) > rankOf(cached[0] as Held)) break;
       yield* evict(blobs, held, this.#clock.now());
       this.onEvicted(held);

@@ -205,6 +205,8 @@ export class Uploader {
     }
     if (entry.stage === 'refused' && (isWritten || problem === 'unsure'))
       return ledger.save({ ...entry, stage: 'written' });
+    // A server answers 409 until it has the reference, so content waits while its write is pending. A stuck device
+    // sends it anyway: it cannot store the state that confirms the write until an upload has made room.
     const isWaiting = isPending ? !this.#link.isStuck : isRefused;
     const isPaused = this.#running.has(id) || this.#backoffs.get(id)?.cancel != null;
     const rank = this.#rankOf(entry);
@@ -231,6 +233,8 @@ export class Uploader {
     const isAsked = this.#link.servers !== '' && (isKnown || this.#unasked.has(id));
     if (stage === 'refused' || (isEvicted === true && isOld && isAsked && problem === undefined)) return LOCAL;
     if (this.#unasked.has(id)) {
+      // A server rejected the content while its write was listed as a problem, and the user has since retried or
+      // dismissed that. Without another request, the content would stay in the queue until the next connection.
       return isQueued && this.#parts.keys.reference(key, hash).problem === null ? CHECK : null;
     }
     if (isQueued) return 1 + Math.ceil(Math.log2(1 + size / 65_536));
@@ -272,6 +276,9 @@ export class Uploader {
     const entry = ledger.entries.get(id);
     if (entry === undefined || this.#rankOf(entry) !== LOCAL) return;
     const { isWritten, problem } = keys.reference(key, hash);
+    // Complete content is still queued if the user has dismissed its refused write, or has never written its batch.
+    // Another write of the same reference may have succeeded, or have lost a conflict and be restored later. Removing
+    // the content then could delete the only copy.
     if (!entry.isQueued || entry.stage === 'storing') ledger.remove(entry);
     else if (isShown || isWritten || problem === 'lost') ledger.save({ ...entry, stage: 'written' });
     else if (problem !== null) this.#pause(id, PAUSE_MS_MAX);
@@ -298,6 +305,8 @@ export class Uploader {
       const receipt = yield* until<Receipt>((done) => send(server, first, bytes === null ? 0 : at, bytes, done));
       this.#failures = 0;
       const holder = receipt.holder ?? this.#unnamed;
+      // If the device has reconnected during the request, the answer may be from a run that has ended. Counting that
+      // run would make the records that name it look checked, and a server restored meanwhile would not be asked.
       if (holders === this.#holders && !holders.has(holder)) {
         // A run replaces the earlier ones of its replica.
         for (const other of holders) if (other.split('#')[0] === holder.split('#')[0]) holders.delete(other);
@@ -310,13 +319,19 @@ export class Uploader {
       if (receipt.bytes >= size) return this.#settle(entry, holder, receipt.isReplicated || this.#isOld(entry));
       // The disk of this server was reverted, so nothing that it confirmed counts any more.
       if (entry.holders?.includes(holder) === true) return this.#distrust(holder);
+      // A block can be missing although the record does not say so, as after an eviction that a full storage could not
+      // record. With no bytes to send, this loop would repeat its question for ever.
       if (entry.isEvicted === true || (offset !== null && bytes === null)) {
         const message = `the server lacks the content of ${JSON.stringify(key)}, and the device no longer has it`;
         throw new BaristaError('ERR_NO_CONTENT', message);
       }
       if (!entry.isQueued) {
+        // A check has found a server without the content, such as one restored from a backup. The device may have the
+        // last copy, so it returns to the queue, where the cache cannot evict it.
         ledger.save({ ...entry, holders: [], isQueued: true, isReplicated: false });
       } else if (bytes !== null && receipt.bytes <= at) {
+        // The server has lost earlier pieces, or a proxy has chosen another server, so the upload resumes at its
+        // offset. If that repeats, the device backs off, or it could resend the same pieces in a tight loop.
         stalls += 1;
         if (stalls > 1) throw BaristaError.of('ERR_CONN', `${server} keeps losing the beginning of an upload`);
       }
@@ -344,9 +359,16 @@ export class Uploader {
     // Only the server's latest state tells that a write is not about to be sent again.
     if (isChanging || !wasCaughtUp || !keys.link.isCaughtUp) return void this.#pause(id, PAUSE_MS_MAX);
     const isNeeded = shown === undefined ? !isReplaced : shown === hash;
+    // The write of the reference is listed as a problem, and the user may retry it. The rules below would take its
+    // content out of the queue, or list a second problem for the same write.
     if (problem !== null) return this.#stopAsking(id);
+    // This device replaced the reference before the upload, and the server no longer refers to it: nobody can read it.
     if (!isNeeded && isReplaced && entry.isQueued && receipt.kind === 'unreferenced') return ledger.remove(entry);
+    // The key has another value, so the refusal is no problem for the user. The content stays in the cache, and other
+    // servers are still asked: one that is restored from a backup may refer to it again.
     if (!isNeeded && (entry.isQueued || receipt.kind === 'unreferenced')) return this.#settle(entry, holder, true);
+    // The user has lost access to the key since the upload. Only a check was denied. Listing that would report content
+    // as refused although it was delivered.
     if (!entry.isQueued && receipt.kind === 'denied') return this.#stopAsking(id);
     // A server had this content before. Others may have replaced a key that the device cannot see, or the server lags.
     if (!entry.isQueued && shown === undefined) {

@@ -87,6 +87,8 @@ export class CommitQueue {
     let rows = 0;
     let bytes = 0;
     for (const next of this.#waiting) {
+      // Two replicas of a site may send pages that follow the same position. A statement reports success by site, so it
+      // would store the rows of both pages and acknowledge both.
       if (group.has(next.site) || rows >= SHARED_ROWS_MAX || bytes >= SHARED_BYTES_MAX) break;
       group.set(next.site, next);
       rows += 1 + next.page.rows.length;

@@ -53,6 +53,8 @@ export class MongoRows {
     const among = (some: readonly Row[]): Driver.Document => ({ site, key: { $in: some.map(({ key }) => key) } });
     if (gone.length > 0) await this.values.deleteMany(among(gone), inSession);
     if (puts.length > 0) await this.#put(site, puts, copy, inSession);
+    // The site has replaced a value that the database rejected. If the rejected row stayed, replicas would fetch it as
+    // the newer one, and `barista hub retry` would write it over the new value.
     if (puts.length > 0 && hasReasons)
       await this.others.deleteMany({ ...among(puts), reason: { $exists: true } }, inSession);
     const others = rows.filter((row) => refused.has(row.key) || kindOf(row) !== 'value');
@@ -74,6 +76,8 @@ export class MongoRows {
   async after(site: string, after: string): Promise<readonly Row[]> {
     const { rows, last } = await this.#latest({ site, key: { $gt: after } });
     const sorted = [...rows.values()].sort((a, b) => compare(a.key, b.key));
+    // One collection's page may end before the other's. The caller continues after the last key that it receives, so a
+    // key beyond `last` would make it skip the unread rows of the first collection.
     return sorted.filter(({ key }) => last === null || compare(key, last) <= 0).slice(0, PAGE_ROWS_MAX);
   }
 
@@ -81,6 +85,8 @@ export class MongoRows {
   async of(site: string, keys: readonly string[]): Promise<readonly (Row | null)[]> {
     for (let asked = keys; ; asked = asked.slice(0, Math.ceil(asked.length / 4))) {
       const { rows, last } = await this.#latest({ site, key: { $in: asked } });
+      // A full page may omit keys that have rows, so fewer keys are requested. A null for such a key would tell a
+      // replica that there is nothing to merge, and its next page would overwrite the writes of another replica.
       if (last === null || asked.length === 1) return asked.map((key) => rows.get(key) ?? null);
     }
   }
@@ -128,6 +134,8 @@ export class MongoRows {
     try {
       await this.values.bulkWrite(operations as never, inSession);
     } catch (thrown) {
+      // A validator or unique index of head office refuses a row without an error label. A write conflict has a label,
+      // and is no fault of the row: set aside, a valid row would wait for `barista hub retry`.
       const isRefusal = thrown instanceof this.#driver.MongoBulkWriteError && thrown.errorLabels.length === 0;
       const errors = isRefusal ? [thrown.writeErrors].flat() : [];
       if (errors.length === 0) throw thrown;

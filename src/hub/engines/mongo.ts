@@ -175,6 +175,8 @@ export class MongoEngine implements Engine {
       if (old === null) return false;
       const names = { _id: to, site: to, cluster: old['cluster'] ?? site, renamedFrom: site };
       await this.#sites.insertOne({ ...old, ...names }, inSession);
+      // A worker may remember the revoked credentials of a removed site that had the new name. If they were the later
+      // ones, it would store them again, and lock out the renamed site.
       await this.#sites.updateOne({ site: to, key: SITE_KEY }, { $currentDate: { registeredAt: true } }, inSession);
       await this.#replicas.deleteMany({ site: to }, inSession);
       await this.#replicas.updateMany({ site }, { $set: { site: to } }, inSession);
@@ -210,6 +212,8 @@ export class MongoEngine implements Engine {
       return { report: { $literal: JSON.parse(JSON.stringify(report)) }, contactAt: '$$NOW', caughtUpAt };
     };
     const options = { returnDocument: 'after', ...LIMITED } as const;
+    // A replica that stands by records only its own contact, or its report would replace that of the sender. Replicas
+    // of release 0.2.0 omit `isSending`, and count as senders.
     const stored =
       report.isSending === false
         ? await this.#sites.findOne({ site, key: SITE_KEY }, LIMITED)
@@ -319,6 +323,7 @@ export class MongoEngine implements Engine {
     );
     const keys = (await next.sort({ key: 1 }).limit(SWEEP_ROWS_MAX).toArray()).map(({ key }) => key);
     const last = keys.at(-1) ?? null;
+    // Expired rows stay for head office to query. The site has dropped their values, so its new copy lacks them.
     const isLive = { $or: [{ expires: { $exists: false } }, { $expr: { $gt: ['$expires', '$$NOW'] } }] };
     // Outside a transaction, a shard deletes rows one by one, and far more slowly.
     await this.#atomically(async (inSession) => {
@@ -359,6 +364,9 @@ export class MongoEngine implements Engine {
       const raised = await this.#feeds.findOneAndUpdate(filter, raise, { ...inSession, returnDocument: 'after' });
       if (raised === null) return false;
       const upTo = raised['head'] - entries.length;
+      // After a restore from a backup, the clock takes the head past numbers that a site has applied and the database
+      // has lost. Without a record of the skipped range, `hasLost` would take them for issued, and the site would keep
+      // the values of the lost entries.
       if (upTo > raised['previous']) await this.#gaps.insertOne({ feed, after: raised['previous'], upTo }, inSession);
       await this.#gaps.deleteMany({ feed, upTo: { $lt: upTo - GAP_KEPT_US } }, inSession);
       for (let at = 0; at < entries.length; at += FILTER_KEYS_MAX) {

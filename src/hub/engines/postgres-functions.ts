@@ -53,6 +53,10 @@ const ADVANCE = `
 const content = (of: string): string => `${of}.stamp, ${of}.expires, ${of}.value, ${of}.value_bytes`;
 const version = (of: string): string => `${content(of)}, ${of}.copy, substr(${of}.state, 1, ${STATE_HEAD_BYTES})`;
 
+/**
+ * After a reset, a site sends every row again with a new copy number. If that set `changed`, head office's job would
+ * read all the rows of the site as changes.
+ */
 const ifChanged = (column: string): string =>
   `case when (${content('old')}) is distinct from (${content('excluded')}) then excluded.${column} else old.${column} end`;
 
@@ -136,6 +140,10 @@ exception when others then
   return left(sqlerrm, 500);
 end $$;`;
 
+/**
+ * If head office has locked the table, the page fails here, before every row is set aside for that lock. A deferred
+ * constraint must fail at its row: at the commit it would fail the whole page, each time that the site sends it.
+ */
 const BEFORE_SINGLE_ROWS = 'lock table hub.values in row exclusive mode; set constraints all immediate';
 
 const COMMIT_PAGE = `

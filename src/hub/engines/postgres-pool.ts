@@ -117,6 +117,8 @@ export class PostgresPool {
       }
       client?.release(true);
     }
+    // No reachable server accepts writes, as during a failover. A standby still serves reads, and the next call
+    // searches for the primary again.
     if (standby !== null && !this.#needsPrimary) return this.#connectTo(standby);
     throw standby === null ? failure : new Error('every reachable server is read-only', { cause: failure });
   }
@@ -141,6 +143,8 @@ export class PostgresPool {
       const { message, code = '' } = thrown as NodeJS.ErrnoException;
       const hasNoTls = message.includes('does not support SSL');
       if (second === undefined || !(hasNoTls || /^(?:28000|08P01|ERR_SSL|EPROTO)/.test(code))) throw thrown;
+      // With `sslmode=prefer`, a server without TLS may then refuse the password. The operator needs that error, and
+      // the first one would blame TLS.
       const client = await second.connect().catch((other) => Promise.reject(hasNoTls ? other : thrown));
       this.#servers[server] = [second, first];
       return client;

@@ -53,6 +53,8 @@ export const STATEMENTS = {
   revision: 'select max(revision) as revision from hub.schema_revision',
   // The first part needs the privilege and the lock that a page needs.
   probe: `with none as (update hub.values set copy = copy where false) update hub.schema_revision set probed_at = now()`,
+  // Each registration is later than the last, even if the database's clock went back. A worker keeps the credentials
+  // with the latest time, so it would otherwise take a revocation for the older change, and store the old token again.
   register: `with feeds as (insert into hub.feeds select unnest($2::text[]) order by 1 on conflict do nothing)
     insert into hub.sites (site, feeds, token_hash, authority, prefixes, page, registered_at) values ($1, $2, $3, $4, $5, $6, now())
     on conflict (site) do update set feeds = $2, token_hash = $3, authority = $4, prefixes = $5,
@@ -108,6 +110,8 @@ export const STATEMENTS = {
     from hub.states where reason is not null order by site, is_rejected desc, key`,
   lockedSites:
     'select site from (select distinct site from hub.states where is_locked) as locked order by random() limit 4',
+  // Until the new copy is whole, a row of an earlier copy may be one that the site has yet to send again. Expired rows
+  // stay for head office to query: the site has dropped their values, so its new copy lacks them.
   sweep: `with next as (select max(key) as last from (${nextKeys(SWEEP_ROWS_MAX)}) as keys),
     current as (select copy from hub.sites where site = $1 and is_whole),
     deleted as (
@@ -154,6 +158,8 @@ export const STATEMENTS = {
     'number',
     ENTRY_SIZE,
   ),
+  // A site has applied the number $2, and the database is then restored from an earlier backup. At first the head is
+  // lower. The next `send` takes the head past $2, and only the gap that it records still shows the loss.
   hasLost: `select from hub.feeds where feed = $1 and (head < $2 or
     (select after from hub.feed_gaps where feed = $1 and up_to >= $2 order by up_to limit 1) < $2)`,
   // As a float, the number would lose its 16th digit on a server with `extra_float_digits = 0`.

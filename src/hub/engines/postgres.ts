@@ -74,6 +74,7 @@ export class PostgresEngine implements Engine {
     try {
       const [found] = await this.#query<{ version: number | null; has_revision: boolean }>('version');
       if (found?.version == null) return null;
+      // The schema of release 0.2.0 has no table of revisions. A query of it would fail, and the hub would seem absent.
       const [later] = found.has_revision ? await this.#query<{ revision: number | null }>('revision') : [];
       return { version: found.version, revision: later?.revision ?? 1 };
     } catch (thrown) {

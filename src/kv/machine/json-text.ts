@@ -92,6 +92,8 @@ export function patchedBy(target: string | undefined, patch: string): string {
   for (const [at, member] of (there?.members ?? []).entries()) {
     const change = changed.get(member.name);
     if (change === undefined) texts.push(textOf(member));
+    // A client's document may repeat a name, and parsers read the last value. So only that one is patched. A removal
+    // drops all of them, or the member would reappear with an earlier value.
     else if (change.value !== 'null' && lastAt.get(member.name) === at) {
       texts.push(`${member.head}${patchedBy(member.value, change.value)}${member.after}`);
     }

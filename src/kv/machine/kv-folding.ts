@@ -190,6 +190,8 @@ export class KvFolding implements Folding<KvOperation, Uint8Array> {
     if (expects !== null && sameBytes(current, expected)) return this.#become({ kind: 'bytes', value });
     const merge = this.#procedures.find(procedure, exact === true);
     if (merge === undefined) return this.#become({ kind: 'unknown', lacks: procedure });
+    // This replica cannot compute a key that the merge reads. The procedure would take that key for absent, and its
+    // result could differ from that on a replica that can.
     const lacks = readings.find((reading) => reading.lacks !== null)?.lacks ?? null;
     if (lacks !== null) return this.#become({ kind: 'unknown', lacks });
     const call = { value, expected, current };

@@ -8,6 +8,8 @@ export function slotsOf(operation: KvOperation): readonly Slot[] | null {
   if (operation.kind === 'setAdd' || operation.kind === 'setRemove') {
     return [[`member ${operation.member}`, operation.kind === 'setAdd']];
   }
+  // A patch whose expectation holds replaces the whole value, so it depends on every earlier operation. If it had
+  // slots, compaction could drop one of those from the trail, and a replay with a late write give another value.
   if (operation.kind !== 'merge' || !isPatch(operation) || operation.expects !== null) return null;
   // A patch that leaves an absent key absent does not supersede one that creates it.
   return operation.reads === undefined ? fieldsOf(patchOf(operation), operation.procedure, 0) : null;

@@ -53,6 +53,8 @@ export function kvMachineWith(procedures: Procedures): StateMachine<KvOperation,
       if (!('expires' in operation) || operation.expires === undefined || operation.expires <= after) return operation;
       return { ...operation, expires: Math.min(operation.expires + by, TIME_MAX) };
     },
+    // Two replicas accepted a client's put, and each set its own expiry. If the expiry came along with the value,
+    // replicas would expire the same write at different times, depending on the copy from which they refilled it.
     refilled: (left, copy) => (left.kind === 'put' && copy.kind === 'put' ? { ...left, value: copy.value } : copy),
     isDelete: ({ kind }) => kind === 'delete',
     effectOf: (operation) => {
@@ -118,6 +120,7 @@ export function asSent(operation: KvOperation): KvOperation {
     const { exact: _, ...sent } = operation;
     return sent;
   }
+  // The codec encodes `ttlMs` only beside an expiry. Without the 0, a put with another `ttlMs` would pass for a retry.
   return mayExpire(operation) && operation.ttlMs !== undefined ? { ...operation, expires: 0 } : operation;
 }
 

@@ -19,6 +19,8 @@ export class Procedures {
 
   /** Registers a procedure. Returns false if the name is taken, because the behaviour of a name never changes. */
   add(name: string, merge: Merge): boolean {
+    // On disk and between replicas, a name such as `highest@9` denotes an exact built-in procedure. A program's merge
+    // under that name would be decoded as the built-in one.
     if (this.#known.has(name) || exactUnder(name) !== undefined) return false;
     this.#known.set(name, merge);
     return true;

@@ -58,12 +58,16 @@ export class Checkpoint<Op> {
   /** Stores the remaining parts. Completes with null, or with the error and the parts stored so far. */
   run(done: (failure: { readonly parts: readonly StoredPart[]; readonly error: BaristaError } | null) => void): void {
     const runs = this.#runs.shift() ?? [];
+    // Keys wait for the last of the runs, because recovery skips the changes of stored keys. A crash would otherwise
+    // leave writes that are in their key's history but in no run, where no pull finds them.
     const range = (this.#runs.length > 0 ? undefined : this.#keys.shift()) ?? NO_KEYS;
     const isLast = this.#runs.length === 0 && this.#keys.length === 0;
     const { segment } = this.#meta;
     // A part is identified by its last key in UTF-16 order.
     const keys = range.from === null ? range.keys.sort() : range.keys;
     const upTo = keys.at(-1);
+    // An earlier checkpoint may have stored keys beyond `upTo` before it failed or the process crashed. Its part stays
+    // listed until this checkpoint passes it. Otherwise another crash would replay the changes of those keys twice.
     const parts =
       upTo === undefined ? this.#parts : [...this.#parts.filter((part) => part.upTo > upTo), { segment, upTo }];
     const meta = isLast ? { ...this.#meta, from: segment, parts: [] } : { ...this.#meta, parts };

@@ -272,6 +272,7 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
     this.#closing = true;
     const end = (): void => this.#afterCheckpoint(() => this.#log.close(() => this.#config.table.close(done)));
     this.#afterCheckpoint(() => {
+      // Deleting large values writes little log, but only a checkpoint frees their space. So `copiedBytes` counts too.
       if (this.#failed) end();
       else if (this.#logBytes + this.#layers.live.copiedBytes >= CHECKPOINT_AT_END_BYTES) this.#flushAndCheckpoint(end);
       else if (this.#dirty) this.flush(end);
@@ -318,6 +319,8 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
     if (segment >= meta.segment) return this.#apply(change);
     // The process exited during this checkpoint. Its counters include the change, but its entries may not.
     const key = keyOf(change);
+    // The metadata already has each change without a key, and a stored part has those of its keys. Changes are not
+    // idempotent: a replayed insert would duplicate its write, and a replayed removal would remove another one.
     if (key === null || meta.parts.some((part) => segment < part.segment && key <= part.upTo)) return;
     this.#apply(change);
     this.#size = meta.size;
@@ -469,6 +472,9 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
     const layer = this.#layers.freeze();
     this.#leftBytes += this.#logBytes;
     this.#logBytes = 0;
+    // The replica keeps receiving writes while the log is synced, so the metadata is captured now, with the layer. A
+    // later vector would claim writes that are not durable. After a crash they would be missing, and no peer would send
+    // them again.
     const meta = {
       from: this.#from,
       parts: this.#parts,
@@ -486,6 +492,8 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
         this.#commit(layer, { ...meta, segment: rotated.value });
         if (!isLast) this.#completeWithBackpressure(done, succeed(undefined));
       } else {
+        // The disk failed to sync the log or to create the next segment, so no commit will end this checkpoint.
+        // If the layer stayed frozen, `recover` and `close` would wait for ever.
         this.#failed = true;
         this.#layers.unfreeze();
         done(rotated);
@@ -507,6 +515,11 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
     return this.#leftBytes + this.#logBytes >= checkpointLagBytes || this.#layers.live.entries.size >= 4 * layerKeysMax;
   }
 
+  /**
+   * The number of changed keys that triggers a checkpoint. When one fails, for example on a full disk, its keys return
+   * to the live layer. With the usual limit, that layer could still be full, and every flush would start another
+   * attempt.
+   */
   #keysMax(): number {
     const { layerKeysMax } = this.#limits;
     return this.#checkpointFailure === null ? layerKeysMax : Math.max(layerKeysMax, this.#leftKeys + RETRY_KEYS);

@@ -34,6 +34,7 @@ export class EntryArena {
     const start = writer.pass();
     const bytes = writer.buffer;
     if (this.#chunks.at(-1) !== bytes) this.#chunks.push(bytes);
+    // After a very large entry, the next offset in this buffer would overflow into the chunk's part of the number.
     if (start + length >= OFFSETS_PER_CHUNK) this.#writer = null;
     let rest = length - LENGTH_BYTES;
     for (let at = start; at < start + LENGTH_BYTES; at++, rest >>>= 8) bytes[at] = rest & 0xff;

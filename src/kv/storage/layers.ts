@@ -231,6 +231,8 @@ export class Layers<Op> {
   #inLayer(layer: Layer<Op>, key: string, entry: Entry<Op> | number, position: Found<Op>['in']): Found<Op> {
     if (typeof entry !== 'number') return { key, entry, in: position, bytes: 0 };
     const encoded = layer.encodedEntry(entry);
+    // A client may delete a large value while a checkpoint commits it. Its size must count towards the next checkpoint,
+    // as if it came from the table. Otherwise its space would stay in use until enough other data changes.
     const bytes = layer === this.#frozen ? encoded.end - encoded.start : 0;
     return { key, entry: this.#format.decodeEntry(key, encoded), in: 'bytes', bytes };
   }
@@ -347,6 +349,8 @@ class LayerRun<Op> {
     // Copy the position: using the write itself would keep its value in memory after its removal.
     const position = { acceptTime, key };
     const { writes } = this;
+    // The core exchanges a write by removing it and inserting another with the same stamp, which overwrites the
+    // tombstone. If that write is removed too, the tombstone must return, or the table's run would keep the position.
     if (writes.get(position) === null) this.#replacing.add(nameOf(position));
     writes.set(position, write);
   }
@@ -356,6 +360,8 @@ class LayerRun<Op> {
     const position = { acceptTime, key };
     const write = this.writes.get(position);
     const isBelow = write === undefined || (this.#replacing.size > 0 && this.#replacing.delete(nameOf(position)));
+    // A write that this layer added normally needs no tombstone. But a checkpoint that failed, or that a crash
+    // interrupted, may have stored it in the table's run already. Without a tombstone it would stay there for ever.
     if (isBelow || this.isPartlyStored) this.writes.set(position, null);
     else if (write !== null) this.writes.delete(position);
   }
@@ -366,6 +372,8 @@ class LayerRun<Op> {
       if (write === null) {
         this.remove(position);
       } else {
+        // The core exchanged a write during a checkpoint that then failed. If this layer does not have that position,
+        // the former write is in the table, and a later removal still needs a tombstone.
         const isReplacing = above.#replacing.size > 0 && above.#replacing.has(nameOf(position));
         if (isReplacing && this.writes.get(position) === undefined) this.#replacing.add(nameOf(position));
         this.insert(position, write);

@@ -198,6 +198,8 @@ function lastThatOpens<Op>(
   const bytes = files.get(segment) as Uint8Array;
   const cut = (length: number): Map<number, Uint8Array> => before(whole).set(segment, bytes.subarray(0, length));
   const length = highest(bytes.length, (length) => length === 0 || faultOf(stored, cut(length)) === null);
+  // `length` ends inside the bad group, because a truncated group counts as torn and does not fail the open. Opening
+  // the view drops that group, which leaves the offset at which it begins.
   const view = viewOf(cut(length));
   open(stored, view);
   return { segment, soundBytes: view.read(segmentName(segment)).length };

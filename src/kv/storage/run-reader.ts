@@ -59,6 +59,8 @@ export function* readRun<Op>(
     const stored = new StoredRun(table, ordinal, begun, upTo);
     const live = layers.live.run(origin).cursor(begun);
     const frozen = layers.frozen?.run(origin).cursor(begun);
+    // While the caller holds the iterator, a checkpoint may begin or end, or a recovery may replace the layers. The
+    // cursors would then miss changes that go to the new live layer, so they are opened again after `passed`.
     while (layers === now() && generation === layers.generation) {
       const layersAt = minPosition(frozen?.key() ?? RUN_END, live.key() ?? RUN_END);
       // Most of a long run is in the table alone, before the changes of the layers.

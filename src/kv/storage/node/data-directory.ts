@@ -171,6 +171,9 @@ function ownIdentity(
     const owner = `replica ${stored.id}#${stored.incarnation}`;
     throw new BaristaError('ERR_COPIED', `${path} is a copy of the data directory of ${owner}, or was restored`);
   }
+  // An operator may start a copy as a new replica with another id. A cloned disk image is not detected as a copy, but
+  // its replica takes a suffixed id when it finds that another machine uses its id. The operator must be able to give
+  // that directory its own id too, which would otherwise fail with ERR_IDENTITY.
   const isShared = stored.namesake !== undefined && takeNewIncarnation;
   checkIdentity(path, copied || isShared ? { ...stored, id: wanted.id } : stored, wanted);
   if (!takeNewIncarnation) return stored;

@@ -153,6 +153,8 @@ export class Repacking {
         });
       }
     } while (last !== undefined && !this.isAbandoned);
+    // LMDB silently drops an append that is out of order. An incomplete copy must fail here, or it would replace the
+    // only file that has the missing records.
     const [copied, there] = [to, from].map((database) => (database.getStats() as { entryCount: number }).entryCount);
     if (copied !== there && !this.isAbandoned) throw new Error(`copied only ${copied} of ${there} records`);
   }

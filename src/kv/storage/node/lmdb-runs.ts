@@ -86,6 +86,8 @@ export class LmdbRuns {
     const { times } = writes;
     for (let at = from; at < to; ) {
       let end = Math.min(at + RECORD_WRITES_MAX, to);
+      // The writes of a batch share one accept time. If a large batch were split, two records could get the same key,
+      // and the second would overwrite the first.
       while (end < to && times[end] === times[end - 1]) end += 1;
       void this.#database.put(keyOf(ordinal, times[at] as number), this.#encode(writes, at, end));
       at = end;

@@ -239,11 +239,15 @@ export class LmdbTable implements Table {
   commit({ entries, runs, meta }: TableChanges, done: Done<void>): void {
     const commit = async (): Promise<void> => {
       const { work, ended } = this.#repacking ?? {};
+      // A repacking in progress may already have copied the keys that this commit changes. Its file would then replace
+      // the table without them, after their log was dropped. So the commit waits for it, or abandons a long one.
       if (work !== undefined && this.#isLarge()) {
         work.isAbandoned = true;
       } else {
         await ended;
       }
+      // A repacking renamed its file, but failed to sync the directory. A power loss could bring back the old file,
+      // without this commit and after its log was dropped.
       if (this.#isUnsynced) this.#sync();
       // Build the records before the transaction: if an error were thrown inside it, LMDB would commit the puts so far.
       const records = recordsOf(entries, this.#environment.pageBytes);
@@ -267,6 +271,8 @@ export class LmdbTable implements Table {
       },
       (cause: unknown) => {
         this.#isCommitting = false;
+        // After a failed transaction, LMDB may reject every call until the file is reopened. A read may have noticed
+        // the failure first and reopened it already (`#toRead`).
         if (committed === null || committed === this.#opened) this.#reopen();
         done(fail(fileFailure(cause, 'write a checkpoint to', join(this.#path, DATA_FILE))));
       },
@@ -302,6 +308,8 @@ export class LmdbTable implements Table {
     const isSparse = hasManyFreePages(environment, this.#freeBytesMin);
     if (!isSparse && !this.#changed.showBloat(environment, this.#repackedBytesMin, bloatMax)) return;
     const { free } = spaceIn(environment);
+    // If the disk has no room for the copy, or the copy fails, the file stays sparse. `end` checks again immediately,
+    // and with the same threshold it would retry in an endless loop.
     if (isSparse) this.#freeBytesMin = free + Math.max(free / 4, FREE_BYTES_MIN);
     this.#repackings += 1;
     const work = new Repacking(this.#path, `${REPACKED}${this.#repackings}`);
@@ -403,6 +411,8 @@ export class LmdbTable implements Table {
 
   #put({ key, head, tail }: EntryRecord): void {
     const { entries, tails } = this.#environment;
+    // The key's previous entry may have had a tail. If the new one happens to fill its pages exactly, a read would
+    // append that stale tail to it.
     if (tail !== null) void tails?.put(key, ranged(tail));
     else void tails?.remove(key);
     if (head === null) {
@@ -410,6 +420,8 @@ export class LmdbTable implements Table {
       this.#changed.removed();
       return;
     }
+    // A long key is stored as a prefix and a digest, and may become the last key. A later key could then exceed
+    // `#greatest` without being last. LMDB silently drops such an append, so the entry would be lost.
     if (typeof key !== 'string') this.#greatest = null;
     if (typeof key === 'string' && this.#greatest !== null && compareKeys(key, this.#greatest) > 0) {
       this.#greatest = key;

@@ -158,6 +158,8 @@ function truncateSegment(logPath: string, log: LogFindings, segment: number, asi
   const file = join(logPath, name);
   writeFileSync(`${file}.new`, bytes.subarray(0, found?.soundBytes ?? 0), { mode: 0o600, flush: true });
   const to = join(aside, name);
+  // The original is linked, not moved, so that the rename replaces it atomically. After a crash between a move and the
+  // rename, the log could look valid without this segment, and its valid prefix would be lost unnoticed.
   if (found !== undefined) linkSync(file, to);
   renameSync(`${file}.new`, file);
   syncDirectory(logPath);

@@ -1,5 +1,15 @@
 import { createHash } from 'node:crypto';
-import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
@@ -410,8 +420,15 @@ describe('a damaged table', () => {
 
     const [first] = segments() as [string];
     flipBit(join(path, 'log', first), sizeOf(first) - 5, 3);
-    const report = repairData(path, true);
+    const report = repairData(path, false);
     expect(report.table).toEqual({ kind: 'damaged', what: expect.stringContaining(`${first}, offset `) });
+    // The repair is interrupted in the log. The table must be gone by then, since it would look sound beside a repaired log.
+    const obstacle = join(path, 'log', `${first}.new`);
+    mkdirSync(obstacle);
+    expect(() => repairData(path, true)).toThrow(/repair/);
+    expect(readdirSync(join(path, 'set-aside.1'))).toContain('table');
+    rmSync(obstacle, { recursive: true });
+    repairData(path, true);
     // All that the table claims was to come from there; the log of this directory begins with its first write.
     expect(flushed.map(({ state }) => state)).toContain((await found()).state);
     expect(repairData(path, false)).toMatchObject({ table: { kind: 'sound' }, log: { damage: null } });

@@ -80,10 +80,14 @@ export function repairDirectory<Op>(options: RepairOptions<Op>): RepairReport {
     const { table, log } = inspect(path, options);
     const isSound = table.kind === 'sound' && log.damage === null;
     const repaired = isSound || !options.apply ? null : repair(path, identity, table, log, options.now);
-    return { path, origin: originOf(identity.id as ReplicaId, identity.incarnation), table, log, repaired };
+    return { path, origin: originIn(identity), table, log, repaired };
   } finally {
     lock.release();
   }
+}
+
+function originIn({ id, namesake = id, incarnation }: StoredIdentity): Origin {
+  return originOf(namesake as ReplicaId, incarnation);
 }
 
 function inspect<Op>(
@@ -121,6 +125,14 @@ function repair(path: string, identity: StoredIdentity, table: TableFindings, lo
   const moved: string[] = [];
   const logPath = join(path, LOG_FOLDER);
   try {
+    // A table with a partial checkpoint counts as damaged only while the log is corrupt. If the log were repaired first, a
+    // crash would leave a table that looks sound, and claims writes that were in the discarded part of the log.
+    if (table.kind === 'damaged') {
+      moved.push(moveAside(join(path, TABLE_FOLDER), aside));
+      makeDirectory(join(path, TABLE_FOLDER), 0o700);
+      syncDirectory(aside);
+      syncDirectory(path);
+    }
     const { damage } = log;
     if (damage !== null) {
       makeDirectory(logPath, 0o700);
@@ -131,16 +143,12 @@ function repair(path: string, identity: StoredIdentity, table: TableFindings, lo
       const cut = truncateSegment(logPath, log, damage.segment, aside);
       if (cut !== null) moved.unshift(cut);
     }
-    if (table.kind === 'damaged') {
-      moved.push(moveAside(join(path, TABLE_FOLDER), aside));
-      makeDirectory(join(path, TABLE_FOLDER), 0o700);
-    }
     syncDirectory(aside);
     syncDirectory(path);
   } catch (thrown) {
     throw fileFailure(thrown, 'repair', path);
   }
-  return { origin: originOf(identity.id as ReplicaId, incarnation), aside: moved };
+  return { origin: originIn({ ...identity, incarnation }), aside: moved };
 }
 
 /**

@@ -230,6 +230,6 @@ export function membersOf(value: Uint8Array): Set<string> | null {
 }
 
 /** The size of the member in the JSON array, in bytes. */
-function memberBytes(member: string): number {
+export function memberBytes(member: string): number {
   return utf8Length(JSON.stringify(member));
 }

@@ -2,7 +2,7 @@ import { textOf } from '../../base/byte-codec.js';
 import { DEFAULT_LIMITS } from '../../base/limits.js';
 import { isNumberText } from './decimal.js';
 import { isArrayText, isObjectText, jsonIn } from './json-text.js';
-import { integerOf, membersOf } from './kv-folding.js';
+import { integerOf, memberBytes, membersOf } from './kv-folding.js';
 import type { KvOperation } from './kv-operation.js';
 
 const { valueBytesMax } = DEFAULT_LIMITS;
@@ -58,12 +58,13 @@ export function describeMismatch(operation: KvOperation, current: Uint8Array | u
     case 'append':
       return isTooLong(current, operation.bytes.length) ? 'the value would exceed 1 MiB' : null;
     case 'setAdd':
-    case 'setRemove':
-      if (current !== undefined && membersOf(current) === null)
-        return `${shown(current)} is not a set (a JSON array of strings)`;
-      return operation.kind === 'setAdd' && isTooLong(current, operation.member.length)
-        ? 'the set would exceed 1 MiB'
-        : null;
+    case 'setRemove': {
+      if (current === undefined) return null;
+      const members = membersOf(current);
+      if (members === null) return `${shown(current)} is not a set (a JSON array of strings)`;
+      if (operation.kind === 'setRemove' || members.has(operation.member)) return null;
+      return isTooLong(current, ','.length + memberBytes(operation.member)) ? 'the set would exceed 1 MiB' : null;
+    }
     case 'merge':
       return describeMergeMismatch(operation, current);
     default:

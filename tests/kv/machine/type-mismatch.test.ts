@@ -60,6 +60,8 @@ describe('the reason why an operation does not apply', () => {
     [{ kind: 'increment', by: -2 }, '9007199254740990', null],
     [{ kind: 'append', bytes: bytes('x') }, 'x'.repeat(2 ** 20), 'the value would exceed 1 MiB'],
     [{ kind: 'setAdd', member: 'x' }, '[1]', '"[1]" is not a set (a JSON array of strings)'],
+    [{ kind: 'setAdd', member: 'é' }, `["${'x'.repeat(2 ** 20 - 8)}"]`, 'the set would exceed 1 MiB'],
+    [{ kind: 'setAdd', member: 'e' }, `["${'x'.repeat(2 ** 20 - 8)}"]`, null],
     [merge('highest@1', 'seven'), '7', 'the value is not the number that highest@1 requires'],
     [merge('add-to-list@1', '7'), '{"a":1}', '"{\\"a\\":1}" is not the JSON array that add-to-list@1 requires'],
     [merge('highest@1', '7'), '9', null],

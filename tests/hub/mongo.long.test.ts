@@ -50,6 +50,17 @@ describe.skipIf(!HAS_MONGO)('sharded MongoDB as an engine', () => {
       ),
   });
 
+  test('a revocation follows the registration, although the clock has gone back', async () => {
+    const url = cluster.newDatabase();
+    const { engine } = await Chain.start(url);
+    const registration = { feeds: [], tokenHash: 'old', authority: null, prefixes: null };
+    await engine.register('ship', registration);
+    const registeredAt = new Date(Date.now() + 3_600_000);
+    await inMongo(url, (db) => db.collection('rows').updateOne({ site: 'ship', key: '' }, { $set: { registeredAt } }));
+    await engine.register('ship', { ...registration, tokenHash: null });
+    expect(await engine.site('ship')).toMatchObject({ tokenHash: null, registeredAt: registeredAt.getTime() + 1 });
+  });
+
   test('the documented job sees an update as one change, and the key of a delete', async () => {
     const url = cluster.newDatabase();
     const chain = await Chain.start(url);

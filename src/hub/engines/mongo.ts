@@ -57,6 +57,11 @@ const RETRIED_ROWS_MAX = 50;
 /** A gap in the numbers of a feed is remembered for a year. */
 const GAP_KEPT_US = 365 * 86_400_000_000;
 const LIMITED = { maxTimeMS: STATEMENT_MS_MAX } as const;
+/**
+ * The time of a registration, which follows the previous one even if the database's clock has gone back. A worker would take an
+ * earlier time for a restored backup, and store the revoked credentials again.
+ */
+const REGISTERED = { registeredAt: { $max: ['$$NOW', { $add: ['$registeredAt', 1] }] } } as const;
 
 interface StoredContact {
   readonly site: string;
@@ -134,9 +139,12 @@ export class MongoEngine implements Engine {
     for (const feed of feeds) await this.#addFeed(feed);
     const position: Position = { page: newPageId(), cursor: null, copy: 0, isWhole: false };
     // The fixed `_id` keeps concurrent calls from inserting two documents.
-    const update = { $set: { feeds, tokenHash, authority, prefixes }, $setOnInsert: { _id: site, position } };
-    const $currentDate = { registeredAt: true } as const;
-    await this.#sites.updateOne({ site, key: SITE_KEY }, { ...update, $currentDate }, { upsert: true, ...LIMITED });
+    const fields = { feeds, tokenHash, authority, prefixes };
+    const $setOnInsert = { _id: site, position, ...fields };
+    await this.#sites.updateOne({ site, key: SITE_KEY }, { $setOnInsert }, { upsert: true, ...LIMITED });
+    // In a pipeline, a text that begins with a dollar sign would name a field.
+    const literals = Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, { $literal: value }]));
+    await this.#sites.updateOne({ site, key: SITE_KEY }, [{ $set: { ...literals, ...REGISTERED } }], LIMITED);
   }
 
   async site(site: string): Promise<Site | null> {
@@ -177,7 +185,7 @@ export class MongoEngine implements Engine {
       await this.#sites.insertOne({ ...old, ...names }, inSession);
       // A worker may remember the revoked credentials of a removed site that had the new name. If they were the later
       // ones, it would store them again, and lock out the renamed site.
-      await this.#sites.updateOne({ site: to, key: SITE_KEY }, { $currentDate: { registeredAt: true } }, inSession);
+      await this.#sites.updateOne({ site: to, key: SITE_KEY }, [{ $set: REGISTERED }], inSession);
       await this.#replicas.deleteMany({ site: to }, inSession);
       await this.#replicas.updateMany({ site }, { $set: { site: to } }, inSession);
       return true;

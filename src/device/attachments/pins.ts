@@ -32,8 +32,10 @@ export class Pins {
   /** The keys that may show other content than the device has. */
   readonly #due = new Set<string>();
   readonly #running = new Set<string>();
-  readonly #failed = new Set<string>();
-  #timer: ReturnType<typeof setTimeout> | undefined;
+  /** For each key whose fetch has failed, the pause before the next one. */
+  readonly #failed = new Map<string, number>();
+  /** By the length of the pause, so that a key whose content does not fit delays no key that lost its connection. */
+  readonly #timers = new Map<number, ReturnType<typeof setTimeout>>();
   #isActive = false;
   #readable = '';
 
@@ -56,8 +58,8 @@ export class Pins {
   activate(isActive: boolean): void {
     if (isActive === this.#isActive) return;
     this.#isActive = isActive;
-    clearTimeout(this.#timer);
-    this.#timer = undefined;
+    for (const timer of this.#timers.values()) clearTimeout(timer);
+    this.#timers.clear();
     if (isActive) for (const key of this.#parts.contents.ledger.pins.keys()) this.#due.add(key);
     this.#start();
   }
@@ -125,7 +127,7 @@ export class Pins {
     });
   }
 
-  /** A pin stores the blocks in order, so the last one shows that an earlier run has finished. */
+  /** The reader stores the last block only after all others, so it shows that an earlier run has finished. */
   async #hasEnd({ hash, size }: AttachmentReference): Promise<boolean> {
     const { ledger } = this.#parts.contents;
     for (const entry of ledger.withHash(hash)) {
@@ -149,12 +151,13 @@ export class Pins {
   }
 
   #retryLater(key: string, ms = RETRY_MS): void {
-    this.#failed.add(key);
-    if (!this.#isActive) return;
-    this.#timer ??= setTimeout(() => {
-      this.#timer = undefined;
-      for (const failed of this.#failed) this.#due.add(failed);
+    this.#failed.set(key, ms);
+    if (!this.#isActive || this.#timers.has(ms)) return;
+    const retry = (): void => {
+      this.#timers.delete(ms);
+      for (const [failed, pauseMs] of this.#failed) if (pauseMs === ms) this.#due.add(failed);
       this.#start();
-    }, ms);
+    };
+    this.#timers.set(ms, setTimeout(retry, ms));
   }
 }

@@ -57,6 +57,8 @@ export class Reader {
     const [used] = this.#copiesOf(wanted);
     if (used !== undefined && !used.isQueued) ledger.save({ ...used, at: wanted.at });
     const fits = mustKeep || ledger.isPinned(wanted) || wanted.size <= cache.bytesMax;
+    // A player reads the end of a video first. If that cached the last block, a pin would take the content for complete.
+    let hasEarlierBlocks = start === 0;
     for (let offset = start; offset < end; ) {
       const index = Math.floor(offset / BLOCK_BYTES);
       const first = index * BLOCK_BYTES;
@@ -64,7 +66,7 @@ export class Reader {
       let cached: Uint8Array | undefined;
       for (const copy of this.#copiesOf(wanted)) cached ??= await run(ledger.block(copy, index));
       // Only a whole block is cached. A later read would take the part that a range has fetched for the whole block.
-      const isKept = offset === first && (last < end || end === wanted.size) && fits;
+      const isKept = offset === first && (last < end || (end === wanted.size && hasEarlierBlocks)) && fits;
       const pieces: Uint8Array[] = [];
       while (offset < last) {
         checkLive(this.#core, options.signal);
@@ -76,6 +78,7 @@ export class Reader {
           // A cache that cannot be written does not fail the read.
           await this.#keep(wanted, index, concatBytes(pieces), mustKeep).catch((thrown) => {
             if (mustKeep) throw thrown;
+            hasEarlierBlocks = false;
           });
         }
         // The caller may change or transfer the bytes that it receives.

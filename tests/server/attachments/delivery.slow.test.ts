@@ -335,6 +335,27 @@ describe('a pinned key', () => {
     await until(async () => (await codeOf(bytesAt(pad.photos, 'plan'))) === 'ERR_CONN');
   });
 
+  test('is completed after a failure, although a range has read its last block', async () => {
+    const { url, a } = await shop();
+    await photos(a).put('film', noise(MIB + 1, 1));
+    const options = { dataDir: folder() };
+    const first = await device(url, options);
+    await bytesAt(first.photos, 'film', { start: MIB });
+    first.pause();
+    expect(await codeOf(first.photos.pin('film'))).toBe('ERR_CONN');
+    await first.close();
+    const spy = intercepting((_, send) => send());
+    const pad = await device(url, options);
+    await until(() => spy.mock.settledResults.length > 0);
+    await until(async () => {
+      await pad.synced();
+      pad.pause();
+      return bytesAt(pad.photos, 'film')
+        .catch(() => null)
+        .finally(() => pad.resume());
+    });
+  });
+
   test('fails to be pinned if it does not fit, and ends with its prefix', async () => {
     const { url, a } = await shop();
     await photos(a).put('plan', noise(100_000));

@@ -161,7 +161,9 @@ export class Uploader {
     const own = ledger.onKey(key).filter((entry) => entry.hash === hash && entry.stage !== undefined);
     if (own.length === 0) runTask(ledger.discover(hash), () => undefined);
     if (own.some(({ isQueued }) => isQueued)) return;
-    for (const entry of own) ledger.save({ ...entry, holders: [], isQueued: entry.isEvicted !== true });
+    // What the servers had replicated may be gone too, so the cache must not evict the content after a single upload.
+    for (const entry of own)
+      ledger.save({ ...entry, holders: [], isQueued: entry.isEvicted !== true, isReplicated: false });
   }
 
   /** Forgets what held for the last connection. */

@@ -249,7 +249,8 @@ function machineOf({ origin }): string {
 function placedOf(operation: Written): Placed<Copy>[] {
   const { copies } = operation;
   const [first, second] = copies.toSorted(order);
-  const isDoubtful = copies.every((it) => it.isDoubtful);
+  // A retry that went with its disk cannot stand in for a first copy that is gone too.
+  const isDoubtful = second?.isDoubtful === true && (first.isDoubtful || first.isDestroyed);
   const mayRepeat = copies.some((it) => it.isRepeated);
   const common = { operation, late: null, isBlind: kvMachine.isBlind(operation.operation), mayRepeat };
   const mayGiveWay = second !== undefined && (first.isOvertaken || second.isOvertaken);

@@ -51,3 +51,7 @@ test('no replica compacts past writes whose only copies are unclaimed at another
 test('a put is not listed if a write is made over the unclaimed put that prunes it', () => {
   expect(runOperators(716028220, 'near')).toBeNull();
 });
+
+test('an operation may be gone if the record of one copy was destroyed, and the disk of the other went back', () => {
+  expect(runOperators(1013781643, 'damaged')).toBeNull();
+});

@@ -141,9 +141,14 @@ describe('faults take effect, and do no harm', () => {
   const mixes = isLong ? [names, ...names.map((name) => [name])] : [['loss', 'crash', 'disk-slow', 'clock-skew']];
   test.each(mixes.map((kinds) => ({ kinds })))('$kinds', ({ kinds }) => {
     const expected = new Map(kinds.map((name) => [name, new Set(EFFECTS[name])]));
+    // Connected replicas outvote a wrong clock. It reaches their stamps only together with other faults.
+    if (kinds.length === 1) expected.get('clock-stuck')?.delete('drift-limit-lifted');
     for (let seed = 1; seed <= 60 && expected.size > 0; seed++) {
       // Now and then there must be enough to write for a checkpoint, or to wait for.
-      const { failures, faults, codes, rounds } = run(seed, { faults: [...expected.keys()], clients: 8, hours: 0.05 });
+      const plan = generatePlan(seed, { ...SHORT, faults: [...expected.keys()], clients: 8, hours: 0.05 });
+      // A wrong clock stops a sync only under an explicit drift limit, which few plans have.
+      const isLimited = plan.clock === 'hybrid' && (expected.has('clock-step') || expected.has('clock-stuck'));
+      const { failures, faults, codes, rounds } = runPlan(isLimited ? { ...plan, maxDriftMs: 60_000 } : plan, PORTS);
       expect(failures).toEqual([]);
       expect(rounds).not.toBeNull();
       for (const [name, effects] of expected) {

@@ -12,7 +12,8 @@ import { npmEnvironment } from '../support/npm-environment.js';
 /* The package as npm packs it, and as somebody installs it into an empty project. */
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
-const TIMEOUT_MS = 180_000;
+/** It catches only a hang. Two installations take minutes on a machine that runs the other nightly suites. */
+const TIMEOUT_MS = 900_000;
 const ORMS = ['kysely', 'drizzle-orm'];
 
 async function run(cwd: string, program: string, ...args: readonly string[]): Promise<string> {

@@ -85,7 +85,7 @@ export function openTill(replica) {
       inTurn(async (account) => {
         const [quotas, wishes] = [quotasOf(event), wishesOf(event)];
         let given = 0;
-        for (const { key: theirs, value: wish } of await wishes.scan().toArray()) {
+        for (const { key: theirs, value: wish } of await arrived(wishes)) {
           const count = Math.min(wish, (await quotas.get(account)) - keep);
           if (theirs === account || count < 1) continue;
           const gift = [quotas.part.increment(theirs, count), wishes.part.delete(theirs)];
@@ -94,6 +94,16 @@ export function openTill(replica) {
         return given;
       }),
   };
+}
+
+/** A till that is receiving a snapshot cannot scan. It grants the wishes with its next call. */
+async function arrived(wishes) {
+  try {
+    return await wishes.scan().toArray();
+  } catch (error) {
+    if (error.code === 'ERR_BEHIND') return [];
+    throw error;
+  }
 }
 
 /** A negative count would lower another till's quota. */

@@ -63,6 +63,8 @@ async function play(seed) {
 
 test.each(seedsOf(searchLength('BARISTA_RECIPE_RUNS', 8, 1_000)))('no ticket is sold twice: seed %i', play);
 
+test('a till that is catching up shares nothing', () => play(1013782212));
+
 test('repeated and invalid calls change nothing', async () => {
   const cluster = createCluster();
   const till = openTill(await cluster.openReplica({ id: 'door' }));

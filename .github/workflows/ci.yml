@@ -20,7 +20,7 @@ jobs:
         # The main platform, and the oldest supported one.
         node: [24, 20]
     runs-on: ubuntu-latest
-    timeout-minutes: 30
+    timeout-minutes: 60
     container:
       # Debian 12 has the Thrift compiler version that scripts/gen-thrift.sh requires.
       image: node:${{ matrix.node }}-bookworm

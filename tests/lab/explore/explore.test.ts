@@ -79,8 +79,7 @@ describeLong('every run of a small world keeps all guarantees', () => {
     const { replicas, ids } = search.world;
     let folded = 0;
     search.forEachState((state) => {
-      if (ids.some((_, i) => replicas.facts(search.world.node(state[i] as number).replica).base > 0))
-        folded += 1;
+      if (ids.some((_, i) => replicas.facts(search.world.node(state[i] as number).replica).base > 0)) folded += 1;
     });
     expect(search.result()).toMatchObject({ complete: true, violations: [] });
     expect(folded).toBeGreaterThan(10);

@@ -12,6 +12,8 @@ trap 'exit 1' INT TERM
 
 # Server N accepts statements on port PORT + N - 1, and replicates on that port plus 100.
 start() {
+  # The loop below could otherwise read the output of the server's previous run.
+  rm -f "$data/$1.out"
   $barista server --id "$1" --group demo --data-dir "$data/$1" --port $((port + 99 + $1)) \
     --postgres --barista-sql $((port + $1 - 1)) --log-level off >"$data/$1.out" &
   echo $! >"$data/$1.pid"

@@ -8,7 +8,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-# Each search with its number of seeds in a round. None takes much more than a minute, which bounds the wait at the end.
+# Each search with its number of seeds in a round. The first two take about ten minutes each, which bounds the wait at the end.
 ROUND=(hours:6 small-limits:16 operator-faults:3 devices:6 small-devices:6 postgres:600
   operators:10 returns:100 membership:10 schedules:500 sessions:100 lives:10 limited:15 newcomer:100)
 OPERATOR_FAULTS=retire,retired-return,long-absence,founded-apart,restore,clone,revert,clock-corrected,clocks-wrong,clock-stuck

@@ -49,7 +49,11 @@ export class InexactValues {
   excuse(shown: ShownValue, cause: Excuse): Excuse | null {
     const placed = this.#placedOn(shown.key);
     const onlyGrows = placed.every(({ write }) => write.change === 'append');
-    const result = searchReplays<StampedWrite, Fold>(placed, {
+    // A late append that the value lacks was skipped. Trying each moment for that would multiply the replays.
+    const isSkipped = ({ write, late, mayBeLost }: Placed<StampedWrite>): boolean =>
+      late !== null && mayBeLost && shown.value?.includes(write.value ?? '') === false;
+    const candidates = onlyGrows ? placed.filter((it) => !isSkipped(it)) : placed;
+    const result = searchReplays<StampedWrite, Fold>(candidates, {
       start: NOTHING,
       apply: (before, write) =>
         this.#outcomes(before, write).filter(({ value }) => !onlyGrows || shown.value?.startsWith(value ?? '')),

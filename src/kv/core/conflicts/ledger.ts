@@ -231,12 +231,17 @@ export class Ledger<Op, Value> {
   /** The write follows the base, which loses only to the first put or delete after it, and only if that had not seen it. */
   #arrivedAfter(write: Write<Op>, base: Write<Op>): void {
     const { rules } = this.#log;
-    if (!rules.machine.isBlind(write.operation) || !this.#isFirstAfter(base, write)) return;
+    if (!rules.machine.isBlind(write.operation)) return;
     const trail = isDeviceClient(write.client) ? unfold(base, rules) : null;
-    if (trail !== null && trail.writes.length > 0) return this.#arrivedAfterTrail(write, trail);
+    if (trail !== null && trail.writes.length > 0) {
+      if (this.#isFirstAfter(base, write)) this.#arrivedAfterTrail(write, trail);
+      return;
+    }
+    // Most writes have seen the base, and need no scan of the key's history.
+    if (this.#hasSeenBase(write, base)) return;
     // Overwriting a deleted or expired value loses nothing.
     if (rules.machine.isDelete(base.operation) || isExpired(startOf(base, rules), dateOf(write))) return;
-    if (!this.#hasSeenBase(write, base)) this.overwritten(base, write);
+    if (this.#isFirstAfter(base, write)) this.overwritten(base, write);
   }
 
   /**

@@ -138,8 +138,8 @@ export class MongoEngine implements Engine {
   async register(site: string, { feeds, tokenHash, authority, prefixes }: Registration): Promise<void> {
     for (const feed of feeds) await this.#addFeed(feed);
     const position: Position = { page: newPageId(), cursor: null, copy: 0, isWhole: false };
-    // The fixed `_id` keeps concurrent calls from inserting two documents.
     const fields = { feeds, tokenHash, authority, prefixes };
+    // The fixed `_id` keeps concurrent calls from inserting two documents.
     const $setOnInsert = { _id: site, position, ...fields };
     await this.#sites.updateOne({ site, key: SITE_KEY }, { $setOnInsert }, { upsert: true, ...LIMITED });
     // In a pipeline, a text that begins with a dollar sign would name a field.

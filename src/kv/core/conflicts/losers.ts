@@ -143,7 +143,8 @@ function losersOver<Op, Value>(
       // A replica that has pruned this write finds its names only in the retry that replaces it.
       const heir = deferred.find((it) => machine.isBlind(it.write.operation) && replaces(it.write, write, order));
       if (heir !== undefined) deferred.push({ write, by: heir.by });
-      // A replica that has pruned the overruling put sees this one take effect, so only the kept writes decide.
+      // Another replica may have pruned the put that overrules this one. Both must list the same conflicts, so only
+      // writes that cannot be pruned count as overruling it.
       else if (mayBeOverruledAfter(kept, at, write, rules)) addOverruled(write);
       else add(write);
       continue;

@@ -69,12 +69,18 @@ export class Pins {
     this.#retryLater(key);
   }
 
-  /** Pins the key, and fetches its content. If the network fails, the pin stays, and the content is fetched later. */
+  /**
+   * Pins the key, and fetches its content. If the network fails, the pin stays, and the content is fetched later. If the
+   * call is aborted or the content does not fit, only a pin that existed before stays.
+   */
   async pin(key: string, options: TransferOptions): Promise<void> {
-    const reference = await this.#parts.referenceOf(key);
-    await run(this.#parts.contents.pin({ key, hash: reference?.hash ?? '' }));
+    const { contents, referenceOf } = this.#parts;
+    const reference = await referenceOf(key);
+    const isNew = !contents.ledger.pins.has(key);
+    await run(contents.pin({ key, hash: reference?.hash ?? '' }));
     await this.#fetch(key, reference, options).catch(async (thrown) => {
-      if (/^ERR_(STORAGE|ABORTED|DENIED)$/.test((thrown as BaristaError).code)) await this.unpin(key);
+      const { code } = thrown as BaristaError;
+      if (code === 'ERR_DENIED' || (isNew && (code === 'ERR_STORAGE' || code === 'ERR_ABORTED'))) await this.unpin(key);
       else this.#retryLater(key);
       throw thrown;
     });

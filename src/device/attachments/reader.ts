@@ -59,6 +59,7 @@ export class Reader {
     const fits = mustKeep || ledger.isPinned(wanted) || wanted.size <= cache.bytesMax;
     // A player reads the end of a video first. If that cached the last block, a pin would take the content for complete.
     let hasEarlierBlocks = start === 0;
+    let hasFetched = false;
     for (let offset = start; offset < end; ) {
       const index = Math.floor(offset / BLOCK_BYTES);
       const first = index * BLOCK_BYTES;
@@ -71,7 +72,9 @@ export class Reader {
       while (offset < last) {
         checkLive(this.#core, options.signal);
         const piece =
-          cached?.subarray(offset - first, last - first) ?? (await this.#fetch(wanted, offset, last, options));
+          cached?.subarray(offset - first, last - first) ??
+          (await this.#fetch(wanted, offset, last, options, hasFetched));
+        hasFetched ||= cached === undefined;
         offset = cached === undefined ? offset + piece.length : last;
         pieces.push(piece);
         if (offset === last && isKept && cached === undefined) {
@@ -109,7 +112,13 @@ export class Reader {
   }
 
   /** Fetches the next piece of a range. It tries every server, until it has made no progress for the timeout. */
-  async #fetch(held: Held, offset: number, end: number, options: TransferOptions): Promise<Uint8Array> {
+  async #fetch(
+    held: Held,
+    offset: number,
+    end: number,
+    options: TransferOptions,
+    hasFetched: boolean,
+  ): Promise<Uint8Array> {
     const { timeoutMs = REQUEST_MS, signal } = options;
     const core = this.#core;
     const http = this.#http;
@@ -136,9 +145,9 @@ export class Reader {
             until = performance.now() + timeoutMs;
         }
       }
-      // At offset 0, an offline device fails the read without waiting. At a later offset, the connection may have
-      // dropped during a long download, which gets the timeout to resume.
-      const isOffline = offset === 0 && error.code === 'ERR_CONN' && core.linkState.link === 'offline';
+      // An offline device fails a read without waiting. But if the read has fetched a piece, the connection has dropped
+      // during a long download, which gets the timeout to resume.
+      const isOffline = !hasFetched && error.code === 'ERR_CONN' && core.linkState.link === 'offline';
       if (isOffline || performance.now() > until) throw error;
       await pause(Math.min(pauseMs, until - performance.now() + 1), signal, (end) =>
         core.subscribe(({ kind }) => kind === 'closed' && end()),

@@ -346,14 +346,20 @@ describe('a pinned key', () => {
     await first.close();
     const spy = intercepting((_, send) => send());
     const pad = await device(url, options);
-    await until(() => spy.mock.settledResults.length > 0);
-    await until(async () => {
-      await pad.synced();
-      pad.pause();
-      return bytesAt(pad.photos, 'film')
-        .catch(() => null)
-        .finally(() => pad.resume());
-    });
+    // An earlier pause would fail the fetch, which is retried only after 30 seconds.
+    await until(() => spy.mock.calls.some(([, init]) => init?.headers?.range?.endsWith(`-${MIB}`)));
+    pad.pause();
+    expectBytes(await until(() => bytesAt(pad.photos, 'film').catch(() => null)), noise(MIB + 1, 1));
+  });
+
+  test('stays pinned if a second call is aborted', async () => {
+    const { url, a } = await shop();
+    for (const key of ['plan', 'map']) await photos(a).put(key, noise(100));
+    const pad = await device(url);
+    await pad.photos.pin('plan');
+    const signal = AbortSignal.abort();
+    for (const key of ['plan', 'map']) expect(await codeOf(pad.photos.pin(key, { signal }))).toBe('ERR_ABORTED');
+    expect(pad.photos.pinned()).toEqual(['plan']);
   });
 
   test('fails to be pinned if it does not fit, and ends with its prefix', async () => {
@@ -371,6 +377,19 @@ describe('a pinned key', () => {
 });
 
 describe('downloads', () => {
+  test('of a range fail without a retry while the device is offline', async () => {
+    const { url, a, link } = await shop();
+    await photos(a).put('film', noise(1_000));
+    const pad = await device(url);
+    await until(() => pad.photos.get('film'));
+    link.isDown = true;
+    link.cut();
+    await until(() => pad.status.link === 'offline');
+    const spy = intercepting((_, send) => send());
+    expect(await codeOf(bytesAt(pad.photos, 'film', { start: 500 }))).toBe('ERR_CONN');
+    expect(spy.mock.calls.filter(([url]) => String(url).includes('/attachments?'))).toHaveLength(1);
+  });
+
   test('of small contents run concurrently', async () => {
     const { url, a } = await shop();
     const keys = Array.from({ length: 40 }, (_, i) => `${i}`);

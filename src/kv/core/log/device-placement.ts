@@ -32,7 +32,8 @@ export function place<Op, Value>(log: WriteLog<Op, Value>, write: Write<Op>, kno
   const entry = { base: log.baseOrTombstone(key), history: log.storage.history(key) };
   const known = knownTo(log, write, entry, knowledge);
   if (!isBlind(operation)) return withSeenWinners(log, naming(log, write, known), knowledge.seen);
-  const named = naming(log, write, keepingConflicts(log, write, known, knowledge.seen));
+  const restricted = keepingConflicts(log, write, known, knowledge.seen);
+  const named = withExplicitSpares(log, naming(log, write, restricted), knowledge.seen);
   const spared = sparedBy(named, log.order);
   const isOwn = (it: Write<Op> | undefined): boolean =>
     it !== undefined && (it.client === write.client || knowledge.isEarlier(it));
@@ -53,6 +54,20 @@ export function place<Op, Value>(log: WriteLog<Op, Value>, write: Write<Op>, kno
 /** Returns the write with the names that follow from what its device knew. */
 function naming<Op, Value>(log: WriteLog<Op, Value>, write: Write<Op>, known: Knowledge<Op>): Write<Op> {
   return withCausality(write, causalityOf(log, known, write, boundOf(write) ?? 0));
+}
+
+/**
+ * A device's put has lost to a winner that the device has not seen, and its next put replaces it. If that one names a later
+ * write, it seems to have seen the winner, and a replica that has compacted the conflict would keep it. So it says that it
+ * spares nothing, as in `overAbsence`.
+ */
+function withExplicitSpares<Op, Value>(log: WriteLog<Op, Value>, write: Write<Op>, seen: VersionVector): Write<Op> {
+  if (write.spares !== undefined) return write;
+  for (const { lost, winner } of log.conflicts.on(write.key)) {
+    if (lost.client !== write.client || winner === null || seen.includes(winner.stamp)) continue;
+    if (hasSeen(write, winner.stamp)) return withCausality(write, { spares: 1 });
+  }
+  return write;
 }
 
 /**

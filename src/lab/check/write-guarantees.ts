@@ -61,14 +61,18 @@ function checkGuarantee(
     for (const [index, byNeeded] of needs) {
       const claimed = state.seen[index] ?? 0;
       for (const list of byNeeded.values()) {
-        const last = list[countBefore(list.length, (at) => (list[at] as Need).time <= claimed) - 1];
-        if (last === undefined) continue;
-        findings.looked(check);
-        if (covers(state.seen, last.needed)) continue;
-        findings.judge(check, excuses.ofUncovered(last.needed, null), () => {
-          const knew = `its session had ${guarantee === 'monotonic-writes' ? 'written' : 'read'} ${describeWrite(last.needed)}`;
-          return `${describeState(state)} claims ${describeWrite(last.write)}, and not what ${knew}`;
-        });
+        // A need that is met implies the lower ones. One that is excused does not.
+        for (let at = countBefore(list.length, (i) => (list[i] as Need).time <= claimed) - 1; at >= 0; at--) {
+          const { write, needed } = list[at] as Need;
+          findings.looked(check);
+          if (covers(state.seen, needed)) break;
+          const excuse = excuses.ofUncovered(needed, null);
+          findings.judge(check, excuse, () => {
+            const knew = `its session had ${guarantee === 'monotonic-writes' ? 'written' : 'read'} ${describeWrite(needed)}`;
+            return `${describeState(state)} claims ${describeWrite(write)}, and not what ${knew}`;
+          });
+          if (excuse === null) break;
+        }
       }
     }
   }

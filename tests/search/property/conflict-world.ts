@@ -43,10 +43,10 @@ class Poller {
     const conflicts = reply.conflicts.slice(0, taken);
     for (const conflict of conflicts) {
       this.losers.add(nameOf(conflict));
-      if (conflict.rule !== 'overwritten' || mayRepeat(conflict) || !replica.seen().includes(conflict.winner.stamp))
-        continue;
+      if (conflict.rule !== 'overwritten' || !replica.seen().includes(conflict.winner.stamp)) continue;
       const pair = `${nameOf(conflict)} ${nameStamp(conflict.winner.stamp)}`;
-      expect(this.#pairs.has(pair), `${pair} is reported again`).toBe(false);
+      const isRepeat = this.#pairs.has(pair) && !mayRepeat(conflict, from.cursor.told);
+      expect(isRepeat, `${pair} is reported again`).toBe(false);
       if (from.cursor.after === null) this.#pairs.add(pair);
     }
     const last = conflicts.at(-1);
@@ -85,8 +85,8 @@ export class World {
   /** Covers the writes that a replica may have compacted. */
   #old = new VersionVector();
   #hasCompacted = false;
-  /** The keys with old operations, on which a device has overwritten old writes unseen. If compacted, they lose as one total. */
-  readonly #totalled = new Set();
+  /** By key, the accept time of the last old write that a device has overwritten. If compacted, those lose as one total. */
+  readonly #totalledUpTo = new Map<string, number>();
 
   constructor(history: 'pruned' | 'whole') {
     this.#terms = { history, clock: 'hybrid', retryWindowMs: RETRY_WINDOW_MS };
@@ -98,8 +98,14 @@ export class World {
     return this.#homes.map(({ replica }) => replica);
   }
 
-  get #exactKeys(): string[] {
-    return ['k', 'l'].filter((key) => !(this.#hasCompacted && this.#totalled.has(key)));
+  /** False for a write that a replica may list as part of a total, and for that total. */
+  #isExact(key: string, { acceptTime }): boolean {
+    return !this.#hasCompacted || acceptTime > (this.#totalledUpTo.get(key) ?? 0);
+  }
+
+  #noteTotal(key: string, writes): void {
+    const times = writes.map(({ acceptTime }) => acceptTime);
+    this.#totalledUpTo.set(key, Math.max(this.#totalledUpTo.get(key) ?? 0, ...times));
   }
 
   /** The conflicts at each replica. */
@@ -127,8 +133,8 @@ export class World {
     this.step({ kind: 'sync' });
     const [, replica] = this.#replicas;
     for (const poller of this.#pollers) {
-      while (poller.ask(replica, 2, 2, (conflict) => this.#mayRepeat(conflict)));
-      for (const conflict of conflictsOf(replica).filter(({ key }) => this.#exactKeys.includes(key)))
+      while (poller.ask(replica, 2, 2, (conflict, told) => this.#mayRepeat(conflict, told)));
+      for (const conflict of conflictsOf(replica).filter(({ key, lost }) => this.#isExact(key, lost.stamp)))
         expect(poller.losers, 'what was reported').toContain(nameOf(conflict));
     }
     for (const at of [0, 1, 2]) this.step({ kind: 'compact', at });
@@ -189,7 +195,7 @@ export class World {
   }
 
   ask({ who, most, taken }, replica): void {
-    this.#pollers[who].ask(replica, most, taken, (conflict) => this.#mayRepeat(conflict));
+    this.#pollers[who].ask(replica, most, taken, (conflict, told) => this.#mayRepeat(conflict, told));
   }
 
   /** A device makes a write, which waits in its outbox. */
@@ -212,7 +218,7 @@ export class World {
       ];
       const old = [...this.#writes.values()].filter((it) => it.key === key && this.#old.includes(it));
       const hasUnseenTotal = old.some((it) => !seen.includes(it)) && old.some((it) => !kvMachine.isBlind(it.operation));
-      if (kvMachine.isBlind(operation) && hasUnseenTotal) this.#totalled.add(key);
+      if (kvMachine.isBlind(operation) && hasUnseenTotal) this.#noteTotal(key, old);
       const knowledge = { times: new Map([[key, saw]]), seen, isEarlier: () => false };
       this.#accept(replica, {
         client,
@@ -260,19 +266,25 @@ export class World {
     const conflicts = conflictsOf(replica);
     const listed = new Set(conflicts.map(nameOf));
     const rules = { machine: kvMachine, order, retryWindow: 0, mayJump: true };
-    for (const conflict of conflicts) if (this.#isFoldedTotal(conflict)) this.#totalled.add(conflict.key);
-    const keys = this.#exactKeys;
+    for (const { key, winner } of conflicts.filter((it) => this.#isFoldedTotal(it))) {
+      const isOverwritten = (it) => it.key === key && this.#old.includes(it) && order(it, winner.stamp) < 0;
+      this.#noteTotal(key, [...this.#writes.values()].filter(isOverwritten));
+    }
+    const exact = conflicts.filter(({ key, lost }) => this.#isExact(key, lost.stamp));
     // A write is compared with the base of its key when it arrives, before it is claimed.
     const isEarly = (key) =>
       replica.status.base > 0 && [...replica.log(null)].some((it) => it.key === key && !seen.includes(it));
-    for (const key of keys.filter((it) => !isEarly(it))) {
+    for (const key of ['k', 'l'].filter((it) => !isEarly(it))) {
       const losers = losersOf(
         null,
         writes.filter((it) => it.key === key),
         rules,
         false,
       );
-      const whole = losers.map(({ write }) => nameWrite(write)).filter((name) => !dismissals.has(name));
+      const whole = losers
+        .filter(({ write }) => this.#isExact(key, write))
+        .map(({ write }) => nameWrite(write))
+        .filter((name) => !dismissals.has(name));
       // A compacted patch stays listed if its device replaces only the fields that its compacted patches had left.
       const isKept = (it) =>
         replica.status.base > 0 &&
@@ -287,7 +299,7 @@ export class World {
         writes.some(
           (write) => `${dismissed(write.operation)} ${write.key}` === nameOf(it) && order(write, it.winner.stamp) < 0,
         );
-      const own = conflicts.filter((it) => it.key === key && !isKept(it) && !isNewLoss(it)).map(nameOf);
+      const own = exact.filter((it) => it.key === key && !isKept(it) && !isNewLoss(it)).map(nameOf);
       expect(own, `the conflicts at ${replica.id}, and those of the whole history`).toEqual(whole);
     }
     for (const [name, [conflict, vector]] of this.#final) {
@@ -295,7 +307,7 @@ export class World {
         expect(listed, 'a stable conflict stays').toContain(name);
     }
     const isStable = (named) => named === null || replica.reader.stateOf(named.stamp, NOTHING_HEARD).stable;
-    for (const conflict of conflicts.filter(({ key }) => keys.includes(key))) {
+    for (const conflict of exact) {
       if (isStable(conflict.lost) && isStable(conflict.winner) && !this.#final.has(nameOf(conflict)))
         this.#final.set(nameOf(conflict), [conflict, seen]);
       this.#checkConflict(conflict, writes);
@@ -319,10 +331,16 @@ export class World {
     return kvMachine.isTotal(operation) && isToDevice && [...this.#writes.values()].some(leavesTrail);
   }
 
-  /** True if a cursor may report the loser again with the same winner: after a retry, or as an operation on a key with an expiry. */
-  #mayRepeat({ key, operation }): boolean {
-    const expires = (it) => it.key === key && it.operation.expires !== undefined;
-    return this.#retried.has(key) || (!kvMachine.isBlind(operation) && [...this.#writes.values()].some(expires));
+  /**
+   * True if a cursor may report the loser again with the same winner, because of a write that `told` does not cover: the
+   * first copy of a retried write, or on a key with an expiry, a write that precedes a losing operation.
+   */
+  #mayRepeat({ key, operation, lost }, told): boolean {
+    const writes = [...this.#writes.values()].filter((it) => it.key === key);
+    const late = writes.filter((it) => !told.includes(it));
+    const hasRetry = (first) => writes.some((it) => nameOperation(it) === nameOperation(first) && order(first, it) < 0);
+    const mayExpire = !kvMachine.isBlind(operation) && writes.some((it) => it.operation.expires !== undefined);
+    return late.some((it) => hasRetry(it) || (mayExpire && order(it, lost.stamp) < 0));
   }
 
   /** True if the loser is a device's, and that wrote the key again before it had seen the winner. */

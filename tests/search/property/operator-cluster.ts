@@ -68,9 +68,24 @@ export interface Machine {
   has: Set<Copy>;
 }
 
+/** What a replica knew of a key when it accepted a write. */
+interface Knowledge {
+  readonly knew: VersionVector;
+  /** The copies on the key that the replica had. A vector cannot tell the two branches of a reverted disk apart. */
+  readonly had: readonly Copy[];
+  /** Covers the deletes whose tombstones it had dropped. */
+  readonly forgot: VersionVector | undefined;
+  /** True if it showed more than it claimed. */
+  readonly isJoining: boolean;
+  /** The value that it showed. */
+  readonly saw: string | null;
+}
+
 /** An operation under one stamp. */
-export interface Copy extends AcceptStamp {
+export interface Copy extends AcceptStamp, Knowledge {
   readonly write: Written;
+  /** Names its origin, and how often the disk of that had gone back. The branches of an origin do not know each other. */
+  readonly branch: string;
   readonly date: number;
   /** The operation as it was accepted, with its expiry. */
   readonly operation: KvOperation;
@@ -110,15 +125,6 @@ export interface Written {
   readonly copies: Copy[];
   /** The time at which it was really made. */
   readonly at: number;
-  readonly knew: VersionVector;
-  /** The copies on its key that its replica had. A vector cannot tell the two branches of a reverted disk apart. */
-  readonly had: readonly Copy[];
-  /** Covers the deletes whose tombstones its replica had dropped. */
-  readonly forgot: VersionVector | undefined;
-  /** True if its replica showed more than it claimed. */
-  readonly isJoining: boolean;
-  /** The value that its replica showed. */
-  readonly saw: string | null;
 }
 
 /** Cores that do what the steps of a story say, and the record of what happened to each write. */
@@ -129,6 +135,8 @@ export class OperatorCluster {
   readonly written: Written[] = [];
   /** For each origin whose disk went back in place, its last accept time on the oldest such disk. */
   readonly #revertedTo = new Map<string, number>();
+  /** By origin, how often its disk went back in place. */
+  readonly #reverts = new Map<string, number>();
   now = 1_700_000_000_000;
   readonly #backups: { storage: MemoryStorage<KvOperation>; origin: string; has: Set<Copy> }[] = [];
   /** By key, the latest expiry of a value that some replica has dropped. */
@@ -286,30 +294,32 @@ export class OperatorCluster {
     const earlier = this.written.filter((it) => it.client === client).flatMap(({ copies }) => copies);
     const after = Math.max(0, ...earlier.map(({ acceptTime }) => acceptTime));
     const request = { client, clientTime: number, key, operation, after, needs: null };
-    const { isJoining } = machine.replica.status;
-    const write: Written = {
-      key,
-      client,
-      operation,
-      copies: [],
-      at: this.now,
-      knew: machine.replica.seen(),
-      had: [...machine.has].filter((copy) => copy.write.key === key),
-      forgot: machine.storage.loadState()?.compaction.forgotten.clone(),
-      isJoining,
-      saw: this.shown(machine.replica, key),
-    };
+    const write: Written = { key, client, operation, copies: [], at: this.now };
     // A logical clock gives no bound on the distance between two copies.
     for (const [delay, at] of [machine, this.world.isLogical ? undefined : this.machines[second]].entries()) {
-      const reply = at?.replica.accept(request, this.now + at.skewMs + delay);
-      if (reply?.kind !== 'accepted') break;
+      if (at === undefined) break;
+      const knowledge = this.#knowledgeAt(at, key);
+      const reply = at.replica.accept(request, this.now + at.skewMs + delay);
+      if (reply.kind !== 'accepted') break;
       const logged = at.storage.history(key).find((it) => hasSameStamp(it, reply.stamp));
       if (logged.date !== undefined && !this.world.hasWrongClocks)
         throw new Error('a write has a date, with right clocks');
-      write.copies.push({ ...reply.stamp, write, date: dateOf(logged), operation: logged.operation, ...NO_EVENTS });
+      const branch = `${reply.stamp.origin} ${this.#reverts.get(reply.stamp.origin) ?? 0}`;
+      const accepted = { ...reply.stamp, branch, date: dateOf(logged), operation: logged.operation };
+      write.copies.push({ ...accepted, write, ...knowledge, ...NO_EVENTS });
       at.has.add(write.copies.at(-1));
     }
     if (write.copies.length > 0) this.written.push(write);
+  }
+
+  #knowledgeAt({ replica, storage, has }: Machine, key: string): Knowledge {
+    return {
+      isJoining: replica.status.isJoining,
+      knew: replica.seen(),
+      had: [...has].filter((copy) => copy.write.key === key),
+      forgot: storage.loadState()?.compaction.forgotten.clone(),
+      saw: this.shown(replica, key),
+    };
   }
 
   /** Pulls, and is interrupted after the given number of one-write batches. */
@@ -403,6 +413,7 @@ export class OperatorCluster {
     if (!this.world.restores) {
       const last = Math.max(0, ...[...has].filter((it) => it.origin === origin).map(({ acceptTime }) => acceptTime));
       this.#revertedTo.set(origin, Math.min(last, this.#revertedTo.get(origin) ?? last));
+      this.#reverts.set(origin, (this.#reverts.get(origin) ?? 0) + 1);
     }
     if (machine.replica.incarnation.hasLeft) this.#renew(machine);
     this.#noteCompacted(machine);

@@ -181,39 +181,69 @@ export class Judge {
 
   /** A put that no later write had seen, and that its client did not overwrite, is listed at every replica. */
   #listed(all: readonly Written[], conflicts): string | null {
-    const { world } = this.#cluster;
     if (all.length === 0 || !['puts', 'deletes'].includes(useOf(all[0].key))) return null;
-    const sorted = all.toSorted((a, b) => order(a.copies[0], b.copies[0]));
-    for (const [at, write] of sorted.slice(0, -1).entries()) {
-      const later = sorted.slice(at + 1);
-      // The other copy of a retry is made with other knowledge.
-      if ([write, ...later].some(({ copies }) => copies.length > 1)) continue;
-      const [stamp] = write.copies;
-      // So is that of an earlier write, which a fast clock has stamped later, once compaction has overtaken it.
-      if (all.some(({ copies }) => copies.some((it) => it.isOvertaken && order(it, stamp) > 0))) continue;
-      // A documented limit: a pruned write cannot say what it had seen, and a base does not.
-      const isPruned = ({ client }: Written): boolean => all.filter((it) => it.client === client).length > 1;
-      if (world.horizonMs !== null && later.length > 1 && later.some(isPruned)) continue;
+    const copies = all.flatMap((write) => write.copies).sort(order);
+    for (const write of all) {
+      const [first] = write.copies.toSorted(order);
+      // The retry of an earlier write counts too, because a replica that lacks the first copy shows it.
+      const later = copies.filter((it) => it.write !== write && order(it, first) >= 0);
       // A destroyed record takes its knowledge, or its conflict, with it.
-      if ([write, ...later].some(({ copies }) => copies[0].isDestroyed)) continue;
-      const hasKnown = ({ knew, had }: Written): boolean =>
-        this.#cluster.isOnBranch(stamp) ? had.includes(stamp) : knew.includes(stamp);
-      const value = decoder.decode(write.operation.value);
-      const isSeen = later.some((it) => it.client === write.client || it.isJoining || hasKnown(it) || it.saw === value);
+      if (later.length === 0 || [...write.copies, ...later].some(({ isDestroyed }) => isDestroyed)) continue;
       // A fork or a move gives a write an origin such as a~0#7, with the same accept time.
-      const isOfWrite = ({ lost }): boolean =>
-        lost.stamp.acceptTime === stamp.acceptTime && machineOf(lost.stamp) === machineOf(stamp);
+      const isOfWrite = ({ lost: { stamp } }): boolean =>
+        write.copies.some((it) => stamp.acceptTime === it.acceptTime && machineOf(stamp) === machineOf(it));
       const listings = conflicts.map((own) => own.some(isOfWrite));
-      // The only copy of the loser or of a winner went with a disk, or the loser arrived after its winner's tombstone was dropped.
-      const isUnmet = stamp.isForgotten || [write, ...later].some(({ copies }) => copies[0].isDoubtful);
-      if (write.operation.kind === 'put' && !isSeen && !isUnmet && listings.includes(false))
-        return `${nameOf(write)} lost, and is not listed everywhere`;
-      // A put cannot name a delete whose tombstone its replica has dropped.
-      const isUnnamed = write.operation.kind === 'delete' && later.some(({ forgot }) => forgot?.includes(stamp));
-      if (listings.includes(true) && later.every(hasKnown) && !isUnnamed)
+      // The bug `conflict-at-some-replicas`: a replica has compacted the winner without this write.
+      const isPassed = write.copies.some((it) => it.isPassed);
+      const isListed = isPassed ? listings.includes(true) : !listings.includes(false);
+      if (!isListed && this.#mustBeListed(write, later)) return `${nameOf(write)} lost, and is not listed everywhere`;
+      // With a logical clock, a write of another branch may have the same stamp, and be the one that is listed.
+      const isAmbiguous = copies.some(
+        (it) => it.write !== write && it.acceptTime === first.acceptTime && this.#cluster.isOnBranch(it),
+      );
+      if (listings.includes(true) && !isAmbiguous && this.#wasSeen(write, later))
         return `${nameOf(write)} was seen, and is listed`;
     }
     return null;
+  }
+
+  /** True for a put that one of the later copies has overwritten, if none of them can have seen it. */
+  #mustBeListed(write: Written, later: readonly Copy[]): boolean {
+    const follows = (other: Written): boolean =>
+      positionsOf(other).every((it) => positionsOf(write).every((own) => order(it, own) > 0));
+    const winner = later.find((it) => follows(it.write));
+    if (write.operation.kind !== 'put' || winner === undefined) return false;
+    const value = decoder.decode(write.operation.value);
+    const mayHaveSeen = (it: Copy): boolean =>
+      it.write.client === write.client ||
+      it.isJoining ||
+      it.saw === value ||
+      write.copies.some((own) => this.#hasKnown(it, own));
+    if (later.some(mayHaveSeen)) return false;
+    // The only copy of the loser or of a winner went with a disk, or the loser arrived after its winner's tombstone was dropped.
+    if ([...write.copies, ...later].some((it) => it.isDoubtful) || write.copies.some((it) => it.isForgotten))
+      return false;
+    if (this.#cluster.world.horizonMs === null) return true;
+    // The bug `conflict-at-some-replicas`: the winner has left the logs, because its client has replaced it, or because
+    // it is the retry of an earlier write. The next write names the winner, so the base seems to have seen the loser.
+    const isPruned = later.some((it) => it.write !== winner.write && it.write.client === winner.write.client);
+    return !isPruned && later[0].write === winner.write;
+  }
+
+  /** True if the write was overwritten knowingly, whichever of the later copies its replica showed. */
+  #wasSeen({ operation, copies }: Written, later: readonly Copy[]): boolean {
+    // The bug `conflict-at-some-replicas`: beyond the horizon, the other copy of a retried write may lose on its own.
+    if (copies.length > 1 && this.#cluster.world.horizonMs !== null) return false;
+    // A retry without effect hides the write from the next one, which then overwrites it unseen.
+    if (positionsOf(later[0].write).some((it) => it !== later[0])) return false;
+    // A put cannot name a delete whose tombstone its replica has dropped.
+    const isDropped = ({ forgot }: Copy): boolean =>
+      operation.kind === 'delete' && copies.some((it) => forgot?.includes(it));
+    return later.every((it) => copies.some((own) => this.#hasKnown(it, own)) && !isDropped(it));
+  }
+
+  #hasKnown({ knew, had }: Copy, earlier: Copy): boolean {
+    return this.#cluster.isOnBranch(earlier) ? had.includes(earlier) : knew.includes(earlier);
   }
 
   /** The value that results from these copies in stamp order, at a time of day. Default: that of the first machine. */
@@ -245,6 +275,11 @@ function machineOf({ origin }): string {
   return origin.split(/[~#]/)[0];
 }
 
+/** A write takes effect at its first copy, or at either if compaction has overtaken one. */
+function positionsOf({ copies }: Written): readonly Copy[] {
+  return copies.some(({ isOvertaken }) => isOvertaken) ? copies : copies.toSorted(order).slice(0, 1);
+}
+
 /** The copies at which an operation may take effect: the first, unless that was lost or compaction overtook it. */
 function placedOf(operation: Written): Placed<Copy>[] {
   const { copies } = operation;
@@ -261,7 +296,7 @@ function placedOf(operation: Written): Placed<Copy>[] {
 }
 
 function late(it: Placed<Copy>, upTo = Math.max(it.time, it.write.passedUpTo)): Placed<Copy> {
-  return { ...it, late: { origin: it.write.origin, upTo }, mayBeLost: true };
+  return { ...it, late: { origin: it.write.branch, upTo }, mayBeLost: true };
 }
 
 /** A write that a dropped tombstone would have removed may follow it. Their removal is then void. */

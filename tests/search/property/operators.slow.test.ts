@@ -52,6 +52,10 @@ test('a put is not listed if a write is made over the unclaimed put that prunes 
   expect(runOperators(716028220, 'near')).toBeNull();
 });
 
+test('the late writes of two branches of one origin may take effect in either order', () => {
+  expect(runOperators(397133369, 'retiredSnapshots')).toBeNull();
+});
+
 test('an operation may be gone if the record of one copy was destroyed, and the disk of the other went back', () => {
   expect(runOperators(1013781643, 'damaged')).toBeNull();
 });

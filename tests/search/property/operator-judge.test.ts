@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { OperatorCluster } from './operator-cluster.js';
 import { Judge } from './operator-judge.js';
 import { WORLDS, type World } from './operators.js';
@@ -28,4 +28,18 @@ test('a destroyed record excuses only the writes that it stood for', () => {
   const steps = ['10 write 0 text-0 append 0 new', '10 damage 0 text-0 0', '10 write 0 text-0 append 0 new'];
   expect(judged('damaged', 'text-0', steps, '2;')).toBeNull();
   expect(judged('damaged', 'text-0', steps, '1;')).toMatch('its writes come to 1;2;');
+});
+
+test('a retry does not excuse a conflict that is missing', () => {
+  const steps = ['10 write 0 puts-0 put 0 new', '10 write 1 puts-0 put 0 new 2'];
+  const cluster = new OperatorCluster(
+    { world: 'near', keys: ['puts-0'], sides: [0, 0, 0], hub: 0, steps },
+    WORLDS.near,
+  );
+  for (const step of steps) cluster.play(step);
+  expect(cluster.heal() ?? new Judge(cluster).end()).toBeNull();
+  const { reader } = cluster.machines[2].replica;
+  const conflicts = reader.conflicts.bind(reader);
+  vi.spyOn(reader, 'conflicts').mockImplementation((request) => ({ ...conflicts(request), conflicts: [] }));
+  expect(new Judge(cluster).end()).toMatch('lost, and is not listed everywhere');
 });

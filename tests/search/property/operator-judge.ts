@@ -107,10 +107,14 @@ export class Judge {
       'tombstone dropped': (it) => withoutTombstone(it, copies),
       'folded before a late write': (it) => (it.write.isLate && isListed && !isAlwaysExact ? late(it) : it),
     };
+    const isUnrenamed = ({ write }: Placed<Copy>): boolean => !this.#cluster.isOnBranch(write);
     let placed = all.flatMap(placedOf).sort((a, b) => order(a.write, b.write));
     for (const [cause, touch] of Object.entries(causes)) {
       placed = placed.map(touch);
+      // Only a write on a branch can be renamed, so the others keep their order.
+      const unrenamed = placed.filter(isUnrenamed);
       for (const ordered of world.isLogical ? tieOrders(placed) : [placed]) {
+        if (ordered.filter(isUnrenamed).some((it, at) => it !== unrenamed[at])) continue;
         const result = this.#search(ordered, shown, asOf);
         if (result === 'found') return ordered === placed ? cause : 'renamed tie';
       }

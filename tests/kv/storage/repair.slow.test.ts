@@ -158,6 +158,13 @@ function repair(apply: boolean) {
 
 const EMPTY = JSON.stringify(['', 0, []]);
 
+test('a report names the origin of a replica that has changed its ID because of a namesake', async () => {
+  const data = DataDirectory.open(path, IDENTITY, 7, kvOperationCodec);
+  data.renew(8, 'a-2');
+  await promised<void>((done) => data.close(done));
+  expect(repair(false).origin).toBe('a-2#8');
+});
+
 describe('a damaged log', () => {
   test('is kept up to the flipped bit, wherever that is', async () => {
     const random = seededRandom(1);

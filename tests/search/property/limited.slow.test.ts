@@ -33,12 +33,11 @@ test('no write on a surviving disk is lost when disks are replaced, restored or 
   expect(tally).toHaveProperty('accepted');
 });
 
-test.each([1089, 1130, 1426, 1532, 2150, 2355, 2676, 2818, 2930, 6390, 100049, 100146, 100347, 100450, 200866])(
-  'no write is lost or stays apart in history %i of lost disks',
-  (seed) => {
-    expect(playRecovery(seed)).toBeNull();
-  },
-);
+test.each([
+  1089, 1130, 1426, 1532, 2150, 2355, 2676, 2818, 2930, 6390, 100049, 100146, 100347, 100450, 200866, 917625342,
+])('no write is lost or stays apart in history %i of lost disks', (seed) => {
+  expect(playRecovery(seed)).toBeNull();
+});
 
 test.each([466, 573, 1022, 1079])(
   'replicas converge in history %i, in which one discards writes that others have accepted',

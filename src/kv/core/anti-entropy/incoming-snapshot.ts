@@ -12,7 +12,7 @@ import {
 } from '../messages/messages.js';
 import type { VersionVector } from '../model/version-vector.js';
 import type { AwaitedSnapshot, CompactionState, SnapshotProgress, StagedSnapshot } from '../ports/state.js';
-import type { RestrictedPeers } from '../restricted/restricted-peers.js';
+import { holdsOnlyOwn, type RestrictedPeers } from '../restricted/restricted-peers.js';
 import type { AcceptClock } from '../time/clock.js';
 import { dropCompacted } from './snapshot-claim.js';
 import { dropForgotten, joinPage, withoutForgotten } from './snapshot-merge.js';
@@ -88,11 +88,13 @@ export class IncomingSnapshot<Op, Value> {
 
   /** Merges a page of a batch. `base` covers the writes that the request did not ask for. */
   mergePage(peer: ReplicaId, batch: PullBatch<Op>, page: SnapshotPage<Op>, base: VersionVector): Integrated {
-    const { log, transfers, restricted, gaps, onMerged, save } = this.#parts;
+    const { self, log, transfers, restricted, gaps, onMerged, save } = this.#parts;
     const { from, seen: target } = batch;
     if (this.#waitsForOther(peer)) return NOTHING_MORE;
-    // Another transfer delivered these writes after the page was requested.
-    if (restricted.heldBefore(peer, gaps.all).dominates(page.vector)) return ASK_AGAIN;
+    // Another transfer delivered these writes after the page was requested. An acceptance that fetches everything also
+    // wants the bases beyond the page's vector.
+    const held = restricted.heldBefore(peer, gaps.all);
+    if (held.dominates(page.vector) && !holdsOnlyOwn(held, self)) return ASK_AGAIN;
     const earlier = page.after === null || this.cursorFor(peer) === null ? null : this.pages;
     if (page.after !== null) {
       if (earlier?.after !== page.after) return ASK_AGAIN;

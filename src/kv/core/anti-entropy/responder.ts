@@ -9,7 +9,7 @@ import type { WriteLog } from '../log/write-log.js';
 import type { Membership } from '../membership/membership.js';
 import { NOBODY } from '../messages/bundle.js';
 import { EDITION, type PullBatch, type PullRequest, type SnapshotPage } from '../messages/messages.js';
-import type { RestrictedPeers } from '../restricted/restricted-peers.js';
+import { asksForEverything, type RestrictedPeers } from '../restricted/restricted-peers.js';
 import type { AcceptClock } from '../time/clock.js';
 import type { DriftLimit } from '../time/drift-limit.js';
 import type { TimeOfDay } from '../time/time-of-day.js';
@@ -71,7 +71,9 @@ export class Responder<Op, Value> {
     // `received` skips writes that were replaced under `target`, so only a holder of the replacements may continue.
     const resumed = resume !== null && log.seen.dominates(resume.target);
     const known = resumed ? resume.received : request.seen;
-    const isPaged = log.isAheadOf(known);
+    // A restricted replica may have bases that no vector covers, from a snapshot whose source was lost. Only an acceptance
+    // takes them, so it gets the pages although this replica may have compacted nothing itself.
+    const isPaged = log.isAheadOf(known) || (log.baseTime > 0 && asksForEverything(request));
     const store = isPaged ? this.#page(request, now) : null;
     const { writes, more } = isPaged ? { writes: [], more: true } : log.nextBatch(known, request);
     const last = writes.at(-1);

@@ -2,7 +2,7 @@ import { isQuarantineId, isSameReplica, type Origin, type ReplicaId, replicaIdOf
 import { ORIGINS_MAX } from '../../../base/limits.js';
 import { beforeGaps } from '../log/gaps.js';
 import { type Membership, newestOf } from '../membership/membership.js';
-import type { Gap } from '../messages/messages.js';
+import type { Gap, PullRequest } from '../messages/messages.js';
 import { VersionVector } from '../model/version-vector.js';
 import type { ReplicaRestrictions, Trust } from './trust.js';
 
@@ -35,6 +35,16 @@ interface Acceptance {
   readonly records: number;
   /** True to fetch everything. See `heldBefore`. */
   readonly isWhole: boolean;
+}
+
+/** True if the vector has no origin but the requester's, as `heldBefore` has for an acceptance that fetches everything. */
+export function holdsOnlyOwn(held: VersionVector, requester: Origin): boolean {
+  return held.size <= Number(held.has(requester));
+}
+
+/** True for a request of such an acceptance, up to the end of its snapshot. */
+export function asksForEverything({ from, seen, resume }: PullRequest): boolean {
+  return resume?.target.size === 0 && holdsOnlyOwn(resume.received, from) && !holdsOnlyOwn(seen, from);
 }
 
 /** What this replica's restricted peers hold beyond what it takes from them, and whose writes the CA has accepted. */

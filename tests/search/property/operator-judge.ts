@@ -240,6 +240,8 @@ export class Judge {
     if (copies.length > 1 && this.#cluster.world.horizonMs !== null) return false;
     // A retry without effect hides the write from the next one, which then overwrites it unseen.
     if (positionsOf(later[0].write).some((it) => it !== later[0])) return false;
+    // So does a write that was shown from an unclaimed snapshot, and then went with its disk.
+    if (later[0].isDoubtful) return false;
     // A put cannot name a delete whose tombstone its replica has dropped.
     const isDropped = ({ forgot }: Copy): boolean =>
       operation.kind === 'delete' && copies.some((it) => forgot?.includes(it));

@@ -56,6 +56,10 @@ test('the late writes of two branches of one origin may take effect in either or
   expect(runOperators(397133369, 'retiredSnapshots')).toBeNull();
 });
 
+test('a put is listed if the only write that had seen it went with a disk', () => {
+  expect(runOperators(1029184867, 'apart')).toBeNull();
+});
+
 test('an operation may be gone if the record of one copy was destroyed, and the disk of the other went back', () => {
   expect(runOperators(1013781643, 'damaged')).toBeNull();
 });

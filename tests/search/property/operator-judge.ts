@@ -197,10 +197,8 @@ export class Judge {
       const isOfWrite = ({ lost: { stamp } }): boolean =>
         write.copies.some((it) => stamp.acceptTime === it.acceptTime && machineOf(stamp) === machineOf(it));
       const listings = conflicts.map((own) => own.some(isOfWrite));
-      // The bug `conflict-at-some-replicas`: a replica has compacted the winner without this write.
-      const isPassed = write.copies.some((it) => it.isPassed);
-      const isListed = isPassed ? listings.includes(true) : !listings.includes(false);
-      if (!isListed && this.#mustBeListed(write, later)) return `${nameOf(write)} lost, and is not listed everywhere`;
+      if (listings.includes(false) && this.#mustBeListed(write, later))
+        return `${nameOf(write)} lost, and is not listed everywhere`;
       // With a logical clock, a write of another branch may have the same stamp, and be the one that is listed.
       const isAmbiguous = copies.some(
         (it) => it.write !== write && it.acceptTime === first.acceptTime && this.#cluster.isOnBranch(it),

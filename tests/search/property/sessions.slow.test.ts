@@ -11,3 +11,7 @@ test('no history shows a session a value whose delete it has read', { timeout: 3
     if (wrong !== null) expect.fail(`seed ${seed}: ${wrong}`);
   }
 });
+
+test('a session that has read a recreated key may read it again at a replica that lacks the delete', () => {
+  expect(runSessions(322473771)).toBeNull();
+});

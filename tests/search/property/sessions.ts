@@ -35,6 +35,8 @@ interface Reader {
   session: Session<KvOperation>;
   /** By key, a removal that is no later than the one which the session has read. */
   readonly removed: Map<string, AcceptStamp>;
+  /** By key, the write from before that removal which the session has read since, because the tombstone was dropped. */
+  readonly recreated: Map<string, AcceptStamp>;
 }
 
 interface Made extends AcceptStamp {
@@ -90,6 +92,7 @@ class History {
     this.#readers = [0, 1, 2].map(() => ({
       session: new Session<KvOperation>(this.#client(), this.#pick(CHOICES)),
       removed: new Map(),
+      recreated: new Map(),
     }));
   }
 
@@ -287,11 +290,13 @@ class History {
   }
 
   /** The key was absent at a replica that held some write of it, so the session has read a removal at or after that. */
-  #sawAbsent({ removed }: Reader, key: string, held: Held): void {
+  #sawAbsent({ removed, recreated }: Reader, key: string, held: Held): void {
     const writes = this.#made.filter((write) => write.key === key).sort(order);
     const removal = writes.findLast((write) => write.removes && held(write));
     const known = removed.get(key);
-    if (removal !== undefined && (known === undefined || order(known, removal) < 0)) removed.set(key, removal);
+    if (removal === undefined || (known !== undefined && order(removal, known) < 0)) return;
+    removed.set(key, removal);
+    recreated.delete(key);
   }
 
   #saw(
@@ -310,7 +315,13 @@ class History {
     if (old === undefined) return null;
     // A write that arrives after the tombstone was dropped recreates the key, for every session.
     const isDropped = this.#nodes.some((it) => this.#hasRemoval(it.replica.reader.claimed.forgotten, key, removal));
-    if (isDropped && this.#hasRemoval(replica.seen(), key, removal)) return null;
+    if (isDropped && this.#hasRemoval(replica.seen(), key, removal)) {
+      reader.recreated.set(key, old);
+      return null;
+    }
+    // The session then depends on that write instead of the delete, so a replica that lacks the delete may show it too.
+    const recreated = reader.recreated.get(key);
+    if (recreated !== undefined && order(old, recreated) >= 0) return null;
     return `${replica.id} showed ${nameStamp(old)} of ${key} to a session that had read its removal ${nameStamp(removal)}`;
   }
 

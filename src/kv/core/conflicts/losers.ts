@@ -143,8 +143,8 @@ function losersOver<Op, Value>(
       // A replica that has pruned this write finds its names only in the retry that replaces it.
       const heir = deferred.find((it) => machine.isBlind(it.write.operation) && replaces(it.write, write, order));
       if (heir !== undefined) deferred.push({ write, by: heir.by });
-      // Another replica may have pruned the put that overrules this one. Both must list the same conflicts, so only
-      // writes that cannot be pruned count as overruling it.
+      // Replicas prune at different times, but must report identical conflicts. The test of whether a later-made write
+      // takes precedence over this put therefore ignores prunable writes.
       else if (mayBeOverruledAfter(kept, at, write, rules)) addOverruled(write);
       else add(write);
       continue;

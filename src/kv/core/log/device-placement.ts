@@ -32,8 +32,8 @@ export function place<Op, Value>(log: WriteLog<Op, Value>, write: Write<Op>, kno
   const entry = { base: log.baseOrTombstone(key), history: log.storage.history(key) };
   const known = knownTo(log, write, entry, knowledge);
   if (!isBlind(operation)) return withSeenWinners(log, naming(log, write, known), knowledge.seen);
-  const restricted = keepingConflicts(log, write, known, knowledge.seen);
-  const named = withExplicitSpares(log, naming(log, write, restricted), knowledge.seen);
+  const narrowed = keepingConflicts(log, write, known, knowledge.seen);
+  const named = withExplicitSpares(log, naming(log, write, narrowed), knowledge.seen);
   const spared = sparedBy(named, log.order);
   const isOwn = (it: Write<Op> | undefined): boolean =>
     it !== undefined && (it.client === write.client || knowledge.isEarlier(it));

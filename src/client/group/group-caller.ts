@@ -1,6 +1,6 @@
 import { BaristaError, toBaristaError } from '../../base/errors.js';
 import { type Done, fail, type Outcome, succeed } from '../../base/outcome.js';
-import { GroupRetry, type GroupRules, type MemberResponse } from '../../base/retry/group-retry.js';
+import { GroupRetry, type GroupRules, type GroupStep, type MemberResponse } from '../../base/retry/group-retry.js';
 import type { GroupCalls } from '../../group/host/calls.js';
 import { type Deadline, pause } from '../session/arguments.js';
 import type { Ask, Route } from '../session/route.js';
@@ -53,12 +53,15 @@ export async function askMembers<Name extends BudgetedName>(
       } catch (thrown) {
         outcome = fail(toBaristaError(thrown));
       }
-      const step = retry.afterRound(outcome, { leftMs: deadline.leftMs, elapsedMs: performance.now() - startedAt });
+      const stepWith = (leftMs: number): GroupStep<Reply> =>
+        retry.afterRound(outcome, { leftMs, elapsedMs: performance.now() - startedAt });
+      let step = stepWith(deadline.leftMs);
       if (trace !== undefined) trace.mayHaveRun ||= retry.mayHaveRun;
+      // A late timer can extend the pause to the deadline. The refusal then says more than a timeout.
+      if (step.kind === 'wait' && !(await hasTimeAfterPause(what, deadline, step.ms))) step = stepWith(0);
       if (step.kind === 'reply') return step.reply;
-      if (step.kind === 'wait') await pause(what, deadline, step.ms);
-      else {
-        if (step.afterMs > 0) await pause(what, deadline, step.afterMs).catch(rethrowAbort);
+      if (step.kind === 'fail') {
+        if (step.afterMs > 0) await hasTimeAfterPause(what, deadline, step.afterMs);
         throw step.error;
       }
     }
@@ -82,6 +85,13 @@ function refusalOf(verdict: 'unknown' | 'superseded'): BaristaError {
   });
 }
 
-function rethrowAbort(thrown: unknown): void {
-  if (toBaristaError(thrown).code === 'ERR_ABORTED') throw thrown;
+/** Waits for `ms`, or until the deadline. Rejects only if the caller aborts. */
+async function hasTimeAfterPause(what: string, deadline: Deadline, ms: number): Promise<boolean> {
+  try {
+    await pause(what, deadline, ms);
+    return deadline.leftMs > 0;
+  } catch (thrown) {
+    if (toBaristaError(thrown).code === 'ERR_ABORTED') throw thrown;
+    return false;
+  }
 }

@@ -117,6 +117,20 @@ test('without a quorum every change fails with that reason, and the client remai
   expectInOrder(await Promise.all(times(900, () => keys.put('quorum', 'v'))));
 });
 
+test('a client that is busy from a refusal until its deadline reports the refusal, not a timeout', async () => {
+  const call = (_name, _request, _timeoutMs, done) => {
+    done(fail(new BaristaError('ERR_NO_MAJORITY', 'injected')));
+    // Blocks the event loop while the client pauses before its next round.
+    setImmediate(() => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 500));
+  };
+  const ask = async (send, { what, deadline }) => {
+    deadline.check(what);
+    return promised((done) => send({ call }, 60_000, done));
+  };
+  const { keys } = spacesFor(new GroupClient('busy', { ask }));
+  await expect(keys.put('busy', 'v', { timeoutMs: 500 })).rejects.toMatchObject({ code: 'ERR_NO_MAJORITY' });
+});
+
 test('the limit on calls in flight counts the changes in shared messages', async () => {
   const codes = await codesOf(times(1_100, (i) => client.group.keys.put(`limit/${i}`, 'v')));
   expect(codes).toEqual(times(1_100, (i) => (i < 1_024 ? 'ok' : 'ERR_OVERLOADED')));

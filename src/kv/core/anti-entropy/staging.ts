@@ -1,4 +1,5 @@
 import type { Origin } from '../../../base/ids.js';
+import { decodeVector, encodeVector } from '../bases/archive-format.js';
 import { nameOf } from '../keys/outcomes.js';
 import { stampsOf } from '../keys/summary.js';
 import { decodeWrites, encodeWrites, NO_REFERENCE } from '../keys/write-codec.js';
@@ -44,6 +45,7 @@ export class Staging<Op, Value> {
     const [stamp] = staged;
     if (stamp !== undefined) {
       archive.setRecord('pages', `${end}`, { stamp, bytes: encodeWrites(staged, rules.machine.bytes, NO_REFERENCE) });
+      archive.setRecord('pageVectors', `${end}`, { stamp, bytes: encodeVector(target) });
     }
     const snapshot = {
       from,
@@ -67,8 +69,11 @@ export class Staging<Op, Value> {
     let entries = 0;
     let bytes = 0;
     for (; first < snapshot.end && entries < limits.basePageEntriesMax && bytes < limits.compactionBytes; first++) {
+      // A sends a page with a delete, and then receives a put that loses to it. The vector of A's last page covers that
+      // put, but the page lacked the conflict. With that vector, this replica would leave the listing to A.
+      const target = this.#vectorOfPage(first) ?? snapshot.target;
       const staged = this.#take(first);
-      joinEntries(this.#log, staged, snapshot.vector, snapshot.target);
+      joinEntries(this.#log, staged, snapshot.vector, target);
       entries += staged.length;
       bytes += staged.reduce((sum, entry) => sum + this.#log.bytesOf(entry), 0);
     }
@@ -110,16 +115,26 @@ export class Staging<Op, Value> {
   }
 
   #discard(snapshot: StagedSnapshot): void {
-    for (let number = snapshot.first; number < snapshot.end; number++) {
-      this.#log.archive.setRecord('pages', `${number}`, null);
-    }
+    for (let number = snapshot.first; number < snapshot.end; number++) this.#remove(number);
     this.snapshots = this.snapshots.filter((other) => other !== snapshot);
   }
 
   #take(number: number): readonly Write<Op>[] {
     const { archive, rules } = this.#log;
     const bytes = archive.record('pages', `${number}`);
-    archive.setRecord('pages', `${number}`, null);
+    this.#remove(number);
     return bytes === null ? [] : decodeWrites(bytes, rules.machine.bytes, NO_REFERENCE);
+  }
+
+  /** The sender's vector when it sent the page; null if the page was stored without one. */
+  #vectorOfPage(number: number): VersionVector | null {
+    const bytes = this.#log.archive.record('pageVectors', `${number}`);
+    return bytes && decodeVector(bytes);
+  }
+
+  #remove(number: number): void {
+    const { archive } = this.#log;
+    archive.setRecord('pages', `${number}`, null);
+    archive.setRecord('pageVectors', `${number}`, null);
   }
 }

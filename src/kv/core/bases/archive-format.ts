@@ -1,7 +1,9 @@
-import type { ClientId } from '../../../base/ids.js';
+import { ByteReader, ByteWriter } from '../../../base/byte-codec.js';
+import type { ClientId, Origin } from '../../../base/ids.js';
 import type { StateMachine } from '../../../base/state-machine.js';
 import { NO_WRITES } from '../keys/summary.js';
 import type { Conflict } from '../messages/conflict.js';
+import { VersionVector } from '../model/version-vector.js';
 import { type AcceptStamp, stampOf, type Write } from '../model/write.js';
 
 /*
@@ -40,6 +42,23 @@ export function encodeRecord<Op>(key: string, { stamp, bytes }: ArchiveRecord, m
 
 export function decodeRecord(entry: Write<unknown>): Uint8Array | null {
   return entry.summary?.trail?.bytes ?? null;
+}
+
+/** A vector as the bytes of a record: each origin, followed by its accept time. */
+export function encodeVector(vector: VersionVector): Uint8Array {
+  const writer = new ByteWriter();
+  for (const [origin, time] of vector.entries()) {
+    writer.text(origin);
+    writer.number(time);
+  }
+  return writer.take();
+}
+
+export function decodeVector(bytes: Uint8Array): VersionVector {
+  const reader = new ByteReader(bytes);
+  const entries: [Origin, number][] = [];
+  while (reader.remaining > 0) entries.push([reader.text() as Origin, reader.number()]);
+  return new VersionVector(entries);
 }
 
 export interface StoredConflict<Op> {

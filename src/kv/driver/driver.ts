@@ -453,7 +453,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
     }, succeed(undefined));
   }
 
-  nextPull(peer: ReplicaId, { bytesMax, mayReport }: PullOptions, done: Done<PullRequest>): void {
+  nextPull(peer: ReplicaId, { bytesMax, mayReport, isBundle }: PullOptions, done: Done<PullRequest>): void {
     const refusal = this.#outage.ofWrites ?? this.#revoked(peer);
     if (refusal !== null) return done(fail(refusal));
     const { batchWritesMax: writesMax } = this.#config.settings;
@@ -464,6 +464,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
       report: reportHops !== null,
       reportHops: reportHops || undefined,
       compare: mayReport && this.#compactor.takeComparison(peer),
+      isBundle,
     };
     const request = this.#replica.nextPull(peer, limits);
     this.#requests.add(request);

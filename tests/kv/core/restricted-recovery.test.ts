@@ -82,6 +82,29 @@ describe.each([
     ]);
   });
 
+  test('a withheld one that a trusted peer has is fetched before a session is served', () => {
+    const { shop, depot, till, kiosk } = opened(['depot till', 'depot kiosk']);
+    const early = till.write({ plan: put('early') });
+    shop.sync();
+    depot.limit('till', 'shop/');
+    pass(shop);
+    depot.replace();
+    for (let round = 0; round < 4; round++) {
+      depot.pull(till);
+      till.pull(depot);
+    }
+    const needs = new VersionVector([[early.origin, early.acceptTime]]);
+    const read = () => depot.replica.read({ key: 'plan', needs }, shop.now).kind;
+    const withoutRepair = { tamper: (batch) => ({ ...batch, comparison: undefined }) };
+    expect(read()).toBe('missing');
+    depot.pull(kiosk, withoutRepair);
+    expect(read()).not.toBe('absent');
+    // A bundle may begin after the gap.
+    expect(depot.replica.nextPull('kiosk', { writesMax: 1, bytesMax: 1_000, isBundle: true }).resume).toBeNull();
+    for (let round = 0; round < 2; round++) depot.pull(kiosk, withoutRepair);
+    expect([read(), depot.replica.status.gaps]).toEqual(['found', []]);
+  });
+
   test("appends among the lost depot's arrive whole with the acceptance", () => {
     const { shop, depot, till } = restricted();
     for (const machine of [till, depot, till]) machine.write({ 'shop/log': append(`${machine.id};`) });

@@ -39,7 +39,7 @@ test.each([
   expect(playRecovery(seed)).toBeNull();
 });
 
-test.each([466, 573, 1022, 1079])(
+test.each([466, 573, 1022, 1079, 416323528])(
   'replicas converge in history %i, in which one discards writes that others have accepted',
   (seed) => {
     expect(playLimited(seed, true)).toBeNull();

@@ -93,7 +93,7 @@ export class IncomingSnapshot<Op, Value> {
     if (this.#waitsForOther(peer)) return NOTHING_MORE;
     // Another transfer delivered these writes after the page was requested. An acceptance that fetches everything also
     // wants the bases beyond the page's vector.
-    const held = restricted.heldBefore(peer, gaps.all);
+    const held = restricted.heldBefore(peer, gaps.all, transfers.refilledBy(peer));
     if (held.dominates(page.vector) && !holdsOnlyOwn(held, self)) return ASK_AGAIN;
     const earlier = page.after === null || this.cursorFor(peer) === null ? null : this.pages;
     if (page.after !== null) {

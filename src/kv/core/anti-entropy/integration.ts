@@ -15,6 +15,7 @@ import {
   ASK_AGAIN,
   type DeferredPull,
   type Fork,
+  type Gap,
   type Integrated,
   type PullBatch,
   type PullRequest,
@@ -183,10 +184,10 @@ export class Integration<Op, Value> {
     const { transfers, log, editions, retention, restricted, incoming, save } = this.#parts;
     const { writes } = batch;
     incoming.interrupted(peer);
-    const isRefill = restricted.isAccepted(peer);
-    this.#isRefillShort ||= isRefill && writes.some((write) => this.#isPassedOver(write));
+    const isAccepted = restricted.isAccepted(peer);
+    this.#isRefillShort ||= isAccepted && writes.some((write) => this.#isPassedOver(write));
     log.insertAllReceived(this.#validOnly(writes), {
-      isRepair: isRefill,
+      isRepair: isAccepted || transfers.refilledBy(peer).length > 0,
       unnamed: editions.isMixed ? batch.seen : null,
       paged: incoming.awaited?.vector,
     });
@@ -220,6 +221,7 @@ export class Integration<Op, Value> {
     const fresh = incoming.claim(batch.seen);
     corrections.dropRepeated(incoming.merged);
     transfers.finish(peer, log.seen);
+    this.#planRefill(peer, batch);
     // An attestation vouches for every write up to its clock, so it is adopted only after the claims.
     if (report !== null && members.adopt(report)) isChanged = true;
     const horizon = horizonOf(batch);
@@ -231,15 +233,30 @@ export class Integration<Op, Value> {
 
   /** Takes over the gaps of a peer whose vector is about to be claimed, and closes those that it fills. True on a change. */
   #updateGaps(peer: ReplicaId, batch: PullBatch<Op>): boolean {
-    const { log, gaps, restricted } = this.#parts;
+    const { log, gaps, restricted, transfers } = this.#parts;
     if (gaps.isEmpty && batch.gaps === undefined) return false;
     const isChanged = gaps.claiming(log.seen, batch.seen, batch.gaps ?? [], formerStampsIn(batch));
     const isAccepted = restricted.isAccepted(peer);
     if (gaps.isEmpty || restricted.restrictionsOf(peer) !== null || (isAccepted && this.#isRefillShort))
       return isChanged;
-    // An accepted pull has refilled all gaps. Background repair fetches withheld writes from any other trusted peer.
-    const filled = isAccepted ? gaps.all : gaps.all.filter(isWithheld);
+    // An accepted pull has refilled all gaps, and another pull those that it began before. Background repair fetches a
+    // write that the latter could not insert, because compaction has passed it here and not at the peer.
+    const wasFetched = ({ origin, after }: Gap): boolean =>
+      transfers.refilledBy(peer).some((gap) => gap.origin === origin && gap.after <= after);
+    const filled = isAccepted ? gaps.all : gaps.all.filter(wasFetched);
     return gaps.fill(filled, beforeGaps(batch.seen, batch.gaps ?? [])) || isChanged;
+  }
+
+  /**
+   * A restricted peer has withheld a write, which this replica claims with a gap. A trusted peer has that write, but does
+   * not send what is claimed. If the gap closed now, a session would read an older value. So the next pull begins before it.
+   */
+  #planRefill(peer: ReplicaId, batch: PullBatch<Op>): void {
+    const { log, gaps, restricted, transfers } = this.#parts;
+    if (gaps.isEmpty || restricted.restrictionsOf(peer) !== null) return;
+    const whole = beforeGaps(batch.seen, batch.gaps ?? []);
+    const available = gaps.all.filter((gap) => isWithheld(gap) && whole.get(gap.origin) > gap.after);
+    if (available.length > 0) transfers.refill(peer, available, log.seen);
   }
 
   /** Applies the writes that a restricted peer may relay. */

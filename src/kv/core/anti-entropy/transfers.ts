@@ -1,5 +1,6 @@
 import type { Origin, ReplicaId } from '../../../base/ids.js';
-import type { Resume } from '../messages/messages.js';
+import { beforeGaps } from '../log/gaps.js';
+import type { Gap, Resume } from '../messages/messages.js';
 import type { VersionVector } from '../model/version-vector.js';
 import { isAskedTooNarrowly } from '../restricted/trust.js';
 
@@ -16,7 +17,11 @@ interface Transfer extends Omit<TransferProgress, 'target'> {
   readonly target: VersionVector | null;
   /** Set once the peer has replied. Until then, the transfer may only be another attempt to reach it. */
   readonly isAnswered?: true;
+  /** The gaps that it begins before, so that it fetches their writes. */
+  readonly refilled?: readonly Gap[] | undefined;
 }
+
+const NO_GAPS: readonly Gap[] = [];
 
 /** Tracks the progress of pulls. Any peer whose `seen` dominates a transfer's target can resume that transfer. */
 export class Transfers {
@@ -55,7 +60,7 @@ export class Transfers {
   resume(peer: ReplicaId, seen: VersionVector): Resume | null {
     const from: Transfer | null = this.#active.get(peer) ?? (this.#isRestricted(peer) ? null : this.#interrupted);
     if (from === null || from.target === null) {
-      this.#active.set(peer, { received: seen, target: null });
+      this.#active.set(peer, { received: seen, target: null, refilled: from?.refilled });
       return null;
     }
     const received = from.received.join(seen);
@@ -63,9 +68,19 @@ export class Transfers {
     return { received, target: from.target };
   }
 
+  /** Makes the next transfer from the peer begin before the gaps. If that is interrupted, the one after it does not. */
+  refill(peer: ReplicaId, gaps: readonly Gap[], seen: VersionVector): void {
+    this.#active.set(peer, { received: beforeGaps(seen, gaps), target: null, refilled: gaps });
+  }
+
+  /** The gaps that the transfer from the peer begins before. */
+  refilledBy(peer: ReplicaId): readonly Gap[] {
+    return this.#active.get(peer)?.refilled ?? NO_GAPS;
+  }
+
   /** Records an applied batch. */
   advance(peer: ReplicaId, progress: TransferProgress): void {
-    this.#active.set(peer, { ...progress, isAnswered: true });
+    this.#active.set(peer, { ...progress, isAnswered: true, refilled: this.#active.get(peer)?.refilled });
     if (!this.#isRestricted(peer)) this.#latest = progress;
   }
 

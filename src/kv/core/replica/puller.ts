@@ -35,6 +35,8 @@ export interface PullLimits {
   readonly reportHops?: number | undefined;
   /** True to compare the next range of keys with the peer. */
   readonly compare?: boolean;
+  /** True if a bundle will answer instead of the peer. */
+  readonly isBundle?: boolean;
 }
 
 interface PullerParts<Op, Value> {
@@ -69,11 +71,13 @@ export class Puller<Op, Value> {
   }
 
   nextPull(peer: ReplicaId, limits: PullLimits): PullRequest {
-    const { self, terms, life, log, members, restricted, incoming, forks } = this.#parts;
+    const { self, terms, life, log, members, restricted, transfers, incoming, forks } = this.#parts;
+    // A bundle may begin after a gap, and its import would then fail. The gap stays until a pull from a live peer.
+    if (limits.isBundle === true && transfers.refilledBy(peer).length > 0) transfers.forget(peer);
     const seen = log.seen.clone();
     const isAccepted = restricted.isAccepted(peer);
-    // An accepted pull also fetches bases that this replica has compacted without the stranded writes.
-    const hasCompacted = log.baseTime > 0 && !isAccepted;
+    // A refill also fetches bases that this replica has compacted without the writes in its gaps.
+    const hasCompacted = log.baseTime > 0 && !this.#isRefill(peer);
     return {
       terms,
       from: self,
@@ -100,14 +104,20 @@ export class Puller<Op, Value> {
   /** The writes that the peer need not send; null if those are the ones that `seen` covers. */
   #resumeOf(peer: ReplicaId, seen: VersionVector): Resume | null {
     const { transfers, restricted, gaps } = this.#parts;
-    const isAccepted = restricted.isAccepted(peer);
-    const held = isAccepted ? restricted.heldBefore(peer, gaps.all) : seen;
+    const isRefill = this.#isRefill(peer);
+    const held = isRefill ? restricted.heldBefore(peer, gaps.all, transfers.refilledBy(peer)) : seen;
     const resume = transfers.resume(peer, held);
     const restrictions = restricted.restrictionsOf(peer);
-    if (restrictions === null && !isAccepted) return resume;
-    // From a restricted peer it wants less than `seen` lacks, and in an accepted pull more. Only `resume` can say that.
+    if (restrictions === null && !isRefill) return resume;
+    // From a restricted peer it wants less than `seen` lacks, and in a refill more. Only `resume` can say that.
     const position = resume ?? { received: held, target: new VersionVector() };
     return restrictions === null ? position : askWithin(position, restricted.originsOf(peer), restrictions);
+  }
+
+  /** True if the pull also fetches writes that this replica claims. */
+  #isRefill(peer: ReplicaId): boolean {
+    const { restricted, transfers } = this.#parts;
+    return restricted.isAccepted(peer) || transfers.refilledBy(peer).length > 0;
   }
 
   #comparisonOf(peer: ReplicaId, isDue: boolean): CompareRequest | undefined {

@@ -84,11 +84,11 @@ export class RestrictedPeers<Op> {
 
   /**
    * The writes that a pull from the peer need not deliver. An accepted pull also fetches those in gaps, and everything if
-   * the peer has stranded writes although this replica covers its vector.
+   * the peer has stranded writes although this replica covers its vector. Any other pull fetches those in `refilled`.
    */
-  heldBefore(peer: ReplicaId, gaps: readonly Gap[]): VersionVector {
+  heldBefore(peer: ReplicaId, gaps: readonly Gap[], refilled: readonly Gap[]): VersionVector {
     const { self, seen } = this.#parts;
-    if (!this.isAccepted(peer)) return seen();
+    if (!this.isAccepted(peer)) return beforeGaps(seen(), refilled);
     if (this.#accepted.get(peer)?.isWhole !== true) return beforeGaps(seen(), gaps);
     return seen().filtered((origin) => origin === self);
   }

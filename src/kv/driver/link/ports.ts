@@ -47,6 +47,7 @@ export interface PullOptions {
   readonly bytesMax: number;
   /** False in the middle of a transfer, and if the pull is expected to fail: a later pull asks for the report. */
   readonly mayReport: boolean;
+  readonly isBundle: boolean;
 }
 
 const unlinked = (_request: unknown, _timeoutMs: number, done: Done<never>): void =>

@@ -70,10 +70,11 @@ export class Pull<Op> {
   /** Starts the next step. The reply to `ahead` is discarded if the replica now needs something else. */
   step(ahead: PipelinedRequest<Op> | null = null): void {
     const { peer, steps, context, contact, pace, hooks } = this.#parts;
+    const isBundle = this.route === 'bundle';
     // A bundle is read as fast as the disk allows.
-    const bytesMax = this.route === 'bundle' ? context.settings.batchBytesMax : pace.bytes;
+    const bytesMax = isBundle ? context.settings.batchBytesMax : pace.bytes;
     const mayReport = ahead === null && (this.route !== 'own' || contact.oneWay !== 'in');
-    steps.nextPull(peer, { bytesMax, mayReport }, (next) => {
+    steps.nextPull(peer, { bytesMax, mayReport, isBundle }, (next) => {
       if (this.isOver) return;
       if (!next.ok) return hooks.failed(next.error);
       if (ahead === null || !substitutesFor(ahead.request, next.value)) return this.#request(next.value);

@@ -37,7 +37,7 @@ export function useOf(key: string): keyof typeof USES {
 }
 
 /** An operation adds 4 to the power of its number on the key, so a sum shows how often each one counts. */
-const INCREMENTS_MAX = 20;
+export const INCREMENTS_MAX = 20;
 
 /** A history as explicit steps. Each is the milliseconds that pass, a verb, and its arguments: see `play`. */
 export interface Story {

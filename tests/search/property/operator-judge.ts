@@ -4,7 +4,15 @@ import { stampOrder } from '../../../src/kv/core/model/write.js';
 import { kvMachine } from '../../../src/kv/machine/kv.js';
 import { type Placed, searchReplays } from '../../../src/lab/check/replays.js';
 import { conflictsOf } from '../../kv/core/replicas.js';
-import { type Copy, type Machine, nameOf, type OperatorCluster, useOf, type Written } from './operator-cluster.js';
+import {
+  type Copy,
+  INCREMENTS_MAX,
+  type Machine,
+  nameOf,
+  type OperatorCluster,
+  useOf,
+  type Written,
+} from './operator-cluster.js';
 
 const order = stampOrder('higher');
 const decoder = new TextDecoder();
@@ -123,16 +131,27 @@ export class Judge {
   }
 
   #search(placed: readonly Placed<Copy>[], shown: string | null, asOf?: number) {
-    const isText = useOf(placed[0].write.write.key) === 'text';
+    const use = useOf(placed[0].write.write.key);
+    const [isText, isStock] = [use === 'text', use === 'stock'];
     const resultOf = (applied: readonly Copy[]) => this.#fold(applied).value();
-    return searchReplays<Copy, readonly Copy[]>(placed, {
+    // Many late writes have too many replays. An increment that the value shows was not lost, and the values that only
+    // a later put can mend are all alike.
+    const isKept = ({ write: { write } }: Placed<Copy>): boolean =>
+      isStock && write.operation.kind === 'increment' && write.copies.length === 1 && times(shown, write) > 0;
+    const isAstray = (applied: readonly Copy[]): boolean =>
+      isStock &&
+      applied.some(({ write, operation }) =>
+        operation.kind === 'increment' ? times(shown, write) === 0 : !startsFrom(shown, operation),
+      );
+    const narrowed = placed.map((it) => (isKept(it) ? { ...it, mayBeLost: false } : it));
+    return searchReplays<Copy, readonly Copy[]>(narrowed, {
       start: [],
       apply: (before, copy) => {
         const applied = kvMachine.isBlind(copy.operation) ? [copy] : [...before, copy];
         return !isText || shown?.startsWith(decoder.decode(resultOf(applied))) ? [applied] : [];
       },
       isShown: (applied) => this.#shownBy(applied, asOf) === shown,
-      name: (applied) => `${this.#fold(applied).expires} ${resultOf(applied)}`,
+      name: (applied) => (isAstray(applied) ? 'astray' : `${this.#fold(applied).expires} ${resultOf(applied)}`),
     });
   }
 
@@ -321,6 +340,12 @@ function* tieOrders(placed: readonly Placed<Copy>[], from = 0): Generator<readon
   yield* tieOrders(placed, from + 1);
   for (let at = from + 1; placed[at]?.write.acceptTime === placed[from].write.acceptTime; at++)
     yield* tieOrders(placed.with(from, placed[at]).with(at, placed[from]), from + 1);
+}
+
+/** True if the number is that of the put, or of a delete, plus increments. */
+function startsFrom(value: string | null, operation): boolean {
+  const start = operation.kind === 'put' ? Number(decoder.decode(operation.value)) : 0;
+  return Math.floor((Number(value ?? 0) - start) / 4 ** INCREMENTS_MAX) === 0;
 }
 
 /** How often the operation shows in the value. */

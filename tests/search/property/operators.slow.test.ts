@@ -63,3 +63,7 @@ test('a put is listed if the only write that had seen it went with a disk', () =
 test('an operation may be gone if the record of one copy was destroyed, and the disk of the other went back', () => {
   expect(runOperators(1013781643, 'damaged')).toBeNull();
 });
+
+test('a replay is found among 26 late writes of four origins', () => {
+  expect(runOperators(247650890, 'foldedAsleep')).toBeNull();
+});

@@ -27,6 +27,8 @@ export type Tally = Record<string, number>;
 export class Judge {
   readonly #cluster: OperatorCluster;
   readonly #tally: Tally;
+  /** The keys on which a write has outlived a dropped tombstone, each with the value that it would have otherwise. */
+  readonly recreated = new Map<string, string | null>();
 
   constructor(cluster: OperatorCluster, tally: Tally = {}) {
     this.#cluster = cluster;
@@ -94,6 +96,7 @@ export class Judge {
     const wrong = `${key} is ${shown}, and its writes come to ${exact}`;
     const excuse = this.#excuse(all, shown, conflicts.flat().length > 0);
     if (excuse === null) return conflicts.flat().length === 0 ? `${wrong}, and no conflict is listed` : wrong;
+    if (excuse === 'tombstone dropped') this.recreated.set(key, exact);
     if (excuse === 'lost disk or overtaken retry' || copies.some(({ isDestroyed }) => isDestroyed))
       return this.#count(excuse);
     return this.#once(all, shown, conflicts) ?? this.#count(excuse);

@@ -75,7 +75,8 @@ export function playStory(story: Story, caches?: WatchedCaches, tally?: Tally): 
       const wrong = judge.claims(machine) ?? (cluster.world.returns ? checkRelayedClaims(cluster, machine) : null);
       if (wrong !== null) return cluster.explained(wrong);
     }
-    const wrong = cluster.heal() ?? judge.end() ?? caches?.judge(cluster.machines[0].replica, cluster.now) ?? null;
+    const wrong =
+      cluster.heal() ?? judge.end() ?? caches?.judge(cluster.machines[0].replica, cluster.now, judge.recreated) ?? null;
     return wrong && cluster.explained(wrong);
   } catch (thrown) {
     return `${thrown.stack}`;

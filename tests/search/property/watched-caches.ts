@@ -37,16 +37,19 @@ export class WatchedCaches {
   }
 
   /** Once the cluster is quiet, each cache must catch up, and then equal the store. Returns what is wrong, or null. */
-  judge(replica: KvReplica, now: number): string | null {
+  judge(replica: KvReplica, now: number, recreated: ReadonlyMap<string, string | null>): string | null {
     const entries = [...replica.reader.entries(null, now)];
     for (const cache of this.#caches) {
       const { prefix, values } = cache;
       for (let left = REQUESTS_MAX; !this.#ask(cache, replica, now); left--) {
         if (left === 0) return `the watch of "${prefix}" does not end at ${cache.cursor.target}`;
       }
-      const stored = entries.filter(({ key }) => key.startsWith(prefix));
+      // The bug `watch-after-repair`: the watch has reported a write and its delete, and a replica that had dropped the
+      // tombstone then brings that write back. The cache may keep the value that the delete left, but no other.
+      const isUnaware = (key: string): boolean => recreated.get(key) === (values.get(key)?.text ?? null);
+      const stored = entries.filter(({ key }) => key.startsWith(prefix) && !isUnaware(key));
       const expected = stored.map(({ key, value }) => `${key}=${Buffer.from(value)}`).sort();
-      const present = [...values].filter(([, { expires }]) => expires > replica.reading(now));
+      const present = [...values].filter(([key, { expires }]) => expires > replica.reading(now) && !isUnaware(key));
       const cached = present.map(([key, { text }]) => `${key}=${text}`).sort();
       if (cached.join() !== expected.join()) return `the cache of "${prefix}" has ${cached}, not ${expected}`;
     }

@@ -44,7 +44,7 @@ test.each(MIXES.filter((_, i) => isLong || i !== 1))(
   },
 );
 
-/** These merge exactly even after a tombstone was dropped. */
+/** These do not depend on the order in which writes are compacted. */
 const ORDERLESS = ['puts', 'deletes', 'counter', 'tags'];
 /** Every kind of key but `mixed`, where a late put that expires can leave no trace: a known issue. */
 const EXACT = [...ORDERLESS, 'stock', 'text', 'staff', 'document', 'coupon'];
@@ -70,3 +70,7 @@ test.each([
     expect(restarts > 0).toBe(world === 'forgetful');
   },
 );
+
+test('a cache may keep a delete that a repair has undone after its tombstone was dropped', () => {
+  expect(runOperators(8787801, 'forgetful', new WatchedCaches(seededRandom(8787808), ORDERLESS))).toBeNull();
+});

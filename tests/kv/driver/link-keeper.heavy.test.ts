@@ -129,6 +129,23 @@ describe('a link', () => {
     expect(world.said.filter((line) => line.startsWith('hub: cannot pull from')).length).toBeLessThan(2);
   });
 
+  test.each([
+    ['reachable', null, [[[null, null]], [[null, null]]]],
+    ['unreachable', { ...NOWHERE, port: 60_001 }, [[[null, 'in']], [[null, 'out']]]],
+  ])('follows a peer that had pushed its writes, and has moved to another address that is %s', (_, found, ways) => {
+    const data = new MemoryStorage<KvOperation>(kvOperationCodec);
+    const hub = start('hub', []);
+    const van = start('van', [at(hub)], NOWHERE, storeOf(), data);
+    world.sleep(10_000);
+    exchange(hub, van, 'k');
+    van.keeper.close();
+    van.driver.close();
+    const moved = start('van', [at(hub)], found, van.store, data);
+    world.sleep(10_000);
+    exchange(hub, moved, 'l');
+    expect(waysOf(hub, moved)).toEqual(ways);
+  });
+
   test('does not wait for an unanswered connection when the peer connects by itself', () => {
     const hub = start('hub', []);
     const hole = world.start('hole');

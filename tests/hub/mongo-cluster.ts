@@ -25,6 +25,8 @@ export class MongoCluster {
   #children = [];
   #port = 0;
   #databases = 0;
+  /** MongoDB's default. Eight servers on a busy machine can need more than the documented limit for one page. */
+  #transactionSeconds = 60;
 
   async start() {
     this.#port = await freePort(8);
@@ -56,10 +58,17 @@ export class MongoCluster {
     else {
       words.push(set === 'config' ? '--configsvr' : '--shardsvr', '--replSet', set, '--dbpath', path);
       words.push('--wiredTigerCacheSizeGB', '0.25', '--oplogSize', '256');
-      parameters.push('transactionLifetimeLimitSeconds=20');
+      parameters.push(`transactionLifetimeLimitSeconds=${this.#transactionSeconds}`);
     }
     words.push(...parameters.flatMap((parameter) => ['--setParameter', parameter]));
     this.#children[node] = spawn(join(BIN, node === ROUTER ? 'mongos' : 'mongod'), words, { stdio: 'ignore' });
+  }
+
+  /** Sets the limit after which a shard aborts a transaction, also for the nodes that restart later. */
+  async limitTransactions(seconds) {
+    this.#transactionSeconds = seconds;
+    for (const node of SHARDS.flatMap((shard) => SETS[shard]))
+      await this.#command(node, { setParameter: 1, transactionLifetimeLimitSeconds: seconds });
   }
 
   async kill(node) {

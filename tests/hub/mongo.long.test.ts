@@ -126,6 +126,8 @@ describe.skipIf(!HAS_MONGO)('sharded MongoDB as an engine', () => {
     timeout: 900_000,
   }, async () => {
     const url = cluster.newDatabase();
+    // As the manual says: the open transaction of a killed worker blocks its site until then.
+    await cluster.limitTransactions(20);
     const restart = async (node) => {
       await cluster.kill(node);
       cluster.run(node);

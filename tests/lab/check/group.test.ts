@@ -58,6 +58,15 @@ test('an unacknowledged change may take effect late, once, or never', () => {
   expect(check(undone).ok).toBe(false);
 });
 
+test.each([1, 2])('the last %i of many unacknowledged changes explain a read', (count) => {
+  const lost = Array.from({ length: 12 }, (_, i) => {
+    const { nodes: _nodes, index: _index, ...asked } = put(`c${i}`, i, null, 1, `${i}`, 1);
+    return { ...asked, outcome: 'unknown' };
+  });
+  expect(check([...lost, read('bob', 20, 21, 5, '11', count)]).violations).toEqual([]);
+  expect(check([...lost, read('bob', 20, 21, 5, 'never', count)]).ok).toBe(false);
+});
+
 test('finds nothing wrong in histories of the real machine, with and without indexes', () => {
   for (let seed = 1; seed <= searchLength('BARISTA_GROUP_HISTORIES', 50, 20_000); seed++) {
     const events = playGroupHistory(seed);

@@ -5,8 +5,13 @@ import { GroupModel, nodeName } from './model.js';
 import { findOrder } from './search.js';
 import { ALL_KEYS, logOrderOf, touched, tryApply, tryApplyPending } from './step.js';
 
-/** The most combinations of unacknowledged changes that are tried to explain an unexpected result. */
+/** The most combinations of unacknowledged changes that one pass tries to explain an unexpected result. */
 const TRIES_MAX = 2_000;
+/**
+ * The most changes in a combination, for each pass. A single deep pass would spend its tries on the orders of early
+ * changes, and never try a late one that explains the result alone.
+ */
+const PASS_DEPTHS = [1, 2, 3, Number.POSITIVE_INFINITY];
 /** The longest history for which every position of the unacknowledged changes is tried. */
 const SEARCHED_MAX = 2_000;
 /** The number of earlier operations that a violation lists. */
@@ -126,10 +131,13 @@ class Replay {
   /** Searches for unacknowledged changes that explain the operation's result by taking effect before it. */
   #explain(event: GroupHistoryEvent): boolean {
     if (this.#pending.size === 0) return false;
-    this.#triesLeft = TRIES_MAX;
     this.#model.rollBack(this.#markBefore);
     const related = this.#related(event);
-    if (this.#tryWith(event.index as number, related, new Set())) {
+    const isExplainedWithin = (depth: number): boolean => {
+      this.#triesLeft = TRIES_MAX;
+      return this.#tryWith(event.index as number, related, new Set(), depth);
+    };
+    if (PASS_DEPTHS.some(isExplainedWithin)) {
       if (related.length > 1 || related.some(isMultiNode))
         for (const one of related) for (const name of touched(one.event)) this.#guessed.add(name);
       return true;
@@ -138,14 +146,15 @@ class Replay {
     return false;
   }
 
-  #tryWith(index: number, related: readonly PendingChange[], used: ReadonlySet<PendingChange>): boolean {
+  #tryWith(index: number, related: readonly PendingChange[], used: ReadonlySet<PendingChange>, depth: number): boolean {
+    if (used.size >= depth) return false;
     for (const one of related) {
       if (used.has(one) || one.after >= index) continue;
       this.#triesLeft -= 1;
       if (this.#triesLeft < 0) return false;
       const { mark } = this.#model;
       if (!tryApplyPending(this.#model, one.event)) continue;
-      if (this.#takeTogether() || this.#tryWith(index, related, new Set([...used, one]))) {
+      if (this.#takeTogether() || this.#tryWith(index, related, new Set([...used, one]), depth)) {
         for (const name of touched(one.event)) this.#pending.get(name)?.delete(one);
         return true;
       }

@@ -126,7 +126,7 @@ describe.skipIf(!HAS_MONGO)('sharded MongoDB as an engine', () => {
     timeout: 900_000,
   }, async () => {
     const url = cluster.newDatabase();
-    // As the manual says: the open transaction of a killed worker blocks its site until then.
+    // The documented limit. The open transaction of a killed worker blocks its site until the shard aborts it.
     await cluster.limitTransactions(20);
     const restart = async (node) => {
       await cluster.kill(node);

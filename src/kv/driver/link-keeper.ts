@@ -158,8 +158,8 @@ export class LinkKeeper {
       return done(fail(new BaristaError('ERR_NOT_LINKED', message)));
     }
     const link = this.#parts.driver.linkTo(peer);
-    // A working link keeps its address, which may go through a forwarded port. One that lives on the peer's pushes has no
-    // error, but leads nowhere. If it stayed, a peer that has moved would neither be pulled from nor push.
+    // A working link keeps its address, which may go through a forwarded port. An inbound one-way link reports no
+    // error, but its address is unreachable. If it kept that, a peer that has moved would neither be pulled from nor push.
     const isWorking = link?.contact.lastError === null && link.contact.oneWay !== 'in';
     if (isWorking) this.#parts.driver.link({ peer, address: link.address, incarnation }, done);
     else this.#take(request, 'peer', done);

@@ -137,11 +137,11 @@ export class Judge {
     const use = useOf(placed[0].write.write.key);
     const [isText, isStock] = [use === 'text', use === 'stock'];
     const resultOf = (applied: readonly Copy[]) => this.#fold(applied).value();
-    // Many late writes have too many replays. An increment that the value shows was not lost, and the values that only
-    // a later put can mend are all alike.
+    // Two reductions keep the search within its limit. A replay never skips an increment that the final value includes.
+    // And the partial replays that can reach the final value only if a later put overwrites them count as one state.
     const isKept = ({ write: { write } }: Placed<Copy>): boolean =>
       isStock && write.operation.kind === 'increment' && write.copies.length === 1 && times(shown, write) > 0;
-    const isAstray = (applied: readonly Copy[]): boolean =>
+    const needsOverwrite = (applied: readonly Copy[]): boolean =>
       isStock &&
       applied.some(({ write, operation }) =>
         operation.kind === 'increment' ? times(shown, write) === 0 : !startsFrom(shown, operation),
@@ -154,7 +154,8 @@ export class Judge {
         return !isText || shown?.startsWith(decoder.decode(resultOf(applied))) ? [applied] : [];
       },
       isShown: (applied) => this.#shownBy(applied, asOf) === shown,
-      name: (applied) => (isAstray(applied) ? 'astray' : `${this.#fold(applied).expires} ${resultOf(applied)}`),
+      name: (applied) =>
+        needsOverwrite(applied) ? 'needs overwrite' : `${this.#fold(applied).expires} ${resultOf(applied)}`,
     });
   }
 
@@ -345,9 +346,9 @@ function* tieOrders(placed: readonly Placed<Copy>[], from = 0): Generator<readon
     yield* tieOrders(placed.with(from, placed[at]).with(at, placed[from]), from + 1);
 }
 
-/** True if the number is that of the put, or of a delete, plus increments. */
+/** True if the number is that of the put plus increments. */
 function startsFrom(value: string | null, operation): boolean {
-  const start = operation.kind === 'put' ? Number(decoder.decode(operation.value)) : 0;
+  const start = Number(decoder.decode(operation.value));
   return Math.floor((Number(value ?? 0) - start) / 4 ** INCREMENTS_MAX) === 0;
 }
 

@@ -64,6 +64,6 @@ test('an operation may be gone if the record of one copy was destroyed, and the 
   expect(runOperators(1013781643, 'damaged')).toBeNull();
 });
 
-test('a replay is found among 26 late writes of four origins', () => {
+test('a replay is found among many late writes of four origins', () => {
   expect(runOperators(247650890, 'foldedAsleep')).toBeNull();
 });

@@ -291,3 +291,23 @@ test.each([0, 1])(
     expect(devices.map(({ problems }) => problems.map(({ writes }) => writes[0].value))).toEqual([['put 0'], []]);
   },
 );
+
+test.each([
+  ['its own server', 0],
+  ['another server', 1],
+])('a put does not lose to a later operation without effect that %s has compacted', async (_, at) => {
+  const { world, servers, ana } = await cafe();
+  await ana.collection('').put('tags', 'Monday');
+  world.jump(DAY);
+  servers[0].apply('tags', { kind: 'setRemove', member: 'old' });
+  for (const step of [0, DAY, 5_000, 5_000]) {
+    world.jump(step);
+    await world.exchange(...servers);
+    servers[at].compact();
+  }
+  expect([servers[at].core.status.logSize, servers[1 - at].core.status.logSize > 0]).toEqual([0, true]);
+  await ana.sync();
+  await world.exchange(...servers);
+  expect(servers.map((server) => server.get('tags'))).toEqual(['Monday', 'Monday']);
+  expect(ana.problems).toEqual([]);
+});

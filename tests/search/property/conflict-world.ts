@@ -182,6 +182,10 @@ export class World {
     this.#requests = [];
     this.#old = this.#replicas[0].seen();
     exchange(this.#replicas, this.#now, 3);
+    for (const key of ['k', 'l']) {
+      const [first, ...others] = this.#replicas.map((it) => it.read({ key, needs: null }, this.#now).value);
+      for (const value of others) expect(value, `the value of ${key} at each replica`).toEqual(first);
+    }
   }
 
   compact(_, replica): void {

@@ -2,6 +2,7 @@ import { assert } from '../../../base/outcome.js';
 import type { Anchor, Summary } from '../../../base/summary-codec.js';
 import { Effects } from '../keys/effects.js';
 import { KeyFold, startOf } from '../keys/key-history.js';
+import { tombstoneOf } from '../keys/overruling.js';
 import {
   commutes,
   isIncluded,
@@ -33,7 +34,6 @@ import {
   type AcceptStamp,
   dateOf,
   hasSameStamp,
-  marked,
   nameStamp,
   type StampOrder,
   stampOf,
@@ -291,7 +291,7 @@ export function expiredBase<Op, Value>(
       floor === null && writes.length === 1 && machine.effectOf((writes[0] as Write<Op>).operation) === 'seed';
     [floor, writes] = isSeeds ? [null, writes.map(emptied)] : [emptied(withoutTrail(base)), []];
   }
-  const tombstone = marked({ ...base, operation: machine.total(undefined, null) }, false, false);
+  const tombstone = tombstoneOf({ ...base, operation: machine.total(undefined, null) });
   const summary = base.summary === undefined ? {} : { summary: summaryOf(withoutTrail(base), rules) };
   return withTrail(withCausality(tombstone, { valueDropped: true, ...summary }), { floor, writes }, expires, rules);
 }

@@ -1,6 +1,6 @@
 import { isDeviceClient, MARK_KEYS } from '../../../base/device-id.js';
 import type { StateMachine } from '../../../base/state-machine.js';
-import { boundOf, type Write, withCausality } from '../model/write.js';
+import { boundOf, hasSameStamp, marked, type Write, withBound, withCausality } from '../model/write.js';
 import type { KeyEntry } from '../ports/storage.js';
 import { AHEAD_RATE } from '../time/clock.js';
 
@@ -13,11 +13,18 @@ import { AHEAD_RATE } from '../time/clock.js';
  */
 
 type Machine<Op> = Pick<StateMachine<Op, unknown>, 'isBlind'>;
+type BaseMachine<Op> = Pick<StateMachine<Op, unknown>, 'isBlind' | 'isTotal'>;
 
 /** The accept time at which a write was made. */
 export function madeOf<Op>(write: Write<Op>): number {
   // The `after` of a session says what that had seen, not when it wrote.
   return write.after === undefined ? (boundOf(write) ?? write.acceptTime) : write.acceptTime;
+}
+
+/** Returns a tombstone without its metadata. That of a device keeps the time at which it was made. */
+export function tombstoneOf<Op>(base: Write<Op>): Write<Op> {
+  const plain = marked(base, false, false);
+  return isDeviceClient(base.client) ? withBound(plain, madeOf(base)) : plain;
 }
 
 /** The time of day at which a write was made. */
@@ -66,12 +73,20 @@ export function overrules<Op>(earlier: Write<Op>, write: Write<Op>): boolean {
   return earlier.client !== write.client && madeOf(earlier) > madeOf(write);
 }
 
-/** True if a base overrules the write. The time at which the operations of a total were made is not known. */
-export function isOverruledByBase<Op>(
-  base: Write<Op>,
-  write: Write<Op>,
-  machine: Machine<Op> & Pick<StateMachine<Op, unknown>, 'isTotal'>,
-): boolean {
-  if (!isOverrulable(write, machine) || isOverruled(write, machine) || machine.isTotal(base.operation)) return false;
+/** True if a base overrules the write. As in the log, only a put or delete does, or the replicas would differ. */
+export function isOverruledByBase<Op>(base: Write<Op>, write: Write<Op>, machine: BaseMachine<Op>): boolean {
+  if (!isOverrulable(write, machine) || isOverruled(write, machine) || !isPutOrDelete(base, machine)) return false;
+  // A stored tombstone may lack the time at which a device made its put. The stamp is later, and would overrule too much.
+  if (isDeviceClient(base.client) && boundOf(base) === undefined) return false;
   return base.acceptTime < write.acceptTime && overrules(base, write);
+}
+
+/**
+ * True if a base has the stamp of a put or delete. Operations that leave their key absent are compacted to a delete too, but
+ * that has the stamp of an operation.
+ */
+function isPutOrDelete<Op>(base: Write<Op>, machine: BaseMachine<Op>): boolean {
+  const { operation, summary } = base;
+  if (!machine.isBlind(operation) || machine.isTotal(operation)) return false;
+  return summary === undefined || (summary.anchor !== null && hasSameStamp(summary.anchor, base));
 }

@@ -139,7 +139,10 @@ function isOverruledNow<Op, Value>(
   // The device had a value, which was deleted so long ago that the tombstone is gone. The delete may have been made later,
   // and an old put must not bring the key back (invariant 8).
   const isForgotten = base === null && history.length === 0 && saw > 0 && saw < log.archive.forgotten.highestTime();
-  if (isForgotten || (base !== null && overrules(base, write))) return true;
+  if (isForgotten) return true;
+  // Operations without effect leave a tombstone too, on a key that was never written. The put does not lose to them.
+  const isUnwritten = base?.summary?.anchor === null && log.rules.machine.isDelete(base.operation);
+  if (base !== null && !isUnwritten && overrules(base, write)) return true;
   const value = log.read(key);
   const changedAt = value?.kind === 'value' ? value.last.acceptTime : 0;
   for (let at = history.length - 1; (history[at]?.acceptTime ?? 0) > madeAt; at--) {

@@ -11,7 +11,7 @@ import { Dependencies } from '../keys/dependencies.js';
 import { yieldsTo } from '../keys/effects.js';
 import { foldHistory, positionOf, type ValueUnder } from '../keys/key-history.js';
 import { LongHistories } from '../keys/long-histories.js';
-import { isOverruledByBase, madeOf, overruled } from '../keys/overruling.js';
+import { isOverruledByBase, overruled, tombstoneOf } from '../keys/overruling.js';
 import { isEvidence, isPrunedOnArrival, overwrittenSince, replacedBatch, replacedSince } from '../keys/pruning.js';
 import { causalityOf } from '../keys/recording.js';
 import { isRepeat, isRetryOf, summaryOf, totalOf, withRepeat } from '../keys/summary.js';
@@ -25,11 +25,9 @@ import {
   areOneBatch,
   dateOf,
   hasSameStamp,
-  marked,
   type StampOrder,
   type Write,
   type WriteId,
-  withBound,
   withCausality,
 } from '../model/write.js';
 import type { KeyEntry, ReplicaStorage } from '../ports/storage.js';
@@ -683,10 +681,4 @@ export class WriteLog<Op, Value> {
 
 function isAny(): boolean {
   return true;
-}
-
-/** Returns a delete without its metadata. That of a device keeps the time at which it was made. */
-function tombstoneOf<Op>(base: Write<Op>): Write<Op> {
-  const plain = marked(base, false, false);
-  return isDeviceClient(base.client) ? withBound(plain, madeOf(base)) : plain;
 }

@@ -313,7 +313,9 @@ export class ConflictIndex<Op, Value> {
     const tail = from > 0 ? tailOf(log, key, from) : null;
     const rules = log.readsOthers(key) ? log.rulesUnder((write) => seen.includes(write)) : log.rules;
     const losers =
-      tail === null ? losersOf(base, history, rules, false) : losersOf(tail.base, tail.writes, rules, true);
+      tail === null
+        ? losersOf(base, history, rules, false, log.baseTime)
+        : losersOf(tail.base, tail.writes, rules, true);
     const last = tail === null ? undefined : history[tail.start - 1];
     const isEarlier = (stamp: AcceptStamp): boolean => last !== undefined && order(stamp, last) <= 0;
     const evidence = { order, formerStamps, namesOverwritten: log.options.namesOverwritten };

@@ -155,7 +155,10 @@ export class LaterWrites<Op, Value> {
    */
   excuses(write: Write<Op>, namers: readonly Write<Op>[], winner: AcceptStamp, rival: Op | null = null): boolean {
     const { machine, order } = this.#rules;
-    if (namers.some((it) => !hasSeen(it, winner))) return true;
+    // A write may name an expiry, which can have the accept time of the winner and still follow it.
+    const lacksWinner = (it: Write<Op>): boolean =>
+      !hasSeen(it, winner) && (it.over === undefined || order(it.over, winner) < 0);
+    if (namers.some(lacksWinner)) return true;
     if (!machine.isPatch(write.operation)) return false;
     const hasSeenWinner = (later: Write<Op>): boolean =>
       hasSameStamp(later, winner) || (order(later, winner) > 0 && knows(later, winner));

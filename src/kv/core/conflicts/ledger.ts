@@ -171,7 +171,8 @@ export class Ledger<Op, Value> {
     const due = history.slice(0, count);
     const decides = ({ operation }: Write<Op>): boolean => isBlind(operation) || isPatch(operation);
     const relevant = history.slice(0, Math.max(count, history.findLastIndex(decides) + 1));
-    for (const loser of withInputs(losersOf(base, relevant, rules, false), { base, history }, seen, rules)) {
+    const losers = losersOf(base, relevant, rules, false, this.#log.baseTime);
+    for (const loser of withInputs(losers, { base, history }, seen, rules)) {
       // A loser from the trail is shown only while the late write is in the log.
       if (order(loser.write, last) <= 0 || !relevant.includes(loser.write, count))
         this.add(conflictOf(loser, base, relevant, { order, formerStamps }));

@@ -6,7 +6,7 @@ import { mayBeOverruledAfter } from '../keys/effects.js';
 import { startOf, writeAt } from '../keys/key-history.js';
 import { isDecidedByBase, nameOf, outcomesOf } from '../keys/outcomes.js';
 import { isOverruled as recordsOverruling } from '../keys/overruling.js';
-import { stampsOf } from '../keys/summary.js';
+import { latestOf, stampsOf } from '../keys/summary.js';
 import { needsReplay, replayOf, unfold } from '../keys/trail.js';
 import type { Concurrent, Conflict, LossRule } from '../messages/conflict.js';
 import type { Fate, WriteName } from '../messages/history.js';
@@ -58,14 +58,18 @@ export interface Loser<Op> {
   readonly causes: readonly AcceptStamp[];
 }
 
-/** Returns the losing writes of a key, in order. The result is the same whichever replaced writes were pruned. */
+/**
+ * Returns the losing writes of a key, in order. The result is the same whichever replaced writes were pruned. The log is
+ * compacted up to `baseTime`.
+ */
 export function losersOf<Op, Value>(
   base: Write<Op> | null,
   history: readonly Write<Op>[],
   rules: KeyRules<Op, Value>,
   isSure: boolean,
+  baseTime = 0,
 ): readonly Loser<Op>[] {
-  const isReplayed = needsReplay(base, history[0], rules) || missesTrail(base, history, rules);
+  const isReplayed = needsReplay(base, history[0], rules) || missesTrail(base, history, rules, baseTime);
   if (!isReplayed) return losersOver(base, history, rules, isSure);
   const { floor, writes } = unfold(base, rules);
   // These were listed when they were compacted, and may have been dismissed since.
@@ -78,11 +82,20 @@ export function losersOf<Op, Value>(
 function missesTrail<Op, Value>(
   base: Write<Op> | null,
   history: readonly Write<Op>[],
-  rules: KeyRules<Op, Value>,
+  { machine, order }: KeyRules<Op, Value>,
+  baseTime: number,
 ): boolean {
   if (base?.summary?.trail === undefined) return false;
+  // A put whose value was dropped leaves no base when it is compacted, and only the write that overwrote it names it. The
+  // trail before it was judged against that put. A replay without it would list the trail as lost to the writes in the log.
+  const namesDropped = ({ operation, over }: Write<Op>): boolean =>
+    machine.isBlind(operation) &&
+    over !== undefined &&
+    over.acceptTime <= baseTime &&
+    order(latestOf(base, order), over) < 0;
+  if (history.some(namesDropped)) return false;
   const stamps = stampsOf(base);
-  return history.some((it) => rules.machine.isPatch(it.operation) && stamps.some((stamp) => !knows(it, stamp)));
+  return history.some((it) => machine.isPatch(it.operation) && stamps.some((stamp) => !knows(it, stamp)));
 }
 
 /**

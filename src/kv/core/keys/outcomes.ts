@@ -20,7 +20,7 @@ export interface KeyOutcomes {
   readonly writes: readonly Fate[];
   /** The positions of the overruled writes. They count as overwritten, although they never took effect. */
   readonly overruled: ReadonlySet<number>;
-  /** The writes that found the value expired, and began another. */
+  /** For each value that has expired, the first write that found it so. The writes from there on concern another value. */
   readonly restarting: ReadonlySet<Write<unknown>>;
 }
 
@@ -59,6 +59,8 @@ function outcomesOver<Op, Value>(
   /** True after an expired floor or an overwritten put, whose value was dropped. Later operations have no known input. */
   let isGone = base?.valueDropped === true && !machine.isDelete(base.operation);
   let isOverwritten = false;
+  /** True if the previous operation found the value expired, and began no other. */
+  let wasFoundExpired = false;
   const folding = machine.begin(undefined);
   if (base !== null) folding.apply(base.operation, base.acceptTime);
   /** The last write that changed the value. */
@@ -134,10 +136,10 @@ function outcomesOver<Op, Value>(
       continue;
     }
     const hasChanged = folding.apply(write.operation, date, readingsOf(write, rules));
-    if (hasChanged && expires !== null && expires <= date) {
-      leave(EXPIRED);
-      restarting.add(write);
-    }
+    const isExpired = expires !== null && expires <= date;
+    if (isExpired && !wasFoundExpired) restarting.add(write);
+    if (isExpired && hasChanged) leave(EXPIRED);
+    wasFoundExpired = isExpired && !hasChanged;
     if (folding.lacks !== null) {
       outcomes.push({ kind: 'unknown', lacks: folding.lacks });
     } else if (hasChanged) {

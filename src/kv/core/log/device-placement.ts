@@ -1,7 +1,7 @@
 import { deviceOfClient, MARK_KEYS } from '../../../base/device-id.js';
 import type { Origin } from '../../../base/ids.js';
 import { countBefore } from '../../../base/maps.js';
-import { hasSeen, sparedBy } from '../keys/causality.js';
+import { hasSeen, replaces, sparedBy } from '../keys/causality.js';
 import { positionOf, writeAt } from '../keys/key-history.js';
 import { overruled, overrules } from '../keys/overruling.js';
 import { causalityOf, type Knowledge } from '../keys/recording.js';
@@ -38,10 +38,13 @@ export function place<Op, Value>(log: WriteLog<Op, Value>, write: Write<Op>, kno
   const isOwn = (it: Write<Op> | undefined): boolean =>
     it !== undefined && (it.client === write.client || knowledge.isEarlier(it));
   const placed = overFormerWriter(log, named, entry.history.findLast(isOwn), spared);
-  const last =
-    entry.history.findLast((it, at) => isBlind(it.operation) && log.histories.takesEffect(key, at)) ?? entry.base;
-  if (!isOverruledNow(log, write, entry, knowledge.times.get(key) ?? 0))
+  const isStart = (it: Write<Op>, at: number): boolean => isBlind(it.operation) && log.histories.takesEffect(key, at);
+  if (!isOverruledNow(log, write, entry, knowledge.times.get(key) ?? 0)) {
+    // Conflicts are listed among claimed writes, so a put of an unfinished transfer does not hide the delete before it.
+    const last = entry.history.findLast((it, at) => isStart(it, at) && log.seen.includes(it)) ?? entry.base;
     return overAbsence(log, write, placed, { entry, last, spared });
+  }
+  const last = entry.history.findLast(isStart) ?? entry.base;
   // It overwrites nothing, so it must spare the put that the value begins with, and the input of any operation.
   const isSpared = (it: Write<Op>): boolean => !isBlind(it.operation) || (it === last && it.client === write.client);
   const spares = Math.max(spared, entry.history.findLast(isSpared)?.acceptTime ?? 0);
@@ -59,10 +62,14 @@ function naming<Op, Value>(log: WriteLog<Op, Value>, write: Write<Op>, known: Kn
 /**
  * A device's put has lost to a winner that the device has not seen, and its next put replaces it. If that one names a later
  * write, it seems to have seen the winner, and a replica that has compacted the conflict would keep it. So it says that it
- * spares nothing, as in `overAbsence`.
+ * spares nothing, as in `overAbsence`. It does so too if it replaces a put that may have retracted such a conflict, since
+ * that put is then pruned, and may never reach that replica.
  */
 function withExplicitSpares<Op, Value>(log: WriteLog<Op, Value>, write: Write<Op>, seen: VersionVector): Write<Op> {
   if (write.spares !== undefined) return write;
+  const isReplaced = (it: Write<Op>): boolean =>
+    replaces(write, it, log.order) && log.rules.machine.isBlind(it.operation);
+  if (log.storage.history(write.key).some(isReplaced)) return withCausality(write, { spares: 1 });
   for (const { lost, winner } of log.conflicts.on(write.key)) {
     if (lost.client !== write.client || winner === null || seen.includes(winner.stamp)) continue;
     if (hasSeen(write, winner.stamp)) return withCausality(write, { spares: 1 });
@@ -89,7 +96,7 @@ function overFormerWriter<Op, Value>(
 /**
  * Another client deleted the key while the device was offline, or its value has gone otherwise. The device's write overwrites
  * nothing that anyone could restore, so it names those writes although the device has not seen them. Otherwise returns `placed`.
- * `last` is the key's last put or delete that takes effect.
+ * `last` is the key's last claimed put or delete that takes effect.
  */
 function overAbsence<Op, Value>(
   log: WriteLog<Op, Value>,

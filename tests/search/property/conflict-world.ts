@@ -1,6 +1,7 @@
 import { expect } from 'vitest';
 import { deviceClientOf, MARK_KEYS, TAGS } from '../../../src/base/device-id.js';
 import { losersOf } from '../../../src/kv/core/conflicts/losers.js';
+import { yieldsTo } from '../../../src/kv/core/keys/effects.js';
 import { cursorBehindLoser } from '../../../src/kv/core/messages/conflict.js';
 import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
 import { nameOperation, nameStamp, nameWrite, stampOrder } from '../../../src/kv/core/model/write.js';
@@ -336,13 +337,15 @@ export class World {
   }
 
   /**
-   * True if a cursor may report the loser again with the same winner, because of a write that `told` does not cover: the
-   * first copy of a retried write, or on a key with an expiry, a write that precedes a losing operation.
+   * True if a cursor may report the loser again with the same winner, because of a write that `told` does not cover: one
+   * that a retry yields to, or on a key with an expiry, a write that precedes a losing operation.
    */
   #mayRepeat({ key, operation, lost }, told): boolean {
     const writes = [...this.#writes.values()].filter((it) => it.key === key);
     const late = writes.filter((it) => !told.includes(it));
-    const hasRetry = (first) => writes.some((it) => nameOperation(it) === nameOperation(first) && order(first, it) < 0);
+    const rules = { machine: kvMachine, retryWindow: 0, mayJump: true };
+    const hasRetry = (first) =>
+      writes.some((it) => it.client === first.client && order(first, it) < 0 && yieldsTo(it, first, rules));
     const mayExpire = !kvMachine.isBlind(operation) && writes.some((it) => it.operation.expires !== undefined);
     return late.some((it) => hasRetry(it) || (mayExpire && order(it, lost.stamp) < 0));
   }

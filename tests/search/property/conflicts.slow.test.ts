@@ -56,6 +56,23 @@ test('so it is with devices', LONG, () => {
   fc.assert(fc.property(mixes({ hasDevices: true }), play), search);
 });
 
+// A long history soon overwrites each key, and so rarely compacts one that has expired or was never written.
+test('so it is if a device writes offline while one replica compacts the first writes of a key', LONG, () => {
+  const scenes = fc.subarray(ALL, { minLength: 2, maxLength: 4 }).chain((names) => {
+    const operation = fc.constantFrom(...names);
+    const step = fc.oneof(
+      stepOf(2, 'write', { at: replica, client: fc.constantFrom('ana', 'ben'), key: fc.constant('k'), operation }),
+      stepOf(2, 'edit', { who, key: fc.constant('k'), operation }),
+      stepOf(1, 'push', { who, at: replica }),
+    );
+    const steps = fc.array(step, { maxLength: 4, size: 'max' });
+    return fc
+      .tuple(steps, replica, steps)
+      .map(([before, at, after]) => [...before, { kind: 'sync' }, { kind: 'compact', at }, ...after]);
+  });
+  fc.assert(fc.property(scenes, play), search);
+});
+
 // An interrupted pull delivers different writes if some are pruned, so the two clusters would not do the same.
 test('a cluster that prunes and compacts lists the same conflicts as one that does neither', LONG, () => {
   const compare = (steps) => {

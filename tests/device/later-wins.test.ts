@@ -292,22 +292,28 @@ test.each([0, 1])(
   },
 );
 
-test.each([
+describe.each([
   ['its own server', 0],
   ['another server', 1],
-])('a put does not lose to a later operation without effect that %s has compacted', async (_, at) => {
-  const { world, servers, ana } = await cafe();
-  await ana.collection('').put('tags', 'Monday');
-  world.jump(DAY);
-  servers[0].apply('tags', { kind: 'setRemove', member: 'old' });
-  for (const step of [0, DAY, 5_000, 5_000]) {
-    world.jump(step);
+])('if only %s has compacted, an offline put', (_, at) => {
+  const seed = { kind: 'putIfAbsent', value: new TextEncoder().encode('1'), ttlMs: 1_000 };
+  test.each([
+    ['wins against a later operation without effect', [{ kind: 'setRemove', member: 'old' }], 'Monday'],
+    ['loses to a later counter that has expired', [seed, { kind: 'increment', by: 1 }], undefined],
+  ])('%s', async (_, operations, value) => {
+    const { world, servers, ana } = await cafe();
+    await ana.collection('').put('new', 'Monday');
+    world.jump(DAY);
+    for (const operation of operations) servers[0].apply('new', operation);
+    for (const step of [0, DAY, 5_000, 5_000]) {
+      world.jump(step);
+      await world.exchange(...servers);
+      servers[at].compact();
+    }
+    expect([servers[at].core.status.logSize, servers[1 - at].core.status.logSize > 0]).toEqual([0, true]);
+    await ana.sync();
     await world.exchange(...servers);
-    servers[at].compact();
-  }
-  expect([servers[at].core.status.logSize, servers[1 - at].core.status.logSize > 0]).toEqual([0, true]);
-  await ana.sync();
-  await world.exchange(...servers);
-  expect(servers.map((server) => server.get('tags'))).toEqual(['Monday', 'Monday']);
-  expect(ana.problems).toEqual([]);
+    expect(servers.map((server) => server.get('new'))).toEqual([value, value]);
+    expect(ana.problems).toHaveLength(value === undefined ? 1 : 0);
+  });
 });

@@ -147,8 +147,9 @@ function isOverruledNow<Op, Value>(
   // and an old put must not bring the key back (invariant 8).
   const isForgotten = base === null && history.length === 0 && saw > 0 && saw < log.archive.forgotten.highestTime();
   if (isForgotten) return true;
-  // Operations without effect leave a tombstone too, on a key that was never written. The put does not lose to them.
-  const isUnwritten = base?.summary?.anchor === null && log.rules.machine.isDelete(base.operation);
+  // Operations without effect leave a tombstone too, on a key that never had a value. The put does not lose to them.
+  const isUnwritten =
+    base?.summary?.anchor === null && base.valueDropped !== true && log.rules.machine.isDelete(base.operation);
   if (base !== null && !isUnwritten && overrules(base, write)) return true;
   const value = log.read(key);
   const changedAt = value?.kind === 'value' ? value.last.acceptTime : 0;

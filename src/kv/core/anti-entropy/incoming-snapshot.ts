@@ -48,6 +48,8 @@ export class IncomingSnapshot<Op, Value> {
   awaited: AwaitedSnapshot | null;
   /** Covers the writes of the snapshots that were merged in full; null once all of them are claimed. */
   merged: VersionVector | null;
+  /** Covers the pages that the sources of snapshots had merged and not claimed; null once they are claimed. It is not stored. */
+  #relayed: VersionVector | null = null;
   readonly staging: Staging<Op, Value>;
 
   constructor(parts: IncomingSnapshotParts<Op, Value>, stored: CompactionState | undefined) {
@@ -60,6 +62,14 @@ export class IncomingSnapshot<Op, Value> {
 
   get cursor(): SnapshotCursor | null {
     return this.pages && { time: this.pages.time, after: this.pages.after };
+  }
+
+  /**
+   * The vectors with which the unclaimed bases were compacted. B may get a page from A, lose A, and pass that page on in its
+   * own snapshot. This replica then awaits nothing more from B, and only A's vector shows which writes the page has not met.
+   */
+  get paged(): readonly VersionVector[] {
+    return [this.awaited?.vector ?? null, this.#relayed].filter((vector) => vector !== null);
   }
 
   /** The position from which the peer may continue a snapshot. Only a part of a restricted peer's pages is taken. */
@@ -112,6 +122,7 @@ export class IncomingSnapshot<Op, Value> {
     joinPage(log, { ...page, entries: this.staging.stage(wanted, from, target, vector) }, target);
     if (target.has(from)) log.addMember(from);
     this.awaited = { from, vector: page.vector.join(this.awaited?.vector), isBehind };
+    this.#relayed = page.merged?.join(this.#relayed) ?? this.#relayed;
     if (page.upTo !== null) {
       this.pages = { time: page.time, after: page.upTo, vector, target };
       this.#sender = peer;
@@ -161,6 +172,7 @@ export class IncomingSnapshot<Op, Value> {
   pullEnded(peer: Origin): void {
     if (this.pages !== null && this.#parts.log.seen.dominates(this.pages.vector)) this.#endPages();
     if (this.awaited !== null && this.#isOver(this.awaited, peer)) this.awaited = null;
+    if (this.#relayed !== null && this.#parts.log.seen.dominates(this.#relayed)) this.#relayed = null;
   }
 
   /** True if no more of a snapshot's writes can be expected, now that a transfer from `peer` is complete. */
@@ -211,6 +223,7 @@ export class IncomingSnapshot<Op, Value> {
   /** Discards the progress of all transfers, because the stamps in their pages have changed. */
   reset(): void {
     this.#endPages();
+    this.#relayed = null;
     this.staging.reset();
     this.#parts.transfers.reset();
   }
@@ -226,7 +239,8 @@ export class IncomingSnapshot<Op, Value> {
   fingerprint(): string {
     const { time, after, vector, target } = this.pages ?? {};
     const { from, isBehind, vector: awaited } = this.awaited ?? {};
-    return `${time} ${after} ${vector} ${target} from ${this.#sender} ${from} ${isBehind} ${awaited} ${this.merged}`;
+    const vectors = `${awaited} ${this.merged} ${this.#relayed}`;
+    return `${time} ${after} ${vector} ${target} from ${this.#sender} ${from} ${isBehind} ${vectors}`;
   }
 
   #endPages(): void {

@@ -189,7 +189,7 @@ export class Integration<Op, Value> {
     log.insertAllReceived(this.#validOnly(writes), {
       isRepair: isAccepted || transfers.refilledBy(peer).length > 0,
       unnamed: editions.isMixed ? batch.seen : null,
-      paged: incoming.awaited?.vector,
+      paged: incoming.paged,
     });
     const first = writes.find((stamp) => !log.seen.includes(stamp));
     const mustStoreArrival = first !== undefined && retention.arrived(first.acceptTime);

@@ -142,6 +142,7 @@ export class Responder<Op, Value> {
       hasArchive: featuresOf(request).keepsArchive || from === NOBODY,
       hasCompacted: ({ origin, acceptTime }) => acceptTime <= upTo && seen.covers(origin, acceptTime),
     });
-    return incoming.awaited === null ? page : { merged: incoming.awaited.vector.clone(), ...page };
+    const [merged] = incoming.paged;
+    return merged === undefined ? page : { merged: merged.clone(), ...page };
   }
 }

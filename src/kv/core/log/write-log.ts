@@ -54,8 +54,8 @@ interface Receipt {
   readonly isRepair?: boolean;
   /** The writes that the writer may have overwritten without naming them. */
   readonly unnamed?: VersionVector | null;
-  /** Covers the writes in the snapshots that are merged here, but not claimed yet. */
-  readonly paged?: VersionVector | undefined;
+  /** The vectors of the snapshots that are merged here, but not claimed yet. */
+  readonly paged?: readonly VersionVector[];
 }
 
 interface WriteLogOptions {
@@ -421,7 +421,7 @@ export class WriteLog<Op, Value> {
       this.#baseChanged(key);
     }
     // A replica that claimed the base without this write has compacted it without, so the base's writer had not seen it.
-    const isPagedWithout = paged?.includes(base) === true && !paged.includes(write);
+    const isPagedWithout = paged?.some((vector) => vector.includes(base) && !vector.includes(write)) === true;
     const isClaimed = this.seen.includes(base) || isPagedWithout;
     this.ledger.arrived(write, base, { isClaimed, mayHaveSeenBase: unnamed?.includes(base) === true });
     return true;

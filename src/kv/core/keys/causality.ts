@@ -32,6 +32,9 @@ export function names<Op>(write: Write<Op>, other: AcceptStamp, isBlind: boolean
   return overToo?.some(covers) === true;
 }
 
+/** The `spares` of a write that says that it spares nothing. It is the least value that the encoding has. */
+export const SPARES_NOTHING = 1;
+
 /**
  * The accept time up to which a put or delete spares its client's earlier writes. It spares those before an operation that
  * it names, since they may be the input of that operation.

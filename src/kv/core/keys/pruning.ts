@@ -5,7 +5,7 @@ import { CORE_LIMITS } from '../model/limits.js';
 import type { VersionVector } from '../model/version-vector.js';
 import { type AcceptStamp, boundOf, hasSameStamp, type StampOrder, type Write } from '../model/write.js';
 import type { ReplicaStorage } from '../ports/storage.js';
-import { namedOperationsOf, names, namesOf, reachOf, replaces, sparedBy } from './causality.js';
+import { namedOperationsOf, names, namesOf, reachOf, replaces, SPARES_NOTHING, sparedBy } from './causality.js';
 import { setsValue } from './effects.js';
 import { positionOf, writeAt } from './key-history.js';
 
@@ -44,7 +44,8 @@ function standsInFor<Op>(later: Write<Op>, write: Write<Op>, history: readonly W
 
 /** True if `later` replaces the write and all that it replaces, and has seen the same operations. */
 function covers<Op>(later: Write<Op>, write: Write<Op>, order: StampOrder): boolean {
-  if (!replaces(later, write, order) || sparedBy(later, order) > sparedBy(write, order)) return false;
+  if (!replaces(later, write, order)) return false;
+  if (sparedBy(later, order) > Math.max(sparedBy(write, order), SPARES_NOTHING)) return false;
   const operations = namedOperationsOf(write, order);
   if (operations.length === 0) return true;
   // The named operations reach back to `over`, so equal names need the same `over`.

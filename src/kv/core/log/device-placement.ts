@@ -1,7 +1,7 @@
 import { deviceOfClient, MARK_KEYS } from '../../../base/device-id.js';
 import type { Origin } from '../../../base/ids.js';
 import { countBefore } from '../../../base/maps.js';
-import { hasSeen, replaces, sparedBy } from '../keys/causality.js';
+import { hasSeen, replaces, SPARES_NOTHING, sparedBy } from '../keys/causality.js';
 import { positionOf, writeAt } from '../keys/key-history.js';
 import { overruled, overrules } from '../keys/overruling.js';
 import { causalityOf, type Knowledge } from '../keys/recording.js';
@@ -69,10 +69,10 @@ function withExplicitSpares<Op, Value>(log: WriteLog<Op, Value>, write: Write<Op
   if (write.spares !== undefined) return write;
   const isReplaced = (it: Write<Op>): boolean =>
     replaces(write, it, log.order) && log.rules.machine.isBlind(it.operation);
-  if (log.storage.history(write.key).some(isReplaced)) return withCausality(write, { spares: 1 });
+  if (log.storage.history(write.key).some(isReplaced)) return withCausality(write, { spares: SPARES_NOTHING });
   for (const { lost, winner } of log.conflicts.on(write.key)) {
     if (lost.client !== write.client || winner === null || seen.includes(winner.stamp)) continue;
-    if (hasSeen(write, winner.stamp)) return withCausality(write, { spares: 1 });
+    if (hasSeen(write, winner.stamp)) return withCausality(write, { spares: SPARES_NOTHING });
   }
   return write;
 }
@@ -114,8 +114,8 @@ function overAbsence<Op, Value>(
     named = withCausality(placed, { over: stampOf(last) });
   } else return placed;
   // Its names no longer show whether the device had seen a winner, so it says what it spares even if that is nothing.
-  // The least value that the encoding has is 1, and sparing one write too many is harmless.
-  return named.over === undefined ? named : withCausality(named, { spares: Math.max(spared, 1) });
+  // With a logical clock, that may spare one write too many, which is harmless.
+  return named.over === undefined ? named : withCausality(named, { spares: Math.max(spared, SPARES_NOTHING) });
 }
 
 /**

@@ -114,11 +114,14 @@ function replayFloor<Op, Value>(
   // Increments give the same sum in any order.
   const isIncrement = ({ operation }: Write<Op>): boolean => typeof machine.effectOf(operation) === 'number';
   if (kind === 'sum' && !isInexact && writes.every(isIncrement)) return null;
-  const isHeld = (stamp: AcceptStamp): boolean =>
-    isIncluded(base, stamp, rules) || added.some((write) => hasSameStamp(write, stamp));
+  const isHeld = (stamp: AcceptStamp, within = base): boolean =>
+    isIncluded(within, stamp, rules) || added.some((write) => hasSameStamp(write, stamp));
   // The log may hold only the end of a share: the local base is dropped if the peer may have forgotten a delete.
   const firsts = shares.map(({ origin, first, acceptTime }) => ({ origin, acceptTime: first || acceptTime }));
-  if (![...shares, ...firsts].every(isHeld) || (anchor !== null && !isHeld(anchor))) return null;
+  if (![...shares, ...firsts].every((stamp) => isHeld(stamp))) return null;
+  // An expiry in the trail covers the puts before it, also one that `base` has never met and that had replaced the expired
+  // value. The replay would lose that put, so it must be in the floor.
+  if (anchor !== null && !isHeld(anchor, anchor.written === undefined ? start.floor : base)) return null;
   // A base may lack the start of a share too: a put or delete had overwritten it, and a correction then moved that back.
   const own = base === null ? NO_WRITES : summaryOf(base, rules);
   const isLacking = (first: AcceptStamp): boolean =>

@@ -100,6 +100,8 @@ export interface Copy extends AcceptStamp, Knowledge {
   isRepeated: boolean;
   /** True if a replica without it has dropped the tombstone of a later delete or expiry, or the other way round. */
   isForgotten: boolean;
+  /** True if it removed a member from an absent key, which leaves a tombstone too, and a replica has dropped that. */
+  isDroppedRemoval: boolean;
   /** True if a destroyed record stood for it. */
   isDestroyed: boolean;
   /** The highest accept time that a replica without it has folded on its key, or whose tombstone it has dropped. */
@@ -113,6 +115,7 @@ const NO_EVENTS = {
   isOvertaken: false,
   isRepeated: false,
   isForgotten: false,
+  isDroppedRemoval: false,
   isDestroyed: false,
   passedUpTo: 0,
 };
@@ -367,6 +370,10 @@ export class OperatorCluster {
     if (baseVector === undefined) return;
     for (const key of this.story.keys)
       this.dropped.set(key, Math.max(this.dropped.get(key) ?? 0, droppedAt(baseOf(storage, key)) ?? 0));
+    for (const { key, copies } of this.written.filter(({ operation }) => operation.kind === 'setRemove')) {
+      for (const copy of copies.filter((it) => compaction.forgotten.includes(it) && baseVector.includes(it)))
+        copy.isDroppedRemoval ||= !isIncluded(baseOf(storage, key), copy, replica.rules);
+    }
     // A full trail may also have to fold an operation while a late write, or another copy, is still in the log.
     const isPending = (copy: Copy): boolean => this.world.trailBytesMax !== undefined && !baseVector.includes(copy);
     const missing = this.written.flatMap(({ copies }) => copies).filter((copy) => !has.has(copy) || isPending(copy));

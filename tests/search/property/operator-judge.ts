@@ -135,12 +135,15 @@ export class Judge {
 
   #search(placed: readonly Placed<Copy>[], shown: string | null, asOf?: number) {
     const use = useOf(placed[0].write.write.key);
-    const [isText, isStock] = [use === 'text', use === 'stock'];
+    const [isText, isStock, isTags] = [use === 'text', use === 'stock', use === 'tags'];
     const resultOf = (applied: readonly Copy[]) => this.#fold(applied).value();
-    // Two reductions keep the search within its limit. A replay never skips an increment that the final value includes.
-    // And the partial replays that can reach the final value only if a later put overwrites them count as one state.
+    // Three reductions keep the search within its limit. A replay never skips an increment or a tag that the final value
+    // includes, and never adds a tag that it lacks. And the partial replays that can reach the final value only if a
+    // later put overwrites them count as one state.
     const isKept = ({ write: { write } }: Placed<Copy>): boolean =>
-      isStock && write.operation.kind === 'increment' && write.copies.length === 1 && times(shown, write) > 0;
+      (isTags || (isStock && write.operation.kind === 'increment')) &&
+      write.copies.length === 1 &&
+      times(shown, write) > 0;
     const needsOverwrite = (applied: readonly Copy[]): boolean =>
       isStock &&
       applied.some(({ write, operation }) =>
@@ -150,6 +153,7 @@ export class Judge {
     return searchReplays<Copy, readonly Copy[]>(narrowed, {
       start: [],
       apply: (before, copy) => {
+        if (isTags && times(shown, copy.write) === 0) return [];
         const applied = kvMachine.isBlind(copy.operation) ? [copy] : [...before, copy];
         return !isText || shown?.startsWith(decoder.decode(resultOf(applied))) ? [applied] : [];
       },
@@ -328,8 +332,11 @@ function late(it: Placed<Copy>, upTo = Math.max(it.time, it.write.passedUpTo)): 
 
 /** A write that a dropped tombstone would have removed may follow it. Their removal is then void. */
 function withoutTombstone(it: Placed<Copy>, copies: readonly Copy[]): Placed<Copy> {
+  const undoes = (removal: Copy, copy: Copy): boolean =>
+    removal.isDroppedRemoval &&
+    (copy === removal || (copy.operation.kind === 'setAdd' && copy.operation.member === removal.operation.member));
   const removes = (removal: Copy, copy: Copy): boolean =>
-    (removal.operation.kind === 'delete' || removal.operation.expires !== undefined) &&
+    (removal.operation.kind === 'delete' || removal.operation.expires !== undefined || undoes(removal, copy)) &&
     (order(copy, removal) <= 0 || (!kvMachine.isBlind(copy.operation) && copy.date < removal.operation.expires));
   const outlived = copies.filter((removal) =>
     copies.some((copy) => copy !== removal && copy.isForgotten && removes(removal, copy)),

@@ -67,3 +67,11 @@ test('an operation may be gone if the record of one copy was destroyed, and the 
 test('a replay is found among many late writes of four origins', () => {
   expect(runOperators(247650890, 'foldedAsleep')).toBeNull();
 });
+
+test('a replay is found among many additions that may have gone with a disk', () => {
+  expect(runOperators(8103982, 'apart')).toBeNull();
+});
+
+test('an addition may outlive the removal of its member, if the tombstone of that was dropped', () => {
+  expect(runOperators(8103995, 'forgetful')).toBeNull();
+});

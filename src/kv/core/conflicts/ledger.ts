@@ -11,7 +11,16 @@ import type { Conflict } from '../messages/conflict.js';
 import type { KeyRules } from '../model/key-rules.js';
 import type { CoreLimits } from '../model/limits.js';
 import type { VersionVector } from '../model/version-vector.js';
-import { type AcceptStamp, dateOf, hasSameStamp, marked, nameStamp, nameWrite, type Write } from '../model/write.js';
+import {
+  type AcceptStamp,
+  dateOf,
+  hasSameStamp,
+  marked,
+  nameOperation,
+  nameStamp,
+  nameWrite,
+  type Write,
+} from '../model/write.js';
 import type { ReplicaStorage } from '../ports/storage.js';
 import { conflictOf, losersOf, retractedBy, withInputs } from './losers.js';
 
@@ -304,8 +313,11 @@ export class Ledger<Op, Value> {
     // second arrives. The base was judged against the third, and the second would list what the client itself replaced.
     const standsIn = (other: Write<Op>): boolean =>
       order(write, other) < 0 && replaces(other, write, order) && seen.includes(other) && seen.includes(base);
+    // A retry of the base is still in the log while both are being compacted.
+    const takesEffect = (other: Write<Op>): boolean =>
+      !isOverruled(other, machine) && nameOperation(other) !== nameOperation(base);
     const overwrites = (other: Write<Op>): boolean =>
-      (isBetween(other) || standsIn(other)) && machine.isBlind(other.operation) && !isOverruled(other, machine);
+      (isBetween(other) || standsIn(other)) && machine.isBlind(other.operation) && takesEffect(other);
     return !storage.history(write.key).some((other) => overwrites(other) || namesDropped(other));
   }
 

@@ -85,13 +85,7 @@ export class Judge {
     if (firstLate !== undefined && !mayFoldEarly) return `${nameOf(firstLate.write)} was not waited for by a trail`;
     const firsts = all.map((write) => write.copies.toSorted(order).slice(0, 1));
     const exact = this.#replay(firsts);
-    // A trail drops overwritten patches. Once it is full, or after a late delete, those decide where a field stands in the text.
-    const hasLateDelete = copies.some(({ isPassed, write }) => isPassed && write.operation.kind === 'delete');
-    const isReordered =
-      (world.trailBytesMax || hasLateDelete) &&
-      useOf(key) === 'document' &&
-      isDeepStrictEqual(JSON.parse(exact), JSON.parse(shown));
-    if (exact === shown || isReordered) return this.#hidden(key, firsts) ?? this.#listed(all, conflicts);
+    if (this.#isSame(key, exact, shown)) return this.#hidden(key, firsts) ?? this.#listed(all, conflicts);
     if (shown === null && this.#wasDropped(key, firsts)) return this.#count('dropped by a fast clock');
     const wrong = `${key} is ${shown}, and its writes come to ${exact}`;
     const excuse = this.#excuse(all, shown, conflicts.flat().length > 0);
@@ -100,6 +94,15 @@ export class Judge {
     if (excuse === 'lost disk or overtaken retry' || copies.some(({ isDestroyed }) => isDestroyed))
       return this.#count(excuse);
     return this.#once(all, shown, conflicts) ?? this.#count(excuse);
+  }
+
+  /** A trail drops overwritten patches. Once it is full, or after a late delete, those decide where a field stands in the text. */
+  #isSame(key: string, replayed: string | null, shown: string | null): boolean {
+    if (replayed === shown || useOf(key) !== 'document') return replayed === shown;
+    const isLateDelete = ({ operation, copies }: Written): boolean =>
+      operation.kind === 'delete' && copies.some(({ isPassed }) => isPassed);
+    const mayReorder = this.#cluster.world.trailBytesMax !== undefined || this.#cluster.on(key).some(isLateDelete);
+    return mayReorder && isDeepStrictEqual(JSON.parse(replayed), JSON.parse(shown));
   }
 
   /** Returns the first cause whose writes, with those of the causes before it, explain the value; null if none does. */
@@ -134,14 +137,15 @@ export class Judge {
   }
 
   #search(placed: readonly Placed<Copy>[], shown: string | null, asOf?: number) {
-    const use = useOf(placed[0].write.write.key);
-    const [isText, isStock, isTags] = [use === 'text', use === 'stock', use === 'tags'];
+    const { key } = placed[0].write.write;
+    const use = useOf(key);
+    const [isText, isStock, onlyGrows] = [use === 'text', use === 'stock', use === 'tags' || use === 'counter'];
     const resultOf = (applied: readonly Copy[]) => this.#fold(applied).value();
     // Three reductions keep the search within its limit. A replay never skips an increment or a tag that the final value
-    // includes, and never adds a tag that it lacks. And the partial replays that can reach the final value only if a
+    // includes, and never adds to a counter or to tags what that lacks. And the partial replays that can reach the final value only if a
     // later put overwrites them count as one state.
     const isKept = ({ write: { write } }: Placed<Copy>): boolean =>
-      (isTags || (isStock && write.operation.kind === 'increment')) &&
+      (onlyGrows || (isStock && write.operation.kind === 'increment')) &&
       write.copies.length === 1 &&
       times(shown, write) > 0;
     const needsOverwrite = (applied: readonly Copy[]): boolean =>
@@ -153,11 +157,11 @@ export class Judge {
     return searchReplays<Copy, readonly Copy[]>(narrowed, {
       start: [],
       apply: (before, copy) => {
-        if (isTags && times(shown, copy.write) === 0) return [];
+        if (onlyGrows && times(shown, copy.write) === 0) return [];
         const applied = kvMachine.isBlind(copy.operation) ? [copy] : [...before, copy];
         return !isText || shown?.startsWith(decoder.decode(resultOf(applied))) ? [applied] : [];
       },
-      isShown: (applied) => this.#shownBy(applied, asOf) === shown,
+      isShown: (applied) => this.#isSame(key, this.#shownBy(applied, asOf), shown),
       name: (applied) =>
         needsOverwrite(applied) ? 'needs overwrite' : `${this.#fold(applied).expires} ${resultOf(applied)}`,
     });
@@ -197,8 +201,8 @@ export class Judge {
       const asOf = replica.timeOfDay(cluster.now + skewMs);
       const exact = this.#replay(chosen, asOf);
       if (shown === exact) continue;
-      if (chosen.flat().some(({ isLate }) => isLate) && this.#excuse(cluster.on(key), shown, true, asOf) !== null)
-        continue;
+      const isDisplaced = ({ isLate, write }: Copy): boolean => isLate || write.copies.some((it) => it.isOvertaken);
+      if (chosen.flat().some(isDisplaced) && this.#excuse(cluster.on(key), shown, true, asOf) !== null) continue;
       if (shown === null && this.#wasDropped(key, chosen)) return this.#count('dropped by a fast clock');
       return `${key} is ${shown} at ${replica.origin}, and its writes come to ${exact}`;
     }

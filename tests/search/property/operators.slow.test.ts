@@ -68,10 +68,23 @@ test('a replay is found among many late writes of four origins', () => {
   expect(runOperators(247650890, 'foldedAsleep')).toBeNull();
 });
 
-test('a replay is found among many additions that may have gone with a disk', () => {
+test('a replay is found among many additions or increments that may have gone with a disk', () => {
   expect(runOperators(8103982, 'apart')).toBeNull();
+  expect(runOperators(9500841, 'revertedSources')).toBeNull();
 });
 
 test('an addition may outlive the removal of its member, if the tombstone of that was dropped', () => {
   expect(runOperators(8103995, 'forgetful')).toBeNull();
+});
+
+test('a put is listed if it is compacted with its retry while its winner is unclaimed', () => {
+  expect(runOperators(9100109, 'awaySnapshots')).toBeNull();
+});
+
+test('fields may change places after a late delete, also if a patch went with a disk', () => {
+  expect(runOperators(9400025, 'revertedSources')).toBeNull();
+});
+
+test('a put that keeps the position of its retry expires with that, also under a wrong clock', () => {
+  expect(runOperators(9500014, 'awayExpiring')).toBeNull();
 });

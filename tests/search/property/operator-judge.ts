@@ -142,8 +142,8 @@ export class Judge {
     const [isText, isStock, onlyGrows] = [use === 'text', use === 'stock', use === 'tags' || use === 'counter'];
     const resultOf = (applied: readonly Copy[]) => this.#fold(applied).value();
     // Three reductions keep the search within its limit. A replay never skips an increment or a tag that the final value
-    // includes, and never adds to a counter or to tags what that lacks. And the partial replays that can reach the final value only if a
-    // later put overwrites them count as one state.
+    // includes. On a key that only grows, it never applies one that the final value lacks. And the partial replays that
+    // can reach the final value only if a later put overwrites them count as one state.
     const isKept = ({ write: { write } }: Placed<Copy>): boolean =>
       (onlyGrows || (isStock && write.operation.kind === 'increment')) &&
       write.copies.length === 1 &&

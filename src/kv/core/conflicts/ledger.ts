@@ -1,7 +1,7 @@
 import { deviceOfClient, isDeviceClient, MARK_KEYS } from '../../../base/device-id.js';
 import type { Archive } from '../bases/archive.js';
 import { labelled, type StoredConflict } from '../bases/archive-format.js';
-import { knows, names, replaces } from '../keys/causality.js';
+import { droppedPutOf, knows, names, replaces } from '../keys/causality.js';
 import { isExpired, startOf } from '../keys/key-history.js';
 import { nameOf } from '../keys/outcomes.js';
 import { isOverruled } from '../keys/overruling.js';
@@ -306,9 +306,10 @@ export class Ledger<Op, Value> {
     const { rules, storage, seen, baseTime } = this.#log;
     const { machine, order } = rules;
     const isBetween = (other: AcceptStamp): boolean => order(base, other) < 0 && order(other, write) < 0;
-    // A put whose value was dropped leaves no base when it is compacted. Only the write that overwrote it names it.
-    const namesDropped = ({ over }: Write<Op>): boolean =>
-      over !== undefined && over.acceptTime <= baseTime && isBetween(over);
+    const namesDropped = (other: Write<Op>): boolean => {
+      const dropped = droppedPutOf(other, base, baseTime, order);
+      return dropped !== null && order(dropped, write) < 0;
+    };
     // A client puts the key at B, again at B, and then at A. A has pruned the first put and compacted the base when the
     // second arrives. The base was judged against the third, and the second would list what the client itself replaced.
     const standsIn = (other: Write<Op>): boolean =>

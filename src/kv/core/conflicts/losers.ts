@@ -1,7 +1,7 @@
 import { isDeviceClient } from '../../../base/device-id.js';
 import type { Origin } from '../../../base/ids.js';
 import { isInCausalOrder } from '../editions/resubmitted.js';
-import { hasSeen, knows, names, replaces, sparedBy } from '../keys/causality.js';
+import { droppedPutOf, hasSeen, knows, names, replaces, sparedBy } from '../keys/causality.js';
 import { mayBeOverruledAfter } from '../keys/effects.js';
 import { startOf, writeAt } from '../keys/key-history.js';
 import { isDecidedByBase, nameOf, outcomesOf } from '../keys/outcomes.js';
@@ -86,13 +86,11 @@ function missesTrail<Op, Value>(
   baseTime: number,
 ): boolean {
   if (base?.summary?.trail === undefined) return false;
-  // A put whose value was dropped leaves no base when it is compacted, and only the write that overwrote it names it. The
-  // trail before it was judged against that put. A replay without it would list the trail as lost to the writes in the log.
-  const namesDropped = ({ operation, over }: Write<Op>): boolean =>
-    machine.isBlind(operation) &&
-    over !== undefined &&
-    over.acceptTime <= baseTime &&
-    order(latestOf(base, order), over) < 0;
+  // The trail before a dropped put was judged against that put. A replay without it would list the trail as lost to the
+  // writes in the log.
+  const latest = latestOf(base, order);
+  const namesDropped = (it: Write<Op>): boolean =>
+    machine.isBlind(it.operation) && droppedPutOf(it, latest, baseTime, order) !== null;
   if (history.some(namesDropped)) return false;
   const stamps = stampsOf(base);
   return history.some((it) => machine.isPatch(it.operation) && stamps.some((stamp) => !knows(it, stamp)));

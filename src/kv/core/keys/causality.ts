@@ -69,3 +69,16 @@ export function hasSeen<Op>({ over, overToo = [] }: Write<Op>, other: AcceptStam
 export function knows<Op>(write: Write<Op>, other: AcceptStamp): boolean {
   return (write.origin === other.origin && !isDeviceClient(write.client)) || hasSeen(write, other);
 }
+
+/**
+ * The put that a write overwrote, if the log is compacted past it and yet has the earlier `base`; else null. A put whose value
+ * was dropped leaves no base when it is compacted, so only the write that overwrote it names it.
+ */
+export function droppedPutOf<Op>(
+  { over }: Write<Op>,
+  base: AcceptStamp,
+  baseTime: number,
+  order: StampOrder,
+): AcceptStamp | null {
+  return over !== undefined && over.acceptTime <= baseTime && order(base, over) < 0 ? over : null;
+}

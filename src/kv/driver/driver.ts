@@ -397,6 +397,8 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
         fail(new BaristaError('ERR_OVERLOADED', `a replica has at most ${settings.linksMax} links`, details)),
       );
     }
+    // The storage cannot record a member until it has rolled back.
+    if (incarnation !== null && this.#outage.ofReads !== null) return done(fail(this.#outage.ofReads));
     if (incarnation !== null) this.#replica.meet(originOf(peer, incarnation));
     this.#gate.changed('claims');
     if (old === undefined || old.address.host !== address.host || old.address.port !== address.port) {
@@ -600,6 +602,8 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
 
   /** `peer` is the replica that showed the need, if any. */
   #leave(peer: ReplicaId | null): void {
+    // The reply to an earlier pull may arrive while the storage rolls back. The peer repeats it after the outage.
+    if (this.#outage.ofWrites !== null) return;
     // A restricted peer cannot end another replica's incarnation.
     if (!this.#mayRenew || (peer !== null && this.#replica.restrictions.of(peer) !== null)) return;
     this.#renewedAt = [...this.#renewedAt, this.#config.clock.now()];

@@ -186,6 +186,41 @@ describe('a replica whose disk fails', () => {
     expect(put('after')).toBe('accepted');
   });
 
+  test('learns of its retirement while it cannot roll back, and rejoins afterwards', () => {
+    const b = world.start('b');
+    world.link(a, b);
+    expect(put('before')).toBe('accepted');
+    world.stabilize(b, [a]);
+    expect(world.answer<void>((done) => b.line.retire({ id: a.id }, 1_000, done))).toMatchObject({ ok: true });
+    const pulls = world.calls('pull');
+    a.line.stabilize({ peers: [b.id], budgetMs: 1_000 }, 2_000, () => undefined);
+    while (world.calls('pull') === pulls) world.sleep(1);
+    // The pull is on its way, and its reply will say that a#1 is retired.
+    directory.failAt('append', 1);
+    directory.failAt('list', 1, true);
+    const request = { client: 'y' as ClientId, clientTime: 1, key: 'k', after: 0, needs: null };
+    a.driver.write({ ...request, operation: { kind: 'delete' } }, () => undefined);
+    untilTriedAgain();
+    expect(put('refused')).toBe('ERR_STORAGE');
+    directory.heal();
+    world.sleep(3 * DEFAULT_SETTINGS.storageRetryMs);
+    world.stabilize(a, [b]);
+    expect([world.status(a).origin, world.has(a, 'before'), put('after')]).toEqual(['a#2', true, 'accepted']);
+  });
+
+  test('refuses a link to a new member while it cannot roll back', () => {
+    const b = world.start('b');
+    const request = { peer: b.id, address: b.host.address, incarnation: 1 };
+    const link = () => world.answer<void>((done) => a.line.link(request, 1_000, done));
+    directory.failAt('append', 1);
+    directory.failAt('list', 1, true);
+    expect(put('refused')).toBe('ERR_STORAGE');
+    expect(link()).toMatchObject({ ok: false, error: { code: 'ERR_STORAGE' } });
+    directory.heal();
+    untilTriedAgain();
+    expect(link()).toMatchObject({ ok: true });
+  });
+
   test('leaves update notices to the periodic pull, instead of pulling and logging for each', () => {
     const b = world.start('b', { antiEntropyMs: 1_000 });
     a.host.end();

@@ -1230,7 +1230,7 @@ struct OriginStarts {
   3: required bool isWhole
 }
 
-/** The runs of an origin whose writes the responder has recovered from a hub. Its snapshot has them without a claim. */
+/** The runs of an origin whose writes the responder has from a hub or an unfinished transfer. Its snapshot has them without a claim. */
 struct RecoveredRuns {
   1: required Origin origin
   /** As in OriginStarts. */

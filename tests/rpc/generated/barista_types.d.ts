@@ -1251,7 +1251,7 @@ declare class OriginStarts {
   }
 
 /**
- * The runs of an origin whose writes the responder has recovered from a hub. Its snapshot has them without a claim.
+ * The runs of an origin whose writes the responder has from a hub or an unfinished transfer. Its snapshot has them without a claim.
  */
 declare class RecoveredRuns {
     public origin: Origin;

@@ -4,11 +4,13 @@ import type { Retention } from '../compaction/retention.js';
 import type { Corrections } from '../editions/corrections.js';
 import { featuresOf } from '../editions/peer-editions.js';
 import type { Skips } from '../editions/skips.js';
+import { stampsOf } from '../keys/summary.js';
 import type { Gaps } from '../log/gaps.js';
 import type { WriteLog } from '../log/write-log.js';
 import type { Membership } from '../membership/membership.js';
 import { NOBODY } from '../messages/bundle.js';
 import { EDITION, type PullBatch, type PullRequest, type SnapshotPage } from '../messages/messages.js';
+import type { VersionVector } from '../model/version-vector.js';
 import { asksForEverything, type RestrictedPeers } from '../restricted/restricted-peers.js';
 import type { AcceptClock } from '../time/clock.js';
 import type { DriftLimit } from '../time/drift-limit.js';
@@ -96,10 +98,10 @@ export class Responder<Op, Value> {
       report,
       edition: EDITION,
     };
-    this.#announce(batch, request, now);
     if (compare !== undefined && !more && incoming.awaited === null) {
       batch.comparison = comparisons.answer(compare, clock.timeOfDay(now), now);
     }
+    this.#announce(batch, request, now);
     return batch;
   }
 
@@ -120,12 +122,26 @@ export class Responder<Op, Value> {
     const starts = isBundle && batch.more ? [] : timelines.excerpts(request, isBundle || request.wantsStarts === true);
     if (starts.length > 0) batch.starts = starts;
     const hasBases = batch.store !== null || request.compare !== undefined;
-    const recovered = hasBases && !isBundle ? timelines.recovered(log.formerStamps) : [];
+    const recovered = hasBases && !isBundle ? timelines.recovered(this.#unclaimedIn(batch)) : [];
     if (recovered.length > 0) batch.recovered = recovered;
     // A report vouches for equal entries too. Under a logical clock, two branches often reach the same accept time.
     const isChecked = request.report || request.compare !== undefined || clock.kind === 'logical';
     if (isChecked && !isBundle) batch.startsDigest = timelines.digest(request.seen, log.seen);
     if (clock.kind === 'hybrid' && !isBundle) batch.wall = day.report(now, skips.offsetMs);
+  }
+
+  /**
+   * Covers the writes that the bases of a batch may have without a claim. They came from a hub, or in the pages of an
+   * unfinished transfer. A requester that got them without their starts could not rename them after a fork, and would
+   * count them again under their new name (invariant 9).
+   */
+  #unclaimedIn({ store, comparison }: PullBatch<Op>): VersionVector {
+    const { formerStamps, timelines } = this.#parts.log;
+    const page = store ?? comparison?.page;
+    if (page === undefined || timelines.awaited === null) return formerStamps;
+    const unclaimed = formerStamps.clone();
+    for (const entry of page.entries) unclaimed.raiseTo(stampsOf(entry));
+    return unclaimed;
   }
 
   /** Builds the next snapshot page. A requester that has missed no forgotten delete gets only what it lacks. */

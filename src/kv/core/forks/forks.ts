@@ -102,7 +102,7 @@ export class ForkResolver<Op, Value> {
     for (const { origin, ...other } of recovered) {
       const stopped = this.#compare(peer, origin, other);
       if (stopped !== null) return stopped;
-      // The peer has recovered writes of this very origin from a hub. If they are not here, this disk went back.
+      // The peer has unclaimed writes of this very origin. If they are not here, this disk went back.
       if (origin !== self) agreeing.push([origin, other]);
       else if (!log.seen.covers(self, other.reach)) this.#fence();
     }

@@ -201,7 +201,7 @@ export interface OriginStarts {
   readonly isWhole: boolean;
 }
 
-/** The timeline of an origin whose writes the responder has recovered from a hub. `seen` does not cover them. */
+/** The timeline of an origin whose writes the responder has from a hub or an unfinished snapshot. `seen` does not cover them. */
 export interface RecoveredRuns extends Timeline {
   readonly origin: Origin;
 }

@@ -14,8 +14,9 @@ import type { VersionVector } from '../model/version-vector.js';
 import type { AwaitedSnapshot, CompactionState, SnapshotProgress, StagedSnapshot } from '../ports/state.js';
 import { holdsOnlyOwn, type RestrictedPeers } from '../restricted/restricted-peers.js';
 import type { AcceptClock } from '../time/clock.js';
+import { dropForgotten, withoutForgotten } from './forgotten-deletes.js';
 import { dropCompacted } from './snapshot-claim.js';
-import { dropForgotten, joinPage, withoutForgotten } from './snapshot-merge.js';
+import { joinPage } from './snapshot-merge.js';
 import { Staging } from './staging.js';
 import type { Transfers } from './transfers.js';
 
@@ -86,7 +87,7 @@ export class IncomingSnapshot<Op, Value> {
     return this.#sender !== null;
   }
 
-  /** True while the replica cannot serve sessions: it is new, or has dropped keys and awaits the log. */
+  /** True while the replica cannot serve sessions: it is new, or has missed forgotten deletes and awaits the log. */
   get isBehind(): boolean {
     return this.awaited?.isBehind === true;
   }
@@ -119,7 +120,8 @@ export class IncomingSnapshot<Op, Value> {
     const isBehind = dropForgotten(log, page) || this.#isNew || this.isBehind;
     // The peer may have compacted more since the first page, which does not reflect that.
     const vector = (earlier ?? page).vector.meet(page.vector);
-    joinPage(log, { ...page, entries: this.staging.stage(wanted, from, target, vector) }, target);
+    const entries = this.staging.stage(wanted, from, target, vector);
+    joinPage(log, { ...page, entries }, target, this.merged?.join(log.seen));
     if (target.has(from)) log.addMember(from);
     this.awaited = { from, vector: page.vector.join(this.awaited?.vector), isBehind };
     this.#relayed = page.merged?.join(this.#relayed) ?? this.#relayed;

@@ -132,7 +132,7 @@ export class KeyExchange<Op, Value> {
     const entries = states.map((state) =>
       rewriteBase(state, (write) => (write.part ? single(write) : write), log.rules),
     );
-    joinEntries(log, entries, new VersionVector(), theirs);
+    joinEntries(log, entries, new VersionVector(), { ours: log.seen, theirs });
     save();
   }
 

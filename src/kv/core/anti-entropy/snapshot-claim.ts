@@ -66,7 +66,8 @@ function foldLogged<Op, Value>(log: WriteLog<Op, Value>, snapshot: VersionVector
     const state = stored && log.withSummary(stored, log.baseVector);
     const writes = history.filter((write) => snapshot.includes(write));
     const base = foldedBase(log, key, writes, { state, count: 0 }, log.limits.trailBytesMax);
-    if (base !== null && base !== state) joinEntry(log, base, new VersionVector(), log.seen);
+    if (base !== null && base !== state)
+      joinEntry(log, base, new VersionVector(), { ours: log.seen, theirs: log.seen });
   }
 }
 

@@ -1,4 +1,3 @@
-import { compareKeys } from '../../../base/ids.js';
 import { joinBases, withIneffective } from '../bases/bases.js';
 import { exactReplay, losslessReplay } from '../bases/exact-replay.js';
 import { setsValue } from '../keys/effects.js';
@@ -11,7 +10,6 @@ import {
   isRetryOf,
   type Joined,
   latestOf,
-  stampsOf,
   summaryOf,
   withRepeat,
 } from '../keys/summary.js';
@@ -26,11 +24,23 @@ import { writesOfConflict } from './snapshot-transfer.js';
 
 /* Merges the pages of a peer's snapshot into the local bases, key by key. */
 
+/** For each side of a merge, the writes whose conflicts with its bases it has listed. */
+export interface Judged {
+  /** The local claims, and the snapshots that are merged in full but not claimed yet. */
+  readonly ours: VersionVector;
+  readonly theirs: VersionVector;
+}
+
 /**
  * Merges a page of a peer's snapshot into the local bases, and returns the number of changed keys. A merge only adds
- * information, so a transfer may stop after any page. `theirs` is the peer's vector.
+ * information, so a transfer may stop after any page. `theirs` is the peer's vector. For `ours`, see `Judged`.
  */
-export function joinPage<Op, Value>(log: WriteLog<Op, Value>, page: SnapshotPage<Op>, theirs: VersionVector): number {
+export function joinPage<Op, Value>(
+  log: WriteLog<Op, Value>,
+  page: SnapshotPage<Op>,
+  theirs: VersionVector,
+  ours: VersionVector = log.seen,
+): number {
   const { seen, ledger } = log;
   log.baseTime = Math.max(log.baseTime, page.time);
   for (const conflict of page.lost ?? []) {
@@ -40,7 +50,7 @@ export function joinPage<Op, Value>(log: WriteLog<Op, Value>, page: SnapshotPage
       !seen.includes(stamp) || log.get({ key: conflict.key, ...stamp }) !== undefined;
     if (writesOfConflict(conflict).some(isOpen)) ledger.add(conflict);
   }
-  return joinEntries(log, page.entries, page.vector, theirs, page.merged);
+  return joinEntries(log, page.entries, page.vector, { ours, theirs }, page.merged);
 }
 
 /** Merges the bases of a peer that has compacted the writes which `compacted` covers. See `SnapshotPage.merged`. */
@@ -48,27 +58,25 @@ export function joinEntries<Op, Value>(
   log: WriteLog<Op, Value>,
   entries: readonly Write<Op>[],
   compacted: VersionVector,
-  theirs: VersionVector,
+  judged: Judged,
   merged?: VersionVector,
 ): number {
-  const atSource = merged?.join(theirs) ?? theirs;
+  const { ours, theirs } = judged;
+  const atSource = { ours, theirs: merged?.join(theirs) ?? theirs };
   let changed = 0;
   for (const entry of entries) {
     // An entry that the peer does not claim came from a third replica, which has compared it with its own writes.
-    if (joinEntry(log, entry, compacted, theirs.includes(entry) ? theirs : atSource)) changed += 1;
+    if (joinEntry(log, entry, compacted, theirs.includes(entry) ? judged : atSource)) changed += 1;
   }
   return changed;
 }
 
-/**
- * Merges one base of a peer, which has compacted the writes that `compacted` covers. `theirs` covers the writes whose conflicts
- * with `entry` the peer has listed. True if the local base has changed.
- */
+/** Merges one base of a peer, which has compacted the writes that `compacted` covers. True if the local base has changed. */
 export function joinEntry<Op, Value>(
   log: WriteLog<Op, Value>,
   entry: Write<Op>,
   compacted: VersionVector,
-  theirs: VersionVector,
+  { ours, theirs }: Judged,
 ): boolean {
   const { storage, rules, seen, ledger } = log;
   const { key } = entry;
@@ -77,14 +85,14 @@ export function joinEntry<Op, Value>(
   if (entry.summary?.anchor === null && entry.summary.opaqueUpTo === 0) keepOmitted(log, key, compacted, true);
   const stored = log.baseOrTombstone(key);
   const own = stored && log.withSummary(stored, log.baseVector);
-  const local = { base: own, ...unfold(own, rules) };
-  const remote = takeRemote(log, entry, compacted, local.writes);
+  const local = { base: own, ...unfold(own, rules), judged: ours, compacted: log.baseVector };
+  const remote = { ...takeRemote(log, entry, compacted, local.writes), judged: theirs, compacted };
   const other = remote.base;
 
   const claimed = storage.history(key).filter((write) => seen.includes(write));
   const joined = joinExactly(own, other, claimed, rules);
   const { base } = joined;
-  listLoser(log, joined, local, remote, theirs);
+  listLoser(log, joined, local, remote);
   if (own !== null && local.writes.length + remote.writes.length > 0) {
     // To each side, the operations in the other's trail are late writes.
     const lateHere = remote.writes.filter((write) => !log.baseVector.includes(write));
@@ -99,8 +107,14 @@ export function joinEntry<Op, Value>(
 }
 
 /** One of the two bases that are merged, and its parts. */
-interface Side<Op, Base> extends Unfolded<Op> {
+interface Parts<Op, Base> extends Unfolded<Op> {
   readonly base: Base;
+}
+
+/** Such a base, with the vectors of its replica. */
+interface Side<Op, Base> extends Parts<Op, Base> {
+  readonly judged: VersionVector;
+  readonly compacted: VersionVector;
 }
 
 /** Drops the local retries of the operations in a peer's base, and records in that base what only this replica knows. */
@@ -109,7 +123,7 @@ function takeRemote<Op, Value>(
   entry: Write<Op>,
   compacted: VersionVector,
   localTrail: readonly Write<Op>[],
-): Side<Op, Write<Op>> {
+): Parts<Op, Write<Op>> {
   const { storage, rules } = log;
   const { isBlind } = rules.machine;
   let base = log.withSummary(entry, compacted);
@@ -150,11 +164,10 @@ function joinExactly<Op, Value>(
 
 /** Lists the side whose value is not in the merged base, unless it was overwritten knowingly, or is listed already. */
 function listLoser<Op, Value>(
-  { seen, ledger, rules }: WriteLog<Op, Value>,
+  { ledger, rules }: WriteLog<Op, Value>,
   { base, loser, isInexact }: Joined<Op>,
   local: Side<Op, Write<Op> | null>,
   remote: Side<Op, Write<Op>>,
-  theirs: VersionVector,
 ): void {
   if (loser === null) return;
   const isLocal = local.floor !== null && hasSameStamp(loser, local.floor) && loser.operation === local.floor.operation;
@@ -164,11 +177,14 @@ function listLoser<Op, Value>(
   // A peer whose own transfer was interrupted holds the winner without claiming what that overwrote. Only the winner's
   // name for the loser then shows that it was an ordinary update.
   const isNamed = loser.summary === undefined && winner.over !== undefined && hasSameStamp(winner.over, loser);
-  const ofWinner = isLocal ? theirs : seen;
-  const ofLoser = isLocal ? seen : theirs;
+  const [ofWinner, ofLoser] = isLocal ? [remote, local] : [local, remote];
   // A side that claims both writes has compared them, and lists the conflict if there is one.
-  const isCompared = ofWinner.includes(loser) || (ofLoser.includes(loser) && ofLoser.includes(winner));
-  if (!isNamed && !isCompared) ledger.overwritten(loser, winner);
+  if (isNamed || ofWinner.judged.includes(loser)) return;
+  const claimsBoth = ofLoser.judged.includes(loser) && ofLoser.judged.includes(winner);
+  // But the loser's side may claim a winner that was pruned before it got there. A claim of the winner without the loser
+  // proves the conflict, so it is listed unless the loser's side may have compacted its dismissal.
+  const mayBeUnlisted = ofWinner.judged.includes(winner) && winner.acceptTime > ofLoser.compacted.highestTime();
+  if (!claimsBoth || mayBeUnlisted) ledger.overwritten(loser, winner);
 }
 
 /** Stores the merged base, and lists its conflicts with the writes in the log. `claimed` are the claimed ones of those. */
@@ -195,56 +211,6 @@ function replaceBase<Op, Value>(
     const isJudgedNow = hasReliableNames && log.get(base) !== undefined;
     ledger.arrived(write, base, { isClaimed: true, mayHaveSeenBase: seen.includes(base) && !isJudgedNow });
   }
-}
-
-/**
- * Deletes the bases in a page's range that the peer has deleted without keeping a tombstone. This replica was away for so
- * long that the delete has left no trace, and it would keep the key for ever, and bring it back to the others. The proof is
- * that the peer has compacted every write of the base, and has no put or delete for its key. If it has
- * only pruned that put, the replacement follows in its log, and this replica serves no session until then. True if there were any.
- */
-export function dropForgotten<Op, Value>(log: WriteLog<Op, Value>, page: SnapshotPage<Op>): boolean {
-  const { archive, rules, storage } = log;
-  const { vector, forgotten = vector, after, upTo } = page;
-  if (log.seen.dominates(forgotten)) return false;
-  const latest = forgotten.highestTime();
-  const keys: string[] = [];
-  for (const key of archive.keys(after ?? undefined)) {
-    if (upTo !== null && compareKeys(key, upTo) > 0) break;
-    keys.push(key);
-  }
-  const entries = new Map(keys.length === 0 ? [] : page.entries.map((entry) => [entry.key, entry]));
-  let isAny = false;
-  for (const key of keys) {
-    const own = storage.base(key);
-    const entry = entries.get(key);
-    if (own === null || own.acceptTime > latest || rules.machine.isDelete(own.operation)) continue;
-    if (entry !== undefined && summaryOf(entry, rules).anchor !== null) continue;
-    if (!stampsOf(own).every((stamp) => vector.includes(stamp))) continue;
-    log.setBase(key, null);
-    isAny = true;
-  }
-  if (upTo === null) archive.forgotten.merge(forgotten);
-  return isAny;
-}
-
-/**
- * The reverse of `dropForgotten`: returns the page without the bases that this replica has deleted without keeping a
- * tombstone. A peer sends such a base if it has forgotten deletes of its own, because it then omits nothing. The proof is
- * that this replica has compacted every write of that base, and no longer has them (invariant 8).
- */
-export function withoutForgotten<Op, Value>(log: WriteLog<Op, Value>, page: SnapshotPage<Op>): SnapshotPage<Op> {
-  const { forgotten } = log.archive;
-  if (page.vector.dominates(forgotten)) return page;
-  const latest = forgotten.highestTime();
-  const isDeleted = (key: string, stamp: AcceptStamp): boolean =>
-    stamp.acceptTime <= latest &&
-    log.baseVector.includes(stamp) &&
-    !log.options.mayBeOmitted(stamp.origin) &&
-    !isIncluded(log.baseOrTombstone(key), stamp, log.rules);
-  const isKept = (entry: Write<Op>): boolean =>
-    log.rules.machine.isDelete(entry.operation) || !stampsOf(entry).every((stamp) => isDeleted(entry.key, stamp));
-  return { ...page, entries: page.entries.filter(isKept) };
 }
 
 /** Makes the last put or delete of a key its base, if the peer has compacted it and yet sent no base with it. */

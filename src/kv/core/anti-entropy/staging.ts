@@ -73,7 +73,7 @@ export class Staging<Op, Value> {
       // put, but the page lacked the conflict. With that vector, this replica would leave the listing to A.
       const target = this.#vectorOfPage(first) ?? snapshot.target;
       const staged = this.#take(first);
-      joinEntries(this.#log, staged, snapshot.vector, target);
+      joinEntries(this.#log, staged, snapshot.vector, { ours: this.#log.seen, theirs: target });
       entries += staged.length;
       bytes += staged.reduce((sum, entry) => sum + this.#log.bytesOf(entry), 0);
     }

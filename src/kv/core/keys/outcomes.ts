@@ -5,8 +5,9 @@ import type { KeyRules } from '../model/key-rules.js';
 import { dateOf, hasSameStamp, stampOf, type Write } from '../model/write.js';
 import { Effects, yieldsTo } from './effects.js';
 import { positionOf, readingsOf } from './key-history.js';
+import { isPutOrDelete } from './overruling.js';
 import { anchored, isIncluded, join, latestOf, summaryOf } from './summary.js';
-import { needsReplay, replayOf } from './trail.js';
+import { needsReplay, replayOf, unfold } from './trail.js';
 
 const EFFECTIVE: Fate = { kind: 'stands' };
 const EXPIRED: Fate = { kind: 'expired' };
@@ -65,6 +66,8 @@ function outcomesOver<Op, Value>(
   if (base !== null) folding.apply(base.operation, base.acceptTime);
   /** The last write that changed the value. */
   let last = base;
+  /** True once a put or delete of the history has taken effect. */
+  let hasBlind = false;
   let ofBase = base === null ? null : EFFECTIVE;
   const outcomes: Fate[] = [];
   const overruled = new Set<number>();
@@ -93,8 +96,10 @@ function outcomesOver<Op, Value>(
       effective.set(write.client, own);
       if (isOverruled) {
         overruled.add(position);
-        // The winner may be a delete that has left the log.
-        const winner = effects.overrulerOf(write) ?? last;
+        // The winner may be a put or delete that has left the log. A replica that still has it names it, and not an
+        // operation after it. A device that has seen only the put would otherwise retract the conflict here.
+        const inBase = hasBlind ? null : overrulerInBase(base, write, rules);
+        const winner = effects.overrulerOf(write) ?? inBase ?? last;
         outcomes.push(winner === null ? INAPPLICABLE : { kind: 'overwritten', by: nameOf(winner) });
         continue;
       }
@@ -124,6 +129,7 @@ function outcomesOver<Op, Value>(
     if (isGone || machine.isBlind(write.operation)) expireBy(date);
     if (machine.isBlind(write.operation)) {
       leave({ kind: 'overwritten', by: nameOf(write) });
+      hasBlind = true;
       isGone = write.valueDropped === true;
       isOverwritten = true;
     }
@@ -153,6 +159,16 @@ function outcomesOver<Op, Value>(
   }
   expireBy(asOf);
   return { base: ofBase, writes: outcomes, overruled, restarting };
+}
+
+/** The put or delete that a base begins with, if the base still has it and it is another client's; else null. */
+function overrulerInBase<Op, Value>(
+  base: Write<Op> | null,
+  write: Write<Op>,
+  rules: KeyRules<Op, Value>,
+): Write<Op> | null {
+  const { floor } = unfold(base, rules);
+  return floor !== null && isPutOrDelete(floor, rules.machine) && floor.client !== write.client ? floor : null;
 }
 
 /** True if the base decides the outcome of the write: it includes it, or the write is a put or delete before it. */

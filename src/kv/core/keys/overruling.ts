@@ -85,7 +85,7 @@ export function isOverruledByBase<Op>(base: Write<Op>, write: Write<Op>, machine
  * True if a base has the stamp of a put or delete. Operations that leave their key absent are compacted to a delete too, but
  * that has the stamp of an operation.
  */
-function isPutOrDelete<Op>(base: Write<Op>, machine: BaseMachine<Op>): boolean {
+export function isPutOrDelete<Op>(base: Write<Op>, machine: BaseMachine<Op>): boolean {
   const { operation, summary } = base;
   if (!machine.isBlind(operation) || machine.isTotal(operation)) return false;
   return summary === undefined || (summary.anchor !== null && hasSameStamp(summary.anchor, base));

@@ -47,7 +47,9 @@ export function place<Op, Value>(log: WriteLog<Op, Value>, write: Write<Op>, kno
   const last = entry.history.findLast(isStart) ?? entry.base;
   // It overwrites nothing, so it must spare the put that the value begins with, and the input of any operation.
   const isSpared = (it: Write<Op>): boolean => !isBlind(it.operation) || (it === last && it.client === write.client);
-  const spares = Math.max(spared, entry.history.findLast(isSpared)?.acceptTime ?? 0);
+  // Other replicas may still have the operations of the base in their logs, after a put of this device.
+  const compacted = (entry.base?.summary?.shares ?? []).map(({ acceptTime }) => acceptTime);
+  const spares = Math.max(spared, entry.history.findLast(isSpared)?.acceptTime ?? 0, ...compacted);
   // Its own earlier write is no conflict if that is all that the device saw.
   const { over } = placed;
   const isOverOwn = over !== undefined && isOwn(log.get({ ...over, key }));

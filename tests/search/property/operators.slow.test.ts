@@ -64,6 +64,14 @@ test('an operation may be gone if the record of one copy was destroyed, and the 
   expect(runOperators(1013781643, 'damaged')).toBeNull();
 });
 
+test('a put may be missing until a repair, if the record of the put that overwrote it was destroyed', () => {
+  expect(runOperators(9711295, 'damaged')).toBeNull();
+});
+
+test('a retry that a snapshot names does not end the trail of its key', () => {
+  expect(runOperators(9710493, 'bornAsleep')).toBeNull();
+});
+
 test('a replay is found among many late writes of four origins', () => {
   expect(runOperators(247650890, 'foldedAsleep')).toBeNull();
 });

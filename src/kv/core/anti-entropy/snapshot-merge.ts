@@ -142,7 +142,9 @@ function takeRemote<Op, Value>(
   // applied after the merge as if the peer had missed it.
   const isCompacted = (write: Write<Op>): boolean =>
     !isBlind(write.operation) && compacted.includes(write) && !log.options.mayBeOmitted(write.origin);
-  const ineffective = mergeWrites(storage.history(entry.key), localTrail, log.order).filter(isCompacted);
+  // A retry that the base names needs no share, which would end the trail for all earlier writes.
+  const trail = localTrail.filter((write) => !isRepeat(entry, write));
+  const ineffective = mergeWrites(storage.history(entry.key), trail, log.order).filter(isCompacted);
   return { base: withIneffective(base, ineffective, rules), floor, writes };
 }
 

@@ -431,7 +431,7 @@ export interface Loss<V> {
    * - `late`: it arrived after later writes were compacted, and was applied after them. It is still in effect.
    */
   readonly rule: LossRule;
-  /** The winning write. Null only if an operation did not apply to a key that was never written. */
+  /** The winning write. Null only if an operation did not apply to a key that was never written, or is late for a delete whose tombstone was dropped. */
   readonly winner: Author | null;
   /**
    * Whether the two writes were concurrent: `yes` if the replica that accepted the later one did not have the other,

@@ -1,6 +1,7 @@
 import { compareKeys } from '../../../base/ids.js';
 import { buildBase } from '../bases/bases.js';
 import { foldHistory } from '../keys/key-history.js';
+import { nameOf } from '../keys/outcomes.js';
 import { isIncluded, stampsOf, summaryOf } from '../keys/summary.js';
 import { unfold } from '../keys/trail.js';
 import type { WriteLog } from '../log/write-log.js';
@@ -83,19 +84,31 @@ export function withoutForgotten<Op, Value>(log: WriteLog<Op, Value>, page: Snap
 function withoutDeleted<Op, Value>(log: WriteLog<Op, Value>, base: Write<Op>, witness: Witness<Op>): Write<Op> | null {
   const { rules } = log;
   const { floor, writes } = unfold(base, rules);
-  const keptFloor = floor !== null && isFloorDeleted(log, floor, witness) ? null : floor;
+  const keptFloor = floor && floorWithoutDeleted(log, floor, witness);
   const kept = writes.filter((write) => !isDeleted(log, write, witness) || !createsValue(write, rules));
   if (keptFloor === floor && kept.length === writes.length) return base;
   return buildBase({ floor: keptFloor, writes: kept, repeats: base.summary?.repeats ?? [], settled: 0 }, rules);
 }
 
-/** A floor cannot be taken apart. It goes if it begins with a deleted write, and the witness has compacted all the others. */
-function isFloorDeleted<Op, Value>(log: WriteLog<Op, Value>, floor: Write<Op>, witness: Witness<Op>): boolean {
+/**
+ * Returns null for a floor that begins with a deleted write, if the witness has compacted all its other writes too. Otherwise B has
+ * folded operations that A lacks into the deleted value, as it does after a retirement. A floor cannot be taken apart, so it stays,
+ * and is listed as a conflict (invariant 6).
+ */
+function floorWithoutDeleted<Op, Value>(
+  log: WriteLog<Op, Value>,
+  floor: Write<Op>,
+  witness: Witness<Op>,
+): Write<Op> | null {
   const { shares, opaqueUpTo } = summaryOf(floor, log.rules);
   const stamps = stampsOf(floor);
-  if (opaqueUpTo > 0 || !stamps.every((stamp) => isCompacted(log, stamp, witness))) return false;
   const firsts = shares.map(({ origin, first }) => ({ origin, acceptTime: first }));
-  return [...stamps, ...firsts].some((stamp) => isDeleted(log, stamp, witness)) && createsValue(floor, log.rules);
+  const hasDeleted = opaqueUpTo === 0 && [...stamps, ...firsts].some((stamp) => isDeleted(log, stamp, witness));
+  if (!hasDeleted || !createsValue(floor, log.rules)) return floor;
+  if (stamps.every((stamp) => isCompacted(log, stamp, witness))) return null;
+  const { key, operation } = floor;
+  log.ledger.add({ key, lost: nameOf(floor), operation, rule: 'late', winner: null, concurrent: 'yes' });
+  return floor;
 }
 
 function isCompacted<Op, Value>(log: WriteLog<Op, Value>, stamp: AcceptStamp, { compacted }: Witness<Op>): boolean {

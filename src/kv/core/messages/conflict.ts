@@ -50,7 +50,7 @@ export interface Conflict<Op> {
   readonly lost: WriteName;
   readonly operation: Op;
   readonly rule: LossRule;
-  /** Null only if the operation did not apply to a key that was never written. */
+  /** Null only if the operation did not apply to a key that was never written, or is late for a forgotten delete. */
   readonly winner: WriteName | null;
   readonly concurrent: Concurrent;
   /**

@@ -59,6 +59,7 @@ function outcomesOver<Op, Value>(
   const effects = isSure ? null : new Effects(history, rules);
   /** True after an expired floor or an overwritten put, whose value was dropped. Later operations have no known input. */
   let isGone = base?.valueDropped === true && !machine.isDelete(base.operation);
+  /** True once a put or delete of the history has taken effect. */
   let isOverwritten = false;
   /** True if the previous operation found the value expired, and began no other. */
   let wasFoundExpired = false;
@@ -66,8 +67,6 @@ function outcomesOver<Op, Value>(
   if (base !== null) folding.apply(base.operation, base.acceptTime);
   /** The last write that changed the value. */
   let last = base;
-  /** True once a put or delete of the history has taken effect. */
-  let hasBlind = false;
   let ofBase = base === null ? null : EFFECTIVE;
   const outcomes: Fate[] = [];
   const overruled = new Set<number>();
@@ -98,7 +97,7 @@ function outcomesOver<Op, Value>(
         overruled.add(position);
         // The winner may be a put or delete that has left the log. A replica that still has it names it, and not an
         // operation after it. A device that has seen only the put would otherwise retract the conflict here.
-        const inBase = hasBlind ? null : overrulerInBase(base, write, rules);
+        const inBase = isOverwritten ? null : overrulerInBase(base, write, rules);
         const winner = effects.overrulerOf(write) ?? inBase ?? last;
         outcomes.push(winner === null ? INAPPLICABLE : { kind: 'overwritten', by: nameOf(winner) });
         continue;
@@ -129,7 +128,6 @@ function outcomesOver<Op, Value>(
     if (isGone || machine.isBlind(write.operation)) expireBy(date);
     if (machine.isBlind(write.operation)) {
       leave({ kind: 'overwritten', by: nameOf(write) });
-      hasBlind = true;
       isGone = write.valueDropped === true;
       isOverwritten = true;
     }

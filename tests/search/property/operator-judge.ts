@@ -52,9 +52,9 @@ export class Judge {
         const isRenamedTie = (other: Copy): boolean =>
           other.acceptTime === copy.acceptTime && cluster.isOnBranch(other);
         const isLater = (other: Copy): boolean => order(other, copy) >= 0 || isRenamedTie(other);
-        // A replica cannot know that it has lost the record of a later put, which stands for this one until a repair.
-        if (useOf(key) === 'puts' && writes.some(({ copies }) => copies.some((it) => it.isDestroyed && isLater(it))))
-          continue;
+        // A replica that claims a later put is not sent this one. If that record is destroyed, it has neither until a repair.
+        const isLostOverwriter = (it: Copy): boolean => it.isDestroyed && isLater(it) && replica.seen().includes(it);
+        if (useOf(key) === 'puts' && writes.some(({ copies }) => copies.some(isLostOverwriter))) continue;
         const isShown = useOf(key) === 'counter' ? times(shown, write) > 0 : put?.copies.some(isLater);
         if (!isShown) return `${replica.origin} claims ${nameOf(write)}, and shows ${key}=${shown}`;
       }

@@ -1,7 +1,8 @@
-import { existsSync, readFileSync, statSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { BaristaError, messageOf } from '../../../base/errors.js';
 import { OWN_ROLE } from './control-connection.js';
+import { EditedFile } from './edited-file.js';
 import type { Workspace } from './workspace.js';
 
 /*
@@ -58,10 +59,14 @@ export class Configuration {
   /** True if the TCP port requires TLS and credentials. */
   readonly isSecure: boolean;
   readonly #workspace: Workspace;
+  readonly #userSettings: EditedFile;
+  readonly #userRules: EditedFile;
 
   constructor(workspace: Workspace, isSecure: boolean) {
     this.#workspace = workspace;
     this.isSecure = isSecure;
+    this.#userSettings = new EditedFile(join(workspace.data, 'postgresql.conf'));
+    this.#userRules = new EditedFile(join(workspace.data, 'pg_hba.conf'));
   }
 
   /** The settings of the command line that make a server read these files. */
@@ -103,9 +108,9 @@ export class Configuration {
 
   /** Brings the files in line with `pinned` and with the user's files. Returns true if the server must reload. */
   pin({ standbyNames, source, admitsStandbys, admitsClients, hostRules }: Pinned): boolean {
-    const commit = REMOTE_APPLY.test(this.#read('postgresql.conf')) ? 'remote_apply' : 'on';
+    const commit = REMOTE_APPLY.test(this.#userSettings.read()) ? 'remote_apply' : 'on';
     const settings = `synchronous_standby_names = ${quoted(standbyNames)}\nprimary_conninfo = ${quoted(source)}\nsynchronous_commit = ${commit}\n`;
-    const own = this.#read('pg_hba.conf');
+    const own = this.#userRules.read();
     const rules = [
       '# Written by Barista. Edit pg_hba.conf instead.',
       `local all,replication ${OWN_ROLE} trust`,
@@ -117,16 +122,15 @@ export class Configuration {
       '',
     ].join('\n');
     const haveRulesChanged = !this.rules.startsWith(rules);
-    if (this.#changeRules(rules + own)) {
-      const saved = statSync(join(this.#workspace.data, 'pg_hba.conf'), { throwIfNoEntry: false });
-      this.rulesSavedAt = haveRulesChanged ? null : (saved?.ctimeMs ?? null);
-    }
-    const changes = [
-      haveRulesChanged,
-      this.#change(PINNED_FILE, settings),
-      this.#change(SYSTEM_FILE, this.systemSettings, true),
-    ];
+    if (this.#changeRules(rules + own)) this.rulesSavedAt = haveRulesChanged ? null : this.#userRules.savedAt;
+    const changes = [haveRulesChanged, this.#change(PINNED_FILE, settings), this.#removePinnedLines()];
     return changes.includes(true);
+  }
+
+  /** Reads the file only once: an `alter system` between two reads would look like a difference, and be overwritten. */
+  #removePinnedLines(): boolean {
+    const text = this.#read(SYSTEM_FILE);
+    return text.search(PINNED_LINE) >= 0 && this.takeSystemSettings(text);
   }
 
   #changeRules(text: string): boolean {

@@ -132,7 +132,7 @@ export class Answers {
     const wasLost = this.#core.reader.unmet(needs)?.lost === true;
     const poll = () => {
       const missing = this.#core.reader.missing(needs);
-      const value = needs.size > 0 ? { missing } : { missing, now: this.#core.reading(this.#parts.clock.now()) };
+      const value = needs.size > 0 ? { missing } : { missing, now: this.#core.tellTime(this.#parts.clock.now()) };
       return { value, isEnough: missing === null || (!wasLost && this.#core.reader.isLost(missing)) };
     };
     if (!wasLost) this.#needs.add(poll);

@@ -53,6 +53,15 @@ describe('the time of day', () => {
   });
 });
 
+test('a replica accepts a session that follows the time which it told before its clock was outvoted', () => {
+  const [till, ...others] = Sites.today().cluster('till', 'office', 'van');
+  till.boot(40 * DAY);
+  const after = till.replica.tellTime(till.now);
+  for (const other of others) till.pull(other);
+  const request = { client: 'c', clientTime: 1, key: 'k', operation: put('x'), after, needs: null };
+  expect([till.errorS, till.replica.accept(request, till.now).kind]).toEqual([0, 'accepted']);
+});
+
 describe('a reading of a peer', () => {
   test('lasts an hour', () => {
     const { sites, a } = heard([-DAY, 0, 0]);

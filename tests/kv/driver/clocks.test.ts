@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
 import { clockNotices } from '../../../src/kv/core/time/clock-notices.js';
 import { DAY, HOUR, MINUTE, YEAR } from '../core/sites.js';
 import { type Node, TERMS, World } from './world.js';
@@ -44,6 +45,17 @@ test('a sale is accepted and passed on at once after a fast clock was set right'
   world.put(till, 'after');
   world.sleep(200);
   expect([world.has(office, 'after'), world.status(till).origin]).toEqual([true, 'till#1']);
+});
+
+test('a client that connected while the clock was fast can write after it was set right', () => {
+  const world = new World();
+  const till = world.start('till', SETTINGS, HYBRID, 'default');
+  till.host.skewMs = 40 * DAY;
+  const told = world.answer((done) => till.line.holds({ needs: new VersionVector(), budgetMs: 0 }, 1_000, done));
+  till.host.skewMs = 0;
+  const operation = { kind: 'put', value: new Uint8Array(1) };
+  const request = { client: 'c', clientTime: 1, key: 'k', operation, after: told.value.now, needs: null };
+  expect(world.answer((done) => till.line.write(request, 1_000, done))).toMatchObject({ value: { kind: 'accepted' } });
 });
 
 test('a till in the wrong time zone is named at itself and at its peer, and `repair-clock` changes nothing', () => {

@@ -217,6 +217,17 @@ export class Replica<Op, Value> {
     return this.#parts.clock.reading(now);
   }
 
+  /**
+   * The current accept time for a client, whose writes will follow it. The clock therefore must not fall below it again.
+   * Otherwise a client that connected while the machine's clock was fast would exceed the drift limit once that clock is
+   * outvoted or set right, and none of its sessions could write.
+   */
+  tellTime(now: number): number {
+    const time = this.reading(now);
+    this.#parts.clock.observe(time);
+    return time;
+  }
+
   /** The time against which values expire, in the unit of accept times. */
   timeOfDay(now: number): number {
     return this.#parts.clock.timeOfDay(now);

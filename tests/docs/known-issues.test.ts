@@ -7,7 +7,7 @@ import { dismissal } from '../../src/kv/machine/kv-conflicts.js';
 import { memoryStorage } from '../device/memory-storage.js';
 import { World } from '../device/world.js';
 import { Shop } from '../kv/core/shop.js';
-import { append, DAY, DELETE, HOUR, increment, lasting, MINUTE, put, putIfAbsent, Sites } from '../kv/core/sites.js';
+import { append, DAY, HOUR, increment, lasting, MINUTE, put, Sites } from '../kv/core/sites.js';
 import { nameOf, on } from '../kv/core/watching.js';
 import { playStory } from '../search/property/conflict-steps.js';
 
@@ -104,18 +104,6 @@ bug('watch-after-repair', () => {
 bug('conflict-at-some-replicas', () => {
   const { office, ship } = appendedBeyondTrail();
   expect([office.conflicts, ship.conflicts]).toEqual([['k late s'], []]);
-});
-
-bug('inapplicable-after-late-delete', () => {
-  const sites = Object.assign(new Sites(), { horizonMs: MINUTE });
-  const [office, ship] = sites.cluster('office', 'ship');
-  office.write('k', put('old'));
-  sites.run([office, ship]);
-  office.write('k', DELETE);
-  ship.write('k', putIfAbsent('new'));
-  for (const site of [office, ship]) sites.run([site], 5 * MINUTE);
-  sites.run([office, ship]);
-  expect([ship.get('k'), ship.conflicts]).toEqual(['new', ['k inapplicable new']]);
 });
 
 bug('batch-listed-in-part', () => {

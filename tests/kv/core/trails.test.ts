@@ -4,6 +4,7 @@ import { kvMachine } from '../../../src/kv/machine/kv.js';
 import { LIMITS } from './replicas.js';
 import {
   append,
+  DAY,
   DELETE,
   increment,
   lasting,
@@ -354,4 +355,37 @@ test('two sets that were compacted without trails are united', () => {
   expect(apart('retirement, both compact', [setAdd('ann')], steps, { trailBytesMax: 0 }).value).toBe(
     '["ann","bob","eve"]',
   );
+});
+
+describe('a put-if-absent that was compacted as inapplicable', () => {
+  function apart() {
+    const sites = Object.assign(new Sites(), { horizonMs: MINUTE });
+    const [office, ship, boat] = sites.cluster('office', 'ship', 'boat');
+    office.write('k', put('old'));
+    sites.run([office, ship, boat]);
+    office.write('k', DELETE);
+    ship.write('k', putIfAbsent('new'));
+    sites.run([ship, boat], 5 * MINUTE);
+    expect([ship.conflicts, boat.conflicts]).toEqual([['k inapplicable new'], ['k inapplicable new']]);
+    return { sites, office, ship, boat };
+  }
+
+  test.each(['in a log', 'in a snapshot'])('is no longer listed once an earlier delete arrives %s', (how) => {
+    const { sites, office, ship, boat } = apart();
+    if (how === 'in a snapshot') sites.run([office], 5 * MINUTE);
+    ship.pull(office);
+    expect([ship.get('k'), ship.conflicts]).toEqual(['new', []]);
+    sites.run([office, ship, boat]);
+    // The put ends the trail, so only the ledger decides from then on.
+    office.write('k', put('later'));
+    sites.run([office, ship, boat], DAY);
+    expect([office, ship, boat].flatMap(({ conflicts }) => conflicts)).toEqual([]);
+  });
+
+  test('stays listed if a concurrent put overwrites it after that delete', () => {
+    const { sites, office, ship, boat } = apart();
+    office.write('k', put('other'));
+    sites.run([office, ship, boat]);
+    expect([ship.get('k'), ship.conflicts]).toEqual(['other', [expect.stringMatching(/^k \w+ new$/)]]);
+  });
 });

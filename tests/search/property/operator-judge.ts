@@ -88,7 +88,8 @@ export class Judge {
     if (firstLate !== undefined && !mayFoldEarly) return `${nameOf(firstLate.write)} was not waited for by a trail`;
     const firsts = all.map((write) => write.copies.toSorted(order).slice(0, 1));
     const exact = this.#replay(firsts);
-    if (this.#isSame(key, exact, shown)) return this.#hidden(key, firsts) ?? this.#listed(all, conflicts);
+    if (this.#isSame(key, exact, shown))
+      return this.#hidden(key, firsts) ?? this.#listed(all, conflicts) ?? this.#shownAndListed(key, shown, conflicts);
     if (shown === null && this.#wasDropped(key, firsts)) return this.#count('dropped by a fast clock');
     const wrong = `${key} is ${shown}, and its writes come to ${exact}`;
     const excuse = this.#excuse(all, shown, conflicts.flat().length > 0);
@@ -215,6 +216,13 @@ export class Judge {
   /** True if some replica has dropped a value of the key, and the value of these copies expires no later than that. */
   #wasDropped(key: string, chosen: readonly (readonly Copy[])[]): boolean {
     return this.#replay(chosen, this.#cluster.dropped.get(key) ?? 0) === null;
+  }
+
+  /** The put-if-absent whose value the key has is not listed as inapplicable. */
+  #shownAndListed(key: string, shown: string | null, conflicts): string | null {
+    const isShown = ({ rule, operation }): boolean =>
+      rule === 'inapplicable' && operation.kind === 'putIfAbsent' && `${Buffer.from(operation.value)}` === shown;
+    return useOf(key) === 'coupon' && conflicts.flat().some(isShown) ? `${key} is ${shown}, which is listed` : null;
   }
 
   /** A put that no later write had seen, and that its client did not overwrite, is listed at every replica. */

@@ -100,6 +100,7 @@ export function joinEntry<Op, Value>(
     const lateThere = local.writes.filter((write) => !compacted.includes(write));
     ledger.joining(other, lateThere, theirs);
     if (base !== own && base !== other) ledger.joined(base, [own, other]);
+    ledger.retractApplied(base);
   }
   if (base === own) return false;
   replaceBase(log, base, claimed, theirs);

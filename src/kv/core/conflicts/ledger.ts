@@ -22,7 +22,7 @@ import {
   type Write,
 } from '../model/write.js';
 import type { ReplicaStorage } from '../ports/storage.js';
-import { conflictOf, losersOf, retractedBy, withInputs } from './losers.js';
+import { appliedAfterAll, conflictOf, losersOf, retractedBy, withInputs } from './losers.js';
 
 /** The part of the write log that the ledger uses. */
 interface LedgerLog<Op, Value> {
@@ -352,6 +352,12 @@ export class Ledger<Op, Value> {
     };
     const listed = new Set(sides.flatMap(losersIn).map(({ lost }) => nameStamp(lost.stamp)));
     for (const conflict of losersIn(base)) if (!listed.has(nameStamp(conflict.lost.stamp))) this.add(conflict);
+  }
+
+  /** Removes the conflicts of the operations that have an effect in the trail of a merged base. */
+  retractApplied(base: Write<Op>): void {
+    for (const { key, lost } of appliedAfterAll({ base, history: [] }, this.on(base.key), this.#log.rules))
+      this.#remove(nameWrite({ key, ...lost.stamp }));
   }
 
   #listMisplaced(write: Write<Op>, base: Write<Op>, rule: Conflict<Op>['rule']): void {

@@ -277,6 +277,30 @@ export function withInputs<Op, Value>(
 }
 
 /**
+ * Returns the conflicts of inapplicable operations in the trail that late writes have given effect. A ship compacts a
+ * put-if-absent on a key with a value, and then learns that the office had deleted the value before. The key now shows the
+ * ship's value, which must not be listed as lost. An operation that loses in another way stays listed.
+ */
+export function appliedAfterAll<Op, Value>(
+  { base, history }: KeyEntry<Op>,
+  conflicts: readonly Conflict<Op>[],
+  rules: KeyRules<Op, Value>,
+): readonly Conflict<Op>[] {
+  const { machine, order } = rules;
+  // The other keys that a merge has read may have changed since.
+  const failed = conflicts.filter((it) => it.rule === 'inapplicable' && machine.reads(it.operation).length === 0);
+  if (failed.length === 0 || base?.summary?.trail === undefined) return [];
+  const replay = replayOf(base, history, rules);
+  const outcomes = outcomesOf(replay.base, replay.history, rules, 0, false).writes;
+  const hasEffect = ({ kind }: Fate): boolean => kind !== 'no-effect' && kind !== 'unknown';
+  const applied = replay.history.filter((_, at) => hasEffect(outcomes[at] as Fate));
+  const candidates = failed.filter(({ lost }) => writeAt(applied, lost.stamp, order) !== undefined);
+  if (candidates.length === 0) return [];
+  const losers = losersOver(replay.base, replay.history, rules, false).map(({ write }) => write);
+  return candidates.filter(({ lost }) => writeAt(losers, lost.stamp, order) === undefined);
+}
+
+/**
  * Returns those of the compacted conflicts of a key that writes in its log retract. A device sends its writes at any time, so
  * it can show long after a loss that it had replaced the loser before it saw the winner.
  */
@@ -286,8 +310,8 @@ export function retractedBy<Op, Value>(
   rules: KeyRules<Op, Value>,
 ): ReadonlySet<Conflict<Op>> {
   const { machine, order } = rules;
-  const retracted = new Set<Conflict<Op>>();
-  if (conflicts.length === 0) return retracted;
+  if (conflicts.length === 0) return new Set();
+  const retracted = new Set(appliedAfterAll({ base, history: logged }, conflicts, rules));
   const replacers = new Replacers<Op>(order);
   const later = new LaterWrites(rules);
   // A patch in the log may set the last of the loser's fields, after patches in the trail have set the others.

@@ -103,7 +103,7 @@ export class Comparisons<Op, Value> {
     }
     if (!differs || page === undefined) return false;
     const before = log.storage.size;
-    const changed = joinPage(log, page, theirs);
+    const changed = joinPage(log, page, { ours: log.seen, theirs });
     log.insertAllReceived(writes, { isRepair: true });
     let repaired = Math.max(changed, Number(log.storage.size > before));
     if (this.#digest(asked.after, upTo, 2 * most, asOf, theirs).digest !== digest) {

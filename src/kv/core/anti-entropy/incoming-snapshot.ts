@@ -121,7 +121,8 @@ export class IncomingSnapshot<Op, Value> {
     // The peer may have compacted more since the first page, which does not reflect that.
     const vector = (earlier ?? page).vector.meet(page.vector);
     const entries = this.staging.stage(wanted, from, target, vector);
-    joinPage(log, { ...page, entries }, target, this.merged?.join(log.seen));
+    const ours = this.merged?.join(log.seen) ?? log.seen;
+    joinPage(log, { ...page, entries }, { ours, theirs: target, partial: this.staging.partialOfOthers(from) });
     if (target.has(from)) log.addMember(from);
     this.awaited = { from, vector: page.vector.join(this.awaited?.vector), isBehind };
     this.#relayed = page.merged?.join(this.#relayed) ?? this.#relayed;

@@ -29,18 +29,15 @@ export interface Judged {
   /** The local claims, and the snapshots that are merged in full but not claimed yet. */
   readonly ours: VersionVector;
   readonly theirs: VersionVector;
+  /** The vectors of other peers' snapshots, of which only some pages are merged. */
+  readonly partial?: readonly VersionVector[];
 }
 
 /**
  * Merges a page of a peer's snapshot into the local bases, and returns the number of changed keys. A merge only adds
- * information, so a transfer may stop after any page. `theirs` is the peer's vector. For `ours`, see `Judged`.
+ * information, so a transfer may stop after any page.
  */
-export function joinPage<Op, Value>(
-  log: WriteLog<Op, Value>,
-  page: SnapshotPage<Op>,
-  theirs: VersionVector,
-  ours: VersionVector = log.seen,
-): number {
+export function joinPage<Op, Value>(log: WriteLog<Op, Value>, page: SnapshotPage<Op>, judged: Judged): number {
   const { seen, ledger } = log;
   log.baseTime = Math.max(log.baseTime, page.time);
   for (const conflict of page.lost ?? []) {
@@ -50,7 +47,7 @@ export function joinPage<Op, Value>(
       !seen.includes(stamp) || log.get({ key: conflict.key, ...stamp }) !== undefined;
     if (writesOfConflict(conflict).some(isOpen)) ledger.add(conflict);
   }
-  return joinEntries(log, page.entries, page.vector, { ours, theirs }, page.merged);
+  return joinEntries(log, page.entries, page.vector, judged, page.merged);
 }
 
 /** Merges the bases of a peer that has compacted the writes which `compacted` covers. See `SnapshotPage.merged`. */
@@ -61,8 +58,8 @@ export function joinEntries<Op, Value>(
   judged: Judged,
   merged?: VersionVector,
 ): number {
-  const { ours, theirs } = judged;
-  const atSource = { ours, theirs: merged?.join(theirs) ?? theirs };
+  const { theirs } = judged;
+  const atSource = { ...judged, theirs: merged?.join(theirs) ?? theirs };
   let changed = 0;
   for (const entry of entries) {
     // An entry that the peer does not claim came from a third replica, which has compared it with its own writes.
@@ -76,8 +73,9 @@ export function joinEntry<Op, Value>(
   log: WriteLog<Op, Value>,
   entry: Write<Op>,
   compacted: VersionVector,
-  { ours, theirs }: Judged,
+  judged: Judged,
 ): boolean {
+  const { theirs } = judged;
   const { storage, rules, seen, ledger } = log;
   const { key } = entry;
   // The peer may have dropped the tombstone of a delete that is still in this log, and recreated the key. Merged with
@@ -85,7 +83,7 @@ export function joinEntry<Op, Value>(
   if (entry.summary?.anchor === null && entry.summary.opaqueUpTo === 0) keepOmitted(log, key, compacted, true);
   const stored = log.baseOrTombstone(key);
   const own = stored && log.withSummary(stored, log.baseVector);
-  const local = { base: own, ...unfold(own, rules), judged: ours, compacted: log.baseVector };
+  const local = { base: own, ...unfold(own, rules), judged: judgedWith(own, judged), compacted: log.baseVector };
   const remote = { ...takeRemote(log, entry, compacted, local.writes), judged: theirs, compacted };
   const other = remote.base;
 
@@ -105,6 +103,17 @@ export function joinEntry<Op, Value>(
   if (base === own) return false;
   replaceBase(log, base, claimed, theirs);
   return true;
+}
+
+/**
+ * The writes that the local base was compared with. A sends a page with a put, and is lost. B then sends an older put, which
+ * A had compacted too. A's page would have had their conflict, so there is none. The base does not say whose page it came
+ * in, so this holds only for the writes that all possible senders had compacted.
+ */
+function judgedWith(base: AcceptStamp | null, { ours, partial = [] }: Judged): VersionVector {
+  if (base === null || ours.includes(base)) return ours;
+  const senders = partial.filter((vector) => vector.includes(base));
+  return senders.length === 0 ? ours : ours.join(senders.reduce((all, vector) => all.meet(vector)));
 }
 
 /** One of the two bases that are merged, and its parts. */

@@ -29,6 +29,11 @@ export class Staging<Op, Value> {
     return this.snapshots.length > 0 && this.snapshots.some(({ isComplete }) => isComplete);
   }
 
+  /** The vectors of the interrupted snapshots that other peers than `from` have sent. */
+  partialOfOthers(from: Origin): readonly VersionVector[] {
+    return this.snapshots.filter((it) => !it.isComplete && it.from !== from).map(({ vector }) => vector);
+  }
+
   /** Stores the entries of a page that must wait, and returns the others. */
   stage(page: SnapshotPage<Op>, from: Origin, target: VersionVector, vector: VersionVector): readonly Write<Op>[] {
     const { archive, rules, seen } = this.#log;
@@ -73,7 +78,8 @@ export class Staging<Op, Value> {
       // put, but the page lacked the conflict. With that vector, this replica would leave the listing to A.
       const target = this.#vectorOfPage(first) ?? snapshot.target;
       const staged = this.#take(first);
-      joinEntries(this.#log, staged, snapshot.vector, { ours: this.#log.seen, theirs: target });
+      const judged = { ours: this.#log.seen, theirs: target, partial: this.partialOfOthers(snapshot.from) };
+      joinEntries(this.#log, staged, snapshot.vector, judged);
       entries += staged.length;
       bytes += staged.reduce((sum, entry) => sum + this.#log.bytesOf(entry), 0);
     }

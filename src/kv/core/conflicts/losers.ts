@@ -332,8 +332,10 @@ export function retractedBy<Op, Value>(
       if (!recordsOverruling(next, machine)) overwriter = next;
     }
     if (winner === null || rule === 'late' || machine.isTotal(operation)) continue;
-    // The ledger does not keep the loser's client time. Any later-stamped write of its client is taken to follow it.
-    const write = { ...lost.stamp, client: lost.client, clientTime: 0, key, operation };
+    // The ledger does not keep the loser's client time, so any later-stamped write of its client is taken to follow it.
+    // But a peer's page may bring the conflict while the loser and its retry are both in this log, and a retry replaces nothing.
+    const clientTime = writeAt(history, lost.stamp, order)?.clientTime ?? 0;
+    const write = { ...lost.stamp, client: lost.client, clientTime, key, operation };
     const won = writeAt(history, winner.stamp, order) ?? null;
     // A write that does not say what it spares, and has seen the winner, must not retract a conflict that is compacted whole.
     // A winner after the base is not compacted, even if it was pruned.

@@ -313,6 +313,8 @@ export class OperatorCluster {
       at.has.add(write.copies.at(-1));
     }
     if (write.copies.length > 0) this.written.push(write);
+    // A logical clock goes back with its disk, so a peer may have folded past a write before that is made.
+    if (this.world.isLogical) for (const peer of this.machines) this.#noteCompacted(peer);
   }
 
   #knowledgeAt({ replica, storage, has }: Machine, key: string): Knowledge {

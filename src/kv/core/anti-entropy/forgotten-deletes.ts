@@ -42,14 +42,17 @@ export function dropForgotten<Op, Value>(log: WriteLog<Op, Value>, page: Snapsho
   let isAny = false;
   for (const key of keys) {
     const entry = entries.get(key);
-    // The peer's put or delete overwrites the earlier writes in the merge.
-    if (entry !== undefined && summaryOf(entry, rules).anchor !== null) continue;
+    const anchor = entry === undefined ? null : summaryOf(entry, rules).anchor;
+    // The peer's put or delete overwrites the earlier writes in the merge. But it may precede a forgotten delete: the peer
+    // keeps an older delete, from this replica's own base, when it removes the deleted operations after that.
+    if (anchor !== null && anchor.acceptTime > latest) continue;
     const witness = { base: entry === undefined ? null : log.withSummary(entry, vector), compacted: vector, latest };
     isAny ||= storage.history(key).some((write) => isDeleted(log, write, witness) && createsValue(write, rules));
     const own = storage.base(key);
     if (own === null || rules.machine.isDelete(own.operation)) continue;
-    // The peer's entry, if it has one, includes all that is left of such a base.
-    const isSuperseded = own.acceptTime <= latest && stampsOf(own).every((stamp) => vector.includes(stamp));
+    // The peer's entry, if it has one, includes all that is left of such a base. One with a put or delete is merged with it.
+    const isPeerAhead = own.acceptTime <= latest && stampsOf(own).every((stamp) => vector.includes(stamp));
+    const isSuperseded = isPeerAhead && anchor === null;
     const kept = isSuperseded ? null : withoutDeleted(log, own, witness);
     if (kept === own) continue;
     log.setBase(key, kept);

@@ -220,10 +220,7 @@ export function hasSoundTrail<Op, Value>(base: Write<Op>, time: number, rules: K
       reads(write.operation).length === 0 &&
       (at === 0 || rules.order(writes[at - 1] as Write<Op>, write) < 0);
     const isFloor =
-      floor === null ||
-      (floor.key === base.key &&
-        floor.summary?.trail === undefined &&
-        stampsOf(floor).every(({ acceptTime }) => acceptTime <= time));
+      floor === null || (floor.key === base.key && stampsOf(floor).every(({ acceptTime }) => acceptTime <= time));
     return isFloor && writes.every(isSound);
   } catch (thrown) {
     if (thrown instanceof RangeError) return false;

@@ -212,7 +212,10 @@ export function join<Op, Value>(a: Write<Op>, b: Write<Op>, rules: Rules<Op, Val
       (it) => isLive(it) && shareOf({ shares: further }, it.origin) === undefined,
     );
     const repeats = [...x.summary.repeats, ...y.summary.repeats].filter(isLive).slice(-REPEATS_MAX);
-    const summary = { ...start.summary, anchor, shares: [...own, ...further], repeats, ...fields };
+    // A late put may follow the whole trail, and still precede the last write of the floor. That trail lacks the put, and a
+    // replay of it would undo this merge.
+    const { trail: _, ...folded } = start.summary;
+    const summary = { ...folded, anchor, shares: [...own, ...further], repeats, ...fields };
     return totalOf(last.base, rules.machine.total(value, start.expires), summary, a.part ?? b.part);
   };
   // Start from the later put or delete if possible, else from the value before it. So no increment is lost.

@@ -41,7 +41,8 @@ export function trailOf<Op, Value>(base: Write<Op> | null, rules: Rules<Op, Valu
   if (decoded === undefined) {
     const writes = decodeWrites(trail.bytes, rules.machine.bytes, referenceOf(base, rules));
     const floor = writes[0] !== undefined && rules.machine.isBlind(writes[0].operation) ? writes.shift() : null;
-    decoded = { floor: floor ?? null, writes };
+    // A stored floor may have kept an outdated trail of its own. Refusing that would stop every sync with its replica.
+    decoded = { floor: floor ? withoutTrail(floor) : null, writes };
     DECODED.set(trail, decoded);
   }
   return decoded;

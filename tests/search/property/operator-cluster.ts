@@ -374,7 +374,7 @@ export class OperatorCluster {
       this.dropped.set(key, Math.max(this.dropped.get(key) ?? 0, droppedAt(baseOf(storage, key)) ?? 0));
     for (const { key, copies } of this.written.filter(({ operation }) => operation.kind === 'setRemove')) {
       for (const copy of copies.filter((it) => compaction.forgotten.includes(it) && baseVector.includes(it)))
-        copy.isDroppedRemoval ||= !isIncluded(baseOf(storage, key), copy, replica.rules);
+        copy.isDroppedRemoval ||= !isKeptIn(baseOf(storage, key), copy, replica.rules);
     }
     // A full trail may also have to fold an operation while a late write, or another copy, is still in the log.
     const isPending = (copy: Copy): boolean => this.world.trailBytesMax !== undefined && !baseVector.includes(copy);
@@ -483,4 +483,11 @@ export function nameOf({ key, operation, copies }: Written): string {
     return `${copy.acceptTime}@${copy.origin}${date}${expires} ${flags}`;
   });
   return `${key} ${operation.kind} ${what} ${stamps.join(' ')}`;
+}
+
+/** True if the base includes the copy, and not only later writes with which its origin has recreated the key. */
+function isKeptIn(base, copy: Copy, rules): boolean {
+  const isAfter = ({ origin, first }): boolean => origin === copy.origin && first > copy.acceptTime;
+  const isRecreated = base?.summary?.anchor === null && base.summary.shares.some(isAfter);
+  return !isRecreated && isIncluded(base, copy, rules);
 }

@@ -279,7 +279,8 @@ export function withInputs<Op, Value>(
 /**
  * Returns the conflicts of inapplicable operations in the trail that late writes have given effect. A ship compacts a
  * put-if-absent on a key with a value, and then learns that the office had deleted the value before. The key now shows the
- * ship's value, which must not be listed as lost. An operation that loses in another way stays listed.
+ * ship's value, which must not be listed as lost. An operation that loses in another way stays listed. If it turns out to be a
+ * retry, its first copy is judged instead.
  */
 export function appliedAfterAll<Op, Value>(
   { base, history }: KeyEntry<Op>,
@@ -289,12 +290,16 @@ export function appliedAfterAll<Op, Value>(
   const { machine, order } = rules;
   // The other keys that a merge has read may have changed since.
   const failed = conflicts.filter((it) => it.rule === 'inapplicable' && machine.reads(it.operation).length === 0);
-  if (failed.length === 0 || base?.summary?.trail === undefined) return [];
+  if (failed.length === 0 || base?.summary === undefined) return [];
+  const { trail, repeats } = base.summary;
+  const isRetry = ({ lost }: Conflict<Op>): boolean => repeats.some((stamp) => hasSameStamp(stamp, lost.stamp));
+  if (trail === undefined) return failed.filter(isRetry);
   const replay = replayOf(base, history, rules);
   const outcomes = outcomesOf(replay.base, replay.history, rules, 0, false).writes;
-  const hasEffect = ({ kind }: Fate): boolean => kind !== 'no-effect' && kind !== 'unknown';
-  const applied = replay.history.filter((_, at) => hasEffect(outcomes[at] as Fate));
-  const candidates = failed.filter(({ lost }) => writeAt(applied, lost.stamp, order) !== undefined);
+  const isApplied = (fate: Fate): boolean =>
+    fate.kind === 'no-effect' ? fate.rule === 'repeat' : fate.kind !== 'unknown';
+  const applied = replay.history.filter((_, at) => isApplied(outcomes[at] as Fate));
+  const candidates = failed.filter((it) => isRetry(it) || writeAt(applied, it.lost.stamp, order) !== undefined);
   if (candidates.length === 0) return [];
   const losers = losersOver(replay.base, replay.history, rules, false).map(({ write }) => write);
   return candidates.filter(({ lost }) => writeAt(losers, lost.stamp, order) === undefined);

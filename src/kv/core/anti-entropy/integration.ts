@@ -160,7 +160,7 @@ export class Integration<Op, Value> {
     base: VersionVector,
     now: number,
   ): Integrated {
-    const { clock, drift, incoming, comparisons, earlier, save } = this.#parts;
+    const { log, clock, drift, incoming, comparisons, earlier, save } = this.#parts;
     const { isStrict } = featuresOf(batch);
     const limit = drift.limit(true, now, isStrict);
     // A member that alone was ahead would drop no expired value until the others had caught up with it (policy.ts).
@@ -176,7 +176,11 @@ export class Integration<Op, Value> {
     if (incoming.awaited !== null || (page?.time ?? 0) > limit) return outcome;
     clock.observe(page?.time ?? 0);
     const allowed = page && { page: this.#allowedOf(page), writes: this.#validOnly(writes) };
-    if (comparisons.take(peer, request.compare, { ...comparison, ...allowed }, batch.seen)) save();
+    const { baseTime } = log;
+    const isRepaired = comparisons.take(peer, request.compare, { ...comparison, ...allowed }, batch.seen);
+    // A page that repairs nothing may still turn a logged put into a base. If a restart then lost the new base time, peers
+    // would refuse this replica's snapshots for having a write beyond it.
+    if (isRepaired || log.baseTime !== baseTime) save();
     return outcome;
   }
 

@@ -13,7 +13,7 @@ import type { Fate, WriteName } from '../messages/history.js';
 import type { KeyRules } from '../model/key-rules.js';
 import { listOf } from '../model/sequences.js';
 import { VersionVector } from '../model/version-vector.js';
-import { type AcceptStamp, hasMetadata, hasSameStamp, type StampOrder, type Write } from '../model/write.js';
+import { type AcceptStamp, hasMetadata, hasSameStamp, nameStamp, type StampOrder, type Write } from '../model/write.js';
 import type { KeyEntry } from '../ports/storage.js';
 import { LaterWrites, Replacers } from './later-writes.js';
 
@@ -277,7 +277,7 @@ export function withInputs<Op, Value>(
 }
 
 /**
- * Returns the conflicts of inapplicable operations in the trail that late writes have given effect. A ship compacts a
+ * Returns the conflicts of compacted, inapplicable operations that late writes have given effect. A ship compacts a
  * put-if-absent on a key with a value, and then learns that the office had deleted the value before. The key now shows the
  * ship's value, which must not be listed as lost. An operation that loses in another way stays listed. If it turns out to be a
  * retry, its first copy is judged instead.
@@ -291,17 +291,21 @@ export function appliedAfterAll<Op, Value>(
   // The other keys that a merge has read may have changed since.
   const failed = conflicts.filter((it) => it.rule === 'inapplicable' && machine.reads(it.operation).length === 0);
   if (failed.length === 0 || base?.summary === undefined) return [];
-  const { trail, repeats } = base.summary;
-  const isRetry = ({ lost }: Conflict<Op>): boolean => repeats.some((stamp) => hasSameStamp(stamp, lost.stamp));
-  if (trail === undefined) return failed.filter(isRetry);
   const replay = replayOf(base, history, rules);
-  const outcomes = outcomesOf(replay.base, replay.history, rules, 0, false).writes;
+  const floor = replay.base;
+  const outcomes = outcomesOf(floor, replay.history, rules, 0, false).writes;
   const isApplied = (fate: Fate): boolean =>
     fate.kind === 'no-effect' ? fate.rule === 'repeat' : fate.kind !== 'unknown';
-  const applied = replay.history.filter((_, at) => isApplied(outcomes[at] as Fate));
-  const candidates = failed.filter((it) => isRetry(it) || writeAt(applied, it.lost.stamp, order) !== undefined);
+  // An operation that is late for the floor has an effect that it may not have had at its own position.
+  const isInOrder = (write: Write<Op>): boolean => floor === null || order(write, latestOf(floor, order)) > 0;
+  const applied: AcceptStamp[] = replay.history.filter((it, at) => isApplied(outcomes[at] as Fate) && isInOrder(it));
+  applied.push(...base.summary.repeats);
+  // A full trail may have folded the operation. A floor with a value has the stamp of the last one that changed it.
+  if (floor?.summary?.isInexact === false && !machine.isDelete(floor.operation)) applied.push(floor);
+  const names = new Set(applied.map(nameStamp));
+  const candidates = failed.filter(({ lost }) => names.has(nameStamp(lost.stamp)));
   if (candidates.length === 0) return [];
-  const losers = losersOver(replay.base, replay.history, rules, false).map(({ write }) => write);
+  const losers = losersOver(floor, replay.history, rules, false).map(({ write }) => write);
   return candidates.filter(({ lost }) => writeAt(losers, lost.stamp, order) === undefined);
 }
 

@@ -68,9 +68,10 @@ export class IncomingSnapshot<Op, Value> {
   /**
    * The vectors with which the unclaimed bases were compacted. B may get a page from A, lose A, and pass that page on in its
    * own snapshot. This replica then awaits nothing more from B, and only A's vector shows which writes the page has not met.
+   * Likewise, A's whole snapshot may stay unclaimed after a complete pull from B has ended the wait.
    */
   get paged(): readonly VersionVector[] {
-    return [this.awaited?.vector ?? null, this.#relayed].filter((vector) => vector !== null);
+    return [this.awaited?.vector ?? null, this.#relayed, this.merged].filter((vector) => vector !== null);
   }
 
   /** The position from which the peer may continue a snapshot. Only a part of a restricted peer's pages is taken. */

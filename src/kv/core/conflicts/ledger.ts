@@ -208,14 +208,14 @@ export class Ledger<Op, Value> {
     }
   }
 
-  /** A full trail may have folded later operations while these waited in the log, where they had no conflict. */
+  /** A full trail may have folded later operations while these writes waited in the log, where they had no conflict. */
   #listOvertaken(base: Write<Op>, due: readonly Write<Op>[]): void {
     const { rules } = this.#log;
-    const { machine, order } = rules;
+    const { order } = rules;
     const latest = latestOf(base, order);
     for (const write of due) {
       if (order(write, latest) >= 0) return;
-      if (machine.isBlind(write.operation) || isRepeat(base, write)) continue;
+      if (isRepeat(base, write)) continue;
       const floor = floorUnder(base, write, rules);
       const anchor = floor?.summary?.anchor;
       const isAmong = floor?.summary !== undefined && order(write, latestOf(floor, order)) < 0;

@@ -56,7 +56,11 @@ export function replayFromPeer<Op, Value>(
   { base, history }: KeyEntry<Op>,
   rules: KeyRules<Op, Value>,
 ): Write<Op> | null {
-  return own.valueDropped === true || base?.valueDropped === true ? null : replayFloor(own, base, history, rules);
+  if (own.valueDropped === true || base?.valueDropped === true) return null;
+  const replayed = replayFloor(own, base, history, rules);
+  // A merge prefers an exact base. If a repair gave it up for an inexact one, a replica between two peers would take the
+  // value of each in turn, and they might never agree.
+  return replayed?.summary?.isInexact === true && own.summary?.isInexact !== true ? null : replayed;
 }
 
 function replaysOf<Op, Value>({ own, logged, other }: Sides<Op>, rules: KeyRules<Op, Value>): Replays<Op> {

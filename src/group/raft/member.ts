@@ -183,6 +183,8 @@ export class Member {
   #leaderHeardAt = Number.NEGATIVE_INFINITY;
   /** Consecutive election timeouts without a leader. */
   #timeouts = 0;
+  /** True if the election timer was last restarted for a candidate with an older log. */
+  #hasWaitedForOlderLog = false;
   /** Multiplies the election timeout. It grows when votes arrive too late. */
   #timeoutFactor = 1;
   #campaign: Campaign | null = null;
@@ -608,6 +610,7 @@ export class Member {
   }
 
   #resetElectionTimer(): void {
+    this.#hasWaitedForOlderLog = false;
     const electionMs = this.#timeoutFactor * this.#limits.electionMs;
     this.#deadline = this.#now + this.#policy.timeoutMs(electionMs, this.#timeouts, this.#random);
   }
@@ -659,11 +662,22 @@ export class Member {
     const isGranted = mayDisrupt && canVote && !(this.#policy.rejectsStaleLog && isBehind(last, this.last));
     if (isGranted && !isPreVote) {
       this.#setState({ epoch, votedFor: from });
-      this.#resetElectionTimer();
+      this.#postponeCampaign(isBehind(last, this.last));
     }
     const responseEpoch = isPreVote && isGranted ? epoch : this.epoch;
     const message = { kind: 'support', epoch: responseEpoch, isPreVote, isGranted, last: this.last } as const;
     this.#responses.push({ to: from, message });
+  }
+
+  /**
+   * Gives a candidate that got this member's vote time to win. One with an older log gives up if this member has compacted
+   * what it lacks. Two of those could take turns for ever, and keep the only member that can lead from campaigning. So they
+   * restart the timer only once until it runs out.
+   */
+  #postponeCampaign(isCandidateBehind: boolean): void {
+    if (isCandidateBehind && this.#hasWaitedForOlderLog) return;
+    this.#resetElectionTimer();
+    this.#hasWaitedForOlderLog = isCandidateBehind;
   }
 
   #handleVoteResponse(from: MemberNumber, { epoch, isPreVote, isGranted, last }: VoteResponse): void {

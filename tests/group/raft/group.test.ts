@@ -27,3 +27,7 @@ test.each([
   expect(confirmed).toBeGreaterThan(SEEDS.length);
   expect(epochs).toBeGreaterThan(SEEDS.length * 2);
 });
+
+test('two members that cannot catch up do not keep the only possible leader from campaigning', () => {
+  expect(playGroup(419590289, VIEWSTAMPED).wrong).toBeNull();
+});

@@ -1,15 +1,15 @@
 import { expect, test } from 'vitest';
 import { seededRandom } from '../../../src/base/random.js';
-import { RAFT } from '../../../src/group/raft/election-policy.js';
+import { MULTI_PAXOS, RAFT } from '../../../src/group/raft/election-policy.js';
 import { MEMBER_LIMITS, Member } from '../../../src/group/raft/member.js';
 
 const MEMBERS = new Map([1, 2, 3].map((number) => [number, { part: 'voter', name: `${number}` }]));
 const entry = (index, epoch) => ({ index, epoch, command: new Uint8Array([index]), members: null });
 
-function memberWith(entries, members = MEMBERS, limits = MEMBER_LIMITS) {
+function memberWith(entries, members = MEMBERS, limits = MEMBER_LIMITS, order = RAFT) {
   return new Member({
     self: 1,
-    order: RAFT,
+    order,
     limits,
     random: seededRandom(1),
     state: { epoch: 1, votedFor: null },
@@ -173,4 +173,20 @@ test('a member whose removal is uncommitted is elected again if it alone has the
   expect([member.committed, member.isLeader]).toEqual([3, false]);
   member.tick(20_000);
   expect(work(member).flatMap(({ responses }) => responses)).toEqual([]);
+});
+
+test.each([
+  ['an older log cannot keep', 0, true],
+  ['the same log keep', 1, false],
+])('candidates with %s a voter from campaigning', (_, index, campaigns) => {
+  const member = memberWith([entry(1, 1)], MEMBERS, MEMBER_LIMITS, MULTI_PAXOS);
+  const sent = [];
+  for (let now = 100; now <= 5_000; now += 100) {
+    const last = { index, epoch: index };
+    const ask = { kind: 'ask', epoch: member.epoch + 1, isPreVote: false, isTransfer: false, last };
+    member.receive(now % 200 === 0 ? 2 : 3, ask, now);
+    member.tick(now);
+    sent.push(...work(member).flatMap(({ responses }) => responses.map(({ message }) => message.kind)));
+  }
+  expect(sent.includes('ask')).toBe(campaigns);
 });

@@ -10,6 +10,7 @@ import { Shop } from '../kv/core/shop.js';
 import { append, DAY, HOUR, increment, lasting, MINUTE, put, Sites } from '../kv/core/sites.js';
 import { nameOf, on } from '../kv/core/watching.js';
 import { playStory } from '../search/property/conflict-steps.js';
+import { playStory as playOperators } from '../search/property/operators.js';
 
 /*
  * The reproducers of the bugs in docs/reference/known-issues.md. Each asserts the wrong result, so a fix makes it fail.
@@ -104,6 +105,13 @@ bug('watch-after-repair', () => {
 bug('conflict-at-some-replicas', () => {
   const { office, ship } = appendedBeyondTrail();
   expect([office.conflicts, ship.conflicts]).toEqual([['k late s'], []]);
+});
+
+bug('seen-put-listed-during-snapshot', () => {
+  const steps =
+    '19 write 2 puts-1 put 2 new, 7 pull 0 2 3, 43 pull 1 2 3, 1 write 0 puts-1 put 1 new, 1986 pull 1 2, 12 compact 0 3, 39 pull 2 0 1, 48 write 2 puts-1 put 1 app, 17 pull 1 2 3, 39 compact 1 5';
+  const story = { world: 'away', keys: ['puts-1'], sides: [0, 0, 0], hub: 1, steps: steps.split(', ') };
+  expect(playOperators(story)).toMatch(/was seen, and is listed/);
 });
 
 bug('batch-listed-in-part', () => {

@@ -246,6 +246,9 @@ bug('cursor-misses-expired-operation', () => {
   const story =
     'write 1 ana increment; write 0 ben brief; ask 0 0 1 0; edit 0 number; push 0 1; pull 1 0; write 0 ben number; ask 1 0 1 0';
   expect(() => playStory(story)).toThrow(/what was reported/);
+  const unlisted =
+    'write 2 ana increment; write 0 cem brief; pull 0 2; edit 1 number; push 1 1; pull 0 1; write 1 cem number';
+  expect(() => playStory(unlisted)).toThrow(/those of the whole history/);
 });
 
 test('the page lists exactly these bugs', () => {

@@ -358,15 +358,15 @@ test('two sets that were compacted without trails are united', () => {
 });
 
 describe('a put-if-absent that was compacted as inapplicable', () => {
-  function apart() {
+  function apart(operation = putIfAbsent('new'), name = 'new') {
     const sites = Object.assign(new Sites(), { horizonMs: MINUTE });
     const [office, ship, boat] = sites.cluster('office', 'ship', 'boat');
     office.write('k', put('old'));
     sites.run([office, ship, boat]);
     office.write('k', DELETE);
-    ship.write('k', putIfAbsent('new'));
+    ship.write('k', operation);
     sites.run([ship, boat], 5 * MINUTE);
-    expect([ship.conflicts, boat.conflicts]).toEqual([['k inapplicable new'], ['k inapplicable new']]);
+    expect([ship.conflicts, boat.conflicts]).toEqual([[`k inapplicable ${name}`], [`k inapplicable ${name}`]]);
     return { sites, office, ship, boat };
   }
 
@@ -380,6 +380,12 @@ describe('a put-if-absent that was compacted as inapplicable', () => {
     office.write('k', put('later'));
     sites.run([office, ship, boat], DAY);
     expect([office, ship, boat].flatMap(({ conflicts }) => conflicts)).toEqual([]);
+  });
+
+  test('is treated like an addition to a set, which a late delete also gives effect', () => {
+    const { sites, office, ship, boat } = apart(setAdd('m'), 'setAdd');
+    sites.run([office, ship, boat]);
+    expect([ship.get('k'), ship.conflicts]).toEqual(['["m"]', []]);
   });
 
   test('stays listed if a concurrent put overwrites it after that delete', () => {

@@ -6,7 +6,7 @@ import { mayBeOverruledAfter } from '../keys/effects.js';
 import { startOf, writeAt } from '../keys/key-history.js';
 import { isDecidedByBase, nameOf, outcomesOf } from '../keys/outcomes.js';
 import { isOverruled as recordsOverruling } from '../keys/overruling.js';
-import { latestOf, stampsOf } from '../keys/summary.js';
+import { latestOf, stampsOf, summaryOf } from '../keys/summary.js';
 import { needsReplay, replayOf, unfold } from '../keys/trail.js';
 import type { Concurrent, Conflict, LossRule } from '../messages/conflict.js';
 import type { Fate, WriteName } from '../messages/history.js';
@@ -303,7 +303,14 @@ export function appliedAfterAll<Op, Value>(
   // A full trail may have folded the operation. A floor with a value has the stamp of the last one that changed it.
   if (floor?.summary?.isInexact === false && !machine.isDelete(floor.operation)) applied.push(floor);
   const names = new Set(applied.map(nameStamp));
-  const candidates = failed.filter(({ lost }) => names.has(nameStamp(lost.stamp)));
+  // A patch that changed nothing also seems to have an effect once the trail has dropped the equal patch before it. So an
+  // operation that a trail may thin needs a put or delete between it and the value that it did not apply to.
+  const starts = [...listOf(floor), ...replay.history.filter(({ operation }) => machine.isBlind(operation))];
+  const anchors = starts.flatMap((it) => summaryOf(it, rules).anchor ?? []);
+  const hasNewInput = ({ lost, winner, operation }: Conflict<Op>): boolean =>
+    machine.slotsOf(operation) === null ||
+    anchors.some((it) => order(it, lost.stamp) < 0 && (winner === null || order(winner.stamp, it) < 0));
+  const candidates = failed.filter((it) => names.has(nameStamp(it.lost.stamp)) && hasNewInput(it));
   if (candidates.length === 0) return [];
   const losers = losersOver(floor, replay.history, rules, false).map(({ write }) => write);
   return candidates.filter(({ lost }) => writeAt(losers, lost.stamp, order) === undefined);

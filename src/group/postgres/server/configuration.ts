@@ -127,7 +127,7 @@ export class Configuration {
     return changes.includes(true);
   }
 
-  /** Reads the file only once: an `alter system` between two reads would look like a difference, and be overwritten. */
+  /** Rewrites the file only if it has pinned settings, because a rewrite can overwrite a concurrent `alter system`. */
   #removePinnedLines(): boolean {
     const text = this.#read(SYSTEM_FILE);
     return text.search(PINNED_LINE) >= 0 && this.takeSystemSettings(text);

@@ -1,4 +1,5 @@
 import { readFileSync, statSync } from 'node:fs';
+import { systemCodeOf } from '../../../base/file-error.js';
 
 /** A file that stays empty or absent for this many milliseconds is not merely being saved. */
 const SAVE_MS = 1_000;
@@ -36,7 +37,7 @@ export class EditedFile {
     try {
       return readFileSync(this.#path, 'latin1');
     } catch (thrown) {
-      if ((thrown as NodeJS.ErrnoException).code === 'ENOENT') return '';
+      if (systemCodeOf(thrown) === 'ENOENT') return '';
       throw thrown;
     }
   }

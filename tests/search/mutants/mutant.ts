@@ -29,7 +29,7 @@ export interface Mutant {
 
 const SEEN_BY = 'Seen by: ';
 /** What the simulator has in common with a server. */
-const SIMULATED = /^src\/(?:base|client\/session|kv\/(?:core|driver|machine|storage))\//;
+const SIMULATED = /^src\/(?:(?:base|client\/session|kv\/(?:core|driver|machine|storage))\/|client\/[a-z-]+\.ts$)/;
 
 /** Reads the bugs of `folder`, by name. Throws if one does not say what it is. */
 export function readMutants(folder: string): readonly Mutant[] {

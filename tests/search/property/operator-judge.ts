@@ -52,7 +52,8 @@ export class Judge {
         const isRenamedTie = (other: Copy): boolean =>
           other.acceptTime === copy.acceptTime && cluster.isOnBranch(other);
         const isLater = (other: Copy): boolean => order(other, copy) >= 0 || isRenamedTie(other);
-        // A replica that claims a later put is not sent this one. If that record is destroyed, it has neither until a repair.
+        // Anti-entropy may omit this put if the replica's version vector covers a later one. If the later put's record was
+        // destroyed, the replica has neither value until background repair restores the key.
         const isLostOverwriter = (it: Copy): boolean => it.isDestroyed && isLater(it) && replica.seen().includes(it);
         if (useOf(key) === 'puts' && writes.some(({ copies }) => copies.some(isLostOverwriter))) continue;
         const isShown = useOf(key) === 'counter' ? times(shown, write) > 0 : put?.copies.some(isLater);

@@ -4,13 +4,14 @@ import { withExtraAdvice } from '../base/extra-advice.js';
 import { newFileError } from '../base/file-error.js';
 import { formatCount, quoted } from '../base/printable.js';
 import { finalPathOf, isStream } from '../client/files/paths.js';
-import { binary, type Client, type Scan, type ScanOptions, type Session } from '../client/library.js';
+import { binary, type Scan, type ScanOptions, type Session } from '../client/library.js';
 import { beginScan } from './begin-scan.js';
 import { chunksOf } from './dump-chunks.js';
 import { DumpFile } from './dump-file.js';
 import type { WrittenForm } from './entry-text.js';
 import { headerText } from './entry-text.js';
 import { FileProgress } from './file-progress.js';
+import type { FileStore } from './file-store.js';
 import type { Observer } from './observer.js';
 
 export interface DumpForm extends WrittenForm {
@@ -34,7 +35,11 @@ interface DumpProgress {
 const BEGINNING = { entries: 0, bytes: 0, cursor: '' };
 
 /** Yields the store as text, for a stream. */
-export async function* dumpText(client: Client, task: DumpForm, observer: Observer): AsyncGenerator<string, undefined> {
+export async function* dumpText(
+  client: FileStore,
+  task: DumpForm,
+  observer: Observer,
+): AsyncGenerator<string, undefined> {
   const session = client.session({ codec: binary });
   const { after } = task;
   let lastKey: string | null = null;
@@ -54,7 +59,7 @@ export async function* dumpText(client: Client, task: DumpForm, observer: Observ
 
 /** Dumps the store to a temporary file, and renames it when it is complete. */
 export async function dumpTo(
-  client: Client,
+  client: FileStore,
   path: string,
   task: DumpForm,
   observer: Observer,
@@ -131,7 +136,7 @@ function isDumpProgress(read: unknown): read is DumpProgress {
  * read, or belongs to another cluster.
  */
 async function resumeScan(
-  client: Client,
+  client: FileStore,
   { cursor, token }: DumpProgress,
 ): Promise<{ readonly session: Session<Uint8Array>; readonly scan: Scan<Uint8Array> } | null> {
   try {

@@ -1,7 +1,7 @@
 import { BaristaError } from '../base/errors.js';
-import type { Client } from '../client/library.js';
 import { checkOptions } from '../client/session/arguments.js';
 import { formatOfName, isSeparator } from './entry.js';
+import type { FileStore } from './file-store.js';
 import type { Observer } from './observer.js';
 
 /* `barista dump` and `barista load` for programs. The parsers are loaded on first use. */
@@ -38,7 +38,7 @@ const COMMON = { format: true, separator: true, onProgress: true, signal: true }
 
 /** Writes keys and values to a file, which is replaced when it is complete. After a failure, the same call resumes. */
 export async function dumpFile(
-  client: Client,
+  client: FileStore,
   path: string,
   options: DumpFileOptions = {},
 ): Promise<{ readonly entries: number; readonly bytes: number }> {
@@ -51,7 +51,7 @@ export async function dumpFile(
 
 /** Puts the entries of a file. It stops at an invalid line, and the same call resumes after the line is corrected. */
 export async function loadFile(
-  client: Client,
+  client: FileStore,
   path: string,
   options: LoadFileOptions = {},
 ): Promise<{ readonly entries: number; readonly expired: number }> {

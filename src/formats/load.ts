@@ -7,12 +7,13 @@ import { TTL_MS_MAX } from '../base/limits.js';
 import { formatCount } from '../base/printable.js';
 import { isStream } from '../client/files/paths.js';
 import { readStream } from '../client/files/streams.js';
-import { binary, type Client, type Session } from '../client/library.js';
+import { binary, type Session } from '../client/library.js';
 import { badLine, type Entry } from './entry.js';
 import type { EntryForm } from './entry-reader.js';
 import { readEntries } from './entry-reader.js';
 import { EntryWriter } from './entry-writer.js';
 import { FileProgress } from './file-progress.js';
+import type { FileStore } from './file-store.js';
 import type { Observer } from './observer.js';
 
 export interface LoadForm extends EntryForm {
@@ -55,10 +56,10 @@ interface Target {
 const BEGINNING: LoadPosition = { entries: 0, checksum: 0, line: 0 };
 
 /** Loads the entries of a file into the store. An error reports how much was loaded, and how to resume. */
-export async function load(client: Client, task: LoadForm, observer: Observer): Promise<Loaded> {
+export async function load(client: FileStore, task: LoadForm, observer: Observer): Promise<Loaded> {
   const isFile = task.path !== null && checkFile(task.path);
   const progress = new FileProgress<LoadProgress>(task.fromLine === null && isFile ? task.path : null);
-  const clockErrorMs = client.endpoints.find((it) => it.clockErrorMs !== null)?.clockErrorMs ?? 0;
+  const clockErrorMs = client.endpoints?.find((it) => it.clockErrorMs !== null)?.clockErrorMs ?? 0;
   const kept = progress.read(isLoadProgress);
   const earlier = kept === null ? null : await sessionOf(client, kept);
   if (kept !== null) {
@@ -100,7 +101,7 @@ function isLoadProgress(read: unknown): read is LoadProgress {
  * Resumes the session of an earlier load. Null if the replica is missing some of its writes, or belongs to another
  * cluster.
  */
-async function sessionOf(client: Client, { token }: LoadProgress): Promise<Session<Uint8Array> | null> {
+async function sessionOf(client: FileStore, { token }: LoadProgress): Promise<Session<Uint8Array> | null> {
   try {
     const session = client.session({ codec: binary, token });
     // A scan of all keys requires every write of the session.

@@ -14,7 +14,7 @@ async function shop() {
     await replica.close();
     rmSync(folder, { recursive: true });
   });
-  return { folder, client, keys: replica.session().collection('') };
+  return { folder, replica, client, keys: replica.session().collection('') };
 }
 
 test('a load stops at an invalid line, and resumes after it', async () => {
@@ -45,4 +45,13 @@ test.each([{ format: 'xml' }, { separator: '"' }, { prefixes: 'a' }])('%o is ref
   const { folder, client } = await shop();
   await expect(dumpFile(client, join(folder, 'out'), options)).rejects.toMatchObject({ code: 'ERR_OPTION' });
   expect(readdirSync(folder)).toEqual([]);
+});
+
+test('an embedded replica loads and dumps a file', async () => {
+  const { folder, replica, keys } = await shop();
+  writeFileSync(join(folder, 'in.csv'), 'key,value\ntea,12\n');
+  await loadFile(replica, join(folder, 'in.csv'));
+  expect(await keys.get('tea')).toBe('12');
+  await dumpFile(replica, join(folder, 'out.jsonl'));
+  expect(JSON.parse(readFileSync(join(folder, 'out.jsonl'), 'utf8'))).toMatchObject({ key: 'tea', value: '12' });
 });

@@ -765,6 +765,8 @@ struct Conflict {
   7: optional bool late
   /** Only in a StorePage: for some origins, the last earlier write without which the write might not have lost. */
   8: optional list<AcceptStamp> causes
+  /** If JSON objects compete: the fields that lost, as JSON Pointers, as far as the replica can tell. */
+  9: optional list<string> fields
 }
 
 struct Conflicts {

@@ -1,3 +1,5 @@
+import type { Fields } from './fields.js';
+
 /**
  * The interface between the log and the data it orders. A state machine folds the operations on one key, in the total
  * order, into the value of that key. The log knows nothing else about it, so another kind of data is another module.
@@ -47,11 +49,8 @@ export interface StateMachine<Op, Value> {
   union(a: Value | undefined, b: Value | undefined): Value | undefined;
   /** True if the operation changes some fields of a document, and leaves the others. */
   isPatch(operation: Op): boolean;
-  /**
-   * True if a patch sets a field that none of the `later` patches sets. If there is a `rival` patch, only the fields count that
-   * the rival sets to another value.
-   */
-  hasFieldLeft(patch: Op, later: Iterable<Op>, rival: Op | null): boolean;
+  /** The fields that a patch sets, or those of the document that any other operation stores; undefined if there are none. */
+  fieldsOf(operation: Op): Fields | undefined;
   /** The stamp of the write whose conflict the operation dismisses; null if it is not a dismissal. */
   dismissed(operation: Op): string | null;
   /** A hash of the value, from 0 to 2^53 - 1, that is the same on every replica. */

@@ -168,6 +168,8 @@ export interface ConflictRow {
   readonly rule: 'overwritten' | 'inapplicable' | 'late';
   readonly loser: Authored;
   readonly winner: Authored | null;
+  /** The JSON Pointers of the fields that lost; null unless JSON objects compete. */
+  readonly fields: readonly string[] | null;
   /** The value that a restore would replace. */
   readonly current: Stored | null;
   /** True if a restore replaces the current value and its time to live; false if it is applied to that value. */

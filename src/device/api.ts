@@ -147,6 +147,8 @@ export interface Problem {
   readonly error: BaristaError;
   /** The user whose device won the conflict; null for any other client or problem, and for a key that is not followed. */
   readonly wonBy: string | null;
+  /** If JSON objects compete, the fields that lost, as JSON Pointers such as `/address/city`. Absent for a key that is not followed. */
+  readonly fields?: readonly string[];
   /** Makes the write again, as a new write, and dismisses the problem. */
   retry(): Promise<DeviceWrite>;
   /** Removes the problem. A conflict is dismissed at the servers too. */
@@ -162,6 +164,8 @@ export interface DeviceConflict<V> {
   /** The users whose devices made the losing and the winning write; null for any other client. */
   readonly lostBy: string | null;
   readonly wonBy: string | null;
+  /** If JSON objects compete, the fields that lost, as JSON Pointers such as `/address/city`. */
+  readonly fields?: readonly string[];
   /** Makes the losing write again, and dismisses the conflict. */
   restore(): Promise<DeviceWrite>;
   dismiss(): Promise<DeviceWrite>;

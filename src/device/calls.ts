@@ -3,19 +3,15 @@ import { type Done, promised } from '../base/outcome.js';
 import { isReservedKey } from '../base/reserved-keys.js';
 import type { Cancel } from '../base/time.js';
 import { onAbort } from '../client/on-abort.js';
-import {
-  checkedMs,
-  checkOptions,
-  checkPatched,
-  type OptionNames,
-  PATCH_VALIDATORS,
-} from '../client/session/arguments.js';
+import { checkedMs, checkOptions, type OptionNames, PATCH_VALIDATORS } from '../client/session/arguments.js';
+import { checkPatched } from '../client/session/patch-check.js';
 import type { BatchPart } from '../kv/core/messages/messages.js';
 import type { KvOperation } from '../kv/machine/kv-operation.js';
 import type { DeviceWrite, WaitOptions } from './api.js';
 import type { DeviceCore, PartCheck, Parts } from './core/device-core.js';
 import { isRefused, settledOf } from './core/meta.js';
 import type { View } from './core/view.js';
+import { PROBLEMS_MAX } from './protocol/limits.js';
 import type { Answers, Request } from './protocol/messages.js';
 import { fromWireError, toWire } from './protocol/values.js';
 import { queriesOf } from './query-source.js';
@@ -26,8 +22,6 @@ const READ_MS = 10_000;
 const WAIT_MS = 60_000;
 /** The pause before a request for a write's progress is repeated. */
 const ASK_AGAIN_MS = 500;
-/** Writes are rejected while there are this many problems. */
-const PROBLEMS_MAX = 10_000;
 
 export const WAIT_OPTIONS: OptionNames<WaitOptions> = { timeoutMs: true, signal: true };
 
@@ -131,7 +125,8 @@ export function writeParts(
     (view, at, number) => {
       const { key, operation } = parts[at] as BatchPart<KvOperation>;
       const codec = PATCH_VALIDATORS.get(operation);
-      if (codec) checkPatched(codec, key, view.valueBefore(key, number + 1), () => view.valueBefore(key, number));
+      if (codec)
+        checkPatched(codec, { key, operation }, view.valueBefore(key, number + 1), () => view.valueBefore(key, number));
     },
   );
 }
@@ -150,7 +145,7 @@ export async function writeWire(
   const stored = promised<number>((done) => core.write(parts, done, check));
   // A bound text field loses its caret unless it has the new value before the input event ends.
   queriesOf(core).flush();
-  return new OutboxWrite(core, await stored);
+  return new OutboxWrite(core, await stored, parts[0]?.[0]);
 }
 
 /** Stands for all writes that servers have accepted so far. */
@@ -162,8 +157,10 @@ class OutboxWrite implements DeviceWrite {
   readonly #core: DeviceCore;
   readonly #number: number;
   readonly #store: string;
+  readonly #key: string;
 
-  constructor(core: DeviceCore, number: number) {
+  constructor(core: DeviceCore, number: number, key = '') {
+    this.#key = key;
     this.#core = core;
     this.#number = number;
     this.#store = core.meta.store;
@@ -196,7 +193,9 @@ class OutboxWrite implements DeviceWrite {
     if (meta.store !== this.#store) return BaristaError.of('ERR_OUTCOME', 'the storage of the device was erased');
     const problem = problems.of(this.#number);
     if (problem === undefined && isRefused(meta.refusals, this.#number)) {
-      return fromWireError({ code: 'ERR_DENIED', message: 'the server refused the write' });
+      // The problem of a keystroke gives way to that of the next.
+      const next = problems.on(this.#key).find(({ kind, number = 0 }) => kind === 'refused' && number > this.#number);
+      return fromWireError(next ?? { code: 'ERR_DENIED', message: 'the server refused the write' });
     }
     return problem === undefined ? settledOf(meta) >= this.#number : fromWireError(problem);
   }

@@ -125,7 +125,7 @@ export class Collection<V, Parts extends CollectionParts<V> = CollectionParts<V>
     checkPrefix(prefix);
     const core = this.#core;
     const { conflicts } = await ask(core, { kind: 'conflicts', prefix: this.prefix + prefix }, options);
-    return this.#decoded(conflicts, options, ({ key, stamp, operation, rule, lostBy, wonBy }) => {
+    return this.#decoded(conflicts, options, ({ key, stamp, operation, rule, lostBy, wonBy, fields }) => {
       const dismiss = (): Promise<DeviceWrite> => dismissConflict(core, key, stamp);
       const restore = async (): Promise<DeviceWrite> => {
         if (rule === 'late') throw new BaristaError('ERR_OPTION', 'the write arrived late, and is in effect already');
@@ -135,7 +135,16 @@ export class Collection<V, Parts extends CollectionParts<V> = CollectionParts<V>
         return write;
       };
       const decoded = decodeOperation(this.#codec, key, fromWire(operation));
-      return { key: key.slice(this.prefix.length), operation: decoded, rule, lostBy, wonBy, restore, dismiss };
+      return {
+        key: key.slice(this.prefix.length),
+        operation: decoded,
+        rule,
+        lostBy,
+        wonBy,
+        ...(fields && { fields }),
+        restore,
+        dismiss,
+      };
     });
   }
 

@@ -66,7 +66,7 @@ export class Problems {
 }
 
 function problemOf(core: DeviceCore, stored: StoredProblem): Problem {
-  const { id, kind, parts, wonBy = null } = stored;
+  const { id, kind, parts, wonBy = null, fields } = stored;
   /** False if the problem was settled before, perhaps in another tab. */
   const isOpen = async (): Promise<boolean> => {
     await promised((done) => core.refresh(done));
@@ -90,6 +90,7 @@ function problemOf(core: DeviceCore, stored: StoredProblem): Problem {
     writes: parts.map(([key, operation]) => ({ key, ...decodeOperation(TEXT_OR_BYTES, key, fromWire(operation)) })),
     error: fromWireError(stored),
     wonBy,
+    ...(fields && { fields }),
     // A double click must not write twice.
     retry: () => {
       retried ??= retry().finally(() => {

@@ -100,6 +100,14 @@ export const procedureName: Codec<string> = textOf({
   controlCharacters: false,
 });
 
+/** The JSON Pointer of a field that lost a conflict. */
+export const fieldPointer: Codec<string> = textOf({
+  bytesMin: 0,
+  bytesMax: 64 * 1024,
+  code: 'ERR_INVALID_VALUE',
+  controlCharacters: true,
+});
+
 /** A user's token. Error messages never include it. */
 export const token: Codec<string> = textOf({
   bytesMin: 1,

@@ -39,8 +39,7 @@ describe.each(['patches', 'puts'])('nine keystrokes, written as %s,', (kind) => 
       await WRITES[other](ben, 'Soy drink');
       for (const device of [ben, ana]) await device.sync();
       expect(nameIn(server.get('item/1'))).toBe('Soy drink');
-      // A patch that follows a put applies to it.
-      const lost = kind === 'puts' && other === 'patches' ? [] : ['Oat drink'];
+      const lost = ['Oat drink'];
       for (const pass of [() => undefined, () => world.compact([server])]) {
         await pass();
         expect([problemsOf(ana), server.losers().map(nameIn)]).toEqual([lost, lost]);

@@ -79,9 +79,7 @@ class PastWrite(NamedTuple):
     expires: Optional[int] = None
 
 
-class Conflict(NamedTuple):
-    """A write that lost a conflict."""
-
+class _Conflict(NamedTuple):
     key: str
     #: The ID, client and operation of the losing write.
     stamp: Stamp
@@ -97,6 +95,14 @@ class Conflict(NamedTuple):
     #: True if the replica that accepted the later write did not have the earlier one; False if it had accepted the
     #: earlier one itself; None if unknown.
     concurrent: Optional[bool]
+
+
+class Conflict(_Conflict):
+    """A write that lost a conflict."""
+
+    #: If JSON objects compete, the fields that lost, as JSON Pointers. It is not an element of the tuple, whose length
+    #: programs rely on.
+    fields: Optional[List[str]] = None
 
 
 def read_conflicts(connection: Connection, request: ttypes.ConflictsRequest) -> ttypes.Conflicts:
@@ -120,7 +126,9 @@ def conflict_of(conflict: ttypes.Conflict) -> Conflict:
     by = None if winner is None else stamp_of(winner.stamp)
     client = None if winner is None else winner.client
     concurrent = _CONCURRENT[conflict.concurrent]
-    return Conflict(conflict.key, stamp_of(lost.stamp), lost.client, kind, operand, rule, by, client, concurrent)
+    listed = Conflict(conflict.key, stamp_of(lost.stamp), lost.client, kind, operand, rule, by, client, concurrent)
+    listed.fields = conflict.fields
+    return listed
 
 
 def _read_page(connection: Connection, request: ttypes.HistoryRequest) -> ttypes.HistoryPage:

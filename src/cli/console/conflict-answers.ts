@@ -79,7 +79,10 @@ async function conflictsPage(
   return { rows: await Promise.all(losses.map((loss) => rowOf(probe, loss))), next };
 }
 
-async function rowOf(probe: Probe, { key, rule, lost, operation, winner }: Loss<Uint8Array>): Promise<ConflictRow> {
+async function rowOf(
+  probe: Probe,
+  { key, rule, lost, operation, winner, fields }: Loss<Uint8Array>,
+): Promise<ConflictRow> {
   const [current, won] = await Promise.all([readKey(probe, key), winner && operationOf(probe, key, winner)]);
   const shown = aroundDifference([carriedBy(operation), carriedBy(won)]);
   return {
@@ -87,6 +90,7 @@ async function rowOf(probe: Probe, { key, rule, lost, operation, winner }: Loss<
     rule,
     loser: authoredView(lost, operation, probe.clock, shown),
     winner: winner && authoredView(winner, won, probe.clock, shown),
+    fields: fields ?? null,
     current: current && storedView(current, probe.clock, SHOWN_BYTES.beside),
     isReplacing: isReplacing(operation),
     refusal: refusalToWrite(probe, key),

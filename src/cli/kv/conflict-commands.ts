@@ -123,7 +123,9 @@ With --json (the last line is {"cursor": string}):
    "rule": "overwritten" | "inapplicable" | "late",
    "winner": {"time": number, "id": string, "incarnation": number,
    "client": string, "date"?: string} | null,
-   "concurrent": "yes" | "no" | "unknown", "cursor": string}
+   "concurrent": "yes" | "no" | "unknown", "fields"?: string[],
+   "cursor": string}
+If JSON objects compete, "fields" has the JSON Pointers of the fields that lost.
 ${PRINTING_HELP}
 Examples:
   barista conflicts table- --at 127.0.0.1:7070

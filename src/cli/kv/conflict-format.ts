@@ -58,9 +58,9 @@ function formatRule({ rule, winner }: Loss<Uint8Array>): string {
 }
 
 export function formatConflictJson(conflict: Loss<Uint8Array>, cursor: string | null): string {
-  const { key, lost, operation, isTotal, rule, winner, concurrent } = conflict;
+  const { key, lost, operation, isTotal, rule, winner, concurrent, fields } = conflict;
   const total = isTotal === true ? { operation: 'total' } : {};
-  return jsonOf(key, lost, operation, { ...total, rule, winner: nameFields(winner), concurrent, cursor });
+  return jsonOf(key, lost, operation, { ...total, rule, winner: nameFields(winner), concurrent, fields, cursor });
 }
 
 function formatStamp({ acceptTime, origin }: Author['stamp']): string {

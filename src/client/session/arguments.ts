@@ -321,28 +321,6 @@ export function withValidator<V>(codec: ValueCodec<V>, operation: KvOperation): 
   return operation;
 }
 
-const PATCH_ADVICE = 'Include the missing fields, or use put. Null removes a field.';
-
-/**
- * Throws ERR_INVALID_VALUE if the codec cannot read the value `after` a patch. A value that was invalid `before` may be
- * patched, so that it can be repaired one field at a time.
- */
-export function checkPatched<V>(
-  codec: ValueCodec<V>,
-  key: string,
-  after: Uint8Array | undefined,
-  before: () => Uint8Array | undefined,
-): void {
-  try {
-    if (after) codec.decode(after);
-  } catch (thrown) {
-    const bytes = before();
-    if (bytes && !isReadable(codec, bytes)) return;
-    const message = `the merge would make ${JSON.stringify(key)} invalid: ${messageOf(thrown)}`;
-    throw invalidValue(message, thrown, PATCH_ADVICE);
-  }
-}
-
 /** True if the codec can read the bytes. */
 export function isReadable<V>(codec: ValueCodec<V>, bytes: Uint8Array): boolean {
   try {
@@ -617,7 +595,7 @@ export function decodeValue<V>(codec: ValueCodec<V>, key: string, bytes: Uint8Ar
   }
 }
 
-function invalidValue(message: string, thrown: unknown, advice: string): BaristaError {
+export function invalidValue(message: string, thrown: unknown, advice: string): BaristaError {
   if (thrown instanceof BaristaError) return thrown;
   return new BaristaError('ERR_INVALID_VALUE', message, { cause: thrown, advice });
 }

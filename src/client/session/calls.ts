@@ -438,6 +438,8 @@ export interface Loss<V> {
    * `no` if it had accepted both, `unknown` if this cannot be determined.
    */
   readonly concurrent: Concurrent;
+  /** If JSON objects compete, the fields that lost, as JSON Pointers such as `/address/city`. */
+  readonly fields?: readonly string[];
 }
 
 /** Selects the conflicts to list. */

@@ -3,7 +3,8 @@ import type { BatchPart } from '../../kv/core/messages/messages.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import { KvFolding } from '../../kv/machine/kv-folding.js';
 import { Procedures } from '../../kv/machine/procedures.js';
-import { checkPatched, type Deadline, PATCH_VALIDATORS } from './arguments.js';
+import { type Deadline, PATCH_VALIDATORS } from './arguments.js';
+import { checkPatched } from './patch-check.js';
 
 const BUILT_IN = new Procedures();
 
@@ -69,6 +70,6 @@ async function resultOf(
   const folding = new KvFolding(before, null, BUILT_IN);
   folding.apply(operation, 0);
   const after = folding.value();
-  checkPatched(codec, key, after, () => before);
+  checkPatched(codec, { key, operation }, after, () => before);
   return after;
 }

@@ -83,7 +83,9 @@ export function ConflictsPage({ cluster, params }: PageProps): VNode {
               </div>
             )}
             {rows.map((row) => {
-              const [id, { key, rule, loser, winner, current, refusal }] = [idOf(row), row];
+              const [id, { key, rule, loser, winner, fields, current, refusal }] = [idOf(row), row];
+              // Two whole values differ in exactly the fields that lost.
+              const only = loser.operation === 'put' && winner?.operation === 'put' ? null : fields;
               const toggle = (): void => setIds(ids.includes(id) ? ids.filter((one) => one !== id) : [...ids, id]);
               return (
                 <article key={id} class="card">
@@ -102,17 +104,19 @@ export function ConflictsPage({ cluster, params }: PageProps): VNode {
                         </a>
                       </h2>
                       <p class="hint">{RULES[rule]}</p>
+                      {fields !== null && <p class="hint">Lost fields: {fields.map(visible).join(', ') || 'none'}</p>}
                     </div>
                     {actions([row], '', refusal)}
                   </div>
                   <Refusal reason={refusal} />
                   <div class="sides">
-                    <Side write={loser} lifetime={lostLifetime(row)} other={winner?.value} mark="del" />
+                    <Side write={loser} lifetime={lostLifetime(row)} other={winner?.value} only={only} mark="del" />
                     {winner && (
                       <Side
                         write={winner}
                         lifetime={current?.stamp === winner.stamp ? lifetimeOf(current) : ttlOf(winner)}
                         other={loser.value}
+                        only={only}
                         mark="ins"
                       />
                     )}
@@ -160,6 +164,7 @@ function Side(props: {
   readonly write: Authored;
   readonly lifetime: string | null;
   readonly other: ValueView | null | undefined;
+  readonly only: readonly string[] | null;
   readonly mark: 'del' | 'ins';
 }): VNode {
   const { replica, client, time, operation, value, stamp } = props.write;
@@ -173,7 +178,7 @@ function Side(props: {
         {moment(time)}, by client {visible(client)}
       </p>
       {props.lifetime !== null && <p class="hint lifetime">{props.lifetime}</p>}
-      {value && <Value value={value} other={props.other} mark={props.mark} />}
+      {value && <Value value={value} other={props.other} only={props.only} mark={props.mark} />}
       {operation === null && <p class="hint">The replica no longer has its value.</p>}
     </div>
   );

@@ -64,9 +64,12 @@ export function some(names: readonly string[], most = 6): string {
 /** Lays out a value on several lines. */
 export function layOut({ kind, text, isCut }: ValueView): string {
   if (kind === 'bytes') return text.replace(/../g, '$& ').replace(/(.{47}) /g, '$1\n');
-  const shown = (lines: string): string => lines.replace(/[^\n\t]+/g, visible);
-  if (isCut) return shown(text);
-  if (kind !== 'text') return shown(indented(text));
+  if (isCut) return visibleLines(text);
+  if (kind !== 'text') return visibleLines(indented(text));
   const body = text.trimEnd();
-  return shown(body) + spelled(text.slice(body.length));
+  return visibleLines(body) + spelled(text.slice(body.length));
+}
+
+export function visibleLines(lines: string): string {
+  return lines.replace(/[^\n\t]+/g, visible);
 }

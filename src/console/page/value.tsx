@@ -5,7 +5,9 @@ import { formatCount } from '../../base/printable.js';
 import type { ValueView } from '../calls.js';
 import { Scrolling } from './controls.jsx';
 import { KINDS } from './draft.js';
-import { layOut, size, spelled, visible } from './format.js';
+import { layOut, size, spelled, visible, visibleLines } from './format.js';
+import { indented } from './json-layout.js';
+import { sectionsOf } from './json-sections.js';
 
 /** Comparing takes time quadratic in the number of differences. Beyond this many, whole lines are compared. */
 const EDITS_MAX = 300;
@@ -31,15 +33,18 @@ export function Preview({ value }: { readonly value: ValueView }): VNode {
 export function Value(props: {
   readonly value: ValueView;
   readonly other?: ValueView | null | undefined;
+  /** If set, only these fields of a JSON object are marked. */
+  readonly only?: readonly string[] | null;
   readonly mark?: 'del' | 'ins';
   readonly name?: string;
 }): VNode {
-  const { value, other, mark = 'ins', name = 'Value' } = props;
+  const { value, other, only, mark = 'ins', name = 'Value' } = props;
   const content = useMemo(() => {
+    if (only) return value.isCut ? layOut(value) : markedFields(value, other, only, mark);
     // A part of JSON cannot be indented, and so the other side is not either.
     const isCut = value.isCut || other?.isCut === true;
     return other ? marked(layOut({ ...value, isCut }), layOut({ ...other, isCut }), mark) : layOut(value);
-  }, [value.text, value.kind, other?.text, mark]);
+  }, [value.text, value.kind, other?.text, only?.join(), mark]);
   const pre = useRef<HTMLPreElement>(null);
   useLayoutEffect(() => {
     const [first, frame] = [pre.current?.querySelector('.difference'), pre.current?.parentElement];
@@ -60,6 +65,19 @@ export function Value(props: {
       </p>
     </div>
   );
+}
+
+function markedFields(
+  own: ValueView,
+  other: ValueView | null | undefined,
+  fields: readonly string[],
+  mark: 'del' | 'ins',
+): ComponentChildren {
+  const theirs = other?.kind === own.kind && !other.isCut ? sectionsOf(indented(other.text), fields) : [];
+  return sectionsOf(indented(own.text), fields).map(({ field, text }) => {
+    const counterpart = field === null ? text : (theirs.find((it) => it.field === field)?.text ?? '');
+    return marked(visibleLines(text), visibleLines(counterpart), mark);
+  });
 }
 
 function marked(own: string, other: string, Mark: 'del' | 'ins'): ComponentChildren {

@@ -7,7 +7,7 @@ import { digestOf, isUnder, withDigest } from '../protocol/values.js';
 import type { Update } from './journal.js';
 import { type Meta, withRefusals } from './meta.js';
 import { byKey, merged, positionOf, sizeOf } from './pages.js';
-import { problemsOfState } from './state-problems.js';
+import { listedLosses, problemChanges, problemsOfState } from './state-problems.js';
 import type { Store } from './store.js';
 import { remembered } from './writers.js';
 
@@ -42,6 +42,8 @@ export class Download {
   #changes = new Map<string, Change>();
   #bytes = 0;
   #lost: WireConflict[] = [];
+  /** Those of the states that were not stored count too, since a server reports each change of a problem once. */
+  #ends: StateEnd[] = [];
   /** True once the stored state was found to differ from the server's at its cursor. */
   #mustCompare = false;
   #ranges: Ranges | undefined;
@@ -78,16 +80,19 @@ export class Download {
       if (!this.isCurrent) this.#reset(false);
     }
     this.#lost = [];
+    this.#ends = [];
     this.#unsaved.since = this.#clock.now();
     return yield* this.#store.read(() => {
       const { follow, loaded, cursor } = this.#store.meta;
       this.#ranges = this.#mustCompare || this.#bytes > 0 ? rangesOf(this.#entries()) : undefined;
       const wrote = this.#wroteOutside(loaded);
+      const losses = listedLosses(this.#store);
       return {
         follow,
         loaded,
         cursor,
         ...(wrote.length > 0 && { wrote }),
+        ...(losses.length > 0 && { losses }),
         ...(this.#ranges && { ranges: this.#ranges }),
       };
     });
@@ -115,6 +120,7 @@ export class Download {
     }
     this.#add(changes);
     this.#lost.push(...lost);
+    if (end !== undefined) this.#ends.push(end);
     if (this.#bytes > STATE_BYTES_MAX) {
       this.#reset(this.#mustCompare);
       yield* this.#dropSaved();
@@ -155,17 +161,18 @@ export class Download {
     const { meta, outbox } = store;
     const { cursor, mark, time, ahead, droppable = time } = end;
     const { prefixes: loaded, denied, cluster } = welcome;
-    const problems = problemsOfState(store, welcome, end, this.#lost).filter(({ id }) => !store.problems.has(id));
+    const added = problemsOfState(store, welcome, end, this.#lost).filter(({ id }) => !store.problems.has(id));
+    const { problems, dismissed } = problemChanges(store, added, this.#ends);
     const facts = { cluster, loaded, denied, mark: mark.number, tag: mark.tag };
     const isSame = JSON.stringify([facts, cursor.seen]) === JSON.stringify([pick(meta, facts), meta.cursor?.seen]);
     // A stored state gets a new version, which makes every other tab that syncs reconnect and store a state of its own. If
     // a state without news were stored too, such tabs would interrupt each other for ever.
-    if (isSame && this.#changes.size + problems.length + meta.partial.length === 0) return null;
+    if (isSame && this.#changes.size + problems.length + dismissed.length + meta.partial.length === 0) return null;
     const stable = meta.stable.filter(([number]) => number <= mark.number);
     const trimmed = outbox.trimmable({ ...meta, ...facts, stable }, time);
     const times = time === 0 ? {} : { contact: time, ahead, droppable };
     const counts = { confirmed: Math.max(meta.confirmed, mark.number), stable, trimmed, ...times };
-    const numbers = problems.flatMap(({ kind, number }) => (kind === 'refused' && number !== undefined ? number : []));
+    const numbers = added.flatMap(({ kind, number }) => (kind === 'refused' && number !== undefined ? number : []));
     const isUnchanged = numbers.length === 0 && (meta.refusals[0]?.[1] ?? trimmed + 1) > trimmed;
     const refusals = isUnchanged ? {} : { refusals: withRefusals(meta.refusals, numbers, trimmed) };
     return {
@@ -173,7 +180,7 @@ export class Download {
       changes: this.#changes,
       pages: this.#isErasing ? 'rewrite' : undefined,
       problems,
-      dismissed: (end.retracted ?? []).filter((id) => store.problems.has(id)),
+      dismissed,
     };
   }
 
@@ -243,6 +250,7 @@ export class Download {
     this.#changes = new Map();
     this.#bytes = 0;
     this.#lost = [];
+    this.#ends = [];
     this.#total = null;
     this.#unsaved = { changes: [], bytes: 0, since: this.#clock.now() };
     this.#mustCompare = mustCompare;

@@ -72,7 +72,7 @@ export function plan(state: Planned, update: Update, { text, age }: Last, newId:
   }
   const unused = meta.partial?.length === 0 ? [...state.meta.partial] : [];
   const problems = {
-    added: state.problems.placed(update.problems ?? []),
+    added: state.problems.placed(update.problems ?? [], new Set(update.dismissed)),
     removed: (update.dismissed ?? []).filter((id) => state.problems.has(id)),
   };
   // Dismissing the last problem frees their pages. A tab of an earlier release notices a format only in a checkpoint.

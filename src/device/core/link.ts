@@ -3,7 +3,16 @@ import { type Done, fail, succeed } from '../../base/outcome.js';
 import type { Random } from '../../base/random.js';
 import type { Cancel, Clock, Timers } from '../../base/time.js';
 import { PING_MS, PING_SLOT_MS, REQUESTS_MAX } from '../protocol/limits.js';
-import type { Answers, Channel, DeviceMessage, Dial, Request, ServerMessage } from '../protocol/messages.js';
+import type {
+  Answers,
+  Channel,
+  DeviceMessage,
+  Dial,
+  Edit,
+  PushedWrite,
+  Request,
+  ServerMessage,
+} from '../protocol/messages.js';
 import { fromWireError } from '../protocol/values.js';
 
 /** The pause after all servers have failed. It doubles with each round, and is shortened by up to half at random. */
@@ -118,7 +127,7 @@ export class Link {
   }
 
   /** Sends a message, after connecting if it is the hello. */
-  send(message: DeviceMessage): void {
+  send(message: DeviceMessage<PushedWrite | Edit>): void {
     const session = this.#session;
     this.#channel ??= this.#parts.dial(this.server, {
       message: (text) => session === this.#session && this.#receive(text),

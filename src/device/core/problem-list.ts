@@ -19,6 +19,9 @@ export interface StoredProblem {
   /** The stamp of a write that lost a conflict. */
   readonly stamp?: string;
   readonly wonBy?: string | null;
+  /** See `WireConflict`. */
+  readonly fields?: readonly string[] | undefined;
+  readonly since?: number | undefined;
 }
 
 /** Positions grow with each problem. */
@@ -77,10 +80,12 @@ export class ProblemList {
     return this.#byNumber.get(number);
   }
 
-  /** Gives new problems their positions. It omits those that are listed. */
-  placed(problems: readonly StoredProblem[]): readonly PlacedProblem[] {
+  /** Gives new problems their positions. It omits those that are listed, unless they are `removed` first. */
+  placed(problems: readonly StoredProblem[], removed: ReadonlySet<string>): readonly PlacedProblem[] {
     const unique = new Map(problems.map((problem) => [problem.id, problem]));
-    return [...unique.values()].filter(({ id }) => !this.has(id)).map((problem, i) => [this.#next + i, problem]);
+    return [...unique.values()]
+      .filter(({ id }) => !this.has(id) || removed.has(id))
+      .map((problem, i) => [this.#next + i, problem]);
   }
 
   apply({ added, removed }: ProblemChanges): void {

@@ -1,8 +1,49 @@
-import { OUT_OF_ORDER, type StateEnd, type Welcome, type WireConflict } from '../protocol/messages.js';
+import { type ListedLoss, OUT_OF_ORDER, type StateEnd, type Welcome, type WireConflict } from '../protocol/messages.js';
 import { settledOf } from './meta.js';
 import { problemOf, type StoredProblem } from './problem-list.js';
+import { refusedDrafts } from './refused-drafts.js';
 import type { Store } from './store.js';
 import { REMEMBERED_MAX, writersOf } from './writers.js';
+
+/** The maximum length of the losses that a hello names. */
+const LOSSES_LENGTH_MAX = 256 * 1024;
+
+/** The latest lost conflicts among the problems, about which a new connection asks. */
+export function listedLosses({ problems }: Store): readonly ListedLoss[] {
+  const losses: ListedLoss[] = [];
+  let room = LOSSES_LENGTH_MAX;
+  for (const {
+    id,
+    stamp,
+    parts: [part],
+    at,
+    since = at,
+  } of problems.all().reverse()) {
+    if (stamp === undefined || part === undefined || room < 0) continue;
+    losses.push([part[0], stamp, since]);
+    room -= id.length + 24;
+  }
+  return losses;
+}
+
+/** The problems to list and to remove, given the new ones of a state, and what the server has reported about the others. */
+export function problemChanges(
+  store: Store,
+  added: readonly StoredProblem[],
+  ends: readonly StateEnd[],
+): { readonly problems: readonly StoredProblem[]; readonly dismissed: readonly string[] } {
+  const ended = new Set([...refusedDrafts(store, added), ...ends.flatMap(({ retracted = [] }) => retracted)]);
+  const revised = ends
+    .flatMap(({ revised = [] }) => revised)
+    .flatMap(([id, fields]) => {
+      const problem = store.problems.get(id);
+      return problem === undefined || `${problem.fields}` === `${fields}` ? [] : [{ ...problem, fields }];
+    });
+  return {
+    problems: [...added, ...revised].filter(({ id }) => !ended.has(id)),
+    dismissed: [...new Set([...ended, ...revised.map(({ id }) => id)])].filter((id) => store.problems.has(id)),
+  };
+}
 
 /** The problems that a state shows: refusals, lost conflicts, and writes that a restored server lacks. */
 export function problemsOfState(
@@ -52,9 +93,20 @@ function ownLosses(store: Store, lost: readonly WireConflict[]): readonly WireCo
   });
 }
 
-function lossOf({ key, stamp, operation, rule, wonBy }: WireConflict): StoredProblem {
+function lossOf({ key, stamp, operation, rule, wonBy, fields, since }: WireConflict): StoredProblem {
   const what = rule === 'overwritten' ? 'lost to a later write' : 'did not apply to the value';
   const message = `the write on ${JSON.stringify(key)} ${what}`;
   const parts = [[key, operation] as const];
-  return { id: `${stamp} ${key}`, kind: 'lost', parts, code: 'ERR_CONFLICT', message, at: 0, stamp, wonBy };
+  return {
+    id: `${stamp} ${key}`,
+    kind: 'lost',
+    parts,
+    code: 'ERR_CONFLICT',
+    message,
+    at: 0,
+    stamp,
+    wonBy,
+    fields,
+    since,
+  };
 }

@@ -3,8 +3,10 @@ import type { Done } from '../../base/outcome.js';
 import type { Random } from '../../base/random.js';
 import { type Task, type TaskQueue, until } from '../../base/task.js';
 import type { Cancel, Clock, Timers } from '../../base/time.js';
+import { editOf } from '../protocol/edits.js';
 import { DEVICE_PROTOCOL, nextPageBytes, PAGE_BYTES_MIN, PUSH_WRITES_MAX } from '../protocol/limits.js';
 import type {
+  Edit,
   Mark,
   MarkReport,
   PushedWrite,
@@ -346,8 +348,18 @@ export class SyncSession implements Session {
       sentBefore: context.sentUpTo,
     };
     context.sentUpTo = Math.max(context.sentUpTo, (writes.at(-1) as PushedWrite).number);
+    const packed = writes.map((write, at): PushedWrite | Edit => {
+      const previous = writes[at - 1];
+      return (welcome.edits && previous && editOf(previous, write)) ?? write;
+    });
     const { number, tag } = mark;
-    context.link.send({ type: 'push', after: [number, tag], heard: meta.mark, authorized: this.#authorized, writes });
+    context.link.send({
+      type: 'push',
+      after: [number, tag],
+      heard: meta.mark,
+      authorized: this.#authorized,
+      writes: packed,
+    });
   }
 
   /** The time that was estimated when the write was made, unless the device's clock turns out to have been reset. */

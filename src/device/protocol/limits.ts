@@ -15,6 +15,8 @@ export const WRITERS_MAX = 131_072;
 export const PREFIXES_MAX = 256;
 /** The most keys outside its prefixes for which a device receives lost conflicts. The latest writes count. */
 export const WROTE_MAX = 256;
+/** A device rejects writes while it has this many problems. */
+export const PROBLEMS_MAX = 10_000;
 /** The most origins of the device's state that a write names. */
 export const SEEN_MAX = 16;
 /** The most key ranges in a comparison. */

@@ -53,6 +53,12 @@ export interface PushedWrite {
   readonly again?: true;
 }
 
+/**
+ * The write after the previous one of its push, from which it differs only in these values (edits.ts). `made` and `at` are
+ * added to those of that write. Its text keeps the first `head` and the last `tail` UTF-16 code units.
+ */
+export type Edit = readonly [tag: number, made: number, at: number, head: number, tail: number, middle: string];
+
 /** The last write of a device that a server has accepted or refused. All fields are 0 if there is none. */
 export interface Mark {
   readonly number: number;
@@ -87,7 +93,14 @@ export interface WireConflict {
   readonly wonBy: string | null;
   /** In a state: the writer of the losing write, and that of the winner if the device or a copy of it made that. */
   readonly writers?: readonly string[];
+  /** The fields that lost, as JSON Pointers. */
+  readonly fields?: readonly string[];
+  /** In a state: the time of day from which the server counts the age of the conflict. */
+  readonly since?: number;
 }
+
+/** A conflict that a device lists as a problem. */
+export type ListedLoss = readonly [key: string, stamp: string, since: number];
 
 export interface WireError {
   readonly code: string;
@@ -113,11 +126,14 @@ export interface SyncRequest {
   readonly cursor: Cursor | null;
   /** Keys of writes that are outside `loaded` or pending. Outside the prefixes, no change shows a lost conflict. */
   readonly wrote?: readonly string[];
+  /** The server reports those that were dismissed in `retracted`. */
+  readonly losses?: readonly ListedLoss[];
   /** Asks for a comparison: the first key and the digest of each range of the device's keys. */
   readonly ranges?: readonly (readonly [from: string, digest: number])[];
 }
 
-export interface Push {
+/** On the wire, `Item` includes `Edit`. */
+export interface Push<Item = PushedWrite> {
   readonly type: 'push';
   /** The mark that the writes follow. The server accepts nothing if its mark differs. */
   readonly after: readonly [number: number, tag: number];
@@ -125,7 +141,7 @@ export interface Push {
   readonly heard: number;
   /** Later writes are newer than the connection's token. A server does not refuse them for a missing permission yet. */
   readonly authorized?: number;
-  readonly writes: readonly PushedWrite[];
+  readonly writes: readonly Item[];
 }
 
 export type Request =
@@ -139,9 +155,9 @@ export interface Answers {
   readonly conflicts: { readonly conflicts: readonly WireConflict[]; readonly more: boolean };
 }
 
-export type DeviceMessage =
+export type DeviceMessage<Item = PushedWrite> =
   | Hello
-  | Push
+  | Push<Item>
   /** Adds the writers that have begun since the hello. */
   | { readonly type: 'writers'; readonly writers: readonly Writer[] }
   | { readonly type: 'ask'; readonly id: number; readonly request: Request }
@@ -172,6 +188,8 @@ export interface Welcome extends MarkReport {
   readonly denied: readonly string[];
   /** False if the server refuses writes that were accepted before. */
   readonly resend: boolean;
+  /** Set if a push may include edits. A server of an earlier release omits it. */
+  readonly edits?: true;
 }
 
 /** A page of a state. The device shows nothing of it before `end`. */
@@ -190,8 +208,10 @@ export interface StatePage {
 }
 
 export interface StateEnd extends MarkReport {
-  /** The problems, as `stamp key`, that are no conflicts any more: the device had replaced these writes before it saw the winner. */
+  /** The problems, as `stamp key`, that were dismissed, or whose writes the device had replaced before it saw the winner. */
   readonly retracted?: readonly string[];
+  /** The problems whose lost fields have changed. */
+  readonly revised?: readonly (readonly [id: string, fields: readonly string[]])[];
   readonly cursor: Cursor;
   /** Entries that expired by this time may be dropped. Later ones reappear if `time` was wrong. Absent: `time`. */
   readonly droppable?: number;

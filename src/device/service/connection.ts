@@ -214,7 +214,7 @@ export class DeviceConnection<G extends Grant> {
     }
     const scope = scopeOf(sync, grant);
     const wrote = (sync?.wrote ?? []).filter((key) => !isUnder(scope.kept, key));
-    const suspects = new Suspects(scope.prefixes, wrote);
+    const suspects = new Suspects(scope.prefixes, wrote, sync?.losses ?? []);
     const writers = new Writers(hello);
     const uploads = new Uploads(context, writers, grant, suspects);
     this.#admitted = { writers, grant, uploads, suspects, requests: new Requests(context, grant) };
@@ -259,7 +259,7 @@ export class DeviceConnection<G extends Grant> {
     yield* until<void>(host.feeds.settle);
     this.#timeBase ??= this.#currentBase;
     const times = timesOf(core.reader.claimed, clock.now());
-    this.#send({ type: 'welcome', cluster, mark, lastWriter, ...times, coverage, ...scope, resend });
+    this.#send({ type: 'welcome', cluster, mark, lastWriter, ...times, coverage, ...scope, resend, edits: true });
   }
 
   #startDownloads({ writers, suspects }: Admitted<G>, scope: Scope, sync: SyncRequest): void {

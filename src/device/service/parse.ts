@@ -4,11 +4,13 @@ import { DEVICE_ID, WRITER_DIGITS } from '../../base/device-id.js';
 import { BaristaError } from '../../base/errors.js';
 import { compareKeys } from '../../base/ids.js';
 import { BATCH_PARTS_MAX, DEFAULT_LIMITS, ORIGINS_MAX } from '../../base/limits.js';
+import { edited, textIn } from '../protocol/edits.js';
 import {
   DEVICE_PROTOCOL,
   MESSAGE_BYTES_MAX,
   NUMBER_MAX,
   PREFIXES_MAX,
+  PROBLEMS_MAX,
   PUSH_WRITES_MAX,
   RANGES_MAX,
   SEEN_MAX,
@@ -16,7 +18,7 @@ import {
   WRITERS_MAX,
   WROTE_MAX,
 } from '../protocol/limits.js';
-import type { DeviceMessage, PushedWrite, SyncRequest } from '../protocol/messages.js';
+import type { DeviceMessage, Edit, PushedWrite, SyncRequest } from '../protocol/messages.js';
 import { isUserName } from '../protocol/values.js';
 
 /** Tests one value. Unknown fields are ignored, so that a later version may add some. */
@@ -90,19 +92,34 @@ const OPERATION = kinds({
   },
 });
 
-const WRITES = list(
-  object({
-    number: integer(NUMBER_MAX),
-    tag: isTag,
-    made: integer(),
-    at: optional(integer()),
-    after: integer(),
-    seen: optional(list(tuple(isOrigin, integer()), SEEN_MAX)),
-    parts: list(tuple(text(), OPERATION, integer()), 2 * BATCH_PARTS_MAX),
-    again: optional((value) => value === true),
-  }),
-  PUSH_WRITES_MAX,
-);
+const WRITE = object({
+  number: integer(NUMBER_MAX),
+  tag: isTag,
+  made: integer(),
+  at: optional(integer()),
+  after: integer(),
+  seen: optional(list(tuple(isOrigin, integer()), SEEN_MAX)),
+  parts: list(tuple(text(), OPERATION, integer()), 2 * BATCH_PARTS_MAX),
+  again: optional((value) => value === true),
+});
+const WRITES = list(WRITE, PUSH_WRITES_MAX);
+const EDIT = tuple(isTag, isNumber, isNumber, integer(), integer(), text());
+
+/** Replaces the edits of a push by the writes that they describe. The caller validates the result. */
+function withoutEdits(items: unknown): unknown {
+  if (!Array.isArray(items) || items.length > PUSH_WRITES_MAX) return items;
+  const writes: PushedWrite[] = [];
+  let room = MESSAGE_BYTES_MAX;
+  for (const item of items) {
+    const previous = writes.at(-1) as PushedWrite;
+    const isEdit = EDIT(item) && WRITE(previous) && textIn(previous) !== undefined;
+    const write = isEdit ? edited(previous, item as Edit) : (item as PushedWrite);
+    if (isEdit) room -= JSON.stringify(write.parts).length;
+    if (room < 0) throw malformed(`the edits of the push describe more than ${MESSAGE_BYTES_MAX} bytes`);
+    writes.push(write);
+  }
+  return writes;
+}
 
 const isWriter: Check = (value) =>
   typeof value === 'string' && value.length === WRITER_DIGITS && /^[0-9a-f]+$/.test(value);
@@ -138,6 +155,7 @@ const MESSAGES: Readonly<Record<DeviceMessage['type'], Fields>> = {
           }),
         ),
         wrote: optional(list(text(DEFAULT_LIMITS.keyBytesMax), WROTE_MAX)),
+        losses: optional(list(tuple(text(DEFAULT_LIMITS.keyBytesMax), text(512), isNumber), PROBLEMS_MAX)),
         ranges: optional(areRanges),
       }),
     ),
@@ -179,9 +197,10 @@ export function parseMessage(message: string): DeviceMessage {
   if (type === 'hello' && value['version'] !== DEVICE_PROTOCOL) {
     throw new BaristaError('ERR_VERSION_MISMATCH', `the server has version ${DEVICE_PROTOCOL} of the device protocol`);
   }
-  const wrong = wrongField(value, MESSAGES[type as DeviceMessage['type']]);
+  const whole = type === 'push' ? { ...value, writes: withoutEdits(value['writes']) } : value;
+  const wrong = wrongField(whole, MESSAGES[type as DeviceMessage['type']]);
   if (wrong !== undefined) throw malformed(`the field "${wrong}" of the ${type} message is invalid`);
-  return value as unknown as DeviceMessage;
+  return whole as unknown as DeviceMessage;
 }
 
 export function malformed(message: string): BaristaError {

@@ -79,7 +79,7 @@ export class Requests {
 }
 
 export function toWireConflict(
-  { key, lost, operation, rule, winner }: Conflict<KvOperation>,
+  { key, lost, operation, rule, winner, fields }: Conflict<KvOperation>,
   clock: ClockKind,
 ): WireConflict {
   const lasting = restorable(operation, lost.date ?? lost.stamp.acceptTime, acceptTimeSpan(clock, 1));
@@ -92,9 +92,10 @@ export function toWireConflict(
     rule,
     lostBy,
     wonBy,
+    ...(fields && { fields }),
   };
 }
 
-export function bytesOfConflict({ key, operation }: WireConflict): number {
-  return 256 + key.length + ('value' in operation ? lengthOf(operation.value) : 0);
+export function bytesOfConflict({ key, operation, fields = [] }: WireConflict): number {
+  return 256 + key.length + fields.join().length + ('value' in operation ? lengthOf(operation.value) : 0);
 }

@@ -3,6 +3,7 @@ import { compareKeys } from '../../base/ids.js';
 import { DEFAULT_LIMITS } from '../../base/limits.js';
 import type { Folding, Reading } from '../../base/state-machine.js';
 import { parseJson } from './json-text.js';
+import { isPatch } from './kv-conflicts.js';
 import type { KvOperation } from './kv-operation.js';
 import type { Merge } from './merge.js';
 
@@ -100,6 +101,12 @@ export class KvFolding implements Folding<KvOperation, Uint8Array> {
   }
 
   isMet(operation: KvOperation, date: number): boolean {
+    if (operation.kind === 'merge' && isPatch(operation) && !this.#isExpired(date)) {
+      const current = this.value();
+      const merge = this.#procedures.find(operation.procedure, operation.exact === true);
+      const patched = merge?.({ value: operation.value, expected: undefined, current });
+      return patched !== undefined && sameBytes(patched, current);
+    }
     if (operation.kind !== 'setAdd' && operation.kind !== 'setRemove') return false;
     if (this.#isExpired(date)) return operation.kind === 'setRemove';
     const set = this.#set();

@@ -7,7 +7,8 @@ import type { StateMachine } from '../../base/state-machine.js';
 import { INEXACT_PROCEDURES } from './built-in-procedures.js';
 import { EXACT_PROCEDURES } from './exact-procedures.js';
 import { bodyOf, kindOf, kvOperationCodec } from './kv-codec.js';
-import { dismissed, hasFieldLeft, isPatch } from './kv-conflicts.js';
+import { dismissed, isPatch } from './kv-conflicts.js';
+import { fieldsOf } from './kv-fields.js';
 import { KvFolding, membersOf, type ProcedureFinder } from './kv-folding.js';
 import type { KvOperation, Lasting } from './kv-operation.js';
 import { slotsOf } from './kv-slots.js';
@@ -81,7 +82,7 @@ export function kvMachineWith(procedures: Procedures): StateMachine<KvOperation,
       return folding.value();
     },
     isPatch,
-    hasFieldLeft,
+    fieldsOf,
     dismissed,
     digest: (value) => {
       const digest = new Digest();

@@ -21,7 +21,16 @@ import {
   structOf,
   unionOf,
 } from '../codec.js';
-import { acceptStamp, count, elementsMax, key, type Missing, missingReply, versionVector } from '../schema.js';
+import {
+  acceptStamp,
+  count,
+  elementsMax,
+  fieldPointer,
+  key,
+  type Missing,
+  missingReply,
+  versionVector,
+} from '../schema.js';
 import { writeName } from './history-codec.js';
 import { operation } from './operation-codec.js';
 import { fromNow, fromStamp } from './watch-codec.js';
@@ -78,9 +87,12 @@ export const conflict: Codec<Conflict<KvOperation>> = structOf<Conflict<KvOperat
   .optional(5, 'winner', writeName)
   .required(6, 'concurrent', concurrent)
   .optional(7, 'late', bool, ({ rule }) => rule === 'late' || null)
-  .buildWith({ causes: optional(8, list(acceptStamp)) }, (key, lost, operation, rule, winner, concurrent, late) => {
-    return { key, lost, operation, rule: late === true ? 'late' : rule, winner, concurrent };
-  });
+  .buildWith(
+    { causes: optional(8, list(acceptStamp)), fields: optional(9, list(fieldPointer)) },
+    (key, lost, operation, rule, winner, concurrent, late) => {
+      return { key, lost, operation, rule: late === true ? 'late' : rule, winner, concurrent };
+    },
+  );
 
 type ConflictsPage = Extract<ConflictsReply<KvOperation>, { kind: 'conflicts' }>;
 

@@ -1,7 +1,9 @@
+import type { Fields } from '../../../base/fields.js';
 import { compareKeys, type Origin } from '../../../base/ids.js';
 import type { Archive } from '../bases/archive.js';
 import { names, replaces } from '../keys/causality.js';
 import { mayBeOverruled } from '../keys/effects.js';
+import { type ValueUnder, writeAt } from '../keys/key-history.js';
 import type { WindowedLog } from '../keys/key-window.js';
 import { needsReplay, unfold } from '../keys/trail.js';
 import type { Conflict } from '../messages/conflict.js';
@@ -9,17 +11,11 @@ import type { KeyRules } from '../model/key-rules.js';
 import type { CoreLimits } from '../model/limits.js';
 import { iterable } from '../model/sequences.js';
 import { VersionVector } from '../model/version-vector.js';
-import {
-  type AcceptStamp,
-  hasSameStamp,
-  nameStamp,
-  type StampOrder,
-  type Write,
-  type WriteId,
-} from '../model/write.js';
+import { type AcceptStamp, nameStamp, type StampOrder, type Write, type WriteId } from '../model/write.js';
 import type { ReplicaStorage } from '../ports/storage.js';
 import type { Ledger } from './ledger.js';
 import { conflictOf, losersOf, retractedBy, withInputs } from './losers.js';
+import { lostFieldsOf } from './lost-fields.js';
 import { tailOf } from './tail.js';
 
 /** The most keys that wait to be judged. Beyond it, they are found again by a walk through the log. */
@@ -45,6 +41,7 @@ interface IndexedLog<Op, Value> extends WindowedLog<Op, Value> {
   readonly baseTime: number;
   readonly claims: number;
   get(id: WriteId): Write<Op> | undefined;
+  read(key: string): ValueUnder<Op, Value>;
   hasBeyond(vector: VersionVector): boolean;
   readsOthers(key: string): boolean;
   dependentsOf(key: string, write: AcceptStamp | null): readonly Write<Op>[];
@@ -115,15 +112,25 @@ export class ConflictIndex<Op, Value> {
     return this.#keys.get(key)?.open ?? [];
   }
 
-  /** Adds the operation to a conflict whose key has not changed since it was judged. */
+  /** Adds the operation and the lost fields to a conflict whose key has not changed since it was judged. */
   withOperation(listed: Listed): Conflict<Op> {
     const { key, lost } = listed;
     const log = this.#log;
+    const { storage, rules } = log;
+    const entry = { base: storage.base(key), history: storage.history(key) };
+    const { floor, writes } = unfold(entry.base, rules);
     const { operation } =
       log.ledger.find(key, lost.stamp) ??
       log.get({ key, ...lost.stamp }) ??
-      (unfold(log.storage.base(key), log.rules).writes.find((it) => hasSameStamp(it, lost.stamp)) as Write<Op>);
-    return { ...listed, operation };
+      writeAt(writes, lost.stamp, rules.order) ??
+      (floor as Write<Op>);
+    const conflict = { ...listed, operation };
+    const current = (): Fields | undefined => {
+      const folded = log.read(key);
+      return folded?.kind === 'value' ? rules.machine.fieldsOf(rules.machine.total(folded.value, null)) : undefined;
+    };
+    const fields = lostFieldsOf(conflict, entry, current, rules);
+    return fields === undefined ? conflict : { fields, ...conflict };
   }
 
   /** Notes a write that was inserted at this position of its key's history. */
@@ -310,7 +317,10 @@ export class ConflictIndex<Op, Value> {
     const log = this.#log;
     const { order, formerStamps, seen } = log;
     const base = log.storage.base(key) ?? log.ledger.deleteBefore(history);
-    const tail = from > 0 ? tailOf(log, key, from) : null;
+    // Only the whole history shows whether a write of the base still loses to a patch in the log.
+    const isOfBase = ({ lost }: Listed): boolean =>
+      log.get({ key, ...lost.stamp }) === undefined && log.ledger.find(key, lost.stamp) === undefined;
+    const tail = from > 0 && !before.some(isOfBase) ? tailOf(log, key, from) : null;
     const rules = log.readsOthers(key) ? log.rulesUnder((write) => seen.includes(write)) : log.rules;
     const losers =
       tail === null

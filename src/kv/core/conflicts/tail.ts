@@ -1,9 +1,11 @@
 import { countBefore } from '../../../base/maps.js';
 import { knows } from '../keys/causality.js';
 import { type KeyWindow, type WindowedLog, windowFrom } from '../keys/key-window.js';
+import type { KeyRules } from '../model/key-rules.js';
 import { VersionVector } from '../model/version-vector.js';
 import type { Write } from '../model/write.js';
 import { SUCCESSORS_MAX } from './later-writes.js';
+import { patchKnows, patchKnowsBase } from './patch-knowledge.js';
 
 /**
  * The end of a key's history, if the new writes at or after the accept time `from` can change no conflict before it; else null.
@@ -21,10 +23,25 @@ export function tailOf<Op, Value>(log: WindowedLog<Op, Value>, key: string, from
     if (isPatch((history[start] as Write<Op>).operation)) left -= 1;
   }
   if (start === 0 || history.slice(start).some(({ operation }) => isBlind(operation))) return null;
-  // It may also overwrite any earlier patch that its writer had not seen.
-  const earlier = new VersionVector();
-  if (patches.length > 0) earlier.raiseTo(history.slice(0, start));
-  for (const [origin, acceptTime] of earlier.entries())
-    if (!patches.every((patch) => knows(patch, { origin, acceptTime }))) return null;
+  // It may also overwrite any earlier put or patch that its writer had not seen.
+  if (patches.length > 0 && !knowAll(patches, log.storage.base(key), history.slice(0, start), log.rules)) return null;
   return windowFrom(log, key, start);
+}
+
+function knowAll<Op, Value>(
+  patches: readonly Write<Op>[],
+  base: Write<Op> | null,
+  earlier: readonly Write<Op>[],
+  rules: KeyRules<Op, Value>,
+): boolean {
+  const latest = new VersionVector();
+  latest.raiseTo(earlier);
+  const stamps = Array.from(latest.entries(), ([origin, acceptTime]) => ({ origin, acceptTime }));
+  const put = earlier.findLast(({ operation }) => rules.machine.isBlind(operation));
+  return patches.every(
+    (patch) =>
+      stamps.every((stamp) => knows(patch, stamp)) &&
+      (put === undefined || patchKnows(patch, put, rules)) &&
+      (base === null || patchKnowsBase(patch, base, rules.order)),
+  );
 }

@@ -1,11 +1,12 @@
+import { deviceOfClient } from '../../../base/device-id.js';
 import type { ClientId } from '../../../base/ids.js';
 import { isVoid, withdrawerOf } from '../editions/resubmitted.js';
 import type { Fate, WriteName } from '../messages/history.js';
 import type { KeyRules } from '../model/key-rules.js';
+import { listOf } from '../model/sequences.js';
 import { dateOf, hasSameStamp, stampOf, type Write } from '../model/write.js';
 import { Effects, yieldsTo } from './effects.js';
 import { positionOf, readingsOf } from './key-history.js';
-import { isPutOrDelete } from './overruling.js';
 import { anchored, isIncluded, join, latestOf, summaryOf } from './summary.js';
 import { needsReplay, replayOf, unfold } from './trail.js';
 
@@ -95,10 +96,13 @@ function outcomesOver<Op, Value>(
       effective.set(write.client, own);
       if (isOverruled) {
         overruled.add(position);
-        // The winner may be a put or delete that has left the log. A replica that still has it names it, and not an
-        // operation after it. A device that has seen only the put would otherwise retract the conflict here.
-        const inBase = isOverwritten ? null : overrulerInBase(base, write, rules);
-        const winner = effects.overrulerOf(write) ?? inBase ?? last;
+        // A write that records its loss no longer says when it was made. The last put may be one that its device had, and
+        // as the winner that would make each of its drafts a conflict. So the winner is the last change by anyone else.
+        const isOfOther = ({ client }: Write<Op>): boolean => deviceOfClient(client) !== deviceOfClient(write.client);
+        const changedAt = effectiveAt.findLast((at) => isOfOther(history[at] as Write<Op>)) ?? -1;
+        const inBase = isOverwritten ? undefined : changesIn(base, rules).findLast(isOfOther);
+        const lastChange = write.overruled === true ? (history[changedAt] ?? inBase) : undefined;
+        const winner = lastChange ?? effects.overrulerOf(write) ?? last;
         outcomes.push(winner === null ? INAPPLICABLE : { kind: 'overwritten', by: nameOf(winner) });
         continue;
       }
@@ -159,14 +163,11 @@ function outcomesOver<Op, Value>(
   return { base: ofBase, writes: outcomes, overruled, restarting };
 }
 
-/** The put or delete that a base begins with, if the base still has it and it is another client's; else null. */
-function overrulerInBase<Op, Value>(
-  base: Write<Op> | null,
-  write: Write<Op>,
-  rules: KeyRules<Op, Value>,
-): Write<Op> | null {
-  const { floor } = unfold(base, rules);
-  return floor !== null && isPutOrDelete(floor, rules.machine) && floor.client !== write.client ? floor : null;
+/** The writes that a base still has, up to the last one that changed its value. */
+function changesIn<Op, Value>(base: Write<Op> | null, rules: KeyRules<Op, Value>): readonly Write<Op>[] {
+  if (base === null) return [];
+  const { floor, writes } = unfold(base, rules);
+  return [...listOf(floor), ...writes.filter((write) => rules.order(write, base) <= 0)];
 }
 
 /** True if the base decides the outcome of the write: it includes it, or the write is a put or delete before it. */

@@ -21,7 +21,7 @@ import { stampsOf, summaryOf } from './summary.js';
 
 /* Records in a new put, delete or patch what its writer knew of the key. `causality.ts` defines the records. */
 
-/** A patch treats all writes further back than this as seen. A put or delete spares them. */
+/** A session's patch names the writes further back than this by the replica's vector. A put or delete spares them. */
 const LOOKBACK = 1_024;
 /** How many writes before a client's previous one are searched for a write that lost to it. */
 const LOSER_LOOKBACK = 64;
@@ -77,7 +77,7 @@ export function causalityOf<Op, Value>(
   const { base, history } = known;
   const isPatch = log.rules.machine.isPatch(operation);
   if (history.length === 0 && base === null && !isPatch && known.spared === 0) return {};
-  const shown = shownTo(log, known, isPatch);
+  const shown = shownTo(log, known, isPatch && !isDeviceClient(client) ? LOOKBACK : history.length);
   const { over, operations, inherited, spares } = isPatch
     ? { over: shown.over, operations: shown.operations, inherited: [], spares: 0 }
     : recordsOf(log, known, shown, client);
@@ -91,7 +91,7 @@ export function causalityOf<Op, Value>(
 }
 
 /** Scans the history backwards for the last put or delete that the writer saw, and the operations after it. */
-function shownTo<Op, Value>({ rules, seen }: Log<Op, Value>, known: Knowledge<Op>, isPatch: boolean): Shown {
+function shownTo<Op, Value>({ rules, seen }: Log<Op, Value>, known: Knowledge<Op>, lookback: number): Shown {
   const { base, history } = known;
   const { machine, order } = rules;
   /** For each origin, the last operation. It is created on demand, since most writes overwrite only a put. */
@@ -100,6 +100,15 @@ function shownTo<Op, Value>({ rules, seen }: Log<Op, Value>, known: Knowledge<Op
   let position = history.length - 1;
   for (; position >= 0; position--) {
     const write = history[position] as Write<Op>;
+    if (history.length - position > lookback) {
+      // Naming this write in `over` would also cover the earlier ones that have not arrived, and hide their conflicts.
+      const from = (history[0] as Write<Op>).acceptTime;
+      last ??= new VersionVector();
+      for (const [origin, time] of seen.entries())
+        if (time >= from) last.raise(origin, Math.min(time, write.acceptTime));
+      position = -1;
+      break;
+    }
     if (!known.includes(write) || isVoid(write)) continue;
     // A write that arrived without its value was never shown, but a device may have seen a value that was dropped since.
     if (write.valueDropped === true && !seen.includes(write)) continue;
@@ -108,12 +117,9 @@ function shownTo<Op, Value>({ rules, seen }: Log<Op, Value>, known: Knowledge<Op
       last ??= new VersionVector();
       last.raise(write.origin, write.acceptTime);
     }
-    const isFar = isPatch && history.length - position > LOOKBACK;
-    if (!isFar) {
-      // A retry did not set the value, nor did a late put that the base has overwritten.
-      const hasSetValue = isBlind && known.takesEffect(position) && (base === null || order(write, base) > 0);
-      if (!hasSetValue) continue;
-    }
+    // A retry did not set the value, nor did a late put that the base has overwritten.
+    const hasSetValue = isBlind && known.takesEffect(position) && (base === null || order(write, base) > 0);
+    if (!hasSetValue) continue;
     over = stampOf(write);
     break;
   }

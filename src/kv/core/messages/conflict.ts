@@ -53,6 +53,8 @@ export interface Conflict<Op> {
   /** Null only if the operation did not apply to a key that was never written, or is late for a forgotten delete. */
   readonly winner: WriteName | null;
   readonly concurrent: Concurrent;
+  /** If JSON objects compete, the fields that lost, as JSON Pointers. Only listings have them. */
+  readonly fields?: readonly string[];
   /**
    * For each of some origins, the last of the earlier writes without which the write might not have lost. A cursor that covers
    * loser and winner, but not these, has yet to report the conflict. Only replicas exchange this field.

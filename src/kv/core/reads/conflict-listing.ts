@@ -73,7 +73,8 @@ export class Conflicts<Op, Value> {
         return { kind: 'conflicts', conflicts, cursor: { told, target: end, after: last }, more: true, total };
       const { causes: _, ...conflict } = log.conflicts.withOperation(listed);
       conflicts.push({ ...conflict, concurrent: this.#concurrentFor(listed, told) });
-      bytes += conflict.key.length + log.rules.machine.sizeOf(conflict.operation);
+      bytes +=
+        conflict.key.length + (conflict.fields?.join().length ?? 0) + log.rules.machine.sizeOf(conflict.operation);
     }
     const cursor = { told: end, target: log.seen.clone(), after: null };
     return { kind: 'conflicts', conflicts, cursor, more: !end.dominates(log.seen), total };

@@ -2,8 +2,9 @@ import { positionOf } from '../keys/key-history.js';
 import { windowOf } from '../keys/key-window.js';
 import { nameOf, outcomesOf } from '../keys/outcomes.js';
 import type { WriteLog } from '../log/write-log.js';
+import type { Conflict } from '../messages/conflict.js';
 import type { Fate, HistoryReply, HistoryRequest, PastBase, PastWrite, Stage } from '../messages/history.js';
-import type { AcceptStamp, Write } from '../model/write.js';
+import { type AcceptStamp, hasSameStamp, type Write } from '../model/write.js';
 
 /** The limits of one page, regardless of the request. */
 const WRITES_MAX = 4_096;
@@ -24,7 +25,8 @@ export function historyPage<Op, Value>(
   const asked = only ?? after;
   const index = asked === null ? 0 : positionOf(history, asked, order);
   const isThere = index < history.length && asked !== null && order(history[index] as Write<Op>, asked) === 0;
-  const kept = only === null ? undefined : log.ledger.find(key, only);
+  const kept =
+    only === null ? undefined : (log.ledger.find(key, only) ?? (isThere ? undefined : loserInBase(log, key, only)));
   if (kept !== undefined) {
     const { lost, operation, rule, winner: by } = kept;
     const fate: Fate =
@@ -57,6 +59,16 @@ export function historyPage<Op, Value>(
   if (!isBaseAsked) return { kind: 'history', base: null, writes, more };
   const ofBase = window.start === 0 ? outcomes : outcomesOf(base, history, rules, asOf);
   return { kind: 'history', base: baseOf(base, ofBase.base), writes, more };
+}
+
+/** A write of the base that has lost to a patch in the log. The ledger has it only once that patch is compacted. */
+function loserInBase<Op, Value>(
+  { conflicts }: WriteLog<Op, Value>,
+  key: string,
+  stamp: AcceptStamp,
+): Conflict<Op> | undefined {
+  const listed = conflicts.on(key).find(({ lost }) => hasSameStamp(lost.stamp, stamp));
+  return listed && conflicts.withOperation(listed);
 }
 
 function baseOf<Op>(write: Write<Op>, fate: PastBase<Op>['fate'] | null): PastBase<Op> {

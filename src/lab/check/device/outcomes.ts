@@ -115,7 +115,19 @@ class OutcomeCheck {
   #isOwed(write: RecordedWrite): boolean {
     if (write.outcome !== 'resolved') return false;
     if (write.tab === undefined) return true;
+    if (this.#isRefusedDraft(write)) return false;
     return this.#record.reportsOf(write).every((kind) => kind === 'lost') && this.#holdersOf(write).length > 0;
+  }
+
+  /** True for a put that was sent without permission, if its device reports a later put of that key as refused instead. */
+  #isRefusedDraft(write: RecordedWrite): boolean {
+    const record = this.#record;
+    const isPut = ({ parts }: RecordedWrite): boolean => parts.length === 1 && parts[0]?.[1] === 'put';
+    if (!isPut(write) || allowedSends(write) === write.sends.length) return false;
+    const continues = (later: RecordedWrite): boolean =>
+      isPut(later) && later.end >= write.at && this.#holdersOf(later).some((it) => record.held.get(it)?.has(write));
+    const others = record.keys.get(write.parts[0]?.[0] ?? '') ?? [];
+    return others.some(([later]) => continues(later) && record.reportsOf(later).includes('refused'));
   }
 
   /** The excuse for a write that is owed, and that the replicas lack. */

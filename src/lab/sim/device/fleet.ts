@@ -3,8 +3,9 @@ import type { ClientId } from '../../../base/ids.js';
 import { type Log, SILENT_LOG } from '../../../base/log.js';
 import { succeed } from '../../../base/outcome.js';
 import { seededRandom } from '../../../base/random.js';
-import type { Channel, DeviceMessage, ServerMessage } from '../../../device/protocol/messages.js';
+import type { Channel, ServerMessage } from '../../../device/protocol/messages.js';
 import { fromWire } from '../../../device/protocol/values.js';
+import { parseMessage } from '../../../device/service/parse.js';
 import type { Grant } from '../../../device/service/ports.js';
 import { DeviceService } from '../../../device/service/service.js';
 import type { Write } from '../../../kv/core/model/write.js';
@@ -146,7 +147,7 @@ export class Fleet {
     return {
       close: () => connection.close(),
       receive: (text) => {
-        const message = JSON.parse(text) as DeviceMessage;
+        const message = parseMessage(text);
         if (message.type === 'push')
           record(write, { writes: message.writes.map(({ tag }) => this.#names.get(tag) ?? '') });
         connection.receive(text);

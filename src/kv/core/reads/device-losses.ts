@@ -1,0 +1,87 @@
+import { deviceOfClient } from '../../../base/device-id.js';
+import type { Origin } from '../../../base/ids.js';
+import type { Listed } from '../conflicts/conflict-index.js';
+import { unfold } from '../keys/trail.js';
+import type { WriteLog } from '../log/write-log.js';
+import type { Conflict } from '../messages/conflict.js';
+import type { Write } from '../model/write.js';
+import { JUDGED_KEYS_MAX } from './conflict-listing.js';
+
+/** A longer history is searched for a device's conflicts only if this many last writes include a put, delete or patch. */
+const SEARCHED_WRITES_MAX = 512;
+
+/** Finds the conflicts that a device has lost. A `device` is a result of `deviceOfClient`. */
+export class DeviceLosses<Op, Value> {
+  readonly #log: WriteLog<Op, Value>;
+
+  constructor(log: WriteLog<Op, Value>) {
+    this.#log = log;
+  }
+
+  /** The open conflicts of a key, whoever has lost them. */
+  on(key: string): readonly Listed[] {
+    return this.#log.conflicts.on(key);
+  }
+
+  /** Adds the operation and the fields. */
+  inFull(listed: Listed): Conflict<Op> {
+    return this.#log.conflicts.withOperation(listed);
+  }
+
+  /** The milliseconds that have passed of the time for which a conflict is kept. */
+  ageOf({ key, lost }: Listed): number {
+    return this.#log.ledger.ageOf(key, lost.stamp);
+  }
+
+  /**
+   * True if a conflict that is not open was dismissed or retracted. Compaction leaves no record of either, so this rules
+   * out the other reasons for its absence. After those, the device may have the only copy of the losing write.
+   */
+  isResolved(key: string, stamp: string, ageMs: number): boolean {
+    const { storage, rules, seen, ledger } = this.#log;
+    const { dismissed, isTotal } = rules.machine;
+    if (storage.history(key).some(({ operation }) => dismissed(operation) === stamp)) return true;
+    const [time, ...origin] = stamp.split('@');
+    if (!seen.covers(origin.join('@') as Origin, Number(time))) return false;
+    // Another replica may have listed a write that this one has only as a part of a total.
+    return ageMs < ledger.completeForMs && !ledger.on(key).some(({ operation }) => isTotal(operation));
+  }
+
+  /** The open conflicts that a device has lost on a key. None if `lostBy` would not search the key. */
+  lostOn(device: string, key: string): readonly Listed[] {
+    const isOfDevice = ({ lost }: Listed): boolean => deviceOfClient(lost.client) === device;
+    if (!this.hasWriteOf(device, key) && !this.#log.ledger.on(key).some(isOfDevice)) return [];
+    return this.on(key).filter((listed) => listed.rule !== 'late' && isOfDevice(listed));
+  }
+
+  /** True if the key is searched, and has a write of the device that may yet lose. */
+  hasWriteOf(device: string, key: string): boolean {
+    const { storage, rules } = this.#log;
+    const { isBlind, isPatch } = rules.machine;
+    const history = storage.history(key);
+    const isOfDevice = ({ client }: Write<Op>): boolean => deviceOfClient(client) === device;
+    const overwrites = ({ operation }: Write<Op>): boolean => isBlind(operation) || isPatch(operation);
+    // Judging a busy counter at each state of each device would cost too much.
+    if (history.length > SEARCHED_WRITES_MAX && !history.slice(-SEARCHED_WRITES_MAX).some(overwrites)) return false;
+    if (history.some(isOfDevice)) return true;
+    // A patch may overwrite a put or patch that is compacted.
+    if (!history.some(({ operation }) => isPatch(operation))) return false;
+    const { floor, writes } = unfold(storage.base(key), rules);
+    return (floor !== null && isOfDevice(floor)) || writes.some(isOfDevice);
+  }
+
+  /** The keys under the prefixes on which a device has lost a conflict. */
+  keysLostUnder(device: string, prefixes: readonly string[]): readonly string[] {
+    if (prefixes.length === 0) return [];
+    const { conflicts } = this.#log;
+    conflicts.refresh('', JUDGED_KEYS_MAX);
+    const keys = conflicts.all.filter(({ lost }) => deviceOfClient(lost.client) === device).map(({ key }) => key);
+    return keys.filter((key) => prefixes.some((prefix) => key.startsWith(prefix)));
+  }
+
+  /** The conflicts that a device has lost: those on these keys, and all that are compacted. */
+  lostBy(device: string, keys: Iterable<string>): readonly Listed[] {
+    const searched = new Set([...keys, ...this.#log.ledger.lostBy(device).map(({ key }) => key)]);
+    return [...searched].flatMap((key) => this.lostOn(device, key));
+  }
+}

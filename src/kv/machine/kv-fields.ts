@@ -1,0 +1,32 @@
+import { textOf } from '../../base/byte-codec.js';
+import type { Fields } from '../../base/fields.js';
+import { isTooDeep, jsonIn, valuesOf } from './json-text.js';
+import { isPatch } from './kv-conflicts.js';
+import type { KvOperation } from './kv-operation.js';
+
+/** Parsing would round such a number, and make different values equal. */
+const LONG_NUMBER = /[\d.]{16}/;
+
+/** Each patch of a key is read again whenever that key is judged. */
+const PATCHES = new WeakMap<KvOperation, Fields>();
+
+/** See `StateMachine.fieldsOf`. */
+export function fieldsOf(operation: KvOperation): Fields | undefined {
+  if (operation.kind !== 'merge') return 'value' in operation ? fieldsIn(operation.value) : undefined;
+  if (!isPatch(operation)) return undefined;
+  // A patch that is not JSON changes nothing.
+  const fields = PATCHES.get(operation) ?? fieldsIn(operation.value) ?? new Map<string, Fields>();
+  PATCHES.set(operation, fields);
+  return fields;
+}
+
+/** Undefined if the value is not JSON. One that is nested too deeply counts as a single field. */
+export function fieldsIn(value: Uint8Array): Fields | undefined {
+  const json = jsonIn(textOf(value) ?? '')?.json;
+  return json === undefined || isTooDeep(json) ? json : parsed(json);
+}
+
+function parsed(json: string): Fields {
+  if (json.startsWith('{')) return new Map(Array.from(valuesOf(json), ([name, member]) => [name, parsed(member)]));
+  return !json.startsWith('"') && LONG_NUMBER.test(json) ? json : JSON.stringify(JSON.parse(json));
+}

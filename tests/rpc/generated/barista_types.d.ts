@@ -899,8 +899,9 @@ declare class Conflict {
     public concurrent: Concurrent;
     public late?: boolean;
     public causes?: AcceptStamp[];
+    public fields?: string[];
 
-      constructor(args?: { key: string; lost: WriteName; operation: Operation; rule: LossRule; winner?: WriteName; concurrent: Concurrent; late?: boolean; causes?: AcceptStamp[]; });
+      constructor(args?: { key: string; lost: WriteName; operation: Operation; rule: LossRule; winner?: WriteName; concurrent: Concurrent; late?: boolean; causes?: AcceptStamp[]; fields?: string[]; });
   }
 
 declare class Conflicts {

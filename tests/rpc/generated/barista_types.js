@@ -6612,6 +6612,7 @@ const Conflict = module.exports.Conflict = class {
     this.concurrent = null;
     this.late = null;
     this.causes = null;
+    this.fields = null;
     if (args) {
       if (args.key !== undefined && args.key !== null) {
         this.key = args.key;
@@ -6646,6 +6647,9 @@ const Conflict = module.exports.Conflict = class {
       }
       if (args.causes !== undefined && args.causes !== null) {
         this.causes = Thrift.copyList(args.causes, [ttypes.AcceptStamp]);
+      }
+      if (args.fields !== undefined && args.fields !== null) {
+        this.fields = Thrift.copyList(args.fields, [null]);
       }
     }
   }
@@ -6728,6 +6732,21 @@ const Conflict = module.exports.Conflict = class {
           input.skip(ftype);
         }
         break;
+        case 9:
+        if (ftype == Thrift.Type.LIST) {
+          this.fields = [];
+          const _rtmp3195 = input.readListBegin();
+          const _size194 = _rtmp3195.size || 0;
+          for (let _i196 = 0; _i196 < _size194; ++_i196) {
+            let elem197 = null;
+            elem197 = input.readString();
+            this.fields.push(elem197);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -6777,10 +6796,22 @@ const Conflict = module.exports.Conflict = class {
     if (this.causes !== null && this.causes !== undefined) {
       output.writeFieldBegin('causes', Thrift.Type.LIST, 8);
       output.writeListBegin(Thrift.Type.STRUCT, this.causes.length);
-      for (let iter194 in this.causes) {
-        if (this.causes.hasOwnProperty(iter194)) {
-          iter194 = this.causes[iter194];
-          iter194.write(output);
+      for (let iter198 in this.causes) {
+        if (this.causes.hasOwnProperty(iter198)) {
+          iter198 = this.causes[iter198];
+          iter198.write(output);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    if (this.fields !== null && this.fields !== undefined) {
+      output.writeFieldBegin('fields', Thrift.Type.LIST, 9);
+      output.writeListBegin(Thrift.Type.STRING, this.fields.length);
+      for (let iter199 in this.fields) {
+        if (this.fields.hasOwnProperty(iter199)) {
+          iter199 = this.fields[iter199];
+          output.writeString(iter199);
         }
       }
       output.writeListEnd();
@@ -6833,13 +6864,13 @@ const Conflicts = module.exports.Conflicts = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.conflicts = [];
-          const _rtmp3196 = input.readListBegin();
-          const _size195 = _rtmp3196.size || 0;
-          for (let _i197 = 0; _i197 < _size195; ++_i197) {
-            let elem198 = null;
-            elem198 = new ttypes.Conflict();
-            elem198.read(input);
-            this.conflicts.push(elem198);
+          const _rtmp3201 = input.readListBegin();
+          const _size200 = _rtmp3201.size || 0;
+          for (let _i202 = 0; _i202 < _size200; ++_i202) {
+            let elem203 = null;
+            elem203 = new ttypes.Conflict();
+            elem203.read(input);
+            this.conflicts.push(elem203);
           }
           input.readListEnd();
         } else {
@@ -6882,10 +6913,10 @@ const Conflicts = module.exports.Conflicts = class {
     if (this.conflicts !== null && this.conflicts !== undefined) {
       output.writeFieldBegin('conflicts', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.conflicts.length);
-      for (let iter199 in this.conflicts) {
-        if (this.conflicts.hasOwnProperty(iter199)) {
-          iter199 = this.conflicts[iter199];
-          iter199.write(output);
+      for (let iter204 in this.conflicts) {
+        if (this.conflicts.hasOwnProperty(iter204)) {
+          iter204 = this.conflicts[iter204];
+          iter204.write(output);
         }
       }
       output.writeListEnd();
@@ -7669,13 +7700,13 @@ const MissingAttachmentsReply = module.exports.MissingAttachmentsReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.missing = [];
-          const _rtmp3201 = input.readListBegin();
-          const _size200 = _rtmp3201.size || 0;
-          for (let _i202 = 0; _i202 < _size200; ++_i202) {
-            let elem203 = null;
-            elem203 = new ttypes.AttachmentName();
-            elem203.read(input);
-            this.missing.push(elem203);
+          const _rtmp3206 = input.readListBegin();
+          const _size205 = _rtmp3206.size || 0;
+          for (let _i207 = 0; _i207 < _size205; ++_i207) {
+            let elem208 = null;
+            elem208 = new ttypes.AttachmentName();
+            elem208.read(input);
+            this.missing.push(elem208);
           }
           input.readListEnd();
         } else {
@@ -7699,10 +7730,10 @@ const MissingAttachmentsReply = module.exports.MissingAttachmentsReply = class {
     if (this.missing !== null && this.missing !== undefined) {
       output.writeFieldBegin('missing', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.missing.length);
-      for (let iter204 in this.missing) {
-        if (this.missing.hasOwnProperty(iter204)) {
-          iter204 = this.missing[iter204];
-          iter204.write(output);
+      for (let iter209 in this.missing) {
+        if (this.missing.hasOwnProperty(iter209)) {
+          iter209 = this.missing[iter209];
+          iter209.write(output);
         }
       }
       output.writeListEnd();
@@ -7808,13 +7839,13 @@ const CheckAttachmentsReply = module.exports.CheckAttachmentsReply = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.missing = [];
-          const _rtmp3206 = input.readListBegin();
-          const _size205 = _rtmp3206.size || 0;
-          for (let _i207 = 0; _i207 < _size205; ++_i207) {
-            let elem208 = null;
-            elem208 = new ttypes.AttachmentName();
-            elem208.read(input);
-            this.missing.push(elem208);
+          const _rtmp3211 = input.readListBegin();
+          const _size210 = _rtmp3211.size || 0;
+          for (let _i212 = 0; _i212 < _size210; ++_i212) {
+            let elem213 = null;
+            elem213 = new ttypes.AttachmentName();
+            elem213.read(input);
+            this.missing.push(elem213);
           }
           input.readListEnd();
         } else {
@@ -7847,10 +7878,10 @@ const CheckAttachmentsReply = module.exports.CheckAttachmentsReply = class {
     if (this.missing !== null && this.missing !== undefined) {
       output.writeFieldBegin('missing', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.missing.length);
-      for (let iter209 in this.missing) {
-        if (this.missing.hasOwnProperty(iter209)) {
-          iter209 = this.missing[iter209];
-          iter209.write(output);
+      for (let iter214 in this.missing) {
+        if (this.missing.hasOwnProperty(iter214)) {
+          iter214 = this.missing[iter214];
+          iter214.write(output);
         }
       }
       output.writeListEnd();
@@ -8064,13 +8095,13 @@ const Resume = module.exports.Resume = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.received = [];
-          const _rtmp3211 = input.readListBegin();
-          const _size210 = _rtmp3211.size || 0;
-          for (let _i212 = 0; _i212 < _size210; ++_i212) {
-            let elem213 = null;
-            elem213 = new ttypes.VectorEntry();
-            elem213.read(input);
-            this.received.push(elem213);
+          const _rtmp3216 = input.readListBegin();
+          const _size215 = _rtmp3216.size || 0;
+          for (let _i217 = 0; _i217 < _size215; ++_i217) {
+            let elem218 = null;
+            elem218 = new ttypes.VectorEntry();
+            elem218.read(input);
+            this.received.push(elem218);
           }
           input.readListEnd();
         } else {
@@ -8080,13 +8111,13 @@ const Resume = module.exports.Resume = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.target = [];
-          const _rtmp3215 = input.readListBegin();
-          const _size214 = _rtmp3215.size || 0;
-          for (let _i216 = 0; _i216 < _size214; ++_i216) {
-            let elem217 = null;
-            elem217 = new ttypes.VectorEntry();
-            elem217.read(input);
-            this.target.push(elem217);
+          const _rtmp3220 = input.readListBegin();
+          const _size219 = _rtmp3220.size || 0;
+          for (let _i221 = 0; _i221 < _size219; ++_i221) {
+            let elem222 = null;
+            elem222 = new ttypes.VectorEntry();
+            elem222.read(input);
+            this.target.push(elem222);
           }
           input.readListEnd();
         } else {
@@ -8107,10 +8138,10 @@ const Resume = module.exports.Resume = class {
     if (this.received !== null && this.received !== undefined) {
       output.writeFieldBegin('received', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.received.length);
-      for (let iter218 in this.received) {
-        if (this.received.hasOwnProperty(iter218)) {
-          iter218 = this.received[iter218];
-          iter218.write(output);
+      for (let iter223 in this.received) {
+        if (this.received.hasOwnProperty(iter223)) {
+          iter223 = this.received[iter223];
+          iter223.write(output);
         }
       }
       output.writeListEnd();
@@ -8119,10 +8150,10 @@ const Resume = module.exports.Resume = class {
     if (this.target !== null && this.target !== undefined) {
       output.writeFieldBegin('target', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.target.length);
-      for (let iter219 in this.target) {
-        if (this.target.hasOwnProperty(iter219)) {
-          iter219 = this.target[iter219];
-          iter219.write(output);
+      for (let iter224 in this.target) {
+        if (this.target.hasOwnProperty(iter224)) {
+          iter224 = this.target[iter224];
+          iter224.write(output);
         }
       }
       output.writeListEnd();
@@ -8406,13 +8437,13 @@ const PullRequest = module.exports.PullRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3221 = input.readListBegin();
-          const _size220 = _rtmp3221.size || 0;
-          for (let _i222 = 0; _i222 < _size220; ++_i222) {
-            let elem223 = null;
-            elem223 = new ttypes.VectorEntry();
-            elem223.read(input);
-            this.seen.push(elem223);
+          const _rtmp3226 = input.readListBegin();
+          const _size225 = _rtmp3226.size || 0;
+          for (let _i227 = 0; _i227 < _size225; ++_i227) {
+            let elem228 = null;
+            elem228 = new ttypes.VectorEntry();
+            elem228.read(input);
+            this.seen.push(elem228);
           }
           input.readListEnd();
         } else {
@@ -8556,10 +8587,10 @@ const PullRequest = module.exports.PullRequest = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter224 in this.seen) {
-        if (this.seen.hasOwnProperty(iter224)) {
-          iter224 = this.seen[iter224];
-          iter224.write(output);
+      for (let iter229 in this.seen) {
+        if (this.seen.hasOwnProperty(iter229)) {
+          iter229 = this.seen[iter229];
+          iter229.write(output);
         }
       }
       output.writeListEnd();
@@ -8964,13 +8995,13 @@ const StorePage = module.exports.StorePage = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.vector = [];
-          const _rtmp3226 = input.readListBegin();
-          const _size225 = _rtmp3226.size || 0;
-          for (let _i227 = 0; _i227 < _size225; ++_i227) {
-            let elem228 = null;
-            elem228 = new ttypes.VectorEntry();
-            elem228.read(input);
-            this.vector.push(elem228);
+          const _rtmp3231 = input.readListBegin();
+          const _size230 = _rtmp3231.size || 0;
+          for (let _i232 = 0; _i232 < _size230; ++_i232) {
+            let elem233 = null;
+            elem233 = new ttypes.VectorEntry();
+            elem233.read(input);
+            this.vector.push(elem233);
           }
           input.readListEnd();
         } else {
@@ -9002,13 +9033,13 @@ const StorePage = module.exports.StorePage = class {
         case 6:
         if (ftype == Thrift.Type.LIST) {
           this.forgotten = [];
-          const _rtmp3230 = input.readListBegin();
-          const _size229 = _rtmp3230.size || 0;
-          for (let _i231 = 0; _i231 < _size229; ++_i231) {
-            let elem232 = null;
-            elem232 = new ttypes.VectorEntry();
-            elem232.read(input);
-            this.forgotten.push(elem232);
+          const _rtmp3235 = input.readListBegin();
+          const _size234 = _rtmp3235.size || 0;
+          for (let _i236 = 0; _i236 < _size234; ++_i236) {
+            let elem237 = null;
+            elem237 = new ttypes.VectorEntry();
+            elem237.read(input);
+            this.forgotten.push(elem237);
           }
           input.readListEnd();
         } else {
@@ -9018,13 +9049,13 @@ const StorePage = module.exports.StorePage = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.lost = [];
-          const _rtmp3234 = input.readListBegin();
-          const _size233 = _rtmp3234.size || 0;
-          for (let _i235 = 0; _i235 < _size233; ++_i235) {
-            let elem236 = null;
-            elem236 = new ttypes.Conflict();
-            elem236.read(input);
-            this.lost.push(elem236);
+          const _rtmp3239 = input.readListBegin();
+          const _size238 = _rtmp3239.size || 0;
+          for (let _i240 = 0; _i240 < _size238; ++_i240) {
+            let elem241 = null;
+            elem241 = new ttypes.Conflict();
+            elem241.read(input);
+            this.lost.push(elem241);
           }
           input.readListEnd();
         } else {
@@ -9034,13 +9065,13 @@ const StorePage = module.exports.StorePage = class {
         case 8:
         if (ftype == Thrift.Type.LIST) {
           this.merged = [];
-          const _rtmp3238 = input.readListBegin();
-          const _size237 = _rtmp3238.size || 0;
-          for (let _i239 = 0; _i239 < _size237; ++_i239) {
-            let elem240 = null;
-            elem240 = new ttypes.VectorEntry();
-            elem240.read(input);
-            this.merged.push(elem240);
+          const _rtmp3243 = input.readListBegin();
+          const _size242 = _rtmp3243.size || 0;
+          for (let _i244 = 0; _i244 < _size242; ++_i244) {
+            let elem245 = null;
+            elem245 = new ttypes.VectorEntry();
+            elem245.read(input);
+            this.merged.push(elem245);
           }
           input.readListEnd();
         } else {
@@ -9066,10 +9097,10 @@ const StorePage = module.exports.StorePage = class {
     if (this.vector !== null && this.vector !== undefined) {
       output.writeFieldBegin('vector', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.vector.length);
-      for (let iter241 in this.vector) {
-        if (this.vector.hasOwnProperty(iter241)) {
-          iter241 = this.vector[iter241];
-          iter241.write(output);
+      for (let iter246 in this.vector) {
+        if (this.vector.hasOwnProperty(iter246)) {
+          iter246 = this.vector[iter246];
+          iter246.write(output);
         }
       }
       output.writeListEnd();
@@ -9093,10 +9124,10 @@ const StorePage = module.exports.StorePage = class {
     if (this.forgotten !== null && this.forgotten !== undefined) {
       output.writeFieldBegin('forgotten', Thrift.Type.LIST, 6);
       output.writeListBegin(Thrift.Type.STRUCT, this.forgotten.length);
-      for (let iter242 in this.forgotten) {
-        if (this.forgotten.hasOwnProperty(iter242)) {
-          iter242 = this.forgotten[iter242];
-          iter242.write(output);
+      for (let iter247 in this.forgotten) {
+        if (this.forgotten.hasOwnProperty(iter247)) {
+          iter247 = this.forgotten[iter247];
+          iter247.write(output);
         }
       }
       output.writeListEnd();
@@ -9105,10 +9136,10 @@ const StorePage = module.exports.StorePage = class {
     if (this.lost !== null && this.lost !== undefined) {
       output.writeFieldBegin('lost', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.lost.length);
-      for (let iter243 in this.lost) {
-        if (this.lost.hasOwnProperty(iter243)) {
-          iter243 = this.lost[iter243];
-          iter243.write(output);
+      for (let iter248 in this.lost) {
+        if (this.lost.hasOwnProperty(iter248)) {
+          iter248 = this.lost[iter248];
+          iter248.write(output);
         }
       }
       output.writeListEnd();
@@ -9117,10 +9148,10 @@ const StorePage = module.exports.StorePage = class {
     if (this.merged !== null && this.merged !== undefined) {
       output.writeFieldBegin('merged', Thrift.Type.LIST, 8);
       output.writeListBegin(Thrift.Type.STRUCT, this.merged.length);
-      for (let iter244 in this.merged) {
-        if (this.merged.hasOwnProperty(iter244)) {
-          iter244 = this.merged[iter244];
-          iter244.write(output);
+      for (let iter249 in this.merged) {
+        if (this.merged.hasOwnProperty(iter249)) {
+          iter249 = this.merged[iter249];
+          iter249.write(output);
         }
       }
       output.writeListEnd();
@@ -9447,13 +9478,13 @@ const Restamping = module.exports.Restamping = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.runs = [];
-          const _rtmp3246 = input.readListBegin();
-          const _size245 = _rtmp3246.size || 0;
-          for (let _i247 = 0; _i247 < _size245; ++_i247) {
-            let elem248 = null;
-            elem248 = new ttypes.RestampedRun();
-            elem248.read(input);
-            this.runs.push(elem248);
+          const _rtmp3251 = input.readListBegin();
+          const _size250 = _rtmp3251.size || 0;
+          for (let _i252 = 0; _i252 < _size250; ++_i252) {
+            let elem253 = null;
+            elem253 = new ttypes.RestampedRun();
+            elem253.read(input);
+            this.runs.push(elem253);
           }
           input.readListEnd();
         } else {
@@ -9463,13 +9494,13 @@ const Restamping = module.exports.Restamping = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.shifts = [];
-          const _rtmp3250 = input.readListBegin();
-          const _size249 = _rtmp3250.size || 0;
-          for (let _i251 = 0; _i251 < _size249; ++_i251) {
-            let elem252 = null;
-            elem252 = new ttypes.RangeShift();
-            elem252.read(input);
-            this.shifts.push(elem252);
+          const _rtmp3255 = input.readListBegin();
+          const _size254 = _rtmp3255.size || 0;
+          for (let _i256 = 0; _i256 < _size254; ++_i256) {
+            let elem257 = null;
+            elem257 = new ttypes.RangeShift();
+            elem257.read(input);
+            this.shifts.push(elem257);
           }
           input.readListEnd();
         } else {
@@ -9500,10 +9531,10 @@ const Restamping = module.exports.Restamping = class {
     if (this.runs !== null && this.runs !== undefined) {
       output.writeFieldBegin('runs', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.runs.length);
-      for (let iter253 in this.runs) {
-        if (this.runs.hasOwnProperty(iter253)) {
-          iter253 = this.runs[iter253];
-          iter253.write(output);
+      for (let iter258 in this.runs) {
+        if (this.runs.hasOwnProperty(iter258)) {
+          iter258 = this.runs[iter258];
+          iter258.write(output);
         }
       }
       output.writeListEnd();
@@ -9512,10 +9543,10 @@ const Restamping = module.exports.Restamping = class {
     if (this.shifts !== null && this.shifts !== undefined) {
       output.writeFieldBegin('shifts', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.shifts.length);
-      for (let iter254 in this.shifts) {
-        if (this.shifts.hasOwnProperty(iter254)) {
-          iter254 = this.shifts[iter254];
-          iter254.write(output);
+      for (let iter259 in this.shifts) {
+        if (this.shifts.hasOwnProperty(iter259)) {
+          iter259 = this.shifts[iter259];
+          iter259.write(output);
         }
       }
       output.writeListEnd();
@@ -10011,13 +10042,13 @@ const Gap = module.exports.Gap = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.awaited = [];
-          const _rtmp3256 = input.readListBegin();
-          const _size255 = _rtmp3256.size || 0;
-          for (let _i257 = 0; _i257 < _size255; ++_i257) {
-            let elem258 = null;
-            elem258 = new ttypes.VectorEntry();
-            elem258.read(input);
-            this.awaited.push(elem258);
+          const _rtmp3261 = input.readListBegin();
+          const _size260 = _rtmp3261.size || 0;
+          for (let _i262 = 0; _i262 < _size260; ++_i262) {
+            let elem263 = null;
+            elem263 = new ttypes.VectorEntry();
+            elem263.read(input);
+            this.awaited.push(elem263);
           }
           input.readListEnd();
         } else {
@@ -10053,10 +10084,10 @@ const Gap = module.exports.Gap = class {
     if (this.awaited !== null && this.awaited !== undefined) {
       output.writeFieldBegin('awaited', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.awaited.length);
-      for (let iter259 in this.awaited) {
-        if (this.awaited.hasOwnProperty(iter259)) {
-          iter259 = this.awaited[iter259];
-          iter259.write(output);
+      for (let iter264 in this.awaited) {
+        if (this.awaited.hasOwnProperty(iter264)) {
+          iter264 = this.awaited[iter264];
+          iter264.write(output);
         }
       }
       output.writeListEnd();
@@ -10510,13 +10541,13 @@ const Report = module.exports.Report = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.attestations = [];
-          const _rtmp3261 = input.readListBegin();
-          const _size260 = _rtmp3261.size || 0;
-          for (let _i262 = 0; _i262 < _size260; ++_i262) {
-            let elem263 = null;
-            elem263 = new ttypes.Attestation();
-            elem263.read(input);
-            this.attestations.push(elem263);
+          const _rtmp3266 = input.readListBegin();
+          const _size265 = _rtmp3266.size || 0;
+          for (let _i267 = 0; _i267 < _size265; ++_i267) {
+            let elem268 = null;
+            elem268 = new ttypes.Attestation();
+            elem268.read(input);
+            this.attestations.push(elem268);
           }
           input.readListEnd();
         } else {
@@ -10526,13 +10557,13 @@ const Report = module.exports.Report = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.retired = [];
-          const _rtmp3265 = input.readListBegin();
-          const _size264 = _rtmp3265.size || 0;
-          for (let _i266 = 0; _i266 < _size264; ++_i266) {
-            let elem267 = null;
-            elem267 = new ttypes.Origin();
-            elem267.read(input);
-            this.retired.push(elem267);
+          const _rtmp3270 = input.readListBegin();
+          const _size269 = _rtmp3270.size || 0;
+          for (let _i271 = 0; _i271 < _size269; ++_i271) {
+            let elem272 = null;
+            elem272 = new ttypes.Origin();
+            elem272.read(input);
+            this.retired.push(elem272);
           }
           input.readListEnd();
         } else {
@@ -10553,10 +10584,10 @@ const Report = module.exports.Report = class {
     if (this.attestations !== null && this.attestations !== undefined) {
       output.writeFieldBegin('attestations', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.attestations.length);
-      for (let iter268 in this.attestations) {
-        if (this.attestations.hasOwnProperty(iter268)) {
-          iter268 = this.attestations[iter268];
-          iter268.write(output);
+      for (let iter273 in this.attestations) {
+        if (this.attestations.hasOwnProperty(iter273)) {
+          iter273 = this.attestations[iter273];
+          iter273.write(output);
         }
       }
       output.writeListEnd();
@@ -10565,10 +10596,10 @@ const Report = module.exports.Report = class {
     if (this.retired !== null && this.retired !== undefined) {
       output.writeFieldBegin('retired', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.retired.length);
-      for (let iter269 in this.retired) {
-        if (this.retired.hasOwnProperty(iter269)) {
-          iter269 = this.retired[iter269];
-          iter269.write(output);
+      for (let iter274 in this.retired) {
+        if (this.retired.hasOwnProperty(iter274)) {
+          iter274 = this.retired[iter274];
+          iter274.write(output);
         }
       }
       output.writeListEnd();
@@ -10734,13 +10765,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3271 = input.readListBegin();
-          const _size270 = _rtmp3271.size || 0;
-          for (let _i272 = 0; _i272 < _size270; ++_i272) {
-            let elem273 = null;
-            elem273 = new ttypes.VectorEntry();
-            elem273.read(input);
-            this.seen.push(elem273);
+          const _rtmp3276 = input.readListBegin();
+          const _size275 = _rtmp3276.size || 0;
+          for (let _i277 = 0; _i277 < _size275; ++_i277) {
+            let elem278 = null;
+            elem278 = new ttypes.VectorEntry();
+            elem278.read(input);
+            this.seen.push(elem278);
           }
           input.readListEnd();
         } else {
@@ -10788,13 +10819,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 10:
         if (ftype == Thrift.Type.LIST) {
           this.replaced = [];
-          const _rtmp3275 = input.readListBegin();
-          const _size274 = _rtmp3275.size || 0;
-          for (let _i276 = 0; _i276 < _size274; ++_i276) {
-            let elem277 = null;
-            elem277 = new ttypes.VectorEntry();
-            elem277.read(input);
-            this.replaced.push(elem277);
+          const _rtmp3280 = input.readListBegin();
+          const _size279 = _rtmp3280.size || 0;
+          for (let _i281 = 0; _i281 < _size279; ++_i281) {
+            let elem282 = null;
+            elem282 = new ttypes.VectorEntry();
+            elem282.read(input);
+            this.replaced.push(elem282);
           }
           input.readListEnd();
         } else {
@@ -10833,13 +10864,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 15:
         if (ftype == Thrift.Type.LIST) {
           this.corrections = [];
-          const _rtmp3279 = input.readListBegin();
-          const _size278 = _rtmp3279.size || 0;
-          for (let _i280 = 0; _i280 < _size278; ++_i280) {
-            let elem281 = null;
-            elem281 = new ttypes.Correction();
-            elem281.read(input);
-            this.corrections.push(elem281);
+          const _rtmp3284 = input.readListBegin();
+          const _size283 = _rtmp3284.size || 0;
+          for (let _i285 = 0; _i285 < _size283; ++_i285) {
+            let elem286 = null;
+            elem286 = new ttypes.Correction();
+            elem286.read(input);
+            this.corrections.push(elem286);
           }
           input.readListEnd();
         } else {
@@ -10857,13 +10888,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 18:
         if (ftype == Thrift.Type.LIST) {
           this.starts = [];
-          const _rtmp3283 = input.readListBegin();
-          const _size282 = _rtmp3283.size || 0;
-          for (let _i284 = 0; _i284 < _size282; ++_i284) {
-            let elem285 = null;
-            elem285 = new ttypes.OriginStarts();
-            elem285.read(input);
-            this.starts.push(elem285);
+          const _rtmp3288 = input.readListBegin();
+          const _size287 = _rtmp3288.size || 0;
+          for (let _i289 = 0; _i289 < _size287; ++_i289) {
+            let elem290 = null;
+            elem290 = new ttypes.OriginStarts();
+            elem290.read(input);
+            this.starts.push(elem290);
           }
           input.readListEnd();
         } else {
@@ -10873,13 +10904,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 19:
         if (ftype == Thrift.Type.LIST) {
           this.forks = [];
-          const _rtmp3287 = input.readListBegin();
-          const _size286 = _rtmp3287.size || 0;
-          for (let _i288 = 0; _i288 < _size286; ++_i288) {
-            let elem289 = null;
-            elem289 = new ttypes.Fork();
-            elem289.read(input);
-            this.forks.push(elem289);
+          const _rtmp3292 = input.readListBegin();
+          const _size291 = _rtmp3292.size || 0;
+          for (let _i293 = 0; _i293 < _size291; ++_i293) {
+            let elem294 = null;
+            elem294 = new ttypes.Fork();
+            elem294.read(input);
+            this.forks.push(elem294);
           }
           input.readListEnd();
         } else {
@@ -10889,13 +10920,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 20:
         if (ftype == Thrift.Type.LIST) {
           this.gaps = [];
-          const _rtmp3291 = input.readListBegin();
-          const _size290 = _rtmp3291.size || 0;
-          for (let _i292 = 0; _i292 < _size290; ++_i292) {
-            let elem293 = null;
-            elem293 = new ttypes.Gap();
-            elem293.read(input);
-            this.gaps.push(elem293);
+          const _rtmp3296 = input.readListBegin();
+          const _size295 = _rtmp3296.size || 0;
+          for (let _i297 = 0; _i297 < _size295; ++_i297) {
+            let elem298 = null;
+            elem298 = new ttypes.Gap();
+            elem298.read(input);
+            this.gaps.push(elem298);
           }
           input.readListEnd();
         } else {
@@ -10928,13 +10959,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 24:
         if (ftype == Thrift.Type.LIST) {
           this.recovered = [];
-          const _rtmp3295 = input.readListBegin();
-          const _size294 = _rtmp3295.size || 0;
-          for (let _i296 = 0; _i296 < _size294; ++_i296) {
-            let elem297 = null;
-            elem297 = new ttypes.RecoveredRuns();
-            elem297.read(input);
-            this.recovered.push(elem297);
+          const _rtmp3300 = input.readListBegin();
+          const _size299 = _rtmp3300.size || 0;
+          for (let _i301 = 0; _i301 < _size299; ++_i301) {
+            let elem302 = null;
+            elem302 = new ttypes.RecoveredRuns();
+            elem302.read(input);
+            this.recovered.push(elem302);
           }
           input.readListEnd();
         } else {
@@ -10985,10 +11016,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter298 in this.seen) {
-        if (this.seen.hasOwnProperty(iter298)) {
-          iter298 = this.seen[iter298];
-          iter298.write(output);
+      for (let iter303 in this.seen) {
+        if (this.seen.hasOwnProperty(iter303)) {
+          iter303 = this.seen[iter303];
+          iter303.write(output);
         }
       }
       output.writeListEnd();
@@ -11022,10 +11053,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.replaced !== null && this.replaced !== undefined) {
       output.writeFieldBegin('replaced', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRUCT, this.replaced.length);
-      for (let iter299 in this.replaced) {
-        if (this.replaced.hasOwnProperty(iter299)) {
-          iter299 = this.replaced[iter299];
-          iter299.write(output);
+      for (let iter304 in this.replaced) {
+        if (this.replaced.hasOwnProperty(iter304)) {
+          iter304 = this.replaced[iter304];
+          iter304.write(output);
         }
       }
       output.writeListEnd();
@@ -11054,10 +11085,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.corrections !== null && this.corrections !== undefined) {
       output.writeFieldBegin('corrections', Thrift.Type.LIST, 15);
       output.writeListBegin(Thrift.Type.STRUCT, this.corrections.length);
-      for (let iter300 in this.corrections) {
-        if (this.corrections.hasOwnProperty(iter300)) {
-          iter300 = this.corrections[iter300];
-          iter300.write(output);
+      for (let iter305 in this.corrections) {
+        if (this.corrections.hasOwnProperty(iter305)) {
+          iter305 = this.corrections[iter305];
+          iter305.write(output);
         }
       }
       output.writeListEnd();
@@ -11071,10 +11102,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.starts !== null && this.starts !== undefined) {
       output.writeFieldBegin('starts', Thrift.Type.LIST, 18);
       output.writeListBegin(Thrift.Type.STRUCT, this.starts.length);
-      for (let iter301 in this.starts) {
-        if (this.starts.hasOwnProperty(iter301)) {
-          iter301 = this.starts[iter301];
-          iter301.write(output);
+      for (let iter306 in this.starts) {
+        if (this.starts.hasOwnProperty(iter306)) {
+          iter306 = this.starts[iter306];
+          iter306.write(output);
         }
       }
       output.writeListEnd();
@@ -11083,10 +11114,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.forks !== null && this.forks !== undefined) {
       output.writeFieldBegin('forks', Thrift.Type.LIST, 19);
       output.writeListBegin(Thrift.Type.STRUCT, this.forks.length);
-      for (let iter302 in this.forks) {
-        if (this.forks.hasOwnProperty(iter302)) {
-          iter302 = this.forks[iter302];
-          iter302.write(output);
+      for (let iter307 in this.forks) {
+        if (this.forks.hasOwnProperty(iter307)) {
+          iter307 = this.forks[iter307];
+          iter307.write(output);
         }
       }
       output.writeListEnd();
@@ -11095,10 +11126,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.gaps !== null && this.gaps !== undefined) {
       output.writeFieldBegin('gaps', Thrift.Type.LIST, 20);
       output.writeListBegin(Thrift.Type.STRUCT, this.gaps.length);
-      for (let iter303 in this.gaps) {
-        if (this.gaps.hasOwnProperty(iter303)) {
-          iter303 = this.gaps[iter303];
-          iter303.write(output);
+      for (let iter308 in this.gaps) {
+        if (this.gaps.hasOwnProperty(iter308)) {
+          iter308 = this.gaps[iter308];
+          iter308.write(output);
         }
       }
       output.writeListEnd();
@@ -11122,10 +11153,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.recovered !== null && this.recovered !== undefined) {
       output.writeFieldBegin('recovered', Thrift.Type.LIST, 24);
       output.writeListBegin(Thrift.Type.STRUCT, this.recovered.length);
-      for (let iter304 in this.recovered) {
-        if (this.recovered.hasOwnProperty(iter304)) {
-          iter304 = this.recovered[iter304];
-          iter304.write(output);
+      for (let iter309 in this.recovered) {
+        if (this.recovered.hasOwnProperty(iter309)) {
+          iter309 = this.recovered[iter309];
+          iter309.write(output);
         }
       }
       output.writeListEnd();
@@ -11189,13 +11220,13 @@ const Survey = module.exports.Survey = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.writes = [];
-          const _rtmp3306 = input.readListBegin();
-          const _size305 = _rtmp3306.size || 0;
-          for (let _i307 = 0; _i307 < _size305; ++_i307) {
-            let elem308 = null;
-            elem308 = new ttypes.VectorEntry();
-            elem308.read(input);
-            this.writes.push(elem308);
+          const _rtmp3311 = input.readListBegin();
+          const _size310 = _rtmp3311.size || 0;
+          for (let _i312 = 0; _i312 < _size310; ++_i312) {
+            let elem313 = null;
+            elem313 = new ttypes.VectorEntry();
+            elem313.read(input);
+            this.writes.push(elem313);
           }
           input.readListEnd();
         } else {
@@ -11205,13 +11236,13 @@ const Survey = module.exports.Survey = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.whole = [];
-          const _rtmp3310 = input.readListBegin();
-          const _size309 = _rtmp3310.size || 0;
-          for (let _i311 = 0; _i311 < _size309; ++_i311) {
-            let elem312 = null;
-            elem312 = new ttypes.VectorEntry();
-            elem312.read(input);
-            this.whole.push(elem312);
+          const _rtmp3315 = input.readListBegin();
+          const _size314 = _rtmp3315.size || 0;
+          for (let _i316 = 0; _i316 < _size314; ++_i316) {
+            let elem317 = null;
+            elem317 = new ttypes.VectorEntry();
+            elem317.read(input);
+            this.whole.push(elem317);
           }
           input.readListEnd();
         } else {
@@ -11237,10 +11268,10 @@ const Survey = module.exports.Survey = class {
     if (this.writes !== null && this.writes !== undefined) {
       output.writeFieldBegin('writes', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.writes.length);
-      for (let iter313 in this.writes) {
-        if (this.writes.hasOwnProperty(iter313)) {
-          iter313 = this.writes[iter313];
-          iter313.write(output);
+      for (let iter318 in this.writes) {
+        if (this.writes.hasOwnProperty(iter318)) {
+          iter318 = this.writes[iter318];
+          iter318.write(output);
         }
       }
       output.writeListEnd();
@@ -11249,10 +11280,10 @@ const Survey = module.exports.Survey = class {
     if (this.whole !== null && this.whole !== undefined) {
       output.writeFieldBegin('whole', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.whole.length);
-      for (let iter314 in this.whole) {
-        if (this.whole.hasOwnProperty(iter314)) {
-          iter314 = this.whole[iter314];
-          iter314.write(output);
+      for (let iter319 in this.whole) {
+        if (this.whole.hasOwnProperty(iter319)) {
+          iter319 = this.whole[iter319];
+          iter319.write(output);
         }
       }
       output.writeListEnd();
@@ -11320,13 +11351,13 @@ const SurveyAnswer = module.exports.SurveyAnswer = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.holds = [];
-          const _rtmp3316 = input.readListBegin();
-          const _size315 = _rtmp3316.size || 0;
-          for (let _i317 = 0; _i317 < _size315; ++_i317) {
-            let elem318 = null;
-            elem318 = new ttypes.VectorEntry();
-            elem318.read(input);
-            this.holds.push(elem318);
+          const _rtmp3321 = input.readListBegin();
+          const _size320 = _rtmp3321.size || 0;
+          for (let _i322 = 0; _i322 < _size320; ++_i322) {
+            let elem323 = null;
+            elem323 = new ttypes.VectorEntry();
+            elem323.read(input);
+            this.holds.push(elem323);
           }
           input.readListEnd();
         } else {
@@ -11336,13 +11367,13 @@ const SurveyAnswer = module.exports.SurveyAnswer = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.beyond = [];
-          const _rtmp3320 = input.readListBegin();
-          const _size319 = _rtmp3320.size || 0;
-          for (let _i321 = 0; _i321 < _size319; ++_i321) {
-            let elem322 = null;
-            elem322 = new ttypes.VectorEntry();
-            elem322.read(input);
-            this.beyond.push(elem322);
+          const _rtmp3325 = input.readListBegin();
+          const _size324 = _rtmp3325.size || 0;
+          for (let _i326 = 0; _i326 < _size324; ++_i326) {
+            let elem327 = null;
+            elem327 = new ttypes.VectorEntry();
+            elem327.read(input);
+            this.beyond.push(elem327);
           }
           input.readListEnd();
         } else {
@@ -11373,10 +11404,10 @@ const SurveyAnswer = module.exports.SurveyAnswer = class {
     if (this.holds !== null && this.holds !== undefined) {
       output.writeFieldBegin('holds', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.holds.length);
-      for (let iter323 in this.holds) {
-        if (this.holds.hasOwnProperty(iter323)) {
-          iter323 = this.holds[iter323];
-          iter323.write(output);
+      for (let iter328 in this.holds) {
+        if (this.holds.hasOwnProperty(iter328)) {
+          iter328 = this.holds[iter328];
+          iter328.write(output);
         }
       }
       output.writeListEnd();
@@ -11385,10 +11416,10 @@ const SurveyAnswer = module.exports.SurveyAnswer = class {
     if (this.beyond !== null && this.beyond !== undefined) {
       output.writeFieldBegin('beyond', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.beyond.length);
-      for (let iter324 in this.beyond) {
-        if (this.beyond.hasOwnProperty(iter324)) {
-          iter324 = this.beyond[iter324];
-          iter324.write(output);
+      for (let iter329 in this.beyond) {
+        if (this.beyond.hasOwnProperty(iter329)) {
+          iter329 = this.beyond[iter329];
+          iter329.write(output);
         }
       }
       output.writeListEnd();
@@ -11482,13 +11513,13 @@ const NewsRequest = module.exports.NewsRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.fresh = [];
-          const _rtmp3326 = input.readListBegin();
-          const _size325 = _rtmp3326.size || 0;
-          for (let _i327 = 0; _i327 < _size325; ++_i327) {
-            let elem328 = null;
-            elem328 = new ttypes.VectorEntry();
-            elem328.read(input);
-            this.fresh.push(elem328);
+          const _rtmp3331 = input.readListBegin();
+          const _size330 = _rtmp3331.size || 0;
+          for (let _i332 = 0; _i332 < _size330; ++_i332) {
+            let elem333 = null;
+            elem333 = new ttypes.VectorEntry();
+            elem333.read(input);
+            this.fresh.push(elem333);
           }
           input.readListEnd();
         } else {
@@ -11498,12 +11529,12 @@ const NewsRequest = module.exports.NewsRequest = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.told = [];
-          const _rtmp3330 = input.readListBegin();
-          const _size329 = _rtmp3330.size || 0;
-          for (let _i331 = 0; _i331 < _size329; ++_i331) {
-            let elem332 = null;
-            elem332 = input.readString();
-            this.told.push(elem332);
+          const _rtmp3335 = input.readListBegin();
+          const _size334 = _rtmp3335.size || 0;
+          for (let _i336 = 0; _i336 < _size334; ++_i336) {
+            let elem337 = null;
+            elem337 = input.readString();
+            this.told.push(elem337);
           }
           input.readListEnd();
         } else {
@@ -11513,13 +11544,13 @@ const NewsRequest = module.exports.NewsRequest = class {
         case 6:
         if (ftype == Thrift.Type.LIST) {
           this.surveys = [];
-          const _rtmp3334 = input.readListBegin();
-          const _size333 = _rtmp3334.size || 0;
-          for (let _i335 = 0; _i335 < _size333; ++_i335) {
-            let elem336 = null;
-            elem336 = new ttypes.Survey();
-            elem336.read(input);
-            this.surveys.push(elem336);
+          const _rtmp3339 = input.readListBegin();
+          const _size338 = _rtmp3339.size || 0;
+          for (let _i340 = 0; _i340 < _size338; ++_i340) {
+            let elem341 = null;
+            elem341 = new ttypes.Survey();
+            elem341.read(input);
+            this.surveys.push(elem341);
           }
           input.readListEnd();
         } else {
@@ -11529,13 +11560,13 @@ const NewsRequest = module.exports.NewsRequest = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.surveyAnswers = [];
-          const _rtmp3338 = input.readListBegin();
-          const _size337 = _rtmp3338.size || 0;
-          for (let _i339 = 0; _i339 < _size337; ++_i339) {
-            let elem340 = null;
-            elem340 = new ttypes.SurveyAnswer();
-            elem340.read(input);
-            this.surveyAnswers.push(elem340);
+          const _rtmp3343 = input.readListBegin();
+          const _size342 = _rtmp3343.size || 0;
+          for (let _i344 = 0; _i344 < _size342; ++_i344) {
+            let elem345 = null;
+            elem345 = new ttypes.SurveyAnswer();
+            elem345.read(input);
+            this.surveyAnswers.push(elem345);
           }
           input.readListEnd();
         } else {
@@ -11578,10 +11609,10 @@ const NewsRequest = module.exports.NewsRequest = class {
     if (this.fresh !== null && this.fresh !== undefined) {
       output.writeFieldBegin('fresh', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.fresh.length);
-      for (let iter341 in this.fresh) {
-        if (this.fresh.hasOwnProperty(iter341)) {
-          iter341 = this.fresh[iter341];
-          iter341.write(output);
+      for (let iter346 in this.fresh) {
+        if (this.fresh.hasOwnProperty(iter346)) {
+          iter346 = this.fresh[iter346];
+          iter346.write(output);
         }
       }
       output.writeListEnd();
@@ -11590,10 +11621,10 @@ const NewsRequest = module.exports.NewsRequest = class {
     if (this.told !== null && this.told !== undefined) {
       output.writeFieldBegin('told', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRING, this.told.length);
-      for (let iter342 in this.told) {
-        if (this.told.hasOwnProperty(iter342)) {
-          iter342 = this.told[iter342];
-          output.writeString(iter342);
+      for (let iter347 in this.told) {
+        if (this.told.hasOwnProperty(iter347)) {
+          iter347 = this.told[iter347];
+          output.writeString(iter347);
         }
       }
       output.writeListEnd();
@@ -11602,10 +11633,10 @@ const NewsRequest = module.exports.NewsRequest = class {
     if (this.surveys !== null && this.surveys !== undefined) {
       output.writeFieldBegin('surveys', Thrift.Type.LIST, 6);
       output.writeListBegin(Thrift.Type.STRUCT, this.surveys.length);
-      for (let iter343 in this.surveys) {
-        if (this.surveys.hasOwnProperty(iter343)) {
-          iter343 = this.surveys[iter343];
-          iter343.write(output);
+      for (let iter348 in this.surveys) {
+        if (this.surveys.hasOwnProperty(iter348)) {
+          iter348 = this.surveys[iter348];
+          iter348.write(output);
         }
       }
       output.writeListEnd();
@@ -11614,10 +11645,10 @@ const NewsRequest = module.exports.NewsRequest = class {
     if (this.surveyAnswers !== null && this.surveyAnswers !== undefined) {
       output.writeFieldBegin('surveyAnswers', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.surveyAnswers.length);
-      for (let iter344 in this.surveyAnswers) {
-        if (this.surveyAnswers.hasOwnProperty(iter344)) {
-          iter344 = this.surveyAnswers[iter344];
-          iter344.write(output);
+      for (let iter349 in this.surveyAnswers) {
+        if (this.surveyAnswers.hasOwnProperty(iter349)) {
+          iter349 = this.surveyAnswers[iter349];
+          iter349.write(output);
         }
       }
       output.writeListEnd();
@@ -12284,12 +12315,12 @@ const Grants = module.exports.Grants = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.readKeys = [];
-          const _rtmp3346 = input.readListBegin();
-          const _size345 = _rtmp3346.size || 0;
-          for (let _i347 = 0; _i347 < _size345; ++_i347) {
-            let elem348 = null;
-            elem348 = input.readString();
-            this.readKeys.push(elem348);
+          const _rtmp3351 = input.readListBegin();
+          const _size350 = _rtmp3351.size || 0;
+          for (let _i352 = 0; _i352 < _size350; ++_i352) {
+            let elem353 = null;
+            elem353 = input.readString();
+            this.readKeys.push(elem353);
           }
           input.readListEnd();
         } else {
@@ -12299,12 +12330,12 @@ const Grants = module.exports.Grants = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.writeKeys = [];
-          const _rtmp3350 = input.readListBegin();
-          const _size349 = _rtmp3350.size || 0;
-          for (let _i351 = 0; _i351 < _size349; ++_i351) {
-            let elem352 = null;
-            elem352 = input.readString();
-            this.writeKeys.push(elem352);
+          const _rtmp3355 = input.readListBegin();
+          const _size354 = _rtmp3355.size || 0;
+          for (let _i356 = 0; _i356 < _size354; ++_i356) {
+            let elem357 = null;
+            elem357 = input.readString();
+            this.writeKeys.push(elem357);
           }
           input.readListEnd();
         } else {
@@ -12314,12 +12345,12 @@ const Grants = module.exports.Grants = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.replicate = [];
-          const _rtmp3354 = input.readListBegin();
-          const _size353 = _rtmp3354.size || 0;
-          for (let _i355 = 0; _i355 < _size353; ++_i355) {
-            let elem356 = null;
-            elem356 = input.readString();
-            this.replicate.push(elem356);
+          const _rtmp3359 = input.readListBegin();
+          const _size358 = _rtmp3359.size || 0;
+          for (let _i360 = 0; _i360 < _size358; ++_i360) {
+            let elem361 = null;
+            elem361 = input.readString();
+            this.replicate.push(elem361);
           }
           input.readListEnd();
         } else {
@@ -12329,12 +12360,12 @@ const Grants = module.exports.Grants = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.admin = [];
-          const _rtmp3358 = input.readListBegin();
-          const _size357 = _rtmp3358.size || 0;
-          for (let _i359 = 0; _i359 < _size357; ++_i359) {
-            let elem360 = null;
-            elem360 = input.readString();
-            this.admin.push(elem360);
+          const _rtmp3363 = input.readListBegin();
+          const _size362 = _rtmp3363.size || 0;
+          for (let _i364 = 0; _i364 < _size362; ++_i364) {
+            let elem365 = null;
+            elem365 = input.readString();
+            this.admin.push(elem365);
           }
           input.readListEnd();
         } else {
@@ -12344,12 +12375,12 @@ const Grants = module.exports.Grants = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.readDatabases = [];
-          const _rtmp3362 = input.readListBegin();
-          const _size361 = _rtmp3362.size || 0;
-          for (let _i363 = 0; _i363 < _size361; ++_i363) {
-            let elem364 = null;
-            elem364 = input.readString();
-            this.readDatabases.push(elem364);
+          const _rtmp3367 = input.readListBegin();
+          const _size366 = _rtmp3367.size || 0;
+          for (let _i368 = 0; _i368 < _size366; ++_i368) {
+            let elem369 = null;
+            elem369 = input.readString();
+            this.readDatabases.push(elem369);
           }
           input.readListEnd();
         } else {
@@ -12359,12 +12390,12 @@ const Grants = module.exports.Grants = class {
         case 6:
         if (ftype == Thrift.Type.LIST) {
           this.writeDatabases = [];
-          const _rtmp3366 = input.readListBegin();
-          const _size365 = _rtmp3366.size || 0;
-          for (let _i367 = 0; _i367 < _size365; ++_i367) {
-            let elem368 = null;
-            elem368 = input.readString();
-            this.writeDatabases.push(elem368);
+          const _rtmp3371 = input.readListBegin();
+          const _size370 = _rtmp3371.size || 0;
+          for (let _i372 = 0; _i372 < _size370; ++_i372) {
+            let elem373 = null;
+            elem373 = input.readString();
+            this.writeDatabases.push(elem373);
           }
           input.readListEnd();
         } else {
@@ -12374,12 +12405,12 @@ const Grants = module.exports.Grants = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.readSubtrees = [];
-          const _rtmp3370 = input.readListBegin();
-          const _size369 = _rtmp3370.size || 0;
-          for (let _i371 = 0; _i371 < _size369; ++_i371) {
-            let elem372 = null;
-            elem372 = input.readString();
-            this.readSubtrees.push(elem372);
+          const _rtmp3375 = input.readListBegin();
+          const _size374 = _rtmp3375.size || 0;
+          for (let _i376 = 0; _i376 < _size374; ++_i376) {
+            let elem377 = null;
+            elem377 = input.readString();
+            this.readSubtrees.push(elem377);
           }
           input.readListEnd();
         } else {
@@ -12389,12 +12420,12 @@ const Grants = module.exports.Grants = class {
         case 8:
         if (ftype == Thrift.Type.LIST) {
           this.writeSubtrees = [];
-          const _rtmp3374 = input.readListBegin();
-          const _size373 = _rtmp3374.size || 0;
-          for (let _i375 = 0; _i375 < _size373; ++_i375) {
-            let elem376 = null;
-            elem376 = input.readString();
-            this.writeSubtrees.push(elem376);
+          const _rtmp3379 = input.readListBegin();
+          const _size378 = _rtmp3379.size || 0;
+          for (let _i380 = 0; _i380 < _size378; ++_i380) {
+            let elem381 = null;
+            elem381 = input.readString();
+            this.writeSubtrees.push(elem381);
           }
           input.readListEnd();
         } else {
@@ -12415,10 +12446,10 @@ const Grants = module.exports.Grants = class {
     if (this.readKeys !== null && this.readKeys !== undefined) {
       output.writeFieldBegin('readKeys', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRING, this.readKeys.length);
-      for (let iter377 in this.readKeys) {
-        if (this.readKeys.hasOwnProperty(iter377)) {
-          iter377 = this.readKeys[iter377];
-          output.writeString(iter377);
+      for (let iter382 in this.readKeys) {
+        if (this.readKeys.hasOwnProperty(iter382)) {
+          iter382 = this.readKeys[iter382];
+          output.writeString(iter382);
         }
       }
       output.writeListEnd();
@@ -12427,10 +12458,10 @@ const Grants = module.exports.Grants = class {
     if (this.writeKeys !== null && this.writeKeys !== undefined) {
       output.writeFieldBegin('writeKeys', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRING, this.writeKeys.length);
-      for (let iter378 in this.writeKeys) {
-        if (this.writeKeys.hasOwnProperty(iter378)) {
-          iter378 = this.writeKeys[iter378];
-          output.writeString(iter378);
+      for (let iter383 in this.writeKeys) {
+        if (this.writeKeys.hasOwnProperty(iter383)) {
+          iter383 = this.writeKeys[iter383];
+          output.writeString(iter383);
         }
       }
       output.writeListEnd();
@@ -12439,10 +12470,10 @@ const Grants = module.exports.Grants = class {
     if (this.replicate !== null && this.replicate !== undefined) {
       output.writeFieldBegin('replicate', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRING, this.replicate.length);
-      for (let iter379 in this.replicate) {
-        if (this.replicate.hasOwnProperty(iter379)) {
-          iter379 = this.replicate[iter379];
-          output.writeString(iter379);
+      for (let iter384 in this.replicate) {
+        if (this.replicate.hasOwnProperty(iter384)) {
+          iter384 = this.replicate[iter384];
+          output.writeString(iter384);
         }
       }
       output.writeListEnd();
@@ -12451,10 +12482,10 @@ const Grants = module.exports.Grants = class {
     if (this.admin !== null && this.admin !== undefined) {
       output.writeFieldBegin('admin', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRING, this.admin.length);
-      for (let iter380 in this.admin) {
-        if (this.admin.hasOwnProperty(iter380)) {
-          iter380 = this.admin[iter380];
-          output.writeString(iter380);
+      for (let iter385 in this.admin) {
+        if (this.admin.hasOwnProperty(iter385)) {
+          iter385 = this.admin[iter385];
+          output.writeString(iter385);
         }
       }
       output.writeListEnd();
@@ -12463,10 +12494,10 @@ const Grants = module.exports.Grants = class {
     if (this.readDatabases !== null && this.readDatabases !== undefined) {
       output.writeFieldBegin('readDatabases', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRING, this.readDatabases.length);
-      for (let iter381 in this.readDatabases) {
-        if (this.readDatabases.hasOwnProperty(iter381)) {
-          iter381 = this.readDatabases[iter381];
-          output.writeString(iter381);
+      for (let iter386 in this.readDatabases) {
+        if (this.readDatabases.hasOwnProperty(iter386)) {
+          iter386 = this.readDatabases[iter386];
+          output.writeString(iter386);
         }
       }
       output.writeListEnd();
@@ -12475,10 +12506,10 @@ const Grants = module.exports.Grants = class {
     if (this.writeDatabases !== null && this.writeDatabases !== undefined) {
       output.writeFieldBegin('writeDatabases', Thrift.Type.LIST, 6);
       output.writeListBegin(Thrift.Type.STRING, this.writeDatabases.length);
-      for (let iter382 in this.writeDatabases) {
-        if (this.writeDatabases.hasOwnProperty(iter382)) {
-          iter382 = this.writeDatabases[iter382];
-          output.writeString(iter382);
+      for (let iter387 in this.writeDatabases) {
+        if (this.writeDatabases.hasOwnProperty(iter387)) {
+          iter387 = this.writeDatabases[iter387];
+          output.writeString(iter387);
         }
       }
       output.writeListEnd();
@@ -12487,10 +12518,10 @@ const Grants = module.exports.Grants = class {
     if (this.readSubtrees !== null && this.readSubtrees !== undefined) {
       output.writeFieldBegin('readSubtrees', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRING, this.readSubtrees.length);
-      for (let iter383 in this.readSubtrees) {
-        if (this.readSubtrees.hasOwnProperty(iter383)) {
-          iter383 = this.readSubtrees[iter383];
-          output.writeString(iter383);
+      for (let iter388 in this.readSubtrees) {
+        if (this.readSubtrees.hasOwnProperty(iter388)) {
+          iter388 = this.readSubtrees[iter388];
+          output.writeString(iter388);
         }
       }
       output.writeListEnd();
@@ -12499,10 +12530,10 @@ const Grants = module.exports.Grants = class {
     if (this.writeSubtrees !== null && this.writeSubtrees !== undefined) {
       output.writeFieldBegin('writeSubtrees', Thrift.Type.LIST, 8);
       output.writeListBegin(Thrift.Type.STRING, this.writeSubtrees.length);
-      for (let iter384 in this.writeSubtrees) {
-        if (this.writeSubtrees.hasOwnProperty(iter384)) {
-          iter384 = this.writeSubtrees[iter384];
-          output.writeString(iter384);
+      for (let iter389 in this.writeSubtrees) {
+        if (this.writeSubtrees.hasOwnProperty(iter389)) {
+          iter389 = this.writeSubtrees[iter389];
+          output.writeString(iter389);
         }
       }
       output.writeListEnd();
@@ -12628,13 +12659,13 @@ const Clocks = module.exports.Clocks = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.peers = [];
-          const _rtmp3386 = input.readListBegin();
-          const _size385 = _rtmp3386.size || 0;
-          for (let _i387 = 0; _i387 < _size385; ++_i387) {
-            let elem388 = null;
-            elem388 = new ttypes.PeerClock();
-            elem388.read(input);
-            this.peers.push(elem388);
+          const _rtmp3391 = input.readListBegin();
+          const _size390 = _rtmp3391.size || 0;
+          for (let _i392 = 0; _i392 < _size390; ++_i392) {
+            let elem393 = null;
+            elem393 = new ttypes.PeerClock();
+            elem393.read(input);
+            this.peers.push(elem393);
           }
           input.readListEnd();
         } else {
@@ -12665,10 +12696,10 @@ const Clocks = module.exports.Clocks = class {
     if (this.peers !== null && this.peers !== undefined) {
       output.writeFieldBegin('peers', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.peers.length);
-      for (let iter389 in this.peers) {
-        if (this.peers.hasOwnProperty(iter389)) {
-          iter389 = this.peers[iter389];
-          iter389.write(output);
+      for (let iter394 in this.peers) {
+        if (this.peers.hasOwnProperty(iter394)) {
+          iter394 = this.peers[iter394];
+          iter394.write(output);
         }
       }
       output.writeListEnd();
@@ -12821,13 +12852,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3391 = input.readListBegin();
-          const _size390 = _rtmp3391.size || 0;
-          for (let _i392 = 0; _i392 < _size390; ++_i392) {
-            let elem393 = null;
-            elem393 = new ttypes.VectorEntry();
-            elem393.read(input);
-            this.seen.push(elem393);
+          const _rtmp3396 = input.readListBegin();
+          const _size395 = _rtmp3396.size || 0;
+          for (let _i397 = 0; _i397 < _size395; ++_i397) {
+            let elem398 = null;
+            elem398 = new ttypes.VectorEntry();
+            elem398.read(input);
+            this.seen.push(elem398);
           }
           input.readListEnd();
         } else {
@@ -12858,13 +12889,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.waitsFor = [];
-          const _rtmp3395 = input.readListBegin();
-          const _size394 = _rtmp3395.size || 0;
-          for (let _i396 = 0; _i396 < _size394; ++_i396) {
-            let elem397 = null;
-            elem397 = new ttypes.Origin();
-            elem397.read(input);
-            this.waitsFor.push(elem397);
+          const _rtmp3400 = input.readListBegin();
+          const _size399 = _rtmp3400.size || 0;
+          for (let _i401 = 0; _i401 < _size399; ++_i401) {
+            let elem402 = null;
+            elem402 = new ttypes.Origin();
+            elem402.read(input);
+            this.waitsFor.push(elem402);
           }
           input.readListEnd();
         } else {
@@ -12874,13 +12905,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 8:
         if (ftype == Thrift.Type.LIST) {
           this.retired = [];
-          const _rtmp3399 = input.readListBegin();
-          const _size398 = _rtmp3399.size || 0;
-          for (let _i400 = 0; _i400 < _size398; ++_i400) {
-            let elem401 = null;
-            elem401 = new ttypes.Origin();
-            elem401.read(input);
-            this.retired.push(elem401);
+          const _rtmp3404 = input.readListBegin();
+          const _size403 = _rtmp3404.size || 0;
+          for (let _i405 = 0; _i405 < _size403; ++_i405) {
+            let elem406 = null;
+            elem406 = new ttypes.Origin();
+            elem406.read(input);
+            this.retired.push(elem406);
           }
           input.readListEnd();
         } else {
@@ -12890,13 +12921,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 9:
         if (ftype == Thrift.Type.LIST) {
           this.links = [];
-          const _rtmp3403 = input.readListBegin();
-          const _size402 = _rtmp3403.size || 0;
-          for (let _i404 = 0; _i404 < _size402; ++_i404) {
-            let elem405 = null;
-            elem405 = new ttypes.LinkStatus();
-            elem405.read(input);
-            this.links.push(elem405);
+          const _rtmp3408 = input.readListBegin();
+          const _size407 = _rtmp3408.size || 0;
+          for (let _i409 = 0; _i409 < _size407; ++_i409) {
+            let elem410 = null;
+            elem410 = new ttypes.LinkStatus();
+            elem410.read(input);
+            this.links.push(elem410);
           }
           input.readListEnd();
         } else {
@@ -12906,12 +12937,12 @@ const StatusReply = module.exports.StatusReply = class {
         case 10:
         if (ftype == Thrift.Type.LIST) {
           this.lacks = [];
-          const _rtmp3407 = input.readListBegin();
-          const _size406 = _rtmp3407.size || 0;
-          for (let _i408 = 0; _i408 < _size406; ++_i408) {
-            let elem409 = null;
-            elem409 = input.readString();
-            this.lacks.push(elem409);
+          const _rtmp3412 = input.readListBegin();
+          const _size411 = _rtmp3412.size || 0;
+          for (let _i413 = 0; _i413 < _size411; ++_i413) {
+            let elem414 = null;
+            elem414 = input.readString();
+            this.lacks.push(elem414);
           }
           input.readListEnd();
         } else {
@@ -12921,12 +12952,12 @@ const StatusReply = module.exports.StatusReply = class {
         case 11:
         if (ftype == Thrift.Type.LIST) {
           this.unmet = [];
-          const _rtmp3411 = input.readListBegin();
-          const _size410 = _rtmp3411.size || 0;
-          for (let _i412 = 0; _i412 < _size410; ++_i412) {
-            let elem413 = null;
-            elem413 = input.readString();
-            this.unmet.push(elem413);
+          const _rtmp3416 = input.readListBegin();
+          const _size415 = _rtmp3416.size || 0;
+          for (let _i417 = 0; _i417 < _size415; ++_i417) {
+            let elem418 = null;
+            elem418 = input.readString();
+            this.unmet.push(elem418);
           }
           input.readListEnd();
         } else {
@@ -12936,12 +12967,12 @@ const StatusReply = module.exports.StatusReply = class {
         case 12:
         if (ftype == Thrift.Type.LIST) {
           this.notices = [];
-          const _rtmp3415 = input.readListBegin();
-          const _size414 = _rtmp3415.size || 0;
-          for (let _i416 = 0; _i416 < _size414; ++_i416) {
-            let elem417 = null;
-            elem417 = input.readString();
-            this.notices.push(elem417);
+          const _rtmp3420 = input.readListBegin();
+          const _size419 = _rtmp3420.size || 0;
+          for (let _i421 = 0; _i421 < _size419; ++_i421) {
+            let elem422 = null;
+            elem422 = input.readString();
+            this.notices.push(elem422);
           }
           input.readListEnd();
         } else {
@@ -13017,13 +13048,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 22:
         if (ftype == Thrift.Type.LIST) {
           this.unclaimed = [];
-          const _rtmp3419 = input.readListBegin();
-          const _size418 = _rtmp3419.size || 0;
-          for (let _i420 = 0; _i420 < _size418; ++_i420) {
-            let elem421 = null;
-            elem421 = new ttypes.VectorEntry();
-            elem421.read(input);
-            this.unclaimed.push(elem421);
+          const _rtmp3424 = input.readListBegin();
+          const _size423 = _rtmp3424.size || 0;
+          for (let _i425 = 0; _i425 < _size423; ++_i425) {
+            let elem426 = null;
+            elem426 = new ttypes.VectorEntry();
+            elem426.read(input);
+            this.unclaimed.push(elem426);
           }
           input.readListEnd();
         } else {
@@ -13054,10 +13085,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter422 in this.seen) {
-        if (this.seen.hasOwnProperty(iter422)) {
-          iter422 = this.seen[iter422];
-          iter422.write(output);
+      for (let iter427 in this.seen) {
+        if (this.seen.hasOwnProperty(iter427)) {
+          iter427 = this.seen[iter427];
+          iter427.write(output);
         }
       }
       output.writeListEnd();
@@ -13081,10 +13112,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.waitsFor !== null && this.waitsFor !== undefined) {
       output.writeFieldBegin('waitsFor', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.waitsFor.length);
-      for (let iter423 in this.waitsFor) {
-        if (this.waitsFor.hasOwnProperty(iter423)) {
-          iter423 = this.waitsFor[iter423];
-          iter423.write(output);
+      for (let iter428 in this.waitsFor) {
+        if (this.waitsFor.hasOwnProperty(iter428)) {
+          iter428 = this.waitsFor[iter428];
+          iter428.write(output);
         }
       }
       output.writeListEnd();
@@ -13093,10 +13124,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.retired !== null && this.retired !== undefined) {
       output.writeFieldBegin('retired', Thrift.Type.LIST, 8);
       output.writeListBegin(Thrift.Type.STRUCT, this.retired.length);
-      for (let iter424 in this.retired) {
-        if (this.retired.hasOwnProperty(iter424)) {
-          iter424 = this.retired[iter424];
-          iter424.write(output);
+      for (let iter429 in this.retired) {
+        if (this.retired.hasOwnProperty(iter429)) {
+          iter429 = this.retired[iter429];
+          iter429.write(output);
         }
       }
       output.writeListEnd();
@@ -13105,10 +13136,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.links !== null && this.links !== undefined) {
       output.writeFieldBegin('links', Thrift.Type.LIST, 9);
       output.writeListBegin(Thrift.Type.STRUCT, this.links.length);
-      for (let iter425 in this.links) {
-        if (this.links.hasOwnProperty(iter425)) {
-          iter425 = this.links[iter425];
-          iter425.write(output);
+      for (let iter430 in this.links) {
+        if (this.links.hasOwnProperty(iter430)) {
+          iter430 = this.links[iter430];
+          iter430.write(output);
         }
       }
       output.writeListEnd();
@@ -13117,10 +13148,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.lacks !== null && this.lacks !== undefined) {
       output.writeFieldBegin('lacks', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRING, this.lacks.length);
-      for (let iter426 in this.lacks) {
-        if (this.lacks.hasOwnProperty(iter426)) {
-          iter426 = this.lacks[iter426];
-          output.writeString(iter426);
+      for (let iter431 in this.lacks) {
+        if (this.lacks.hasOwnProperty(iter431)) {
+          iter431 = this.lacks[iter431];
+          output.writeString(iter431);
         }
       }
       output.writeListEnd();
@@ -13129,10 +13160,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.unmet !== null && this.unmet !== undefined) {
       output.writeFieldBegin('unmet', Thrift.Type.LIST, 11);
       output.writeListBegin(Thrift.Type.STRING, this.unmet.length);
-      for (let iter427 in this.unmet) {
-        if (this.unmet.hasOwnProperty(iter427)) {
-          iter427 = this.unmet[iter427];
-          output.writeString(iter427);
+      for (let iter432 in this.unmet) {
+        if (this.unmet.hasOwnProperty(iter432)) {
+          iter432 = this.unmet[iter432];
+          output.writeString(iter432);
         }
       }
       output.writeListEnd();
@@ -13141,10 +13172,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.notices !== null && this.notices !== undefined) {
       output.writeFieldBegin('notices', Thrift.Type.LIST, 12);
       output.writeListBegin(Thrift.Type.STRING, this.notices.length);
-      for (let iter428 in this.notices) {
-        if (this.notices.hasOwnProperty(iter428)) {
-          iter428 = this.notices[iter428];
-          output.writeString(iter428);
+      for (let iter433 in this.notices) {
+        if (this.notices.hasOwnProperty(iter433)) {
+          iter433 = this.notices[iter433];
+          output.writeString(iter433);
         }
       }
       output.writeListEnd();
@@ -13198,10 +13229,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.unclaimed !== null && this.unclaimed !== undefined) {
       output.writeFieldBegin('unclaimed', Thrift.Type.LIST, 22);
       output.writeListBegin(Thrift.Type.STRUCT, this.unclaimed.length);
-      for (let iter429 in this.unclaimed) {
-        if (this.unclaimed.hasOwnProperty(iter429)) {
-          iter429 = this.unclaimed[iter429];
-          iter429.write(output);
+      for (let iter434 in this.unclaimed) {
+        if (this.unclaimed.hasOwnProperty(iter434)) {
+          iter434 = this.unclaimed[iter434];
+          iter434.write(output);
         }
       }
       output.writeListEnd();
@@ -13252,12 +13283,12 @@ const StabilizeRequest = module.exports.StabilizeRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.peers = [];
-          const _rtmp3431 = input.readListBegin();
-          const _size430 = _rtmp3431.size || 0;
-          for (let _i432 = 0; _i432 < _size430; ++_i432) {
-            let elem433 = null;
-            elem433 = input.readString();
-            this.peers.push(elem433);
+          const _rtmp3436 = input.readListBegin();
+          const _size435 = _rtmp3436.size || 0;
+          for (let _i437 = 0; _i437 < _size435; ++_i437) {
+            let elem438 = null;
+            elem438 = input.readString();
+            this.peers.push(elem438);
           }
           input.readListEnd();
         } else {
@@ -13299,10 +13330,10 @@ const StabilizeRequest = module.exports.StabilizeRequest = class {
     if (this.peers !== null && this.peers !== undefined) {
       output.writeFieldBegin('peers', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRING, this.peers.length);
-      for (let iter434 in this.peers) {
-        if (this.peers.hasOwnProperty(iter434)) {
-          iter434 = this.peers[iter434];
-          output.writeString(iter434);
+      for (let iter439 in this.peers) {
+        if (this.peers.hasOwnProperty(iter439)) {
+          iter439 = this.peers[iter439];
+          output.writeString(iter439);
         }
       }
       output.writeListEnd();
@@ -13461,13 +13492,13 @@ const StabilizeReply = module.exports.StabilizeReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.outcomes = [];
-          const _rtmp3436 = input.readListBegin();
-          const _size435 = _rtmp3436.size || 0;
-          for (let _i437 = 0; _i437 < _size435; ++_i437) {
-            let elem438 = null;
-            elem438 = new ttypes.PullOutcome();
-            elem438.read(input);
-            this.outcomes.push(elem438);
+          const _rtmp3441 = input.readListBegin();
+          const _size440 = _rtmp3441.size || 0;
+          for (let _i442 = 0; _i442 < _size440; ++_i442) {
+            let elem443 = null;
+            elem443 = new ttypes.PullOutcome();
+            elem443.read(input);
+            this.outcomes.push(elem443);
           }
           input.readListEnd();
         } else {
@@ -13477,13 +13508,13 @@ const StabilizeReply = module.exports.StabilizeReply = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3440 = input.readListBegin();
-          const _size439 = _rtmp3440.size || 0;
-          for (let _i441 = 0; _i441 < _size439; ++_i441) {
-            let elem442 = null;
-            elem442 = new ttypes.VectorEntry();
-            elem442.read(input);
-            this.seen.push(elem442);
+          const _rtmp3445 = input.readListBegin();
+          const _size444 = _rtmp3445.size || 0;
+          for (let _i446 = 0; _i446 < _size444; ++_i446) {
+            let elem447 = null;
+            elem447 = new ttypes.VectorEntry();
+            elem447.read(input);
+            this.seen.push(elem447);
           }
           input.readListEnd();
         } else {
@@ -13504,10 +13535,10 @@ const StabilizeReply = module.exports.StabilizeReply = class {
     if (this.outcomes !== null && this.outcomes !== undefined) {
       output.writeFieldBegin('outcomes', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.outcomes.length);
-      for (let iter443 in this.outcomes) {
-        if (this.outcomes.hasOwnProperty(iter443)) {
-          iter443 = this.outcomes[iter443];
-          iter443.write(output);
+      for (let iter448 in this.outcomes) {
+        if (this.outcomes.hasOwnProperty(iter448)) {
+          iter448 = this.outcomes[iter448];
+          iter448.write(output);
         }
       }
       output.writeListEnd();
@@ -13516,10 +13547,10 @@ const StabilizeReply = module.exports.StabilizeReply = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter444 in this.seen) {
-        if (this.seen.hasOwnProperty(iter444)) {
-          iter444 = this.seen[iter444];
-          iter444.write(output);
+      for (let iter449 in this.seen) {
+        if (this.seen.hasOwnProperty(iter449)) {
+          iter449 = this.seen[iter449];
+          iter449.write(output);
         }
       }
       output.writeListEnd();
@@ -13698,13 +13729,13 @@ const StoreReply = module.exports.StoreReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.entries = [];
-          const _rtmp3446 = input.readListBegin();
-          const _size445 = _rtmp3446.size || 0;
-          for (let _i447 = 0; _i447 < _size445; ++_i447) {
-            let elem448 = null;
-            elem448 = new ttypes.StoreEntry();
-            elem448.read(input);
-            this.entries.push(elem448);
+          const _rtmp3451 = input.readListBegin();
+          const _size450 = _rtmp3451.size || 0;
+          for (let _i452 = 0; _i452 < _size450; ++_i452) {
+            let elem453 = null;
+            elem453 = new ttypes.StoreEntry();
+            elem453.read(input);
+            this.entries.push(elem453);
           }
           input.readListEnd();
         } else {
@@ -13732,10 +13763,10 @@ const StoreReply = module.exports.StoreReply = class {
     if (this.entries !== null && this.entries !== undefined) {
       output.writeFieldBegin('entries', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.entries.length);
-      for (let iter449 in this.entries) {
-        if (this.entries.hasOwnProperty(iter449)) {
-          iter449 = this.entries[iter449];
-          iter449.write(output);
+      for (let iter454 in this.entries) {
+        if (this.entries.hasOwnProperty(iter454)) {
+          iter454 = this.entries[iter454];
+          iter454.write(output);
         }
       }
       output.writeListEnd();
@@ -14040,13 +14071,13 @@ const LogReply = module.exports.LogReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.entries = [];
-          const _rtmp3451 = input.readListBegin();
-          const _size450 = _rtmp3451.size || 0;
-          for (let _i452 = 0; _i452 < _size450; ++_i452) {
-            let elem453 = null;
-            elem453 = new ttypes.LogEntry();
-            elem453.read(input);
-            this.entries.push(elem453);
+          const _rtmp3456 = input.readListBegin();
+          const _size455 = _rtmp3456.size || 0;
+          for (let _i457 = 0; _i457 < _size455; ++_i457) {
+            let elem458 = null;
+            elem458 = new ttypes.LogEntry();
+            elem458.read(input);
+            this.entries.push(elem458);
           }
           input.readListEnd();
         } else {
@@ -14074,10 +14105,10 @@ const LogReply = module.exports.LogReply = class {
     if (this.entries !== null && this.entries !== undefined) {
       output.writeFieldBegin('entries', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.entries.length);
-      for (let iter454 in this.entries) {
-        if (this.entries.hasOwnProperty(iter454)) {
-          iter454 = this.entries[iter454];
-          iter454.write(output);
+      for (let iter459 in this.entries) {
+        if (this.entries.hasOwnProperty(iter459)) {
+          iter459 = this.entries[iter459];
+          iter459.write(output);
         }
       }
       output.writeListEnd();
@@ -14143,13 +14174,13 @@ const ExportRequest = module.exports.ExportRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.since = [];
-          const _rtmp3456 = input.readListBegin();
-          const _size455 = _rtmp3456.size || 0;
-          for (let _i457 = 0; _i457 < _size455; ++_i457) {
-            let elem458 = null;
-            elem458 = new ttypes.VectorEntry();
-            elem458.read(input);
-            this.since.push(elem458);
+          const _rtmp3461 = input.readListBegin();
+          const _size460 = _rtmp3461.size || 0;
+          for (let _i462 = 0; _i462 < _size460; ++_i462) {
+            let elem463 = null;
+            elem463 = new ttypes.VectorEntry();
+            elem463.read(input);
+            this.since.push(elem463);
           }
           input.readListEnd();
         } else {
@@ -14207,10 +14238,10 @@ const ExportRequest = module.exports.ExportRequest = class {
     if (this.since !== null && this.since !== undefined) {
       output.writeFieldBegin('since', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.since.length);
-      for (let iter459 in this.since) {
-        if (this.since.hasOwnProperty(iter459)) {
-          iter459 = this.since[iter459];
-          iter459.write(output);
+      for (let iter464 in this.since) {
+        if (this.since.hasOwnProperty(iter464)) {
+          iter464 = this.since[iter464];
+          iter464.write(output);
         }
       }
       output.writeListEnd();
@@ -14381,13 +14412,13 @@ const ImportRequest = module.exports.ImportRequest = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.since = [];
-          const _rtmp3461 = input.readListBegin();
-          const _size460 = _rtmp3461.size || 0;
-          for (let _i462 = 0; _i462 < _size460; ++_i462) {
-            let elem463 = null;
-            elem463 = new ttypes.VectorEntry();
-            elem463.read(input);
-            this.since.push(elem463);
+          const _rtmp3466 = input.readListBegin();
+          const _size465 = _rtmp3466.size || 0;
+          for (let _i467 = 0; _i467 < _size465; ++_i467) {
+            let elem468 = null;
+            elem468 = new ttypes.VectorEntry();
+            elem468.read(input);
+            this.since.push(elem468);
           }
           input.readListEnd();
         } else {
@@ -14397,13 +14428,13 @@ const ImportRequest = module.exports.ImportRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3465 = input.readListBegin();
-          const _size464 = _rtmp3465.size || 0;
-          for (let _i466 = 0; _i466 < _size464; ++_i466) {
-            let elem467 = null;
-            elem467 = new ttypes.VectorEntry();
-            elem467.read(input);
-            this.seen.push(elem467);
+          const _rtmp3470 = input.readListBegin();
+          const _size469 = _rtmp3470.size || 0;
+          for (let _i471 = 0; _i471 < _size469; ++_i471) {
+            let elem472 = null;
+            elem472 = new ttypes.VectorEntry();
+            elem472.read(input);
+            this.seen.push(elem472);
           }
           input.readListEnd();
         } else {
@@ -14441,10 +14472,10 @@ const ImportRequest = module.exports.ImportRequest = class {
     if (this.since !== null && this.since !== undefined) {
       output.writeFieldBegin('since', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.since.length);
-      for (let iter468 in this.since) {
-        if (this.since.hasOwnProperty(iter468)) {
-          iter468 = this.since[iter468];
-          iter468.write(output);
+      for (let iter473 in this.since) {
+        if (this.since.hasOwnProperty(iter473)) {
+          iter473 = this.since[iter473];
+          iter473.write(output);
         }
       }
       output.writeListEnd();
@@ -14453,10 +14484,10 @@ const ImportRequest = module.exports.ImportRequest = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter469 in this.seen) {
-        if (this.seen.hasOwnProperty(iter469)) {
-          iter469 = this.seen[iter469];
-          iter469.write(output);
+      for (let iter474 in this.seen) {
+        if (this.seen.hasOwnProperty(iter474)) {
+          iter474 = this.seen[iter474];
+          iter474.write(output);
         }
       }
       output.writeListEnd();
@@ -14687,13 +14718,13 @@ const BundleHead = module.exports.BundleHead = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.since = [];
-          const _rtmp3471 = input.readListBegin();
-          const _size470 = _rtmp3471.size || 0;
-          for (let _i472 = 0; _i472 < _size470; ++_i472) {
-            let elem473 = null;
-            elem473 = new ttypes.VectorEntry();
-            elem473.read(input);
-            this.since.push(elem473);
+          const _rtmp3476 = input.readListBegin();
+          const _size475 = _rtmp3476.size || 0;
+          for (let _i477 = 0; _i477 < _size475; ++_i477) {
+            let elem478 = null;
+            elem478 = new ttypes.VectorEntry();
+            elem478.read(input);
+            this.since.push(elem478);
           }
           input.readListEnd();
         } else {
@@ -14731,10 +14762,10 @@ const BundleHead = module.exports.BundleHead = class {
     if (this.since !== null && this.since !== undefined) {
       output.writeFieldBegin('since', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.since.length);
-      for (let iter474 in this.since) {
-        if (this.since.hasOwnProperty(iter474)) {
-          iter474 = this.since[iter474];
-          iter474.write(output);
+      for (let iter479 in this.since) {
+        if (this.since.hasOwnProperty(iter479)) {
+          iter479 = this.since[iter479];
+          iter479.write(output);
         }
       }
       output.writeListEnd();
@@ -14782,12 +14813,12 @@ const BundleSignature = module.exports.BundleSignature = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.certificates = [];
-          const _rtmp3476 = input.readListBegin();
-          const _size475 = _rtmp3476.size || 0;
-          for (let _i477 = 0; _i477 < _size475; ++_i477) {
-            let elem478 = null;
-            elem478 = input.readBinary();
-            this.certificates.push(elem478);
+          const _rtmp3481 = input.readListBegin();
+          const _size480 = _rtmp3481.size || 0;
+          for (let _i482 = 0; _i482 < _size480; ++_i482) {
+            let elem483 = null;
+            elem483 = input.readBinary();
+            this.certificates.push(elem483);
           }
           input.readListEnd();
         } else {
@@ -14815,10 +14846,10 @@ const BundleSignature = module.exports.BundleSignature = class {
     if (this.certificates !== null && this.certificates !== undefined) {
       output.writeFieldBegin('certificates', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRING, this.certificates.length);
-      for (let iter479 in this.certificates) {
-        if (this.certificates.hasOwnProperty(iter479)) {
-          iter479 = this.certificates[iter479];
-          output.writeBinary(iter479);
+      for (let iter484 in this.certificates) {
+        if (this.certificates.hasOwnProperty(iter484)) {
+          iter484 = this.certificates[iter484];
+          output.writeBinary(iter484);
         }
       }
       output.writeListEnd();
@@ -15122,13 +15153,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3481 = input.readListBegin();
-          const _size480 = _rtmp3481.size || 0;
-          for (let _i482 = 0; _i482 < _size480; ++_i482) {
-            let elem483 = null;
-            elem483 = new ttypes.VectorEntry();
-            elem483.read(input);
-            this.seen.push(elem483);
+          const _rtmp3486 = input.readListBegin();
+          const _size485 = _rtmp3486.size || 0;
+          for (let _i487 = 0; _i487 < _size485; ++_i487) {
+            let elem488 = null;
+            elem488 = new ttypes.VectorEntry();
+            elem488.read(input);
+            this.seen.push(elem488);
           }
           input.readListEnd();
         } else {
@@ -15161,13 +15192,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.replaced = [];
-          const _rtmp3485 = input.readListBegin();
-          const _size484 = _rtmp3485.size || 0;
-          for (let _i486 = 0; _i486 < _size484; ++_i486) {
-            let elem487 = null;
-            elem487 = new ttypes.VectorEntry();
-            elem487.read(input);
-            this.replaced.push(elem487);
+          const _rtmp3490 = input.readListBegin();
+          const _size489 = _rtmp3490.size || 0;
+          for (let _i491 = 0; _i491 < _size489; ++_i491) {
+            let elem492 = null;
+            elem492 = new ttypes.VectorEntry();
+            elem492.read(input);
+            this.replaced.push(elem492);
           }
           input.readListEnd();
         } else {
@@ -15192,13 +15223,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 8:
         if (ftype == Thrift.Type.LIST) {
           this.corrections = [];
-          const _rtmp3489 = input.readListBegin();
-          const _size488 = _rtmp3489.size || 0;
-          for (let _i490 = 0; _i490 < _size488; ++_i490) {
-            let elem491 = null;
-            elem491 = new ttypes.Correction();
-            elem491.read(input);
-            this.corrections.push(elem491);
+          const _rtmp3494 = input.readListBegin();
+          const _size493 = _rtmp3494.size || 0;
+          for (let _i495 = 0; _i495 < _size493; ++_i495) {
+            let elem496 = null;
+            elem496 = new ttypes.Correction();
+            elem496.read(input);
+            this.corrections.push(elem496);
           }
           input.readListEnd();
         } else {
@@ -15208,13 +15239,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 9:
         if (ftype == Thrift.Type.LIST) {
           this.starts = [];
-          const _rtmp3493 = input.readListBegin();
-          const _size492 = _rtmp3493.size || 0;
-          for (let _i494 = 0; _i494 < _size492; ++_i494) {
-            let elem495 = null;
-            elem495 = new ttypes.OriginStarts();
-            elem495.read(input);
-            this.starts.push(elem495);
+          const _rtmp3498 = input.readListBegin();
+          const _size497 = _rtmp3498.size || 0;
+          for (let _i499 = 0; _i499 < _size497; ++_i499) {
+            let elem500 = null;
+            elem500 = new ttypes.OriginStarts();
+            elem500.read(input);
+            this.starts.push(elem500);
           }
           input.readListEnd();
         } else {
@@ -15224,13 +15255,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 10:
         if (ftype == Thrift.Type.LIST) {
           this.forks = [];
-          const _rtmp3497 = input.readListBegin();
-          const _size496 = _rtmp3497.size || 0;
-          for (let _i498 = 0; _i498 < _size496; ++_i498) {
-            let elem499 = null;
-            elem499 = new ttypes.Fork();
-            elem499.read(input);
-            this.forks.push(elem499);
+          const _rtmp3502 = input.readListBegin();
+          const _size501 = _rtmp3502.size || 0;
+          for (let _i503 = 0; _i503 < _size501; ++_i503) {
+            let elem504 = null;
+            elem504 = new ttypes.Fork();
+            elem504.read(input);
+            this.forks.push(elem504);
           }
           input.readListEnd();
         } else {
@@ -15240,13 +15271,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 11:
         if (ftype == Thrift.Type.LIST) {
           this.gaps = [];
-          const _rtmp3501 = input.readListBegin();
-          const _size500 = _rtmp3501.size || 0;
-          for (let _i502 = 0; _i502 < _size500; ++_i502) {
-            let elem503 = null;
-            elem503 = new ttypes.Gap();
-            elem503.read(input);
-            this.gaps.push(elem503);
+          const _rtmp3506 = input.readListBegin();
+          const _size505 = _rtmp3506.size || 0;
+          for (let _i507 = 0; _i507 < _size505; ++_i507) {
+            let elem508 = null;
+            elem508 = new ttypes.Gap();
+            elem508.read(input);
+            this.gaps.push(elem508);
           }
           input.readListEnd();
         } else {
@@ -15283,10 +15314,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter504 in this.seen) {
-        if (this.seen.hasOwnProperty(iter504)) {
-          iter504 = this.seen[iter504];
-          iter504.write(output);
+      for (let iter509 in this.seen) {
+        if (this.seen.hasOwnProperty(iter509)) {
+          iter509 = this.seen[iter509];
+          iter509.write(output);
         }
       }
       output.writeListEnd();
@@ -15310,10 +15341,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.replaced !== null && this.replaced !== undefined) {
       output.writeFieldBegin('replaced', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.replaced.length);
-      for (let iter505 in this.replaced) {
-        if (this.replaced.hasOwnProperty(iter505)) {
-          iter505 = this.replaced[iter505];
-          iter505.write(output);
+      for (let iter510 in this.replaced) {
+        if (this.replaced.hasOwnProperty(iter510)) {
+          iter510 = this.replaced[iter510];
+          iter510.write(output);
         }
       }
       output.writeListEnd();
@@ -15332,10 +15363,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.corrections !== null && this.corrections !== undefined) {
       output.writeFieldBegin('corrections', Thrift.Type.LIST, 8);
       output.writeListBegin(Thrift.Type.STRUCT, this.corrections.length);
-      for (let iter506 in this.corrections) {
-        if (this.corrections.hasOwnProperty(iter506)) {
-          iter506 = this.corrections[iter506];
-          iter506.write(output);
+      for (let iter511 in this.corrections) {
+        if (this.corrections.hasOwnProperty(iter511)) {
+          iter511 = this.corrections[iter511];
+          iter511.write(output);
         }
       }
       output.writeListEnd();
@@ -15344,10 +15375,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.starts !== null && this.starts !== undefined) {
       output.writeFieldBegin('starts', Thrift.Type.LIST, 9);
       output.writeListBegin(Thrift.Type.STRUCT, this.starts.length);
-      for (let iter507 in this.starts) {
-        if (this.starts.hasOwnProperty(iter507)) {
-          iter507 = this.starts[iter507];
-          iter507.write(output);
+      for (let iter512 in this.starts) {
+        if (this.starts.hasOwnProperty(iter512)) {
+          iter512 = this.starts[iter512];
+          iter512.write(output);
         }
       }
       output.writeListEnd();
@@ -15356,10 +15387,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.forks !== null && this.forks !== undefined) {
       output.writeFieldBegin('forks', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRUCT, this.forks.length);
-      for (let iter508 in this.forks) {
-        if (this.forks.hasOwnProperty(iter508)) {
-          iter508 = this.forks[iter508];
-          iter508.write(output);
+      for (let iter513 in this.forks) {
+        if (this.forks.hasOwnProperty(iter513)) {
+          iter513 = this.forks[iter513];
+          iter513.write(output);
         }
       }
       output.writeListEnd();
@@ -15368,10 +15399,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.gaps !== null && this.gaps !== undefined) {
       output.writeFieldBegin('gaps', Thrift.Type.LIST, 11);
       output.writeListBegin(Thrift.Type.STRUCT, this.gaps.length);
-      for (let iter509 in this.gaps) {
-        if (this.gaps.hasOwnProperty(iter509)) {
-          iter509 = this.gaps[iter509];
-          iter509.write(output);
+      for (let iter514 in this.gaps) {
+        if (this.gaps.hasOwnProperty(iter514)) {
+          iter514 = this.gaps[iter514];
+          iter514.write(output);
         }
       }
       output.writeListEnd();
@@ -15456,12 +15487,12 @@ const DigestRequest = module.exports.DigestRequest = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.ends = [];
-          const _rtmp3511 = input.readListBegin();
-          const _size510 = _rtmp3511.size || 0;
-          for (let _i512 = 0; _i512 < _size510; ++_i512) {
-            let elem513 = null;
-            elem513 = input.readString();
-            this.ends.push(elem513);
+          const _rtmp3516 = input.readListBegin();
+          const _size515 = _rtmp3516.size || 0;
+          for (let _i517 = 0; _i517 < _size515; ++_i517) {
+            let elem518 = null;
+            elem518 = input.readString();
+            this.ends.push(elem518);
           }
           input.readListEnd();
         } else {
@@ -15513,10 +15544,10 @@ const DigestRequest = module.exports.DigestRequest = class {
     if (this.ends !== null && this.ends !== undefined) {
       output.writeFieldBegin('ends', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRING, this.ends.length);
-      for (let iter514 in this.ends) {
-        if (this.ends.hasOwnProperty(iter514)) {
-          iter514 = this.ends[iter514];
-          output.writeString(iter514);
+      for (let iter519 in this.ends) {
+        if (this.ends.hasOwnProperty(iter519)) {
+          iter519 = this.ends[iter519];
+          output.writeString(iter519);
         }
       }
       output.writeListEnd();
@@ -15580,13 +15611,13 @@ const StoredKey = module.exports.StoredKey = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.writes = [];
-          const _rtmp3516 = input.readListBegin();
-          const _size515 = _rtmp3516.size || 0;
-          for (let _i517 = 0; _i517 < _size515; ++_i517) {
-            let elem518 = null;
-            elem518 = new ttypes.VectorEntry();
-            elem518.read(input);
-            this.writes.push(elem518);
+          const _rtmp3521 = input.readListBegin();
+          const _size520 = _rtmp3521.size || 0;
+          for (let _i522 = 0; _i522 < _size520; ++_i522) {
+            let elem523 = null;
+            elem523 = new ttypes.VectorEntry();
+            elem523.read(input);
+            this.writes.push(elem523);
           }
           input.readListEnd();
         } else {
@@ -15612,10 +15643,10 @@ const StoredKey = module.exports.StoredKey = class {
     if (this.writes !== null && this.writes !== undefined) {
       output.writeFieldBegin('writes', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.writes.length);
-      for (let iter519 in this.writes) {
-        if (this.writes.hasOwnProperty(iter519)) {
-          iter519 = this.writes[iter519];
-          iter519.write(output);
+      for (let iter524 in this.writes) {
+        if (this.writes.hasOwnProperty(iter524)) {
+          iter524 = this.writes[iter524];
+          iter524.write(output);
         }
       }
       output.writeListEnd();
@@ -15766,13 +15797,13 @@ const DigestReply = module.exports.DigestReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.ranges = [];
-          const _rtmp3521 = input.readListBegin();
-          const _size520 = _rtmp3521.size || 0;
-          for (let _i522 = 0; _i522 < _size520; ++_i522) {
-            let elem523 = null;
-            elem523 = new ttypes.RangeDigest();
-            elem523.read(input);
-            this.ranges.push(elem523);
+          const _rtmp3526 = input.readListBegin();
+          const _size525 = _rtmp3526.size || 0;
+          for (let _i527 = 0; _i527 < _size525; ++_i527) {
+            let elem528 = null;
+            elem528 = new ttypes.RangeDigest();
+            elem528.read(input);
+            this.ranges.push(elem528);
           }
           input.readListEnd();
         } else {
@@ -15782,13 +15813,13 @@ const DigestReply = module.exports.DigestReply = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3525 = input.readListBegin();
-          const _size524 = _rtmp3525.size || 0;
-          for (let _i526 = 0; _i526 < _size524; ++_i526) {
-            let elem527 = null;
-            elem527 = new ttypes.VectorEntry();
-            elem527.read(input);
-            this.seen.push(elem527);
+          const _rtmp3530 = input.readListBegin();
+          const _size529 = _rtmp3530.size || 0;
+          for (let _i531 = 0; _i531 < _size529; ++_i531) {
+            let elem532 = null;
+            elem532 = new ttypes.VectorEntry();
+            elem532.read(input);
+            this.seen.push(elem532);
           }
           input.readListEnd();
         } else {
@@ -15816,10 +15847,10 @@ const DigestReply = module.exports.DigestReply = class {
     if (this.ranges !== null && this.ranges !== undefined) {
       output.writeFieldBegin('ranges', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.ranges.length);
-      for (let iter528 in this.ranges) {
-        if (this.ranges.hasOwnProperty(iter528)) {
-          iter528 = this.ranges[iter528];
-          iter528.write(output);
+      for (let iter533 in this.ranges) {
+        if (this.ranges.hasOwnProperty(iter533)) {
+          iter533 = this.ranges[iter533];
+          iter533.write(output);
         }
       }
       output.writeListEnd();
@@ -15828,10 +15859,10 @@ const DigestReply = module.exports.DigestReply = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter529 in this.seen) {
-        if (this.seen.hasOwnProperty(iter529)) {
-          iter529 = this.seen[iter529];
-          iter529.write(output);
+      for (let iter534 in this.seen) {
+        if (this.seen.hasOwnProperty(iter534)) {
+          iter534 = this.seen[iter534];
+          iter534.write(output);
         }
       }
       output.writeListEnd();
@@ -16564,13 +16595,13 @@ const ChangeRequest = module.exports.ChangeRequest = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.changes = [];
-          const _rtmp3531 = input.readListBegin();
-          const _size530 = _rtmp3531.size || 0;
-          for (let _i532 = 0; _i532 < _size530; ++_i532) {
-            let elem533 = null;
-            elem533 = new ttypes.NodeChange();
-            elem533.read(input);
-            this.changes.push(elem533);
+          const _rtmp3536 = input.readListBegin();
+          const _size535 = _rtmp3536.size || 0;
+          for (let _i537 = 0; _i537 < _size535; ++_i537) {
+            let elem538 = null;
+            elem538 = new ttypes.NodeChange();
+            elem538.read(input);
+            this.changes.push(elem538);
           }
           input.readListEnd();
         } else {
@@ -16625,10 +16656,10 @@ const ChangeRequest = module.exports.ChangeRequest = class {
     if (this.changes !== null && this.changes !== undefined) {
       output.writeFieldBegin('changes', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.changes.length);
-      for (let iter534 in this.changes) {
-        if (this.changes.hasOwnProperty(iter534)) {
-          iter534 = this.changes[iter534];
-          iter534.write(output);
+      for (let iter539 in this.changes) {
+        if (this.changes.hasOwnProperty(iter539)) {
+          iter539 = this.changes[iter539];
+          iter539.write(output);
         }
       }
       output.writeListEnd();
@@ -16852,13 +16883,13 @@ const ChangeReply = module.exports.ChangeReply = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.nodes = [];
-          const _rtmp3536 = input.readListBegin();
-          const _size535 = _rtmp3536.size || 0;
-          for (let _i537 = 0; _i537 < _size535; ++_i537) {
-            let elem538 = null;
-            elem538 = new ttypes.ChangedNode();
-            elem538.read(input);
-            this.nodes.push(elem538);
+          const _rtmp3541 = input.readListBegin();
+          const _size540 = _rtmp3541.size || 0;
+          for (let _i542 = 0; _i542 < _size540; ++_i542) {
+            let elem543 = null;
+            elem543 = new ttypes.ChangedNode();
+            elem543.read(input);
+            this.nodes.push(elem543);
           }
           input.readListEnd();
         } else {
@@ -16899,10 +16930,10 @@ const ChangeReply = module.exports.ChangeReply = class {
     if (this.nodes !== null && this.nodes !== undefined) {
       output.writeFieldBegin('nodes', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.nodes.length);
-      for (let iter539 in this.nodes) {
-        if (this.nodes.hasOwnProperty(iter539)) {
-          iter539 = this.nodes[iter539];
-          iter539.write(output);
+      for (let iter544 in this.nodes) {
+        if (this.nodes.hasOwnProperty(iter544)) {
+          iter544 = this.nodes[iter544];
+          iter544.write(output);
         }
       }
       output.writeListEnd();
@@ -16955,13 +16986,13 @@ const ChangeManyRequest = module.exports.ChangeManyRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.requests = [];
-          const _rtmp3541 = input.readListBegin();
-          const _size540 = _rtmp3541.size || 0;
-          for (let _i542 = 0; _i542 < _size540; ++_i542) {
-            let elem543 = null;
-            elem543 = new ttypes.ChangeRequest();
-            elem543.read(input);
-            this.requests.push(elem543);
+          const _rtmp3546 = input.readListBegin();
+          const _size545 = _rtmp3546.size || 0;
+          for (let _i547 = 0; _i547 < _size545; ++_i547) {
+            let elem548 = null;
+            elem548 = new ttypes.ChangeRequest();
+            elem548.read(input);
+            this.requests.push(elem548);
           }
           input.readListEnd();
         } else {
@@ -16989,10 +17020,10 @@ const ChangeManyRequest = module.exports.ChangeManyRequest = class {
     if (this.requests !== null && this.requests !== undefined) {
       output.writeFieldBegin('requests', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.requests.length);
-      for (let iter544 in this.requests) {
-        if (this.requests.hasOwnProperty(iter544)) {
-          iter544 = this.requests[iter544];
-          iter544.write(output);
+      for (let iter549 in this.requests) {
+        if (this.requests.hasOwnProperty(iter549)) {
+          iter549 = this.requests[iter549];
+          iter549.write(output);
         }
       }
       output.writeListEnd();
@@ -17034,13 +17065,13 @@ const ChangeManyReply = module.exports.ChangeManyReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.replies = [];
-          const _rtmp3546 = input.readListBegin();
-          const _size545 = _rtmp3546.size || 0;
-          for (let _i547 = 0; _i547 < _size545; ++_i547) {
-            let elem548 = null;
-            elem548 = new ttypes.ChangeReply();
-            elem548.read(input);
-            this.replies.push(elem548);
+          const _rtmp3551 = input.readListBegin();
+          const _size550 = _rtmp3551.size || 0;
+          for (let _i552 = 0; _i552 < _size550; ++_i552) {
+            let elem553 = null;
+            elem553 = new ttypes.ChangeReply();
+            elem553.read(input);
+            this.replies.push(elem553);
           }
           input.readListEnd();
         } else {
@@ -17064,10 +17095,10 @@ const ChangeManyReply = module.exports.ChangeManyReply = class {
     if (this.replies !== null && this.replies !== undefined) {
       output.writeFieldBegin('replies', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.replies.length);
-      for (let iter549 in this.replies) {
-        if (this.replies.hasOwnProperty(iter549)) {
-          iter549 = this.replies[iter549];
-          iter549.write(output);
+      for (let iter554 in this.replies) {
+        if (this.replies.hasOwnProperty(iter554)) {
+          iter554 = this.replies[iter554];
+          iter554.write(output);
         }
       }
       output.writeListEnd();
@@ -17704,12 +17735,12 @@ const NodeReply = module.exports.NodeReply = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.children = [];
-          const _rtmp3551 = input.readListBegin();
-          const _size550 = _rtmp3551.size || 0;
-          for (let _i552 = 0; _i552 < _size550; ++_i552) {
-            let elem553 = null;
-            elem553 = input.readString();
-            this.children.push(elem553);
+          const _rtmp3556 = input.readListBegin();
+          const _size555 = _rtmp3556.size || 0;
+          for (let _i557 = 0; _i557 < _size555; ++_i557) {
+            let elem558 = null;
+            elem558 = input.readString();
+            this.children.push(elem558);
           }
           input.readListEnd();
         } else {
@@ -17733,13 +17764,13 @@ const NodeReply = module.exports.NodeReply = class {
         case 10:
         if (ftype == Thrift.Type.LIST) {
           this.nodes = [];
-          const _rtmp3555 = input.readListBegin();
-          const _size554 = _rtmp3555.size || 0;
-          for (let _i556 = 0; _i556 < _size554; ++_i556) {
-            let elem557 = null;
-            elem557 = new ttypes.ListedNode();
-            elem557.read(input);
-            this.nodes.push(elem557);
+          const _rtmp3560 = input.readListBegin();
+          const _size559 = _rtmp3560.size || 0;
+          for (let _i561 = 0; _i561 < _size559; ++_i561) {
+            let elem562 = null;
+            elem562 = new ttypes.ListedNode();
+            elem562.read(input);
+            this.nodes.push(elem562);
           }
           input.readListEnd();
         } else {
@@ -17790,10 +17821,10 @@ const NodeReply = module.exports.NodeReply = class {
     if (this.children !== null && this.children !== undefined) {
       output.writeFieldBegin('children', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRING, this.children.length);
-      for (let iter558 in this.children) {
-        if (this.children.hasOwnProperty(iter558)) {
-          iter558 = this.children[iter558];
-          output.writeString(iter558);
+      for (let iter563 in this.children) {
+        if (this.children.hasOwnProperty(iter563)) {
+          iter563 = this.children[iter563];
+          output.writeString(iter563);
         }
       }
       output.writeListEnd();
@@ -17812,10 +17843,10 @@ const NodeReply = module.exports.NodeReply = class {
     if (this.nodes !== null && this.nodes !== undefined) {
       output.writeFieldBegin('nodes', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRUCT, this.nodes.length);
-      for (let iter559 in this.nodes) {
-        if (this.nodes.hasOwnProperty(iter559)) {
-          iter559 = this.nodes[iter559];
-          iter559.write(output);
+      for (let iter564 in this.nodes) {
+        if (this.nodes.hasOwnProperty(iter564)) {
+          iter564 = this.nodes[iter564];
+          iter564.write(output);
         }
       }
       output.writeListEnd();
@@ -18110,13 +18141,13 @@ const WatchNodesReply = module.exports.WatchNodesReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.events = [];
-          const _rtmp3561 = input.readListBegin();
-          const _size560 = _rtmp3561.size || 0;
-          for (let _i562 = 0; _i562 < _size560; ++_i562) {
-            let elem563 = null;
-            elem563 = new ttypes.NodeEvent();
-            elem563.read(input);
-            this.events.push(elem563);
+          const _rtmp3566 = input.readListBegin();
+          const _size565 = _rtmp3566.size || 0;
+          for (let _i567 = 0; _i567 < _size565; ++_i567) {
+            let elem568 = null;
+            elem568 = new ttypes.NodeEvent();
+            elem568.read(input);
+            this.events.push(elem568);
           }
           input.readListEnd();
         } else {
@@ -18158,10 +18189,10 @@ const WatchNodesReply = module.exports.WatchNodesReply = class {
     if (this.events !== null && this.events !== undefined) {
       output.writeFieldBegin('events', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.events.length);
-      for (let iter564 in this.events) {
-        if (this.events.hasOwnProperty(iter564)) {
-          iter564 = this.events[iter564];
-          iter564.write(output);
+      for (let iter569 in this.events) {
+        if (this.events.hasOwnProperty(iter569)) {
+          iter569 = this.events[iter569];
+          iter569.write(output);
         }
       }
       output.writeListEnd();
@@ -18631,12 +18662,12 @@ const PostgresState = module.exports.PostgresState = class {
         case 13:
         if (ftype == Thrift.Type.LIST) {
           this.pendingRestart = [];
-          const _rtmp3566 = input.readListBegin();
-          const _size565 = _rtmp3566.size || 0;
-          for (let _i567 = 0; _i567 < _size565; ++_i567) {
-            let elem568 = null;
-            elem568 = input.readString();
-            this.pendingRestart.push(elem568);
+          const _rtmp3571 = input.readListBegin();
+          const _size570 = _rtmp3571.size || 0;
+          for (let _i572 = 0; _i572 < _size570; ++_i572) {
+            let elem573 = null;
+            elem573 = input.readString();
+            this.pendingRestart.push(elem573);
           }
           input.readListEnd();
         } else {
@@ -18653,12 +18684,12 @@ const PostgresState = module.exports.PostgresState = class {
         case 15:
         if (ftype == Thrift.Type.LIST) {
           this.voters = [];
-          const _rtmp3570 = input.readListBegin();
-          const _size569 = _rtmp3570.size || 0;
-          for (let _i571 = 0; _i571 < _size569; ++_i571) {
-            let elem572 = null;
-            elem572 = input.readI64();
-            this.voters.push(elem572);
+          const _rtmp3575 = input.readListBegin();
+          const _size574 = _rtmp3575.size || 0;
+          for (let _i576 = 0; _i576 < _size574; ++_i576) {
+            let elem577 = null;
+            elem577 = input.readI64();
+            this.voters.push(elem577);
           }
           input.readListEnd();
         } else {
@@ -18683,12 +18714,12 @@ const PostgresState = module.exports.PostgresState = class {
         case 18:
         if (ftype == Thrift.Type.LIST) {
           this.setAside = [];
-          const _rtmp3574 = input.readListBegin();
-          const _size573 = _rtmp3574.size || 0;
-          for (let _i575 = 0; _i575 < _size573; ++_i575) {
-            let elem576 = null;
-            elem576 = input.readString();
-            this.setAside.push(elem576);
+          const _rtmp3579 = input.readListBegin();
+          const _size578 = _rtmp3579.size || 0;
+          for (let _i580 = 0; _i580 < _size578; ++_i580) {
+            let elem581 = null;
+            elem581 = input.readString();
+            this.setAside.push(elem581);
           }
           input.readListEnd();
         } else {
@@ -18769,10 +18800,10 @@ const PostgresState = module.exports.PostgresState = class {
     if (this.pendingRestart !== null && this.pendingRestart !== undefined) {
       output.writeFieldBegin('pendingRestart', Thrift.Type.LIST, 13);
       output.writeListBegin(Thrift.Type.STRING, this.pendingRestart.length);
-      for (let iter577 in this.pendingRestart) {
-        if (this.pendingRestart.hasOwnProperty(iter577)) {
-          iter577 = this.pendingRestart[iter577];
-          output.writeString(iter577);
+      for (let iter582 in this.pendingRestart) {
+        if (this.pendingRestart.hasOwnProperty(iter582)) {
+          iter582 = this.pendingRestart[iter582];
+          output.writeString(iter582);
         }
       }
       output.writeListEnd();
@@ -18786,10 +18817,10 @@ const PostgresState = module.exports.PostgresState = class {
     if (this.voters !== null && this.voters !== undefined) {
       output.writeFieldBegin('voters', Thrift.Type.LIST, 15);
       output.writeListBegin(Thrift.Type.I64, this.voters.length);
-      for (let iter578 in this.voters) {
-        if (this.voters.hasOwnProperty(iter578)) {
-          iter578 = this.voters[iter578];
-          output.writeI64(iter578);
+      for (let iter583 in this.voters) {
+        if (this.voters.hasOwnProperty(iter583)) {
+          iter583 = this.voters[iter583];
+          output.writeI64(iter583);
         }
       }
       output.writeListEnd();
@@ -18808,10 +18839,10 @@ const PostgresState = module.exports.PostgresState = class {
     if (this.setAside !== null && this.setAside !== undefined) {
       output.writeFieldBegin('setAside', Thrift.Type.LIST, 18);
       output.writeListBegin(Thrift.Type.STRING, this.setAside.length);
-      for (let iter579 in this.setAside) {
-        if (this.setAside.hasOwnProperty(iter579)) {
-          iter579 = this.setAside[iter579];
-          output.writeString(iter579);
+      for (let iter584 in this.setAside) {
+        if (this.setAside.hasOwnProperty(iter584)) {
+          iter584 = this.setAside[iter584];
+          output.writeString(iter584);
         }
       }
       output.writeListEnd();
@@ -18972,13 +19003,13 @@ const DormantState = module.exports.DormantState = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3581 = input.readListBegin();
-          const _size580 = _rtmp3581.size || 0;
-          for (let _i582 = 0; _i582 < _size580; ++_i582) {
-            let elem583 = null;
-            elem583 = new ttypes.GroupMember();
-            elem583.read(input);
-            this.members.push(elem583);
+          const _rtmp3586 = input.readListBegin();
+          const _size585 = _rtmp3586.size || 0;
+          for (let _i587 = 0; _i587 < _size585; ++_i587) {
+            let elem588 = null;
+            elem588 = new ttypes.GroupMember();
+            elem588.read(input);
+            this.members.push(elem588);
           }
           input.readListEnd();
         } else {
@@ -19035,10 +19066,10 @@ const DormantState = module.exports.DormantState = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter584 in this.members) {
-        if (this.members.hasOwnProperty(iter584)) {
-          iter584 = this.members[iter584];
-          iter584.write(output);
+      for (let iter589 in this.members) {
+        if (this.members.hasOwnProperty(iter589)) {
+          iter589 = this.members[iter589];
+          iter589.write(output);
         }
       }
       output.writeListEnd();
@@ -19201,12 +19232,12 @@ const GroupLineage = module.exports.GroupLineage = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.ancestors = [];
-          const _rtmp3586 = input.readListBegin();
-          const _size585 = _rtmp3586.size || 0;
-          for (let _i587 = 0; _i587 < _size585; ++_i587) {
-            let elem588 = null;
-            elem588 = input.readString();
-            this.ancestors.push(elem588);
+          const _rtmp3591 = input.readListBegin();
+          const _size590 = _rtmp3591.size || 0;
+          for (let _i592 = 0; _i592 < _size590; ++_i592) {
+            let elem593 = null;
+            elem593 = input.readString();
+            this.ancestors.push(elem593);
           }
           input.readListEnd();
         } else {
@@ -19237,10 +19268,10 @@ const GroupLineage = module.exports.GroupLineage = class {
     if (this.ancestors !== null && this.ancestors !== undefined) {
       output.writeFieldBegin('ancestors', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRING, this.ancestors.length);
-      for (let iter589 in this.ancestors) {
-        if (this.ancestors.hasOwnProperty(iter589)) {
-          iter589 = this.ancestors[iter589];
-          output.writeString(iter589);
+      for (let iter594 in this.ancestors) {
+        if (this.ancestors.hasOwnProperty(iter594)) {
+          iter594 = this.ancestors[iter594];
+          output.writeString(iter594);
         }
       }
       output.writeListEnd();
@@ -19395,13 +19426,13 @@ const GroupState = module.exports.GroupState = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3591 = input.readListBegin();
-          const _size590 = _rtmp3591.size || 0;
-          for (let _i592 = 0; _i592 < _size590; ++_i592) {
-            let elem593 = null;
-            elem593 = new ttypes.GroupMember();
-            elem593.read(input);
-            this.members.push(elem593);
+          const _rtmp3596 = input.readListBegin();
+          const _size595 = _rtmp3596.size || 0;
+          for (let _i597 = 0; _i597 < _size595; ++_i597) {
+            let elem598 = null;
+            elem598 = new ttypes.GroupMember();
+            elem598.read(input);
+            this.members.push(elem598);
           }
           input.readListEnd();
         } else {
@@ -19418,13 +19449,13 @@ const GroupState = module.exports.GroupState = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.progress = [];
-          const _rtmp3595 = input.readListBegin();
-          const _size594 = _rtmp3595.size || 0;
-          for (let _i596 = 0; _i596 < _size594; ++_i596) {
-            let elem597 = null;
-            elem597 = new ttypes.MemberProgress();
-            elem597.read(input);
-            this.progress.push(elem597);
+          const _rtmp3600 = input.readListBegin();
+          const _size599 = _rtmp3600.size || 0;
+          for (let _i601 = 0; _i601 < _size599; ++_i601) {
+            let elem602 = null;
+            elem602 = new ttypes.MemberProgress();
+            elem602.read(input);
+            this.progress.push(elem602);
           }
           input.readListEnd();
         } else {
@@ -19470,12 +19501,12 @@ const GroupState = module.exports.GroupState = class {
         case 13:
         if (ftype == Thrift.Type.LIST) {
           this.copying = [];
-          const _rtmp3599 = input.readListBegin();
-          const _size598 = _rtmp3599.size || 0;
-          for (let _i600 = 0; _i600 < _size598; ++_i600) {
-            let elem601 = null;
-            elem601 = input.readString();
-            this.copying.push(elem601);
+          const _rtmp3604 = input.readListBegin();
+          const _size603 = _rtmp3604.size || 0;
+          for (let _i605 = 0; _i605 < _size603; ++_i605) {
+            let elem606 = null;
+            elem606 = input.readString();
+            this.copying.push(elem606);
           }
           input.readListEnd();
         } else {
@@ -19544,12 +19575,12 @@ const GroupState = module.exports.GroupState = class {
         case 22:
         if (ftype == Thrift.Type.LIST) {
           this.revoked = [];
-          const _rtmp3603 = input.readListBegin();
-          const _size602 = _rtmp3603.size || 0;
-          for (let _i604 = 0; _i604 < _size602; ++_i604) {
-            let elem605 = null;
-            elem605 = input.readI64();
-            this.revoked.push(elem605);
+          const _rtmp3608 = input.readListBegin();
+          const _size607 = _rtmp3608.size || 0;
+          for (let _i609 = 0; _i609 < _size607; ++_i609) {
+            let elem610 = null;
+            elem610 = input.readI64();
+            this.revoked.push(elem610);
           }
           input.readListEnd();
         } else {
@@ -19590,10 +19621,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter606 in this.members) {
-        if (this.members.hasOwnProperty(iter606)) {
-          iter606 = this.members[iter606];
-          iter606.write(output);
+      for (let iter611 in this.members) {
+        if (this.members.hasOwnProperty(iter611)) {
+          iter611 = this.members[iter611];
+          iter611.write(output);
         }
       }
       output.writeListEnd();
@@ -19607,10 +19638,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.progress !== null && this.progress !== undefined) {
       output.writeFieldBegin('progress', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.progress.length);
-      for (let iter607 in this.progress) {
-        if (this.progress.hasOwnProperty(iter607)) {
-          iter607 = this.progress[iter607];
-          iter607.write(output);
+      for (let iter612 in this.progress) {
+        if (this.progress.hasOwnProperty(iter612)) {
+          iter612 = this.progress[iter612];
+          iter612.write(output);
         }
       }
       output.writeListEnd();
@@ -19644,10 +19675,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.copying !== null && this.copying !== undefined) {
       output.writeFieldBegin('copying', Thrift.Type.LIST, 13);
       output.writeListBegin(Thrift.Type.STRING, this.copying.length);
-      for (let iter608 in this.copying) {
-        if (this.copying.hasOwnProperty(iter608)) {
-          iter608 = this.copying[iter608];
-          output.writeString(iter608);
+      for (let iter613 in this.copying) {
+        if (this.copying.hasOwnProperty(iter613)) {
+          iter613 = this.copying[iter613];
+          output.writeString(iter613);
         }
       }
       output.writeListEnd();
@@ -19696,10 +19727,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.revoked !== null && this.revoked !== undefined) {
       output.writeFieldBegin('revoked', Thrift.Type.LIST, 22);
       output.writeListBegin(Thrift.Type.I64, this.revoked.length);
-      for (let iter609 in this.revoked) {
-        if (this.revoked.hasOwnProperty(iter609)) {
-          iter609 = this.revoked[iter609];
-          output.writeI64(iter609);
+      for (let iter614 in this.revoked) {
+        if (this.revoked.hasOwnProperty(iter614)) {
+          iter614 = this.revoked[iter614];
+          output.writeI64(iter614);
         }
       }
       output.writeListEnd();
@@ -19779,13 +19810,13 @@ const FoundRequest = module.exports.FoundRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3611 = input.readListBegin();
-          const _size610 = _rtmp3611.size || 0;
-          for (let _i612 = 0; _i612 < _size610; ++_i612) {
-            let elem613 = null;
-            elem613 = new ttypes.GroupMember();
-            elem613.read(input);
-            this.members.push(elem613);
+          const _rtmp3616 = input.readListBegin();
+          const _size615 = _rtmp3616.size || 0;
+          for (let _i617 = 0; _i617 < _size615; ++_i617) {
+            let elem618 = null;
+            elem618 = new ttypes.GroupMember();
+            elem618.read(input);
+            this.members.push(elem618);
           }
           input.readListEnd();
         } else {
@@ -19828,10 +19859,10 @@ const FoundRequest = module.exports.FoundRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter614 in this.members) {
-        if (this.members.hasOwnProperty(iter614)) {
-          iter614 = this.members[iter614];
-          iter614.write(output);
+      for (let iter619 in this.members) {
+        if (this.members.hasOwnProperty(iter619)) {
+          iter619 = this.members[iter619];
+          iter619.write(output);
         }
       }
       output.writeListEnd();
@@ -19873,13 +19904,13 @@ const MembersRequest = module.exports.MembersRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3616 = input.readListBegin();
-          const _size615 = _rtmp3616.size || 0;
-          for (let _i617 = 0; _i617 < _size615; ++_i617) {
-            let elem618 = null;
-            elem618 = new ttypes.GroupMember();
-            elem618.read(input);
-            this.members.push(elem618);
+          const _rtmp3621 = input.readListBegin();
+          const _size620 = _rtmp3621.size || 0;
+          for (let _i622 = 0; _i622 < _size620; ++_i622) {
+            let elem623 = null;
+            elem623 = new ttypes.GroupMember();
+            elem623.read(input);
+            this.members.push(elem623);
           }
           input.readListEnd();
         } else {
@@ -19903,10 +19934,10 @@ const MembersRequest = module.exports.MembersRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter619 in this.members) {
-        if (this.members.hasOwnProperty(iter619)) {
-          iter619 = this.members[iter619];
-          iter619.write(output);
+      for (let iter624 in this.members) {
+        if (this.members.hasOwnProperty(iter624)) {
+          iter624 = this.members[iter624];
+          iter624.write(output);
         }
       }
       output.writeListEnd();
@@ -20310,13 +20341,13 @@ const MemberProbe = module.exports.MemberProbe = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.addresses = [];
-          const _rtmp3621 = input.readListBegin();
-          const _size620 = _rtmp3621.size || 0;
-          for (let _i622 = 0; _i622 < _size620; ++_i622) {
-            let elem623 = null;
-            elem623 = new ttypes.MemberAddress();
-            elem623.read(input);
-            this.addresses.push(elem623);
+          const _rtmp3626 = input.readListBegin();
+          const _size625 = _rtmp3626.size || 0;
+          for (let _i627 = 0; _i627 < _size625; ++_i627) {
+            let elem628 = null;
+            elem628 = new ttypes.MemberAddress();
+            elem628.read(input);
+            this.addresses.push(elem628);
           }
           input.readListEnd();
         } else {
@@ -20326,12 +20357,12 @@ const MemberProbe = module.exports.MemberProbe = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.unreachable = [];
-          const _rtmp3625 = input.readListBegin();
-          const _size624 = _rtmp3625.size || 0;
-          for (let _i626 = 0; _i626 < _size624; ++_i626) {
-            let elem627 = null;
-            elem627 = input.readI64();
-            this.unreachable.push(elem627);
+          const _rtmp3630 = input.readListBegin();
+          const _size629 = _rtmp3630.size || 0;
+          for (let _i631 = 0; _i631 < _size629; ++_i631) {
+            let elem632 = null;
+            elem632 = input.readI64();
+            this.unreachable.push(elem632);
           }
           input.readListEnd();
         } else {
@@ -20378,10 +20409,10 @@ const MemberProbe = module.exports.MemberProbe = class {
     if (this.addresses !== null && this.addresses !== undefined) {
       output.writeFieldBegin('addresses', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.addresses.length);
-      for (let iter628 in this.addresses) {
-        if (this.addresses.hasOwnProperty(iter628)) {
-          iter628 = this.addresses[iter628];
-          iter628.write(output);
+      for (let iter633 in this.addresses) {
+        if (this.addresses.hasOwnProperty(iter633)) {
+          iter633 = this.addresses[iter633];
+          iter633.write(output);
         }
       }
       output.writeListEnd();
@@ -20390,10 +20421,10 @@ const MemberProbe = module.exports.MemberProbe = class {
     if (this.unreachable !== null && this.unreachable !== undefined) {
       output.writeFieldBegin('unreachable', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.I64, this.unreachable.length);
-      for (let iter629 in this.unreachable) {
-        if (this.unreachable.hasOwnProperty(iter629)) {
-          iter629 = this.unreachable[iter629];
-          output.writeI64(iter629);
+      for (let iter634 in this.unreachable) {
+        if (this.unreachable.hasOwnProperty(iter634)) {
+          iter634 = this.unreachable[iter634];
+          output.writeI64(iter634);
         }
       }
       output.writeListEnd();
@@ -20518,12 +20549,12 @@ const TellRequest = module.exports.TellRequest = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.ancestors = [];
-          const _rtmp3631 = input.readListBegin();
-          const _size630 = _rtmp3631.size || 0;
-          for (let _i632 = 0; _i632 < _size630; ++_i632) {
-            let elem633 = null;
-            elem633 = input.readString();
-            this.ancestors.push(elem633);
+          const _rtmp3636 = input.readListBegin();
+          const _size635 = _rtmp3636.size || 0;
+          for (let _i637 = 0; _i637 < _size635; ++_i637) {
+            let elem638 = null;
+            elem638 = input.readString();
+            this.ancestors.push(elem638);
           }
           input.readListEnd();
         } else {
@@ -20574,10 +20605,10 @@ const TellRequest = module.exports.TellRequest = class {
     if (this.ancestors !== null && this.ancestors !== undefined) {
       output.writeFieldBegin('ancestors', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRING, this.ancestors.length);
-      for (let iter634 in this.ancestors) {
-        if (this.ancestors.hasOwnProperty(iter634)) {
-          iter634 = this.ancestors[iter634];
-          output.writeString(iter634);
+      for (let iter639 in this.ancestors) {
+        if (this.ancestors.hasOwnProperty(iter639)) {
+          iter639 = this.ancestors[iter639];
+          output.writeString(iter639);
         }
       }
       output.writeListEnd();
@@ -20742,13 +20773,13 @@ const ResumeRequest = module.exports.ResumeRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3636 = input.readListBegin();
-          const _size635 = _rtmp3636.size || 0;
-          for (let _i637 = 0; _i637 < _size635; ++_i637) {
-            let elem638 = null;
-            elem638 = new ttypes.GroupMember();
-            elem638.read(input);
-            this.members.push(elem638);
+          const _rtmp3641 = input.readListBegin();
+          const _size640 = _rtmp3641.size || 0;
+          for (let _i642 = 0; _i642 < _size640; ++_i642) {
+            let elem643 = null;
+            elem643 = new ttypes.GroupMember();
+            elem643.read(input);
+            this.members.push(elem643);
           }
           input.readListEnd();
         } else {
@@ -20791,10 +20822,10 @@ const ResumeRequest = module.exports.ResumeRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter639 in this.members) {
-        if (this.members.hasOwnProperty(iter639)) {
-          iter639 = this.members[iter639];
-          iter639.write(output);
+      for (let iter644 in this.members) {
+        if (this.members.hasOwnProperty(iter644)) {
+          iter644 = this.members[iter644];
+          iter644.write(output);
         }
       }
       output.writeListEnd();
@@ -21641,13 +21672,13 @@ const SqlAnswer = module.exports.SqlAnswer = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.columns = [];
-          const _rtmp3641 = input.readListBegin();
-          const _size640 = _rtmp3641.size || 0;
-          for (let _i642 = 0; _i642 < _size640; ++_i642) {
-            let elem643 = null;
-            elem643 = new ttypes.SqlColumn();
-            elem643.read(input);
-            this.columns.push(elem643);
+          const _rtmp3646 = input.readListBegin();
+          const _size645 = _rtmp3646.size || 0;
+          for (let _i647 = 0; _i647 < _size645; ++_i647) {
+            let elem648 = null;
+            elem648 = new ttypes.SqlColumn();
+            elem648.read(input);
+            this.columns.push(elem648);
           }
           input.readListEnd();
         } else {
@@ -21657,21 +21688,21 @@ const SqlAnswer = module.exports.SqlAnswer = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.rows = [];
-          const _rtmp3645 = input.readListBegin();
-          const _size644 = _rtmp3645.size || 0;
-          for (let _i646 = 0; _i646 < _size644; ++_i646) {
-            let elem647 = null;
-            elem647 = [];
-            const _rtmp3649 = input.readListBegin();
-            const _size648 = _rtmp3649.size || 0;
-            for (let _i650 = 0; _i650 < _size648; ++_i650) {
-              let elem651 = null;
-              elem651 = new ttypes.SqlValue();
-              elem651.read(input);
-              elem647.push(elem651);
+          const _rtmp3650 = input.readListBegin();
+          const _size649 = _rtmp3650.size || 0;
+          for (let _i651 = 0; _i651 < _size649; ++_i651) {
+            let elem652 = null;
+            elem652 = [];
+            const _rtmp3654 = input.readListBegin();
+            const _size653 = _rtmp3654.size || 0;
+            for (let _i655 = 0; _i655 < _size653; ++_i655) {
+              let elem656 = null;
+              elem656 = new ttypes.SqlValue();
+              elem656.read(input);
+              elem652.push(elem656);
             }
             input.readListEnd();
-            this.rows.push(elem647);
+            this.rows.push(elem652);
           }
           input.readListEnd();
         } else {
@@ -21722,10 +21753,10 @@ const SqlAnswer = module.exports.SqlAnswer = class {
     if (this.columns !== null && this.columns !== undefined) {
       output.writeFieldBegin('columns', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.columns.length);
-      for (let iter652 in this.columns) {
-        if (this.columns.hasOwnProperty(iter652)) {
-          iter652 = this.columns[iter652];
-          iter652.write(output);
+      for (let iter657 in this.columns) {
+        if (this.columns.hasOwnProperty(iter657)) {
+          iter657 = this.columns[iter657];
+          iter657.write(output);
         }
       }
       output.writeListEnd();
@@ -21734,14 +21765,14 @@ const SqlAnswer = module.exports.SqlAnswer = class {
     if (this.rows !== null && this.rows !== undefined) {
       output.writeFieldBegin('rows', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.LIST, this.rows.length);
-      for (let iter653 in this.rows) {
-        if (this.rows.hasOwnProperty(iter653)) {
-          iter653 = this.rows[iter653];
-          output.writeListBegin(Thrift.Type.STRUCT, iter653.length);
-          for (let iter654 in iter653) {
-            if (iter653.hasOwnProperty(iter654)) {
-              iter654 = iter653[iter654];
-              iter654.write(output);
+      for (let iter658 in this.rows) {
+        if (this.rows.hasOwnProperty(iter658)) {
+          iter658 = this.rows[iter658];
+          output.writeListBegin(Thrift.Type.STRUCT, iter658.length);
+          for (let iter659 in iter658) {
+            if (iter658.hasOwnProperty(iter659)) {
+              iter659 = iter658[iter659];
+              iter659.write(output);
             }
           }
           output.writeListEnd();
@@ -21900,13 +21931,13 @@ const SqlRequest = module.exports.SqlRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.parameters = [];
-          const _rtmp3656 = input.readListBegin();
-          const _size655 = _rtmp3656.size || 0;
-          for (let _i657 = 0; _i657 < _size655; ++_i657) {
-            let elem658 = null;
-            elem658 = new ttypes.SqlParameter();
-            elem658.read(input);
-            this.parameters.push(elem658);
+          const _rtmp3661 = input.readListBegin();
+          const _size660 = _rtmp3661.size || 0;
+          for (let _i662 = 0; _i662 < _size660; ++_i662) {
+            let elem663 = null;
+            elem663 = new ttypes.SqlParameter();
+            elem663.read(input);
+            this.parameters.push(elem663);
           }
           input.readListEnd();
         } else {
@@ -22034,10 +22065,10 @@ const SqlRequest = module.exports.SqlRequest = class {
     if (this.parameters !== null && this.parameters !== undefined) {
       output.writeFieldBegin('parameters', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.parameters.length);
-      for (let iter659 in this.parameters) {
-        if (this.parameters.hasOwnProperty(iter659)) {
-          iter659 = this.parameters[iter659];
-          iter659.write(output);
+      for (let iter664 in this.parameters) {
+        if (this.parameters.hasOwnProperty(iter664)) {
+          iter664 = this.parameters[iter664];
+          iter664.write(output);
         }
       }
       output.writeListEnd();
@@ -22603,13 +22634,13 @@ const SqlDatabases = module.exports.SqlDatabases = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.databases = [];
-          const _rtmp3661 = input.readListBegin();
-          const _size660 = _rtmp3661.size || 0;
-          for (let _i662 = 0; _i662 < _size660; ++_i662) {
-            let elem663 = null;
-            elem663 = new ttypes.SqlDatabaseState();
-            elem663.read(input);
-            this.databases.push(elem663);
+          const _rtmp3666 = input.readListBegin();
+          const _size665 = _rtmp3666.size || 0;
+          for (let _i667 = 0; _i667 < _size665; ++_i667) {
+            let elem668 = null;
+            elem668 = new ttypes.SqlDatabaseState();
+            elem668.read(input);
+            this.databases.push(elem668);
           }
           input.readListEnd();
         } else {
@@ -22633,10 +22664,10 @@ const SqlDatabases = module.exports.SqlDatabases = class {
     if (this.databases !== null && this.databases !== undefined) {
       output.writeFieldBegin('databases', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.databases.length);
-      for (let iter664 in this.databases) {
-        if (this.databases.hasOwnProperty(iter664)) {
-          iter664 = this.databases[iter664];
-          iter664.write(output);
+      for (let iter669 in this.databases) {
+        if (this.databases.hasOwnProperty(iter669)) {
+          iter669 = this.databases[iter669];
+          iter669.write(output);
         }
       }
       output.writeListEnd();

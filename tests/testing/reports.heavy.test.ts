@@ -106,6 +106,16 @@ test.each([
   expect([(await listed()).length, ben.problems.length, ana.problems.length]).toEqual([1, 1, 0]);
 });
 
+test('a title that is saved twice is listed once if a reopened device overwrites it', async () => {
+  const { cluster, server, ana, sync, listed } = await shop();
+  await itemsOf(server).put('1', { title: 'office' });
+  await itemsOf(server).merge('1', { title: 'office' });
+  await itemsOf(ana).merge('1', { body: 'text' });
+  await itemsOf(await cluster.restart(ana)).merge('1', { title: 'ana' });
+  await sync();
+  expect((await listed()).map(({ operation }) => operation.value)).toEqual([{ title: 'office' }]);
+});
+
 describe('on a locked record', () => {
   const SENTENCE = 'A sentence that was typed on the train.';
   const locked = () => shop({}, { validate: () => 'locked' });

@@ -175,6 +175,19 @@ describe.skipIf(!hasChromium)("the console's lists and tiles", () => {
     expect(values).toEqual(['lost', 'lost', 'newer']);
   });
 
+  test('of two patches, only the field that lost is marked', async () => {
+    const sides = await Promise.all(['a', 'b'].map((id) => embedded(id, { antiEntropyMs: null })));
+    const patches = ['{"assignee":"sales","by":"ana"}', '{"title":"slow","by":"ben"}'];
+    for (const [side, { replica }] of sides.entries()) {
+      await replica.session().merge('issue', patches[side], 'json-merge-patch@1');
+      await new Promise((resolve) => setTimeout(resolve, 5));
+    }
+    const tab = await consoleOf((await embedded('office', { peers: sides.map(({ at }) => at) })).at);
+    await tab.follow('1 open');
+    await tab.shows('del, ins', ['ana', 'ben']);
+    await tab.page.getByText('Lost fields: /by').waitFor();
+  });
+
   test('the diff of large values opens at the difference', async () => {
     const menu = (length, drink) =>
       JSON.stringify(Array.from({ length }, (_, n) => ({ n, drink: n === length - 50 ? drink : 'thé' })));

@@ -1,18 +1,19 @@
-import { countBefore } from '../../base/maps.js';
 import { checkTogether, groupsOf } from './across.js';
-import { describeRead, quoted } from './describe.js';
+import { ChangedReads } from './changed-reads.js';
+import { quoted } from './describe.js';
 import type { Excuses } from './excuses.js';
 import { effective, type Fold, fold, isUnknown, mayShow, membersOf, readsOf } from './fold.js';
 import type { Merges } from './merge.js';
-import { type Claims, covers, mayBeWritten, type Operation, type ReadStep, type StampedWrite } from './operation.js';
+import { covers, mayBeWritten, type Operation, type ReadStep, type StampedWrite } from './operation.js';
 import type { PossibleStamps } from './possible-stamps.js';
 import { PresumedExcuses } from './presumed-excuses.js';
 import type { KeyRecord, Recording } from './recording.js';
 import type { Excuse, Findings } from './report.js';
 import { describeState, type State } from './state.js';
+import { Timeline } from './timeline.js';
 
 /**
- * Checks that each read-modify-write operation is applied once, at its position (invariants 6 and 7): a state shows for
+ * Checks that each read-modify-write operation is applied once, at its position (invariants 6 and 7): a state or read shows for
  * each key the result of all writes that it holds. If every stamp is known, as in a complete history, exactly one value
  * is correct. Otherwise a counter or a grow-only set still has bounds.
  */
@@ -30,8 +31,15 @@ export function checkChanges(recording: Recording, stamps: PossibleStamps, excus
     for (const [key, check] of checks) check.checkState(state, values.get(key) ?? null, log);
     for (const group of groups) checkTogether(group, recording, state, values, excuses, findings);
   }
+  const reads = new Map<string, ReadStep[]>([...checks.keys()].map((key) => [key, []]));
   for (const { steps } of recording.clients.values()) {
-    for (const step of steps) if (step.kind === 'read') checks.get(step.key)?.checkRead(step);
+    for (const step of steps) if (step.kind === 'read') reads.get(step.key)?.push(step);
+  }
+  for (const [key, ofKey] of reads) {
+    if (ofKey.length === 0) continue;
+    const writes = checks.get(key)?.writes ?? groups.find(({ keys }) => keys.has(key))?.stampedWrites;
+    const timeline = writes === undefined ? null : new Timeline(writes, recording);
+    new ChangedReads(key, timeline, recording, excuses, findings).check(ofKey);
   }
 }
 
@@ -49,11 +57,10 @@ class KeyCheck {
   readonly #excuses: Excuses;
   readonly #findings: Findings;
   /** The writes on the key, in total order; null if some operation's position is unknown. */
-  readonly #writes: readonly StampedWrite[] | null;
+  readonly writes: readonly StampedWrite[] | null;
   readonly #isAlone: boolean;
   /** True if all operations on the key are increments above 0. */
   readonly #isCounter: boolean;
-  #least: LeastSums | null = null;
 
   constructor(
     key: string,
@@ -73,7 +80,7 @@ class KeyCheck {
     const { operations, stampedWrites } = record;
     // A key whose merges read other keys is checked together with these.
     this.#isAlone = stampedWrites.every((stamped) => readsOf(stamped).length === 0);
-    this.#writes = this.#isAlone ? knownWrites(record, recording, stamps) : null;
+    this.writes = this.#isAlone ? knownWrites(record, recording, stamps) : null;
     this.#isCounter =
       stampedWrites.every(({ change }) => change !== 'total') &&
       operations.every(({ change, value }) => change === 'increment' && Number(value) > 0);
@@ -84,9 +91,9 @@ class KeyCheck {
     const holds = (stamped: StampedWrite): boolean =>
       covers(state.seen, stamped) || log.has(stamped) || (state.final && this.#stamps.areMovedKept(stamped.origin));
     const describe = (): string => describeState(state);
-    if (this.#writes !== null) {
+    if (this.writes !== null) {
       this.#findings.looked('changes');
-      const folded = fold(effective(this.#writes.filter(holds), this.#retryDistance), this.#merges);
+      const folded = fold(effective(this.writes.filter(holds), this.#retryDistance), this.#merges);
       const { value } = folded;
       const matches = (it: Fold): boolean => mayShow(it, shown, state.asOf);
       if (matches(folded)) return;
@@ -99,15 +106,6 @@ class KeyCheck {
     } else if (this.#isAlone) {
       this.#findings.excused('changes', 'presumed');
     }
-  }
-
-  /** Checks only a lower bound, since the replica may hold writes beyond the vector that comes with a read. */
-  checkRead(read: ReadStep): void {
-    if (read.seen === null || !this.#isCounter) return;
-    this.#least ??= new LeastSums(this.#record.operations);
-    const least = this.#least.of(read.seen);
-    this.#findings.looked('changes');
-    if (Number(read.value ?? 0) < least) this.#report(() => describeRead(read), read.value, `at least ${least}`);
   }
 
   #checkBounds(shown: string | null, { least, most }: Bounds, describe: () => string): void {
@@ -188,42 +186,4 @@ function isSure({ outcome, repeated, stampedWrites }: Operation, stamps: Possibl
   const [stamped] = stampedWrites;
   if (outcome !== 'accepted' || repeated || stamped === undefined || stampedWrites.length > 1) return false;
   return !stamps.mayBeMoved(stamped.origin);
-}
-
-/**
- * Sums the increments that a vector covers. For increments with a single stamp this takes one search for each origin,
- * however many there are.
- */
-class LeastSums {
-  /**
-   * For each origin, by its index: the accept times of increments with a single stamp, ascending, and their running
-   * sum.
-   */
-  readonly #sums: { readonly time: number; readonly sum: number }[][] = [];
-  readonly #others: readonly Operation[];
-
-  constructor(operations: readonly Operation[]) {
-    const single = operations.filter(({ stampedWrites }) => stampedWrites.length === 1);
-    this.#others = operations.filter(({ stampedWrites }) => stampedWrites.length > 1);
-    const timeOf = ({ stampedWrites }: Operation): number => (stampedWrites[0] as StampedWrite).time;
-    for (const operation of single.sort((a, b) => timeOf(a) - timeOf(b))) {
-      const { origin, time } = operation.stampedWrites[0] as StampedWrite;
-      this.#sums[origin.index] ??= [];
-      const sums = this.#sums[origin.index] as { time: number; sum: number }[];
-      sums.push({ time, sum: (sums.at(-1)?.sum ?? 0) + Number(operation.value) });
-    }
-  }
-
-  of(claims: Claims): number {
-    let least = 0;
-    for (const [index, sums] of this.#sums.entries()) {
-      if (sums === undefined) continue;
-      const upTo = claims[index] ?? 0;
-      least += sums[countBefore(sums.length, (at) => (sums[at] as { time: number }).time <= upTo) - 1]?.sum ?? 0;
-    }
-    for (const { stampedWrites, value } of this.#others) {
-      if (stampedWrites.some((stamped) => covers(claims, stamped))) least += Number(value);
-    }
-    return least;
-  }
 }

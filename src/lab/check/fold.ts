@@ -83,7 +83,8 @@ function after(
 ): string | null | undefined {
   if (change === null || change === 'total') return value;
   const next = change === 'merge' ? merged(before, value ?? '', merges, heldBy) : changed(before, change, value ?? '');
-  return next !== null && bytesOf(next) <= VALUE_BYTES_MAX ? next : undefined;
+  // No UTF-16 unit takes more than 3 bytes.
+  return next !== null && (3 * next.length <= VALUE_BYTES_MAX || bytesOf(next) <= VALUE_BYTES_MAX) ? next : undefined;
 }
 
 /** Returns the result of a merge; null if it has no effect. */
@@ -126,7 +127,7 @@ function changed(before: string | null, change: Exclude<ChangeName, 'merge'>, ca
   }
 }
 
-function isNumber(text: string): boolean {
+export function isNumber(text: string): boolean {
   return /^(0|-?[1-9]\d*)$/.test(text) && isSafe(BigInt(text));
 }
 
@@ -182,13 +183,15 @@ export function readsOf({ change, value }: Change): readonly string[] {
 export function effective(writes: readonly StampedWrite[], retryDistance: number): StampedWrite[] {
   const taken: StampedWrite[] = [];
   for (const write of writes) {
-    const isChange = write.change !== null && write.change !== 'total';
-    const yields = (earlier: StampedWrite): boolean => {
-      const [a, b] = [earlier.operation, write.operation];
-      if (a === null || b === null || Math.abs(earlier.time - write.time) >= retryDistance) return false;
-      return a === b || (!isChange && earlier.change === null && a.client === b.client && a.clientTime > b.clientTime);
-    };
-    if (!taken.some(yields)) taken.push(write);
+    if (!taken.some((earlier) => yieldsTo(write, earlier, retryDistance))) taken.push(write);
   }
   return taken;
+}
+
+/** True if the write has no effect, provided that the `earlier` one on its key takes effect. */
+export function yieldsTo(write: StampedWrite, earlier: StampedWrite, retryDistance: number): boolean {
+  const [a, b] = [earlier.operation, write.operation];
+  if (a === null || b === null || Math.abs(earlier.time - write.time) >= retryDistance) return false;
+  const isChange = write.change !== null && write.change !== 'total';
+  return a === b || (!isChange && earlier.change === null && a.client === b.client && a.clientTime > b.clientTime);
 }

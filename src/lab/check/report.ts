@@ -53,6 +53,7 @@ export type Excuse =
   | 'reverted-disk'
   | 'given-up'
   | 'aged-content'
+  | 'bounds-only'
   | 'presumed';
 
 export interface Violation {

@@ -3,7 +3,6 @@ import type { ScriptSource } from '../src/formats/script-source.js';
 import type { Verdict } from '../src/lab/sim/verdict.js';
 import type { ClusterOptions } from './cluster.js';
 import type { Output } from './command.js';
-import { meets } from './expect-line.js';
 import { openCluster, type WorldName } from './open-cluster.js';
 import { overlay } from './overlay.js';
 import { Runner, runScript } from './runner.js';
@@ -59,7 +58,7 @@ export async function checkScript(
   const runner = new Runner(cluster, DISCARDED, ignore);
   runner.onChecked(({ line, error, expects }) => {
     if (error === null || !MISTAKES.has(error.code)) return;
-    if (!expects.some(({ text }) => meets(text, error.code))) report(line, error);
+    if (!expects.some(({ matches, text }) => matches(error.code) && text.includes(error.code))) report(line, error);
   });
   try {
     await runScript(source, runner, DISCARDED);

@@ -5,13 +5,14 @@ import { DeterminismChecker } from '../src/lab/sim/merging.js';
 
 /**
  * Loads the built-in merge procedures and those of the files, for a simulation that tests whether they are
- * deterministic.
+ * deterministic. `warn` receives the first exception of each.
  */
 export async function checkedProcedures(
   files: readonly string[],
+  warn: (message: string) => void = () => undefined,
 ): Promise<{ readonly procedures: DeterminismChecker; readonly loaded: readonly AnyProcedure[] }> {
   const procedures = new DeterminismChecker();
-  const registry = new ProgramProcedures(procedures, SILENT_LOG);
+  const registry = new ProgramProcedures(procedures, { ...SILENT_LOG, warn: (_, message) => warn(message) });
   const [loaded, copies] = await Promise.all([loadProcedures(files), loadProcedures(files, 1)]);
   for (const procedure of loaded) registry.register(procedure);
   for (const copy of copies)

@@ -1,4 +1,3 @@
-import type { Writable } from 'node:stream';
 import type { BaristaError } from '../src/base/errors.js';
 import type { Origin } from '../src/base/ids.js';
 import type { Done } from '../src/base/outcome.js';
@@ -10,7 +9,8 @@ import type { KvOperation } from '../src/kv/machine/kv.js';
 import type { Plan } from '../src/lab/sim/plan.js';
 import type { PlanChecker } from '../src/lab/sim/verdict.js';
 import type { TlsOptions } from '../src/net/tls/options.js';
-import type { GetResult, LogEntry, WriteResult } from './results.js';
+import type { LogSink } from './replica-log.js';
+import type { GetResult, LogEntry, Remarks, WriteResult } from './results.js';
 import type { ScriptedDevices } from './scripted-devices.js';
 import type { ScriptedGroup } from './scripted-group.js';
 import type { Simulation } from './simulation.js';
@@ -29,7 +29,7 @@ export interface ErrorSink {
   report(error: BaristaError): void;
   warn(message: string): void;
   /** Receives the logs of replica processes; absent: standard error. */
-  readonly log?: Writable;
+  readonly log?: LogSink;
 }
 
 export type GroupOfScript = Pick<ScriptedGroup, keyof ScriptedGroup>;
@@ -55,17 +55,17 @@ export interface Cluster {
   /** Starts a client linked to one replica. Without `guarantees` it has those of the run. */
   joinClient(id: string, server: string, guarantees?: readonly Guarantee[]): Promise<void>;
   /** Starts a device linked to one replica. The calls for clients also take its ID. Resolves with remarks on its sync. */
-  joinDevice(id: string, server: string, prefixes: readonly string[]): Promise<readonly string[] | undefined>;
-  readonly devices: Pick<ScriptedDevices, 'get' | 'sync'>;
+  joinDevice(id: string, server: string, prefixes: readonly string[]): Promise<Remarks>;
+  readonly devices: Pick<ScriptedDevices, 'get' | 'sync' | 'delay' | 'catchUp'>;
   /** Disconnects two replicas, or a client and a replica. Symmetric and idempotent. */
-  breakConnection(a: string, b: string): Promise<void>;
+  breakConnection(a: string, b: string): Promise<Remarks>;
   createConnection(a: string, b: string): Promise<void>;
   /** Changes many links between replicas at once. */
-  relink(layout: Layout): Promise<void>;
+  relink(layout: Layout): Promise<Remarks>;
   /** Makes `to` pull from `from`, once. */
   sync(from: string, to: string): Promise<void>;
   /** Resolves when all replicas in each network partition have the same writes. */
-  stabilize(): Promise<void>;
+  stabilize(): Promise<Remarks>;
   /**
    * Stabilizes, then compacts into each replica's snapshot the writes that all members have and no client can retry.
    */
@@ -102,7 +102,7 @@ export interface Cluster {
   setClock(server: string, offsetMs: number): Promise<void>;
   /** Suspends a replica (SIGSTOP). */
   pause(server: string): Promise<void>;
-  resume(server: string): Promise<void>;
+  resume(server: string): Promise<Remarks>;
   sleep(ms: number): Promise<void>;
   /** Ends the sleep in progress. Returns false if there is none. */
   wake(): boolean;

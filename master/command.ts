@@ -1,5 +1,6 @@
 import { assert } from '../src/base/outcome.js';
 import type { Cluster } from './cluster.js';
+import type { Remarks } from './results.js';
 
 /** Receives results, line by line. */
 export interface Output {
@@ -18,10 +19,16 @@ export interface Parameter {
 }
 
 /**
- * `failed`: the command printed a result that counts as a failure. `ends`: the script stops here. `remarks`: the
- * command ran, but perhaps not as intended.
+ * `failed`: the command printed a result that counts as a failure. `refused`: it printed a refusal, which only a test
+ * must expect. `ends`: the script stops here. `remarks`: the command ran, but perhaps not as intended.
  */
-export type CommandResult = 'ran' | 'failed' | 'ends' | { readonly remarks: readonly string[] | undefined };
+export type CommandResult = 'ran' | 'failed' | 'refused' | 'ends' | { readonly remarks: Remarks };
+
+/** Classifies a read by the kind of its result. */
+export function resultOfRead(kind: string): CommandResult {
+  if (kind === 'found' || kind === 'ERR_KEY') return 'ran';
+  return kind === 'ERR_CONN' ? 'failed' : 'refused';
+}
 
 /** Finishes a pipelined command, in script order. Prints the result, and returns what `run` would. */
 export type Finish = (output: Output) => CommandResult;

@@ -14,9 +14,11 @@ import {
   KEY,
   type Output,
   type Parameter,
+  resultOfRead,
   SERVER,
 } from './command.js';
 import { DEVICE_COMMANDS } from './device-commands.js';
+import { EXPECT_CONVERGED, EXPECTATIONS } from './expect-commands.js';
 import { formatGet } from './format.js';
 import { GROUP_COMMANDS } from './group-commands.js';
 import { INSPECT_COMMANDS } from './inspect-commands.js';
@@ -28,7 +30,7 @@ import { WRITE_COMMANDS } from './write-commands.js';
 
 function printGet(key: string, result: GetResult, output: Output): CommandResult {
   output.print(formatGet(key, result));
-  return result.kind === 'ERR_CONN' ? 'failed' : 'ran';
+  return resultOfRead(result.kind);
 }
 
 const NEW_SERVER: Parameter = { name: 'SERVER', ids: 'none' };
@@ -36,17 +38,6 @@ const NEW_CLIENT: Parameter = { name: 'CLIENT', ids: 'none' };
 const MS: Parameter = { name: 'MS', ids: 'none' };
 const SETTING: Parameter = { name: 'SETTING', ids: 'none' };
 const ACTION: Parameter = { name: 'ACTION', ids: 'none' };
-
-/** The runner handles this command itself, in line order with the results of the others. */
-export const EXPECT: Command = define({
-  name: 'expect',
-  parameters: [{ name: 'LINE', ids: 'none', isOptional: true }],
-  restAt: () => 1,
-  help:
-    'checks the next line of output of the command before it, or the code of its error; the expect lines must ' +
-    'cover the whole output; without LINE, checks that there is no output',
-  run: async () => 'ran',
-});
 
 /** All commands, in the order of the help. */
 export const COMMANDS: readonly Command[] = [
@@ -153,7 +144,8 @@ export const COMMANDS: readonly Command[] = [
       cluster.pipelineGet(client, key, (outcome) => ended((output) => printGet(key, unwrap(outcome), output))),
   }),
   ...INSPECT_COMMANDS,
-  EXPECT,
+  ...EXPECTATIONS,
+  EXPECT_CONVERGED,
   define({
     name: 'setClock',
     parameters: [SERVER, { name: 'OFFSET', ids: 'none' }],
@@ -177,8 +169,7 @@ export const COMMANDS: readonly Command[] = [
     parameters: [SERVER],
     help: 'resumes a paused replica',
     async run(cluster, [server]) {
-      await cluster.resume(server);
-      return 'ran';
+      return { remarks: await cluster.resume(server) };
     },
   }),
   ...DEVICE_COMMANDS,
@@ -211,9 +202,9 @@ export const COMMANDS: readonly Command[] = [
     prints: 'ok and a hash of the run, or one line per violation',
     pace: 'long',
     async run(cluster, _, output) {
-      const verdict = await cluster.simulation().check();
+      const { verdict, remarks } = await cluster.simulation().check();
       for (const line of describeVerdict(verdict)) output.print(printable(line));
-      return verdict.violations.length === 0 ? 'ran' : 'failed';
+      return verdict.violations.length === 0 ? { remarks } : 'failed';
     },
   }),
   define({

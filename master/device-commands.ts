@@ -37,6 +37,23 @@ export const DEVICE_COMMANDS: readonly Command[] = [
     },
   }),
   define({
+    name: 'delayDevice',
+    parameters: [DEVICE],
+    help: 'keeps a device from syncing, as a slow link does, until syncDevice, stabilize or compact',
+    async run({ devices }, [device]) {
+      devices.delay(device);
+      return 'ran';
+    },
+  }),
+  define({
+    name: 'syncDevice',
+    parameters: [DEVICE],
+    help: 'waits until a device is in sync with a linked replica, and ends its delay',
+    async run({ devices }, [device]) {
+      return { remarks: await devices.catchUp(device) };
+    },
+  }),
+  define({
     name: 'printProblems',
     parameters: [DEVICE],
     help: "prints a device's writes that were refused, that lost a conflict, or whose outcome is unknown",
@@ -44,7 +61,7 @@ export const DEVICE_COMMANDS: readonly Command[] = [
     async run({ devices }, [id], output) {
       const device = devices.get(id);
       const remarks = await devices.sync(id);
-      for (const problem of device.problems) output.print(formatProblem(problem));
+      for (const problem of device.reportProblems()) output.print(formatProblem(problem));
       return { remarks };
     },
   }),

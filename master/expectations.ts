@@ -1,6 +1,7 @@
 import { BaristaError } from '../src/base/errors.js';
 import { formatCount } from '../src/base/printable.js';
-import { asArgument, meets, partsOf } from './expect-line.js';
+import { asArgument } from './expect-line.js';
+import type { Expectation } from './expectation.js';
 
 /** The output of one command that is kept for its `expect` lines. */
 const KEPT_LINES_MAX = 100_000;
@@ -21,9 +22,29 @@ export interface Checked {
   error: BaristaError | null;
   /** The exit status that it causes, unless its failure is expected. */
   status: ExitStatus;
-  readonly expects: { readonly line: number; readonly text: string }[];
-  /** The first `expect` line that it does not meet; null if there is none. */
+  /** True if it printed a refusal, such as ERR_DEP. */
+  isRefused: boolean;
+  readonly remarks: string[];
+  /** The expectations for the lines of `actual`, in order. */
+  readonly expects: Expectation[];
+  /** Those that take no line: `expectNot` and `expectRemark`. */
+  readonly conditions: Expectation[];
+  /** The line of the first expectation that it does not meet; null if there is none. */
   unmet: number | null;
+}
+
+/** True if the expectations accept the command's failure. A pattern such as `.*` does not: it must name the code. */
+export function expectsFailure({ expects, actual }: Checked): boolean {
+  const [code = 'violation'] = /ERR_[A-Z_]+$/.exec(actual.at(-1) ?? '') ?? [];
+  const last = expects[actual.length - 1];
+  return last !== undefined && (last.kind === 'exact' || last.describe().includes(code));
+}
+
+/** Explains how a command breaks an `expectNot` or `expectRemark` line; null if it does not. */
+export function breachOf({ kind, matches, describe }: Expectation, { actual, remarks }: Checked): string | null {
+  if (kind === 'absent')
+    return actual.some(matches) ? `it must not print: ${describe().slice(0, SHOWN_CHARS_MAX)}` : null;
+  return remarks.some(matches) ? null : `it has no remark with: ${describe().slice(0, SHOWN_CHARS_MAX)}`;
 }
 
 /**
@@ -45,14 +66,25 @@ export class Expectations {
   /** The worst status so far. */
   get status(): ExitStatus {
     const current = this.#current;
-    const isExpected = current === null || (current.expects.length > 0 && current.unmet === null);
-    return isExpected || current.status < this.#status ? this.#status : current.status;
+    if (current === null || current.status <= this.#status) return this.#status;
+    return current.unmet === null && expectsFailure(current) ? this.#status : current.status;
   }
 
   /** Begins the results of the command on this line. */
   begin(line: number): void {
     this.end();
-    this.#current = { line, actual: [], isTruncated: false, error: null, status: 0, expects: [], unmet: null };
+    this.#current = {
+      line,
+      actual: [],
+      isTruncated: false,
+      error: null,
+      status: 0,
+      isRefused: false,
+      remarks: [],
+      expects: [],
+      conditions: [],
+      unmet: null,
+    };
     this.#keptChars = 0;
   }
 
@@ -75,7 +107,16 @@ export class Expectations {
     this.#report(current.line, error);
   }
 
-  expect(line: number, text: string): void {
+  refused(): void {
+    if (this.#current !== null) this.#current.isRefused = true;
+  }
+
+  remarked(text: string): void {
+    this.#current?.remarks.push(text);
+  }
+
+  expect(expectation: Expectation): void {
+    const { line, kind, matches, describe } = expectation;
     const current = this.#current;
     if (current === null) {
       this.begin(line);
@@ -83,10 +124,17 @@ export class Expectations {
       this.failed(new BaristaError('ERR_SYNTAX', 'there is no command before expect', { advice }));
       return this.end();
     }
+    if (kind === 'absent' || kind === 'remark') {
+      current.conditions.push(expectation);
+      const breach = breachOf(expectation, current);
+      if (breach !== null) this.#unmet(current, line, breach);
+      else if (kind === 'absent' && current.isTruncated) this.#refuseLength(current, line);
+      return;
+    }
     const actual = current.actual[current.expects.length];
-    current.expects.push({ line, text });
+    current.expects.push(expectation);
     if (actual === undefined && current.isTruncated) this.#refuseLength(current, line);
-    else if (!meets(text, actual ?? '')) this.#unmet(current, line, differenceOf(partsOf(text).expected, actual ?? ''));
+    else if (!matches(actual ?? '')) this.#unmet(current, line, differenceOf(describe(), actual ?? ''));
   }
 
   /** Ends the results of the current command. */

@@ -17,6 +17,9 @@ import type { NodeResult } from './scripted-group.js';
  * users depend on them.
  */
 
+/** Pictures show accept times in a form of their own. */
+type FormatTime = (time: number) => string;
+
 /** `key:value`, `key:ERR_KEY`, `key:ERR_DEP` or `key:ERR_CONN`. */
 export function formatGet(key: string, result: GetResult): string {
   return `${printable(key)}:${result.kind === 'found' ? formatValue(result.value) : result.kind}`;
@@ -46,18 +49,18 @@ export function formatEntry(key: string, value: Uint8Array): string {
  * `acceptTime@id#incarnation client:clientTime put key:value`, or `... delete key`, `... increment key:number`, and so
  * on.
  */
-export function formatWrite(write: Write<KvOperation>): string {
+export function formatWrite(write: Write<KvOperation>, formatTime: FormatTime = String): string {
   const { origin, acceptTime, client, clientTime, key, operation, valueDropped } = write;
   const device = userOfDevice(client);
   const who =
     device === null ? `${printable(client)}:${clientTime}` : `${printable(device)}:${Math.floor(clientTime / TAGS)}`;
   const what = valueDropped === true ? `put ${printable(key)} (its value is gone)` : formatOperation(key, operation);
-  return `${acceptTime}@${printable(origin)} ${who} ${what}`;
+  return `${formatTime(acceptTime)}@${printable(origin)} ${who} ${what}`;
 }
 
 /** As `formatWrite`, after `stable` or `tentative` if the run tracks stability. */
-export function formatLogEntry({ write, isStable }: LogEntry): string {
-  return `${isStable === null ? '' : isStable ? 'stable ' : 'tentative '}${formatWrite(write)}`;
+export function formatLogEntry({ write, isStable }: LogEntry, formatTime: FormatTime = String): string {
+  return `${isStable === null ? '' : isStable ? 'stable ' : 'tentative '}${formatWrite(write, formatTime)}`;
 }
 
 const LOSSES = {
@@ -73,9 +76,12 @@ export function formatConflict({ key, lost, operation, rule, winner, concurrent 
 }
 
 /** The guarantees of a session, and then the vector that each kind of request needs, unless that is empty. */
-export function formatSession({ guarantees, keyNeeds, otherNeeds, writeNeeds }: SessionState): string[] {
+export function formatSession(
+  { guarantees, keyNeeds, otherNeeds, writeNeeds }: SessionState,
+  formatTime: FormatTime = String,
+): string[] {
   const line = (requests: string, needs: VersionVector): string[] =>
-    needs.size === 0 ? [] : [`${requests} need ${formatClock(needs).join(' ')}`];
+    needs.size === 0 ? [] : [`${requests} need ${formatClock(needs, formatTime).join(' ')}`];
   // With all guarantees a session is causal: its reads need what its writes need.
   const isCausal = guarantees.length === GUARANTEES.length;
   return [
@@ -135,8 +141,8 @@ function formatCarried(operation: KvOperation): string | null {
 }
 
 /** `id#incarnation:time` for each entry, sorted by id. */
-export function formatClock(clock: VersionVector): string[] {
-  return clock.sorted().map(([origin, time]) => `${printable(origin)}:${time}`);
+export function formatClock(clock: VersionVector, formatTime: FormatTime = String): string[] {
+  return clock.sorted().map(([origin, time]) => `${printable(origin)}:${formatTime(time)}`);
 }
 
 /** `id#incarnation`. */

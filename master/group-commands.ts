@@ -11,6 +11,7 @@ import {
   KEY,
   type Output,
   type Parameter,
+  resultOfRead,
   SERVER,
 } from './command.js';
 import { describeNoEffect, formatChange, formatEntry, formatNode } from './format.js';
@@ -152,7 +153,7 @@ async function read(
 ): Promise<CommandResult> {
   const result = await cluster.group.read(client, space, path);
   output.print(formatNode(path, result));
-  return result.kind === 'ERR_CONN' ? 'failed' : 'ran';
+  return resultOfRead(result.kind);
 }
 
 async function printHeld(cluster: Cluster, server: string, space: Space, output: Output): Promise<CommandResult> {

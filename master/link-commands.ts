@@ -18,8 +18,7 @@ function layoutCommand(name: Layout['kind'], parameters: readonly Parameter[], h
     ...(parameters.length > 0 && { repeats: true }),
     help,
     async run(cluster, args) {
-      await cluster.relink(layoutOf(name, args) as Layout);
-      return 'ran';
+      return { remarks: await cluster.relink(layoutOf(name, args) as Layout) };
     },
   });
 }
@@ -31,8 +30,7 @@ export const LINK_COMMANDS: readonly Command[] = [
     parameters: [ID, ID],
     help: 'disconnects two replicas, or a replica and a client or device, in both directions',
     async run(cluster, [a, b]) {
-      await cluster.breakConnection(a, b);
-      return 'ran';
+      return { remarks: await cluster.breakConnection(a, b) };
     },
   }),
   define({
@@ -75,8 +73,7 @@ export const LINK_COMMANDS: readonly Command[] = [
     help: 'waits until all replicas in each network partition have the same writes, and their devices are in sync',
     pace: 'long',
     async run(cluster) {
-      await cluster.stabilize();
-      return 'ran';
+      return { remarks: await cluster.stabilize() };
     },
   }),
 ];

@@ -14,12 +14,12 @@ import { mayMismatch } from '../src/kv/machine/type-mismatch.js';
 import type { Cluster, ClusterOptions, Ids } from './cluster.js';
 import { describeNoEffect, isPrinted } from './format.js';
 import { conflictPages, logPages, storePages } from './pages.js';
-import type { GetResult, LogEntry, WriteResult } from './results.js';
+import type { GetResult, LogEntry, Remarks, WriteResult } from './results.js';
 import { ScriptedDevices } from './scripted-devices.js';
 import { type RunningServer, ScriptedGroup, unlinked } from './scripted-group.js';
 import type { Simulation } from './simulation.js';
 import { stabilizePart } from './stabilize.js';
-import { type Layout, namedIn, Topology } from './topology.js';
+import { type Layout, namedIn, Topology, whyIdle } from './topology.js';
 import type { ReplicaHandle, ScriptConnection, World } from './world.js';
 
 /** Milliseconds that the master waits for a replica to execute an admin request. */
@@ -30,6 +30,8 @@ const ADMIN_TIMEOUT_MS = 10_000;
  */
 const PULL_BUDGET_MS = 1_000;
 const PULL_TIMEOUT_MS = 5_000;
+/** A pull over a link that is too slow for it never ends. This many requests take 10 minutes. */
+const PULL_REQUESTS_MAX = 600;
 /** The largest value that is pipelined. Many larger ones in flight would use too much memory. */
 const PIPELINED_BYTES_MAX = 16 * 1024;
 /**
@@ -47,6 +49,7 @@ interface Server {
   /** The address; null until the server listens. */
   address: Address | null;
   paused: boolean;
+  wasPaused: boolean;
   /** The error with which the server exited unexpectedly; null if it did not. */
   exitError: BaristaError | null;
 }
@@ -81,6 +84,8 @@ export class LinkedCluster implements Cluster {
   /** The ids that were retired after they last joined. */
   readonly #retired = new Set<string>();
   readonly #topology = new Topology();
+  /** The links that a command or a kill has ever broken. To break one of them again is no mistake. */
+  readonly #broken = new Topology();
   readonly group: ScriptedGroup;
   readonly devices: ScriptedDevices;
 
@@ -154,7 +159,7 @@ export class LinkedCluster implements Cluster {
     });
   }
 
-  async joinDevice(id: string, serverId: string, prefixes: readonly string[]): Promise<readonly string[] | undefined> {
+  async joinDevice(id: string, serverId: string, prefixes: readonly string[]): Promise<Remarks> {
     await this.#joining(id, async () => {
       const server = this.#server(serverId);
       await this.devices.add(id, prefixes);
@@ -163,17 +168,22 @@ export class LinkedCluster implements Cluster {
     return this.devices.sync(id);
   }
 
-  async breakConnection(a: string, b: string): Promise<void> {
+  async breakConnection(a: string, b: string): Promise<Remarks> {
     const [server, other] = this.#ends(a, b);
     if (typeof other === 'string' && this.devices.has(other)) await this.devices.sync(other);
     await this.group.catchUp();
+    const wasLinked = this.#topology.linked(a, b);
     this.#topology.unlink(a, b);
-    if (typeof other === 'string' && this.devices.has(other)) return;
-    if (typeof other === 'string') {
-      this.#detach(other, server);
-      return this.#enablePipelining([this.#client(other)]);
+    if (typeof other !== 'string') {
+      await Promise.all([this.#syncLink(server, other), this.#syncLink(other, server)]);
+      return undefined;
     }
-    await Promise.all([this.#syncLink(server, other), this.#syncLink(other, server)]);
+    if (!wasLinked && !this.#broken.linked(a, b)) return [`no effect: ${other} was never linked with ${server.id}`];
+    this.#broken.link(a, b);
+    if (this.devices.has(other)) return undefined;
+    this.#detach(other, server);
+    await this.#enablePipelining([this.#client(other)]);
+    return undefined;
   }
 
   async createConnection(a: string, b: string): Promise<void> {
@@ -185,7 +195,7 @@ export class LinkedCluster implements Cluster {
     await Promise.all([this.#syncLink(server, other), this.#syncLink(other, server)]);
   }
 
-  async relink(layout: Layout): Promise<void> {
+  async relink(layout: Layout): Promise<Remarks> {
     for (const id of namedIn(layout)) this.#server(id);
     await this.group.catchUp();
     const replicas = this.#liveServers().map(({ id }) => id);
@@ -196,6 +206,8 @@ export class LinkedCluster implements Cluster {
       const ends = due.map(([a, b]) => [this.#server(a), this.#server(b)] as const);
       await Promise.all(ends.flatMap(([a, b]) => [this.#syncLink(a, b), this.#syncLink(b, a)]));
     }
+    const why = whyIdle(layout, replicas);
+    return why === null ? undefined : [why];
   }
 
   async sync(from: string, to: string): Promise<void> {
@@ -212,7 +224,8 @@ export class LinkedCluster implements Cluster {
     throw BaristaError.of(error.code, `replica ${to} could not pull from replica ${from}: ${error.message}`);
   }
 
-  async stabilize(): Promise<void> {
+  async stabilize(): Promise<Remarks> {
+    this.devices.endDelays();
     let failure: Error | null = null;
     // The first sweep may bring a replica what it needs to accept the writes of a device.
     for (let sweeps = this.devices.ids.length === 0 ? 1 : 2; sweeps > 0; sweeps--) {
@@ -220,12 +233,14 @@ export class LinkedCluster implements Cluster {
       failure = (await this.#sweep(false)) ?? failure;
     }
     if (this.#tracksStability && failure === null) await this.compact();
-    await this.devices.syncAll();
+    const remarks = await this.devices.syncAll();
     await this.#enablePipelining(this.#clients.values());
     if (failure !== null) throw failure;
+    return remarks;
   }
 
   async compact(): Promise<void> {
+    this.devices.endDelays();
     await this.devices.syncAll();
     let failure: Error | null = null;
     for (let sweep = 0; sweep < COMPACT_SWEEPS; sweep++) failure = (await this.#sweep(true)) ?? failure;
@@ -416,6 +431,7 @@ export class LinkedCluster implements Cluster {
     await this.devices.syncAll(id);
     await this.group.catchUp();
     server.paused = true;
+    server.wasPaused = true;
     await server.handle.pause();
   }
 
@@ -423,9 +439,9 @@ export class LinkedCluster implements Cluster {
    * Resolves when the replica has served the requests that arrived while it was paused, and has been sent the link
    * changes.
    */
-  async resume(id: string): Promise<void> {
+  async resume(id: string): Promise<Remarks> {
     const server = this.#server(id);
-    if (!server.paused) return;
+    if (!server.paused) return server.wasPaused ? undefined : [`no effect: ${id} was never paused`];
     await server.handle.resume();
     server.paused = false;
     const connections = [...this.#clients.values()].flatMap(({ connections }) => connections.get(server.id) ?? []);
@@ -436,6 +452,7 @@ export class LinkedCluster implements Cluster {
     );
     const others = this.#liveServers().filter((other) => other !== server);
     await Promise.all(others.map((other) => this.#syncLink(server, other)));
+    return undefined;
   }
 
   async sleep(ms: number): Promise<void> {
@@ -507,6 +524,7 @@ export class LinkedCluster implements Cluster {
       ordered: null,
       address: null,
       paused: false,
+      wasPaused: false,
       exitError: null,
     };
     this.#servers.set(id, server);
@@ -577,7 +595,7 @@ export class LinkedCluster implements Cluster {
   async #pullFrom(replica: string, neighbours: readonly string[], compact: boolean): Promise<StabilizeReply> {
     const { admin } = this.#runningServer(replica).handle;
     const outcomes: PullOutcome[] = [];
-    for (let peers = neighbours as readonly ReplicaId[]; ; ) {
+    for (let peers = neighbours as readonly ReplicaId[], left = PULL_REQUESTS_MAX; left > 0; left--) {
       const request = { peers, budgetMs: PULL_BUDGET_MS, compact };
       const reply: StabilizeReply = await this.#world.answer((done) => admin.stabilize(request, PULL_TIMEOUT_MS, done));
       const inFlight = reply.outcomes.filter(({ done, error }) => !done && error === null);
@@ -585,6 +603,8 @@ export class LinkedCluster implements Cluster {
       if (inFlight.length === 0) return { seen: reply.seen, outcomes };
       peers = inFlight.map(({ peer }) => peer);
     }
+    const advice = 'Use a shorter --delay, or sync fewer writes at a time.';
+    throw new BaristaError('ERR_TIMEOUT', `replica ${replica} did not finish its pull within 10 minutes`, { advice });
   }
 
   /** Queries a server's current incarnation, since a retired replica takes the next one automatically. */
@@ -607,8 +627,10 @@ export class LinkedCluster implements Cluster {
   }
 
   #forget(server: Server): void {
-    for (const clientId of this.#topology.neighbours(server.id))
-      if (this.#clients.has(clientId)) this.#detach(clientId, server);
+    for (const id of this.#topology.neighbours(server.id)) {
+      this.#broken.link(id, server.id);
+      if (this.#clients.has(id)) this.#detach(id, server);
+    }
     this.#topology.remove(server.id);
     this.#servers.delete(server.id);
     server.ordered?.close();

@@ -29,6 +29,6 @@ export async function openCluster(
     compactMs: antiEntropyMs === null ? null : COMPACT_PERIOD_MS,
   };
   const { SimulatedWorld } = await import('./simulated-world.js');
-  const { procedures } = await checkedProcedures(options.procedureFiles ?? []);
+  const { procedures } = await checkedProcedures(options.procedureFiles ?? [], (message) => errors.warn(message));
   return new LinkedCluster(tap(new SimulatedWorld({ terms, maxDriftMs, settings, procedures }, options)), options);
 }

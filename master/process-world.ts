@@ -107,7 +107,7 @@ export class ProcessWorld implements World {
     }
     const [{ dial }, { procedures }] = await Promise.all([
       import('../src/device/node/dial.js'),
-      checkedProcedures(procedureFiles),
+      checkedProcedures(procedureFiles, (message) => this.#errors.warn(message)),
     ]);
     this.#dial = dial;
     return { clock: systemClock, timers: systemTimers, procedures };

@@ -1,4 +1,8 @@
-import type { Writable } from 'node:stream';
+/** The part of a stream that a log needs. */
+export interface LogSink {
+  write(lines: string): void;
+  readonly writableLength: number;
+}
 
 /** Longer lines are truncated to this many characters. */
 const LINE_LENGTH_MAX = 4_096;
@@ -13,13 +17,13 @@ const BACKLOG_MAX = 1024 * 1024;
  */
 export class ReplicaLog {
   readonly #prefix: string;
-  readonly #to: Writable;
+  readonly #to: LogSink;
   readonly #last: string[] = [];
   #rest = '';
   #cut = false;
   #dropped = 0;
 
-  constructor(id: string, to: Writable) {
+  constructor(id: string, to: LogSink) {
     this.#prefix = `[${id}] `;
     this.#to = to;
   }

@@ -1,6 +1,5 @@
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
-import type { Writable } from 'node:stream';
 import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import type { Address } from '../src/base/address.js';
@@ -11,7 +10,7 @@ import type { TlsOptions } from '../src/net/tls/options.js';
 import { type Announcement, readAnnouncement } from './announcement.js';
 import { childEnvironment } from './child-environment.js';
 import { argumentsOf } from './replica-arguments.js';
-import { ReplicaLog } from './replica-log.js';
+import { type LogSink, ReplicaLog } from './replica-log.js';
 import type { Run } from './run.js';
 
 /** Milliseconds within which a replica must report that it is listening. A machine may start fifty concurrently. */
@@ -68,7 +67,7 @@ export interface ReplicaSpec {
   /** Called once with ERR_DIED if the replica exits after it started listening, unless `kill` caused that. */
   readonly onUnexpectedExit?: (error: BaristaError) => void;
   /** Receives the replica's log; standard error by default. */
-  readonly log?: Writable | undefined;
+  readonly log?: LogSink | undefined;
   /** Runs instead of the program of a replica, with the arguments of `barista server`. */
   readonly command?: readonly [file: string, ...args: string[]];
   readonly startLimitMs?: number;

@@ -3,7 +3,9 @@ import { succeed } from '../src/base/outcome.js';
 import type { ScriptSource } from '../src/formats/script-source.js';
 import type { Cluster } from './cluster.js';
 import { type Command, type CommandResult, type Finish, JOINS_IN_FLIGHT_MAX, type Output } from './command.js';
-import { argumentsOf, commandNamed, EXPECT, restAt } from './commands.js';
+import { argumentsOf, commandNamed, restAt } from './commands.js';
+import { EXPECTATIONS } from './expect-commands.js';
+import { type Expectation, expectationOf } from './expectation.js';
 import { type Checked, type ExitStatus, Expectations } from './expectations.js';
 import { lexLine } from './script.js';
 
@@ -16,10 +18,10 @@ export type Report = (line: number, error: BaristaError) => void;
  */
 const PIPELINE_MAX = 1_024;
 
-/** A pipelined command; `finish` is null until it has completed. For an `expect` line it is the text of that line. */
+/** A pipelined command; `finish` is null until it has completed. For an `expect` line it is the expectation. */
 interface Pipelined {
   readonly number: number;
-  finish: Finish | string | null;
+  finish: Finish | Expectation | null;
 }
 
 /** Called for each line that ran, but perhaps not as intended. */
@@ -81,16 +83,18 @@ export class Runner {
   run(number: number, text: string): boolean | Promise<boolean> {
     let command: Command;
     let args: readonly string[];
+    let expectation: Expectation | null = null;
     try {
       const words = lexLine(text, restAt);
       const [name] = words;
       if (name === undefined) return true;
       command = commandNamed(name);
       args = argumentsOf(command, words);
+      if (EXPECTATIONS.includes(command)) expectation = expectationOf(number, text, name, args);
     } catch (thrown) {
       return this.#refuseWith(number, thrown);
     }
-    if (command === EXPECT) return this.#expect(number, text);
+    if (expectation !== null) return this.#expect(expectation);
     if (command.begin !== undefined && this.#joining === 0 && this.#output.drained() === undefined) {
       if (this.#begin(number, command, args)) return this.#untilRoom();
     }
@@ -98,10 +102,10 @@ export class Runner {
   }
 
   /** Checks an `expect` line when the command before it has completed. It does not stall the pipeline. */
-  #expect(number: number, text: string): boolean | Promise<boolean> {
-    if (this.#joining > 0) return this.settle().then(() => this.#expect(number, text));
-    if (this.#left > 0) this.#pipeline.push({ number, finish: text });
-    else this.#expectations.expect(number, text);
+  #expect(expectation: Expectation): boolean | Promise<boolean> {
+    if (this.#joining > 0) return this.settle().then(() => this.#expect(expectation));
+    if (this.#left > 0) this.#pipeline.push({ number: expectation.line, finish: expectation });
+    else this.#expectations.expect(expectation);
     return this.#untilRoom();
   }
 
@@ -187,8 +191,8 @@ export class Runner {
     for (let next = this.#pipeline[this.#printed]; next !== undefined; next = this.#pipeline[this.#printed]) {
       if (next.finish === null) break;
       this.#printed += 1;
-      if (typeof next.finish === 'string') {
-        this.#expectations.expect(next.number, next.finish);
+      if (typeof next.finish === 'object') {
+        this.#expectations.expect(next.finish);
         continue;
       }
       this.#expectations.begin(next.number);
@@ -217,7 +221,12 @@ export class Runner {
 
   #note(number: number, ended: CommandResult): void {
     if (ended === 'failed') this.#expectations.failed(null);
-    if (typeof ended === 'object') for (const text of ended.remarks ?? []) this.#remark(number, text);
+    if (ended === 'refused') this.#expectations.refused();
+    if (typeof ended !== 'object') return;
+    for (const text of ended.remarks ?? []) {
+      this.#expectations.remarked(text);
+      this.#remark(number, text);
+    }
   }
 
   #start(number: number, command: Command, args: readonly string[]): void {

@@ -32,6 +32,7 @@ export class ScriptedDevice {
   readonly #core: DeviceCore;
   /** Connects to the replica of the sync in progress. */
   #dial: Dial | null = null;
+  #reported = 0;
 
   constructor(id: string, world: World, platform: DevicePlatform) {
     this.#id = id;
@@ -53,12 +54,22 @@ export class ScriptedDevice {
     return this.#core.pending.count;
   }
 
-  get problems(): readonly DeviceProblem[] {
+  get #problems(): readonly DeviceProblem[] {
     return this.#core.problems.all().map(({ kind, code, parts }) => ({
       kind,
       code,
       parts: parts.map(([key, operation]) => ({ key, operation: fromWire(operation) })),
     }));
+  }
+
+  /** The refused writes that the script has not printed. */
+  get unreported(): readonly DeviceProblem[] {
+    return this.#problems.filter(({ kind }) => kind === 'refused').slice(this.#reported);
+  }
+
+  reportProblems(): readonly DeviceProblem[] {
+    this.#reported += this.unreported.length;
+    return this.#problems;
   }
 
   follow(prefixes: readonly string[]): Promise<void> {

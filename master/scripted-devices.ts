@@ -1,5 +1,6 @@
 import { BaristaError } from '../src/base/errors.js';
 import { compareIds } from '../src/base/ids.js';
+import type { Remarks } from './results.js';
 import type { ScriptedDevice } from './scripted-device.js';
 import type { ReplicaHandle, World } from './world.js';
 
@@ -8,12 +9,13 @@ type Reachable = (device: string) => readonly { readonly id: string; readonly ha
 
 /**
  * The devices of a script. A linked device syncs before and after whatever could show the difference, so it behaves as
- * if it were always connected.
+ * if it were always connected, unless the script delays it.
  */
 export class ScriptedDevices {
   readonly #world: World;
   readonly #reachable: Reachable;
   readonly #devices = new Map<string, ScriptedDevice>();
+  readonly #delayed = new Set<string>();
 
   constructor(world: World, reachable: Reachable) {
     this.#world = world;
@@ -44,8 +46,30 @@ export class ScriptedDevices {
     throw new BaristaError('ERR_UNKNOWN_ID', `there is no device ${id}`, { advice });
   }
 
+  /** Keeps a device from syncing, until `catchUp` or `endDelays`. */
+  delay(id: string): void {
+    this.get(id);
+    this.#delayed.add(id);
+  }
+
+  endDelays(): void {
+    this.#delayed.clear();
+  }
+
+  /** Ends the delay of a device, and syncs it. Rejects if it reaches no replica. */
+  async catchUp(id: string): Promise<Remarks> {
+    this.get(id);
+    if (this.#reachable(id).length === 0) {
+      const advice = `Link it with one: createConnection ${id} SERVER`;
+      throw new BaristaError('ERR_NOT_LINKED', `device ${id} is not linked with a running server`, { advice });
+    }
+    this.#delayed.delete(id);
+    return this.sync(id);
+  }
+
   /** Syncs a device with the first linked replica that serves it. Resolves with remarks if it has some, and none does. */
-  async sync(id: string): Promise<readonly string[] | undefined> {
+  async sync(id: string): Promise<Remarks> {
+    if (this.#delayed.has(id)) return undefined;
     const remarks: string[] = [];
     for (const server of this.#reachable(id)) {
       const error = await this.get(id).sync(server.handle);
@@ -56,11 +80,13 @@ export class ScriptedDevices {
   }
 
   /** Syncs all devices, or those that are linked with one replica, in the order of their IDs. */
-  async syncAll(server?: string): Promise<void> {
+  async syncAll(server?: string): Promise<Remarks> {
     const due = this.ids.filter((id) => server === undefined || this.#reachable(id).some((it) => it.id === server));
     const isSending = due.some((id) => this.get(id).pendingCount > 0);
+    const remarks = new Map<string, Remarks>();
     // A device must also receive what a later one sends.
-    for (const id of isSending ? [...due, ...due.slice(0, -1)] : due) await this.sync(id);
+    for (const id of isSending ? [...due, ...due.slice(0, -1)] : due) remarks.set(id, await this.sync(id));
+    return [...remarks.values()].flatMap((it) => it ?? []);
   }
 
   close(): void {

@@ -1,6 +1,8 @@
+import { type Action, isGroupAction, isSqlAction } from '../src/lab/sim/actions.js';
 import type { Plan } from '../src/lab/sim/plan.js';
 import { PlanScript } from '../src/lab/sim/script.js';
 import type { Counts, Verdict, Violation } from '../src/lab/sim/verdict.js';
+import type { Remarks } from './results.js';
 
 /** Runs a plan to its end and checks the result. */
 export type RunAndCheck = (plan: Plan) => Promise<Verdict>;
@@ -23,11 +25,26 @@ export class Simulation {
   }
 
   /** Runs the simulation to its end. The next line starts a new one, whatever the result. */
-  check(): Promise<Verdict> {
+  async check(): Promise<{ readonly verdict: Verdict; readonly remarks: Remarks }> {
     const script = this.#script;
     this.#script = new PlanScript();
-    return this.#runAndCheck(script.plan());
+    const plan = script.plan();
+    return { verdict: await this.#runAndCheck(plan), remarks: remarksOn(plan) };
   }
+}
+
+/** Names the actions that the simulator skips whatever its state, once for each kind. */
+function remarksOn({ actions, group, sql }: Plan): Remarks {
+  const whyIdle = (action: Action): string | null => {
+    if (isSqlAction(action) && sql !== 'on') return 'requires simulate sql on';
+    const needsGroup =
+      isGroupAction(action) || isSqlAction(action) || action.kind === 'member' || action.kind === 'lead';
+    if (needsGroup && group === 'none') return 'requires simulate group';
+    return action.kind === 'cut' && action.from === action.to ? 'names one replica twice' : null;
+  };
+  if (actions.length === 0) return ['the simulation has no actions: schedule some with at'];
+  const idle = actions.filter(({ action }) => whyIdle(action) !== null);
+  return [...new Set(idle.map(({ action }) => `no effect: ${action.kind} ${whyIdle(action)}`))];
 }
 
 /** Formats the result for `check`, one fact per line. */

@@ -16,6 +16,19 @@ export function namedIn(layout: Layout): readonly string[] {
   return layout.kind === 'partition' ? layout.sides.flat() : layout.kind === 'chain' ? layout.ids : [];
 }
 
+/** Explains why a layout cannot do what it is for; null if it can. */
+export function whyIdle(layout: Layout, replicas: readonly string[]): string | null {
+  if (layout.kind === 'heal') return null;
+  if (layout.kind === 'chain') return new Set(layout.ids).size > 1 ? null : 'the chain has only one replica';
+  const separates = replicas.some((a) => replicas.some((b) => !shareSide(layout.sides, a, b)));
+  return separates ? null : 'the partition separates nothing: put | between its sides, as in "partition a | b"';
+}
+
+function shareSide(sides: readonly (readonly string[])[], a: string, b: string): boolean {
+  const named = sides.filter((side) => side.includes(a) || side.includes(b));
+  return named.length === 0 || named.some((side) => side.includes(a) && side.includes(b));
+}
+
 /** Tracks which replicas and clients are linked. Links are symmetric. */
 export class Topology {
   readonly #neighbours = new Map<string, Set<string>>();
@@ -63,8 +76,7 @@ export class Topology {
           isLinked = ids.some((id, at) => id === a && (ids[at - 1] === b || ids[at + 1] === b));
         } else if (layout.kind === 'partition') {
           if (!this.linked(a, b) && this.#cut?.linked(a, b) !== true) continue;
-          const sides = layout.sides.filter((side) => side.includes(a) || side.includes(b));
-          isLinked = sides.length === 0 || sides.some((side) => side.includes(a) && side.includes(b));
+          isLinked = shareSide(layout.sides, a, b);
           if (!isLinked) cut.link(a, b);
         }
         if (isLinked !== this.linked(a, b)) changed.push([a, b]);

@@ -38,7 +38,7 @@ function finishWrite(keys: readonly string[], result: WriteResult, output: Outpu
   if (result === undefined) return 'ran';
   if (result !== 'ERR_DEP') return { remarks: result };
   for (const key of keys) output.print(formatGet(key, { kind: result }));
-  return 'ran';
+  return 'refused';
 }
 
 function standaloneCommand(form: OperationForm): Command {

@@ -1,8 +1,8 @@
 import type { Origin } from '../../src/base/ids.js';
 import { formatCount } from '../../src/base/printable.js';
 import type { VersionVector } from '../../src/kv/core/model/version-vector.js';
-import { nameStamp } from '../../src/kv/core/model/write.js';
 import type { DeviceSync, Election, Exchange, Loss, NamedWrite, Request, RunEvent, Scene, Step } from './recording.js';
+import { readableStamp, readableTime } from './times.js';
 
 /** A vector with more entries than this is shown only where it changed. */
 const WHOLE_VECTOR_MAX = 5;
@@ -82,15 +82,15 @@ export function partitionsOf(before: Scene | null, { partitions }: Scene): reado
 /** Formats the entries of a vector that have writes. */
 export function formatVector(vector: VersionVector): string {
   const entries = vector.sorted().filter(([, time]) => time > 0);
-  return `[${entries.map(([origin, time]) => `${origin}:${time}`).join(' ')}]`;
+  return `[${entries.map(([origin, time]) => `${origin}:${readableTime(time)}`).join(' ')}]`;
 }
 
 function describeRequest({ replica, reply, isResent }: Request): readonly Caption[] {
   switch (reply.kind) {
     case 'accepted':
-      return [{ tone: 'write', text: `stamped ${nameStamp(reply.stamp)}` }];
+      return [{ tone: 'write', text: `stamped ${readableStamp(reply.stamp)}` }];
     case 'found':
-      return [{ tone: 'note', text: `${subject(replica)} has ${nameStamp(reply.stamp)}` }];
+      return [{ tone: 'note', text: `${subject(replica)} has ${readableStamp(reply.stamp)}` }];
     case 'absent':
       return [{ tone: 'note', text: `${subject(replica)} has no value` }];
     case 'committed':
@@ -122,7 +122,7 @@ function describeExchange(exchange: Exchange): readonly Caption[] {
   const unrequested = isOwnAdvance(exchange) ? 'advances its vector' : 'syncs in the background';
   const title = `${subject(replica)} ${reached.length > 0 ? `pulls from ${reached.join(', ')}` : unrequested}`;
   const part = (vector: VersionVector): string =>
-    `[${changed.map((origin) => `${origin}:${vector.get(origin)}`).join(' ')} …]`;
+    `[${changed.map((origin) => `${origin}:${readableTime(vector.get(origin))}`).join(' ')} …]`;
   const format = origins.length <= WHOLE_VECTOR_MAX || changed.length === origins.length ? formatVector : part;
   return [{ tone: 'sync', text: title }, { tone: 'note', text: `${format(before)} → ${format(after)}` }, ...captions];
 }
@@ -162,5 +162,7 @@ function subject(replica: string): string {
 }
 
 function describe({ stamp, source }: NamedWrite): string {
-  return source === null ? nameStamp(stamp) : `${nameStamp(stamp)} (line ${source.line}: ${source.text.trim()})`;
+  return source === null
+    ? readableStamp(stamp)
+    : `${readableStamp(stamp)} (line ${source.line}: ${source.text.trim()})`;
 }

@@ -1,3 +1,4 @@
+import { ADDED_LINE } from '../added-line.js';
 import { type Caption, counted } from './captions.js';
 import { Lanes, type Moment } from './lanes.js';
 import { PREVIEW_STEPS } from './limits.js';
@@ -43,8 +44,11 @@ export interface Band {
   readonly bottom: number;
 }
 
-/** Lays out a run: time runs down, with the script on the left and a line for each participant on the right. */
-export function drawDiagram(recording: Recording): Diagram {
+/**
+ * Lays out a run: time runs down, with the script on the left and a line for each participant on the right. The captions
+ * wrap earlier if that helps it to fit into `room` pixels.
+ */
+export function drawDiagram(recording: Recording, room = Number.POSITIVE_INFINITY): Diagram {
   const { title, options, range, totals } = recording;
   const isLong = range === null && recording.steps.length < commandsIn(totals);
   const steps = isLong ? recording.steps.slice(0, PREVIEW_STEPS) : recording.steps;
@@ -54,7 +58,8 @@ export function drawDiagram(recording: Recording): Diagram {
   const longest = rows
     .flatMap(({ captions }) => captions)
     .reduce((cells, caption) => Math.max(cells, cellsOf(visible(caption.text)) + indentOf(caption)), 0);
-  const cells = Math.min(CAPTION_CELLS_MAX, Math.max(CAPTION_CELLS_MIN, longest));
+  const fitting = Math.floor((room - MARGIN - new Lanes(recording.lanes, steps, left + 8).right) / CELL);
+  const cells = Math.max(CAPTION_CELLS_MIN, Math.min(CAPTION_CELLS_MAX, longest, fitting));
   const lanes = new Lanes(recording.lanes, steps, left + Math.ceil(cells * CELL) + 8);
   if (lanes.omitted > 0)
     summary.push({ tone: 'note', text: `No line is drawn for ${counted(lanes.omitted, 'participant')}.` });
@@ -108,7 +113,7 @@ function drawBody({ recording, rows, lanes, left, cells, width }: Sheet, repeats
       backs.push(path('rule', `M0 ${top + 0.5}H${width}`));
     const middle = top + ROW_PADDING + LINE_HEIGHT / 2;
     if (row.kind === 'command' || row.kind === 'fold') {
-      fronts.push(text(left - 12, middle + 4, 'number', String(step.line)));
+      fronts.push(text(left - 12, middle + 4, 'number', step.line === ADDED_LINE ? '+' : String(step.line)));
     }
     y += ROW_PADDING;
     for (const caption of row.captions) {
@@ -121,6 +126,8 @@ function drawBody({ recording, rows, lanes, left, cells, width }: Sheet, repeats
     }
     y += ROW_PADDING;
     if (row.kind === 'comment' || row.kind === 'fold') backs.push(strip('shade', 0, top + 1, y - top - 1));
+    if (step.isAdded && row.kind !== 'comment')
+      backs.push(`<rect class="conflict solid" y="${top}" width="5" height="${y - top}"/>`);
     marks.draw(row, middle);
     moments.push({ y: middle, scene: row.scene });
     for (const each of row.steps) bands.set(each, { top: bands.get(each)?.top ?? top, bottom: y });

@@ -3,7 +3,7 @@ import type { Band, Diagram, Slice } from './diagram.js';
 import type { Contents, Listing, Step } from './recording.js';
 import { DIAGRAM_STYLE } from './svg.js';
 import { displayed, markup, visible } from './text.js';
-import { VIEWER_SCRIPT, VIEWER_STYLE } from './viewer.js';
+import { PAGE_SCRIPT, STATE_PANE, VIEWER_SCRIPT, VIEWER_STYLE } from './viewer.js';
 
 /** Numbers distinct values, since most entries and listings recur in many steps. */
 class Pool {
@@ -18,39 +18,45 @@ class Pool {
   }
 }
 
-/** Returns the diagram as a page that steps through the script, and shows the replicas after each step. */
-export function htmlOf({ title, width, intro, header, body, steps }: Diagram): string {
+/** A run, as the viewer takes it. */
+export interface View {
+  /** The content of the element `diagram`. */
+  readonly svg: string;
+  readonly width: number;
+  readonly data: object;
+}
+
+export function viewOf({ width, intro, header, body, steps }: Diagram): View {
   const rows = body(false);
   const slice = (id: string, { svg, height }: Slice): string =>
     `<svg id="${id}" width="${width}" height="${height}" viewBox="0 0 ${width} ${height}">${svg}</svg>`;
   const cursor = `<rect id="cursor" x="1" width="${width - 2}" height="0" rx="3"/>`;
+  const slices = [
+    slice('intro', intro),
+    slice('names', header),
+    slice('rows', { svg: rows.svg + cursor, height: rows.height }),
+  ];
+  return { svg: slices.join('\n'), width, data: viewerData(steps, rows.bands) };
+}
+
+/** Returns the diagram as a page that steps through the script from `line`, and shows the replicas after each step. */
+export function htmlOf(diagram: Diagram, line: number): string {
+  const view = viewOf(diagram);
   // An escaped `<` cannot end the script element, or open a comment in it.
-  const data = JSON.stringify(viewerData(steps, rows.bands)).replaceAll('<', '\\u003c');
+  const data = JSON.stringify({ ...view.data, line }).replaceAll('<', '\\u003c');
   return `<!doctype html>
 <html lang="en">
 <meta charset="utf-8">
 <meta name="viewport" content="width=device-width, initial-scale=1">
 <meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'">
-<title>${markup(title)}</title>
+<title>${markup(diagram.title)}</title>
 <style>${DIAGRAM_STYLE}${VIEWER_STYLE}</style>
 <main id="diagram" tabindex="0" aria-label="Space-time diagram">
-${slice('intro', intro)}
-${slice('names', header)}
-${slice('rows', { svg: rows.svg + cursor, height: rows.height })}
+${view.svg}
 </main>
-<aside aria-label="State of the replicas and clients">
-<nav aria-label="Steps">
-<button id="previous" type="button">← Previous</button>
-<input id="position" type="range" min="0" max="${Math.max(0, steps.length - 1)}" value="0" aria-label="Step">
-<button id="next" type="button">Next →</button>
-<p id="current" aria-live="polite"></p>
-<p class="hint">Keys: ← → or k j, Home, End. Click a row to go there. + marks a new entry.</p>
-<noscript><p>Stepping needs JavaScript.</p></noscript>
-</nav>
-<div id="replicas" tabindex="0"></div>
-</aside>
+${STATE_PANE}
 <script id="data" type="application/json">${data}</script>
-<script>${VIEWER_SCRIPT}</script>
+<script>${VIEWER_SCRIPT}${PAGE_SCRIPT}</script>
 </html>
 `;
 }

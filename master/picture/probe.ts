@@ -9,6 +9,7 @@ import { CONFLICT_PAGES_MAX, ENTRIES_MAX } from './limits.js';
 import type { Contents, Listing } from './recording.js';
 import type { Inspect } from './tap.js';
 import { clipped } from './text.js';
+import { readableTime } from './times.js';
 
 const CONFLICTS_PER_PAGE = 1_024;
 
@@ -69,18 +70,18 @@ export class Probe {
     const logged = log.entries.filter(isPrinted);
     const writes = logged.slice(-ENTRIES_MAX).map((write) => {
       const isStable = this.#showsStability ? write.acceptTime <= status.stable : null;
-      return clipped(formatLogEntry({ write, isStable }));
+      return clipped(formatLogEntry({ write, isStable }, readableTime));
     });
     const entries = store.entries.filter(isPrinted).map(({ key, value }) => clipped(formatEntry(key, value)));
     const logNotes = [
       ...(after !== null || log.more || writes.length < logged.length
         ? [`${writes.length} of ${formatCount(status.writes)} writes`]
         : []),
-      ...(status.base > 0 ? [`compacted up to ${status.base}`] : []),
+      ...(status.base > 0 ? [`compacted up to ${readableTime(status.base)}`] : []),
     ];
     return {
       origin: status.origin,
-      vector: { lines: formatClock(status.seen), note: '' },
+      vector: { lines: formatClock(status.seen, readableTime), note: '' },
       log: { lines: writes, note: logNotes.join(', ') },
       store: { lines: entries, note: store.more ? `the first ${entries.length} keys` : '' },
       group: nodes,

@@ -1,7 +1,7 @@
 import type { BaristaError } from '../../src/base/errors.js';
 import type { Cluster } from '../cluster.js';
 import type { Output } from '../command.js';
-import { EXPECT } from '../commands.js';
+import { isExpectation } from '../expect-commands.js';
 import { type Remark, type Report, Runner } from '../runner.js';
 import type { Recorder, ScriptCommand } from './recorder.js';
 
@@ -41,7 +41,7 @@ export class RecordedRunner extends Runner {
     const parsed = this.#recorder.parse(number, text);
     if (parsed === null) return true;
     // An expectation is drawn only if it is unmet, in the row of its command.
-    if (parsed.command === EXPECT) return super.run(number, text);
+    if (isExpectation(parsed.command?.name)) return super.run(number, text);
     const mayOverlap = parsed.command?.pace === 'overlaps';
     if (!mayOverlap && (this.#recorder.hasPending || this.#recorder.isTracked(parsed))) {
       return this.#alone(parsed, () => super.run(number, text));

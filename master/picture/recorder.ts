@@ -1,8 +1,10 @@
 import { BaristaError } from '../../src/base/errors.js';
+import { ADDED_COMMENT, ADDED_LINE } from '../added-line.js';
 import { idsOf, sidesOf } from '../argument-syntax.js';
 import type { Cluster, ClusterOptions } from '../cluster.js';
 import type { Command } from '../command.js';
-import { EXPECT, findCommand, restAt } from '../commands.js';
+import { findCommand, restAt } from '../commands.js';
+import { isExpectation } from '../expect-commands.js';
 import { formatSession } from '../format.js';
 import { lexLine } from '../script.js';
 import { WRITE_COMMANDS } from '../write-commands.js';
@@ -11,6 +13,7 @@ import { Observer } from './observer.js';
 import type { LineRange, Recording, Scene, Step } from './recording.js';
 import { changesStage, Stage } from './stage.js';
 import { clipped } from './text.js';
+import { readableTime } from './times.js';
 
 /** The commands that change no replica but those that they send requests to, unless replicas act on their own. */
 const LOCAL_COMMANDS: ReadonlySet<string> = new Set([
@@ -77,9 +80,11 @@ export class Recorder {
   /** Returns the command of a line; null for a blank line or a comment, which becomes the caption of the next one. */
   parse(line: number, text: string): ScriptCommand | null {
     const { from, to } = this.#options.range ?? { from: 1, to: Number.POSITIVE_INFINITY };
-    const isOver = line > to || this.#steps.length >= STEPS_MAX;
-    const isDrawn = line >= from && !isOver;
-    this.observer.totals.lastLine = line;
+    // An added line has no number, and is drawn if the line before it is.
+    const at = line === ADDED_LINE ? this.observer.totals.lastLine : line;
+    const isOver = at > to || this.#steps.length >= STEPS_MAX;
+    const isDrawn = at >= from && !isOver;
+    this.observer.totals.lastLine = at;
     const words = wordsOf(text);
     if (words?.length === 0) {
       // Only the comment directly above a command belongs to it.
@@ -90,7 +95,7 @@ export class Recorder {
     }
     this.observer.remembersWrites = !isOver;
     const command = findCommand(words?.[0] ?? '');
-    if (command === EXPECT) {
+    if (isExpectation(command?.name)) {
       const { step } = this.observer.running;
       if (step !== null) this.#checkedBy.set(line, step);
       this.#comments = [];
@@ -112,6 +117,7 @@ export class Recorder {
     if (this.isTracked(parsed)) {
       const args = words.slice(1);
       step = this.#newStep(line, name, clipped(withoutComment(parsed)), args, actorsOf(command, args));
+      step.isAdded = parsed.text.trimEnd().endsWith(ADDED_COMMENT);
       this.#pending.push({ step, isDrawn });
       if (isDrawn) this.#steps.push(step);
     }
@@ -130,7 +136,9 @@ export class Recorder {
   failed(line: number, { code, message, advice }: BaristaError): void {
     if (code === 'ERR_EXPECT') {
       this.observer.incident('unmet expectation', line);
-      this.#checkedBy.get(line)?.unmet.push(...advice.split('\n').map((text) => clipped(text.trim())));
+      (this.#checkedBy.get(line) ?? this.#pendingAt(line))?.unmet.push(
+        ...advice.split('\n').map((text) => clipped(text.trim())),
+      );
       return;
     }
     this.observer.incident(`command failed with ${code}`, line);
@@ -182,7 +190,7 @@ export class Recorder {
     if (cluster === null || !this.#options.readsContents) return;
     for (const { id, role } of this.#stage.lanes) {
       if (role !== 'client' || !ids.includes(id)) continue;
-      const lines = formatSession(cluster.session(id));
+      const lines = formatSession(cluster.session(id), readableTime);
       const note = lines.length > ENTRIES_MAX ? `the first ${ENTRIES_MAX} lines` : '';
       sessions.set(id, { lines: lines.slice(0, ENTRIES_MAX).map((line) => clipped(line)), note });
     }
@@ -242,6 +250,7 @@ export class Recorder {
       contents: new Map(),
       sessions: new Map(),
       unmet: [],
+      isAdded: false,
       error: null,
       scene: this.#steps.at(-1)?.scene ?? this.#scene(),
     };
@@ -270,7 +279,7 @@ function actorsOf(command: Command | undefined, args: readonly string[]): readon
   if (command === undefined) return [];
   try {
     if (command.name === 'partition') return sidesOf(args).flat();
-    if (command.name === 'joinServers' || command.name === 'chain') return idsOf(args);
+    if (['joinServers', 'chain', 'expectConverged'].includes(command.name)) return idsOf(args);
   } catch (thrown) {
     if (thrown instanceof BaristaError) return [];
     throw thrown;

@@ -143,6 +143,8 @@ export interface Step {
   readonly sessions: Map<string, Listing>;
   /** The lines that describe an unmet expectation. */
   readonly unmet: string[];
+  /** True if a schedule added it to the script. */
+  isAdded: boolean;
   error: string | null;
   scene: Scene;
 }

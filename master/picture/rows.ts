@@ -5,6 +5,8 @@ import type { Recording, RunEvent, Scene, Step } from './recording.js';
 const UNFOLDED_MAX = 12;
 const ENDS = 3;
 
+const ADDED: Caption = { tone: 'conflict', text: 'added by the schedule' };
+
 /** One horizontal strip of the diagram, with captions on the left and at most one mark on the right. */
 export interface Row {
   readonly kind: 'comment' | 'command' | 'detail' | 'fold';
@@ -54,11 +56,14 @@ function runsOf(steps: readonly Step[]): readonly (readonly Step[])[] {
   return runs;
 }
 
-function isRoutine({ output, remarks, error, unmet, events, earlier }: Step): boolean {
+function isRoutine({ output, remarks, error, unmet, events, earlier, isAdded }: Step): boolean {
   const isAccepted = (event: RunEvent | null): boolean =>
     event?.kind === 'request' && (event.reply.kind === 'accepted' || event.reply.kind === 'committed');
   return (
-    output.length + remarks.length + unmet.length + earlier.length === 0 && error === null && events.every(isAccepted)
+    !isAdded &&
+    output.length + remarks.length + unmet.length + earlier.length === 0 &&
+    error === null &&
+    events.every(isAccepted)
   );
 }
 
@@ -81,7 +86,11 @@ function rowsOfStep(step: Step, before: Scene, isFirst: boolean): readonly Row[]
   const comments = step.comments.map((text): Caption => ({ tone: 'comment', text }));
   if (comments.length > 0) add('comment', comments, null);
   scene = { ...step.scene, leaders: scene.leaders };
-  const command = [{ tone: 'command', text: step.text } as const, ...partitionsOf(isFirst ? null : before, step.scene)];
+  const command = [
+    { tone: 'command', text: step.text } as const,
+    ...(step.isAdded ? [ADDED] : []),
+    ...partitionsOf(isFirst ? null : before, step.scene),
+  ];
   const own = events[0]?.kind === 'request' && !events[0].isResent ? (events.shift() as RunEvent) : null;
   add('command', own === null ? command : [...command, ...captionsOf(own)], own);
   for (const event of events) add('detail', captionsOf(event), event);

@@ -11,7 +11,7 @@ export function changesStage(command: string): boolean {
   return STAGE_COMMANDS.test(command);
 }
 
-/** Tracks the participants of a run, and the links between replicas. */
+/** Tracks the participants of a run, and their links. */
 export class Stage {
   readonly #lanes = new Map<string, Lane>();
   readonly #lives = new Map<string, Life>();
@@ -29,6 +29,18 @@ export class Stage {
     return running.flatMap((a) => running.filter((b) => this.#topology.linked(a, b)).map((b) => [a, b] as const));
   }
 
+  /** The devices, and whether each can reach a replica. */
+  get devices(): readonly { readonly id: string; readonly isLinked: boolean }[] {
+    return this.lanes
+      .filter(({ role }) => role === 'device')
+      .map(({ id }) => ({ id, isLinked: this.serversOf(id).length > 0 }));
+  }
+
+  /** The running replicas that a client or device is linked with. */
+  serversOf(id: string): readonly string[] {
+    return this.#topology.neighbours(id).filter((server) => this.isRunning(server));
+  }
+
   /** Applies a command that succeeded. Any `joinSomething ID` adds a participant, so new kinds need no code here. */
   apply(command: string, args: readonly string[]): void {
     if (!changesStage(command)) return;
@@ -42,6 +54,7 @@ export class Stage {
       this.#join({ id: a, role: 'replica', home: null });
     } else if (command.startsWith('join')) {
       this.#join({ id: a, role: command.slice('join'.length).toLowerCase(), home: b });
+      this.#topology.link(a, b);
     } else if (command === 'killServer') this.stop(a);
     else if (command === 'breakConnection') this.#topology.unlink(a, b);
     else if (command === 'createConnection') this.#topology.link(a, b);

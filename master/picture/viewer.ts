@@ -32,9 +32,32 @@ ul.Vector li { display: inline-block; margin-right: 1ch; }
 @media print { body { display: block; height: auto; } aside, #cursor { display: none; } main { overflow: visible; } }
 `;
 
+export const STATE_PANE = `<aside aria-label="State of the replicas and clients">
+<nav aria-label="Steps">
+<button id="previous" type="button">← Previous</button>
+<input id="position" type="range" min="0" max="0" value="0" aria-label="Step">
+<button id="next" type="button">Next →</button>
+<p id="current" aria-live="polite"></p>
+<p class="hint">Keys: ← → or k j, Home, End. Click a row to go there. + marks a new entry.</p>
+<noscript><p>Stepping needs JavaScript.</p></noscript>
+</nav>
+<div id="replicas" tabindex="0"></div>
+</aside>`;
+
+/** The global `viewer`, which VIEWER_SCRIPT defines. */
+export interface Viewer {
+  /** Takes the data of the diagram that the page now has. */
+  load(data: object): void;
+  /** Selects the last step at or before a script line. */
+  showLine(line: number): void;
+  /** Called with the line of a step that the user has selected; 0 if a schedule added it. */
+  onStep: (line: number) => void;
+}
+
 export const VIEWER_SCRIPT = `
 const byId = (id) => document.getElementById(id);
-const { steps, pool } = JSON.parse(byId('data').textContent);
+let steps = [];
+let pool = [];
 let at = 0;
 
 function element(tag, text, ...children) {
@@ -68,6 +91,9 @@ function card([id, condition, contents], before) {
   return section;
 }
 
+// A page may shrink the diagram to fit.
+const scale = () => byId('rows').getBoundingClientRect().width / byId('rows').viewBox.baseVal.width;
+
 function reveal(top, bottom) {
   const pane = byId('diagram');
   const view = pane.getBoundingClientRect();
@@ -82,7 +108,7 @@ function show(index, scrolls = true) {
   if (steps.length === 0) return;
   at = Math.max(0, Math.min(steps.length - 1, index));
   const { line, text, top, bottom } = steps[at];
-  byId('current').textContent = 'After line ' + line + ': ' + text;
+  byId('current').textContent = (line > 0 ? 'After line ' + line : 'After the added step') + ': ' + text;
   byId('position').value = at;
   byId('position').setAttribute('aria-valuetext', 'line ' + line);
   byId('previous').setAttribute('aria-disabled', at === 0);
@@ -91,38 +117,55 @@ function show(index, scrolls = true) {
   byId('cursor').setAttribute('height', bottom - top);
   const before = replicasAfter(at - 1);
   byId('replicas').replaceChildren(...[...replicasAfter(at)].map(([id, replica]) => card(replica, before.get(id))));
-  for (const list of document.querySelectorAll('ul')) {
+  for (const list of byId('replicas').querySelectorAll('ul')) {
     const item = list.querySelector('.new') ?? (list.className === 'Log' ? list.lastElementChild : null);
+    if (list.scrollHeight > list.clientHeight) list.tabIndex = 0;
     if (item !== null) list.scrollTop = item.offsetTop - list.offsetTop;
   }
-  if (scrolls) reveal(top, bottom);
+  if (scrolls) reveal(top * scale(), bottom * scale());
 }
 
 function go(index, scrolls) {
   show(index, scrolls);
-  // Browsers limit the rate of these calls, and the address is only a convenience.
-  try { history.replaceState(null, '', '#L' + steps[at].line); } catch {}
+  if (steps.length > 0) viewer.onStep(steps[at].line);
 }
 
-function showAddress() {
-  const line = Number(/^#L(\\d+)$/.exec(location.hash)?.[1] ?? 0);
-  show(steps.findLastIndex((step) => step.line <= line), line > 0);
-}
+const viewer = {
+  load(data) {
+    ({ steps, pool } = data);
+    byId('position').max = Math.max(0, steps.length - 1);
+    byId('current').textContent = '';
+    if (steps.length === 0) byId('replicas').replaceChildren();
+  },
+  showLine: (line) => show(steps.findLastIndex((step) => step.line > 0 && step.line <= line), line > 0),
+  onStep() {},
+};
 
 byId('previous').onclick = () => go(at - 1);
 byId('next').onclick = () => go(at + 1);
 byId('position').oninput = (event) => go(Number(event.target.value));
-byId('rows').onclick = (event) => {
+byId('diagram').onclick = (event) => {
+  if (event.target.closest('#rows') === null) return;
   const y = event.clientY - byId('rows').getBoundingClientRect().top;
-  const index = steps.findIndex(({ bottom }) => y < bottom);
+  const index = steps.findIndex(({ bottom }) => y < bottom * scale());
   if (index >= 0) go(index, false);
 };
 addEventListener('keydown', (event) => {
+  if (event.target !== document.body && event.target.closest('#diagram, aside') === null) return;
   const moves = { ArrowRight: at + 1, j: at + 1, ArrowLeft: at - 1, k: at - 1, Home: 0, End: steps.length - 1 };
   if (event.altKey || event.ctrlKey || event.metaKey || event.shiftKey || !Object.hasOwn(moves, event.key)) return;
   event.preventDefault();
   go(moves[event.key]);
 });
+`;
+
+/** Starts the viewer in a page of its own, whose address holds the selected line. */
+export const PAGE_SCRIPT = `
+const data = JSON.parse(byId('data').textContent);
+const showAddress = () => viewer.showLine(Number(/^#L(\\d+)$/.exec(location.hash)?.[1] ?? data.line));
+viewer.load(data);
+// Browsers limit the rate of these calls, and the address is only a convenience.
+viewer.onStep = (line) => { try { history.replaceState(null, '', '#L' + line); } catch {} };
 addEventListener('hashchange', showAddress);
 showAddress();
 `;

@@ -1,10 +1,10 @@
 import type { BaristaError } from '../../src/base/errors.js';
-import { meets, partsOf } from '../expect-line.js';
-import type { Checked } from '../expectations.js';
+import { breachOf, type Checked, expectsFailure } from '../expectations.js';
 import { diffOf, firstDifference } from './diff.js';
+import { idleLines } from './idle.js';
 import { DIFF_LINE_CHARS_MAX, DIFF_LINES_MAX } from './limits.js';
 import type { Played } from './play.js';
-import { besideScript, linesWith, type TestScript } from './test-script.js';
+import { besideScript, type TestScript } from './test-script.js';
 
 /** One reason why a script fails. */
 export interface Failure {
@@ -22,70 +22,98 @@ export function failureOf(line: number | null, error: BaristaError): Failure {
   return { line, message: `${error.code}: ${error.message}`, details: [], error, isUpdatable: false };
 }
 
+/** A failure that no update may accept. */
+export function mistakeAt(line: number | null, message: string, details: readonly string[] = []): Failure {
+  return { line, message, details, isUpdatable: false };
+}
+
+/** Returns the line at which a picture of the failures opens; 0 if none has a line. */
+export function firstLineOf(failures: readonly Failure[]): number {
+  return failures.find(({ line }) => line !== null)?.line ?? 0;
+}
+
+/** Returns the lines whose commands failed, and so changed nothing. */
+export function failedLines({ failed }: Played): ReadonlySet<number> {
+  return new Set(failed.filter(({ status }) => status > 0).map(({ line }) => line));
+}
+
 /** Compares a run with the expectations of its script. Returns no failure if it passes. */
 export function judge(script: TestScript, played: Played): readonly Failure[] {
   // The results of a run that was cut short would differ in everything that follows.
   if (played.incidents.length > 0) return played.incidents.map((error) => failureOf(null, error));
-  if (script.out !== null)
-    return [...judgeErrors(script, script.out, played), ...judgeOutput(script, script.out, played)];
-  return [...played.failed.flatMap((checked) => judgeCommand(script, checked)), ...unreached(script, played)];
+  const { out, err } = script;
+  const printed = new Set(played.failed.length === 0 ? [] : out);
+  return [
+    ...played.failed.flatMap((checked) =>
+      checked.unmet === null ? unexpected(script, checked, printed) : unmetBy(script, checked),
+    ),
+    ...(err === null
+      ? Array.from(played.warnings, (it) => mistakeAt(null, it, [ACCEPT_WARNING]))
+      : judgeErrors(script, err, played)),
+    ...(out === null ? [] : judgeOutput(script, out, played)),
+    ...idleLines(script.lines, played.lastLine, failedLines(played)).map(({ line, message }) =>
+      mistakeAt(line, message),
+    ),
+  ];
 }
 
-function judgeCommand(script: TestScript, checked: Checked): readonly Failure[] {
-  const { line, actual, error, status, expects, unmet, isTruncated } = checked;
-  if (expects.length === 0) return [failedCommand(script, checked)];
-  if (unmet === null) return [];
+const ACCEPT_WARNING = "If that is intended, list this line in the script's .err file.";
+
+/** Returns the failure, refusal and remarks of a command that nothing expects. `printed` has the lines of the `.out` file. */
+function unexpected(script: TestScript, checked: Checked, printed: ReadonlySet<string>): readonly Failure[] {
+  const { line, actual, error, status, isRefused, expects, conditions } = checked;
+  if (error !== null) {
+    const isListed = script.err !== null && error.code !== 'ERR_EXPECT';
+    return isListed || expectsFailure(checked) ? [] : [failureOf(line, error)];
+  }
+  const shown = actual.slice(0, DIFF_LINES_MAX);
+  if (status > 0) {
+    // A failure that is part of the output, such as that of a read without a link, is expected if the file has it.
+    const isListed = script.out !== null && (script.err !== null || actual.every((it) => printed.has(it)));
+    return isListed || expectsFailure(checked) ? [] : [mistakeAt(line, `${commandAt(script, line)} failed`, shown)];
+  }
+  if (isRefused && script.out === null && expects.length + conditions.length === 0) {
+    return [
+      mistakeAt(line, `${commandAt(script, line)} was refused`, [...shown, 'If that is intended, expect this output.']),
+    ];
+  }
+  return unexpectedRemarks(script, checked);
+}
+
+function unexpectedRemarks({ err }: TestScript, { line, remarks, conditions }: Checked): readonly Failure[] {
+  return (err === null ? remarks : [])
+    .filter((remark) => !conditions.some(({ kind, matches }) => kind === 'remark' && matches(remark)))
+    .map((remark) => mistakeAt(line, remark, [`If that is intended, add: expectRemark ${remark.split(': ')[0]}`]));
+}
+
+function unmetBy(script: TestScript, checked: Checked): readonly Failure[] {
+  const { line, actual, error, status, expects, conditions, unmet, isTruncated } = checked;
+  const message = `unexpected output of ${commandAt(script, line)}`;
+  const others = [...(error === null ? [] : [failureOf(line, error)]), ...unexpectedRemarks(script, checked)];
+  const breaches = conditions.flatMap((condition) => {
+    const breach = breachOf(condition, checked);
+    return breach === null ? [] : [mistakeAt(condition.line, message, [breach])];
+  });
+  if (breaches.length > 0) return [...others, ...breaches];
   const expected = expects
-    .map(({ text }, i) => (meets(text, actual[i] ?? '') ? (actual[i] ?? '') : partsOf(text).expected))
+    .map(({ matches, describe }, i) => (matches(actual[i] ?? '') ? (actual[i] ?? '') : describe()))
     .filter((text) => text !== '');
   const details = isTruncated
     ? ['The output is too long for expect lines. Check it with a .out file.']
     : firstDifference(expected, actual) < 0
       ? ['An expect without a line means that there is no further output. Remove it.']
       : diffOf(expected, actual);
-  return [
-    ...(error === null ? [] : [failureOf(line, error)]),
-    {
-      line: unmet,
-      message: `unexpected output of ${commandAt(script, line)}`,
-      details,
-      isUpdatable: status === 0 && !isTruncated,
-    },
-  ];
+  // An update must not replace a guarantee with the output that breaks it.
+  const isUpdatable = status === 0 && !isTruncated && expects.every(({ kind }) => kind === 'exact');
+  return [...others, { line: unmet, message, details, isUpdatable }];
 }
 
-function failedCommand(script: TestScript, { line, error, actual }: Checked): Failure {
-  if (error !== null) return failureOf(line, error);
-  return {
-    line,
-    message: `${commandAt(script, line)} failed`,
-    details: actual.slice(0, DIFF_LINES_MAX),
-    isUpdatable: false,
-  };
-}
-
-/** An `expect` line after `done` would pass without being checked. */
-function unreached({ lines }: TestScript, { lastLine }: Played): readonly Failure[] {
-  if (!linesWith(lines, 'done').some(({ number }) => number === lastLine)) return [];
-  const skipped = linesWith(lines, 'expect').find(({ number }) => number > lastLine);
-  if (skipped === undefined) return [];
-  const message = `this expectation is never checked, because the script ends at line ${lastLine}`;
-  return [{ line: skipped.number, message, details: [], isUpdatable: false }];
-}
-
-function judgeErrors(script: TestScript, out: readonly string[], { failed, problems }: Played): readonly Failure[] {
-  if (script.err === null) {
-    // A failure that is part of the output, such as that of a read without a link, is expected if the file has it.
-    const printed = new Set(failed.length === 0 ? [] : out);
-    const isExpected = ({ error, actual }: Checked): boolean =>
-      error === null && actual.every((line) => printed.has(line));
-    return failed.filter((checked) => !isExpected(checked)).map((checked) => failedCommand(script, checked));
-  }
-  const at = firstDifference(script.err, problems);
+function judgeErrors({ path }: TestScript, err: readonly string[], { problems }: Played): readonly Failure[] {
+  const at = firstDifference(err, problems);
   if (at < 0) return [];
-  const line = problems[at] === undefined ? null : Number.parseInt(problems[at], 10);
-  const message = `the errors differ from ${besideScript(script.path, '.err')}`;
-  return [{ line, message, details: diffOf(script.err, problems), isUpdatable: true }];
+  const line = Number.parseInt(problems[at] ?? '', 10) || null;
+  const message = `the errors differ from ${besideScript(path, '.err')}`;
+  return [{ line, message, details: diffOf(err, problems), isUpdatable: true }];
 }
 
 function judgeOutput(script: TestScript, out: readonly string[], { output, printedBy }: Played): readonly Failure[] {

@@ -1,18 +1,17 @@
-import { Writable } from 'node:stream';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { BaristaError, toBaristaError } from '../../src/base/errors.js';
 import { formatCount } from '../../src/base/printable.js';
 import type { ScriptLine, ScriptSource } from '../../src/formats/script-source.js';
+import { ADDED_LINE } from '../added-line.js';
 import type { Cluster, ClusterOptions } from '../cluster.js';
 import type { Output } from '../command.js';
 import type { Checked } from '../expectations.js';
+import { formatProblem } from '../format.js';
 import { openCluster, type WorldName } from '../open-cluster.js';
 import type { Drawing } from '../picture/drawing.js';
-import { newRunner, runScript } from '../runner.js';
+import type { LogSink } from '../replica-log.js';
+import { newRunner, type Report, runScript } from '../runner.js';
 import { LOG_LINES_MAX, OUTPUT_CHARS_MAX } from './limits.js';
-
-/** The number of a line that a schedule has added. Its failures are ignored, as those of a background sync are. */
-export const ADDED_LINE = 0;
 
 /** A run on virtual time waits for nothing, so it yields to signals and timers after this many lines. */
 const LINES_PER_TURN = 4_096;
@@ -31,9 +30,11 @@ export interface Played {
   readonly output: string[];
   /** The script line that printed each line of `output`. */
   readonly printedBy: number[];
-  /** The errors and remarks of commands, as the lines of an `.err` file. */
+  /** The errors and remarks of commands, and then the warnings, as the lines of an `.err` file. */
   readonly problems: string[];
-  /** The commands that failed, or did not meet their expectations. */
+  /** What went wrong outside of any command's result: a merge procedure that threw, or a device's refused write. */
+  readonly warnings: Set<string>;
+  /** The commands that failed, were refused, had a remark, or did not meet their expectations. */
   readonly failed: Checked[];
   /** The errors that belong to no command, such as a replica that died. */
   readonly incidents: BaristaError[];
@@ -46,7 +47,16 @@ export interface Played {
 /** Runs a script on a cluster of its own. Never rejects, and resolves only when all its replicas have exited. */
 export async function play(lines: readonly ScriptLine[], options: PlayOptions): Promise<Played> {
   const { world, timeLimitMs, stop, drawing } = options;
-  const played: Played = { output: [], printedBy: [], problems: [], failed: [], incidents: [], log: [], lastLine: 0 };
+  const played: Played = {
+    output: [],
+    printedBy: [],
+    problems: [],
+    warnings: new Set(),
+    failed: [],
+    incidents: [],
+    log: [],
+    lastLine: 0,
+  };
   let isOver = false;
   const incident = (error: BaristaError): void => void (isOver || played.incidents.push(error));
   let resolve = (): void => {};
@@ -64,19 +74,22 @@ export async function play(lines: readonly ScriptLine[], options: PlayOptions): 
   stop.addEventListener('abort', onStop);
 
   const output = collect(played.output, abort);
-  const log = lastLinesInto(played.log);
+  const log = logInto(played);
   let cluster: Cluster | null = null;
   try {
     const warn = (message: string): void => void log.write(`${message}\n`);
     cluster = await openCluster(world, options.cluster, { report: incident, warn, log }, drawing?.tap);
     const problem = (line: number, text: string): void =>
       void (line === ADDED_LINE || played.problems.push(`${line}: ${text}`));
-    const runner = (drawing?.newRunner ?? newRunner)(cluster, output, (line, { code }) => problem(line, code), problem);
+    // No file can accept an unmet expectation.
+    const report: Report = (line, { code }) => (code === 'ERR_EXPECT' ? undefined : problem(line, code));
+    const runner = (drawing?.newRunner ?? newRunner)(cluster, output, report, problem);
     runner.onChecked((checked) => {
       while (played.printedBy.length < played.output.length) played.printedBy.push(checked.line);
       if (isOver || checked.line === ADDED_LINE) return;
       played.lastLine = checked.line;
-      if (checked.status > 0 || checked.unmet !== null) played.failed.push(checked);
+      const { status, unmet, isRefused, remarks } = checked;
+      if (status > 0 || unmet !== null || isRefused || remarks.length > 0) played.failed.push(checked);
     });
     const running = runScript(
       sourceOf(lines, () => isOver),
@@ -84,6 +97,9 @@ export async function play(lines: readonly ScriptLine[], options: PlayOptions): 
       output,
     ).then(() => drawing?.finish());
     await Promise.race([running, aborted]);
+    for (const id of cluster.ids().devices ?? []) {
+      for (const it of cluster.devices.get(id).unreported) played.warnings.add(`device ${id}: ${formatProblem(it)}`);
+    }
   } catch (thrown) {
     if (thrown instanceof Error && !(thrown instanceof BaristaError)) log.write(`${thrown.stack}\n`);
     incident(toBaristaError(thrown));
@@ -92,6 +108,8 @@ export async function play(lines: readonly ScriptLine[], options: PlayOptions): 
   clearTimeout(timer);
   stop.removeEventListener('abort', onStop);
   await cluster?.close();
+  // The logs of replica processes are complete only now.
+  played.problems.push(...[...played.warnings].sort());
   return played;
 }
 
@@ -106,6 +124,14 @@ export function sourceOf(lines: readonly ScriptLine[], isOver: () => boolean): S
       return at < lines.length && !isOver();
     },
   };
+}
+
+/** Reads a script to its end. */
+export async function linesOf(source: ScriptSource): Promise<readonly ScriptLine[]> {
+  const lines: ScriptLine[] = [];
+  do for (let line = source.take(); line !== null; line = source.take()) lines.push(line);
+  while (await source.more());
+  return lines;
 }
 
 function collect(lines: string[], abort: (error: BaristaError) => void): Output {
@@ -123,14 +149,15 @@ function collect(lines: string[], abort: (error: BaristaError) => void): Output 
   return { print, drained: () => undefined, flush: () => undefined };
 }
 
-function lastLinesInto(lines: string[]): Writable {
-  return new Writable({
-    write(chunk: Buffer, _encoding, done) {
-      lines.push(...chunk.toString().trimEnd().split('\n'));
-      lines.splice(0, lines.length - LOG_LINES_MAX);
-      done();
+function logInto({ log, warnings }: Played): LogSink {
+  return {
+    writableLength: 0,
+    write(text) {
+      for (const [warning] of text.matchAll(/merge procedure \S+ threw(?=: )/g)) warnings.add(warning);
+      log.push(...text.trimEnd().split('\n'));
+      log.splice(0, log.length - LOG_LINES_MAX);
     },
-  });
+  };
 }
 
 function timeLimitError(ms: number, lastLine: number): BaristaError {

@@ -1,16 +1,19 @@
 import { printable } from '../../src/base/printable.js';
 import { asWord } from '../script.js';
 import type { Counterexample } from './explore.js';
-import { ADDED_LINE } from './play.js';
+import { firstLineOf } from './judge.js';
 import { optionsOf, withSteps } from './schedule.js';
 import type { TestScript } from './test-script.js';
 
-/** Returns the lines of a script that replays a counterexample, and of its `.err` file. `options` are all those of the run. */
+/**
+ * Returns the lines of a script that replays a counterexample, those of its `.err` file, and the line at which it fails.
+ * `options` are all those of the run.
+ */
 export function replayOf(
   script: TestScript,
-  { seed, schedule }: Counterexample,
+  { seed, schedule, failures }: Counterexample,
   options: readonly string[],
-): { readonly lines: readonly string[]; readonly err: readonly string[] | null } {
+): { readonly lines: readonly string[]; readonly err: readonly string[] | null; readonly line: number } {
   const lines = [
     `# Replays schedule ${seed} of ${printable(script.path)}.`,
     `options ${options.map(asWord).join(' ')}`,
@@ -19,10 +22,11 @@ export function replayOf(
   for (const line of withSteps(script.lines, schedule)) {
     // A line that is not text becomes another one with a syntax error.
     const text = line.kind === 'text' ? line.text.replace(/\r$/, '') : '"';
-    moved.set(`${line.number}`, lines.push(line.number === ADDED_LINE ? `${text}  # added by the schedule` : text));
+    moved.set(`${line.number}`, lines.push(text));
   }
   const err = script.err?.map((problem) => problem.replace(/^\d+/, (number) => `${moved.get(number)}`)) ?? null;
-  return { lines, err };
+  const failing = firstLineOf(failures);
+  return { lines, err, line: failing === 0 ? 0 : (moved.get(`${failing}`) ?? 0) };
 }
 
 /** Describes what a schedule adds to its script, one line for each step. */

@@ -26,6 +26,13 @@ export function withActualOutput(file: TextFile, commands: readonly Checked[]): 
   return lines;
 }
 
+/** Returns the lines of an `.err` file, with the numbers that their commands have in the result of `withActualOutput`. */
+export function renumbered(problems: readonly string[], rewritten: readonly string[]): readonly string[] {
+  const numbers = [0, 1];
+  for (const lines of rewritten) numbers.push((numbers.at(-1) as number) + (lines.match(/\r?\n|\r/g)?.length ?? 0));
+  return problems.map((problem) => problem.replace(/^\d+/, (line) => `${numbers[Number(line)]}`));
+}
+
 /** Returns the line that takes the place of an `expect` line, if any. `actual` is undefined if the output has ended. */
 function replacementOf(text: string, indent: string, actual: string | undefined): readonly string[] {
   if (actual !== undefined && meets(text, actual)) return [text];

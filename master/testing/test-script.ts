@@ -1,6 +1,7 @@
 import { BaristaError } from '../../src/base/errors.js';
 import type { ScriptLine } from '../../src/formats/script-source.js';
 import { restAt } from '../commands.js';
+import { EXPECT_CONVERGED, isExpectation } from '../expect-commands.js';
 import { lexLine } from '../script.js';
 
 /** A script, with the results that it must have. */
@@ -10,9 +11,9 @@ export interface TestScript {
   readonly lines: readonly ScriptLine[];
   /** The words of its `options` lines. */
   readonly options: readonly string[];
-  /** The lines of its `.out` file; null if there is none, or if the script has `expect` lines. */
+  /** The lines of its `.out` file; null if there is none. */
   readonly out: readonly string[] | null;
-  /** The lines of its `.err` file, under the same conditions. */
+  /** The lines of its `.err` file; null if there is none. */
   readonly err: readonly string[] | null;
 }
 
@@ -36,8 +37,16 @@ export function linesWith(lines: readonly ScriptLine[], command: string): readon
   return lines.filter((line) => line.kind === 'text' && line.text.includes(command) && wordsIn(line)?.[0] === command);
 }
 
-/** True if the script asserts something about its results. The `check` command of a simulation counts as an assertion. */
+/** Returns the lines that assert something. The `check` command of a simulation counts as an assertion. */
+export function assertionsIn(lines: readonly ScriptLine[]): readonly ScriptLine[] {
+  return lines.filter((line) => {
+    const [name] = line.kind === 'text' && /expect|check/.test(line.text) ? (wordsIn(line) ?? []) : [];
+    return isExpectation(name) || name === EXPECT_CONVERGED.name || name === 'check';
+  });
+}
+
+/** True if the script asserts something about its results. */
 export function hasChecks({ lines, out }: TestScript): boolean {
   if (out !== null) return out.length > 0 || lines.some((line) => wordsIn(line)?.length !== 0);
-  return linesWith(lines, 'expect').length + linesWith(lines, 'check').length > 0;
+  return assertionsIn(lines).length > 0;
 }

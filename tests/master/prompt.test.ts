@@ -157,7 +157,7 @@ describe('completion', () => {
         'printAgreed ',
       ],
     ],
-    ['ex', ['expect ', 'exit ']],
+    ['ex', ['expect ', 'expectOneOf ', 'expectMatch ', 'expectNot ', 'expectRemark ', 'expectConverged ', 'exit ']],
     [
       'help pri',
       [

@@ -56,6 +56,10 @@ Expectations:
   with that code, which then does not count as a failure. LINE is quoted as the
   value of put is, and " # " after it may begin a comment.
 
+  expectOneOf, expectMatch, expectNot and expectConverged state what must hold
+  under every schedule. barista test also fails for a refusal or a remark that
+  the script does not expect.
+
 Exit status:
   0      all commands ran; ERR_KEY, ERR_DEP (of a read or a write) and
          ERR_NO_MAJORITY (of a read) are results, not failures

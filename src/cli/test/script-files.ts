@@ -2,15 +2,14 @@ import { lstatSync, readFileSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { Readable } from 'node:stream';
 import { FILE_BYTES_MAX } from '../../../master/testing/limits.js';
-import type { Played } from '../../../master/testing/play.js';
-import { withActualOutput } from '../../../master/testing/rewrite.js';
-import { besideScript, linesWith, type TestScript } from '../../../master/testing/test-script.js';
+import { linesOf, type Played } from '../../../master/testing/play.js';
+import { renumbered, withActualOutput } from '../../../master/testing/rewrite.js';
+import { assertionsIn, besideScript, type TestScript } from '../../../master/testing/test-script.js';
 import { resultsIn, type TextFile, textFileOf } from '../../../master/testing/text-file.js';
 import { replaceUserFile } from '../../../master/user-file.js';
 import { BaristaError } from '../../base/errors.js';
 import { fileError } from '../../base/file-error.js';
 import { ScriptBytes } from '../../formats/script-bytes.js';
-import type { ScriptLine } from '../../formats/script-source.js';
 import { fileTooLarge } from '../../net/tls/limited-file.js';
 import { type Header, readHeader } from '../lab/script-header.js';
 
@@ -29,13 +28,10 @@ export async function loadScript(path: string): Promise<LoadedScript> {
     new ScriptBytes(Readable.from(bytes.length === 0 ? [] : [bytes])),
     dirname(path),
   );
-  const lines: ScriptLine[] = [];
-  do for (let line = body.take(); line !== null; line = body.take()) lines.push(line);
-  while (await body.more());
-  const hasExpect = linesWith(lines, 'expect').length > 0;
+  const lines = await linesOf(body);
   const results = (extension: '.out' | '.err'): readonly string[] | null => {
     const beside = besideScript(path, extension);
-    if (hasExpect || !exists(beside)) return null;
+    if (!exists(beside)) return null;
     const content = read(beside);
     files.set(beside, content);
     return resultsIn(textOf(beside, content));
@@ -52,13 +48,13 @@ export function updateScript({ path, lines, out, err, files }: LoadedScript, pla
     const { encode, ending } = textAt(file);
     edits.set(file, encode(after.map((line) => line + ending)));
   };
-  if (linesWith(lines, 'expect').length > 0) {
+  if (played.failed.some(({ unmet }) => unmet !== null)) {
     const file = textAt(path);
-    edits.set(path, file.encode(withActualOutput(file, played.failed)));
-  } else {
-    replace(besideScript(path, '.out'), out, played.output);
-    if (err !== null) replace(besideScript(path, '.err'), err, played.problems);
-  }
+    const rewritten = withActualOutput(file, played.failed);
+    edits.set(path, file.encode(rewritten));
+    if (err !== null) replace(besideScript(path, '.err'), err, renumbered(played.problems, rewritten));
+  } else if (err !== null) replace(besideScript(path, '.err'), err, played.problems);
+  if (out !== null || assertionsIn(lines).length === 0) replace(besideScript(path, '.out'), out, played.output);
   for (const file of new Set([path, ...edits.keys()])) {
     if (!exists(file) || files.get(file)?.equals(read(file)) === true) continue;
     const advice = 'Nothing was updated. Run the command again.';
@@ -75,7 +71,7 @@ export function updateScript({ path, lines, out, err, files }: LoadedScript, pla
 }
 
 /** Also true for a broken link, which must not pass for an absent file. */
-export function exists(path: string): boolean {
+function exists(path: string): boolean {
   return lstatSync(path, { throwIfNoEntry: false }) !== undefined;
 }
 

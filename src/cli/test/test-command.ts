@@ -42,7 +42,7 @@ export function addTestCommand(program: Command, run: (request: TestRequest) => 
     .command('test')
     .summary('run scripts, and check their output')
     .description(
-      'Runs each script on a temporary cluster of its own, and checks its expect lines, or else the .out file beside it.',
+      'Runs each script on a temporary cluster of its own, and checks its expect lines and the .out and .err files beside it.',
     )
     .argument('<SCRIPT...>', 'a script, or a folder to search for *.txt scripts')
     .option('--update', 'accept the actual output: rewrite unmet expect lines, or write the .out file')

@@ -1,12 +1,14 @@
 import { checkScript } from '../../../master/check-script.js';
-import { Drawing } from '../../../master/picture/drawing.js';
+import { Drawing, rangeAround } from '../../../master/picture/drawing.js';
+import type { LineRange } from '../../../master/picture/recording.js';
 import { type Counterexample, explore } from '../../../master/testing/explore.js';
-import { type Failure, failureOf, judge } from '../../../master/testing/judge.js';
+import { idleCompactions, idleOptions, withoutIdle } from '../../../master/testing/idle.js';
+import { type Failure, failedLines, failureOf, firstLineOf, judge, mistakeAt } from '../../../master/testing/judge.js';
 import { DIFF_LINES_MAX } from '../../../master/testing/limits.js';
 import { type Played, play, sourceOf } from '../../../master/testing/play.js';
 import { describeSchedule, replayOf } from '../../../master/testing/replay.js';
 import { optionsOf, Schedules, withSteps } from '../../../master/testing/schedule.js';
-import { besideScript, hasChecks, linesWith } from '../../../master/testing/test-script.js';
+import { hasChecks, linesWith } from '../../../master/testing/test-script.js';
 import { toBaristaError } from '../../base/errors.js';
 import { formatCount } from '../../base/printable.js';
 import type { ScriptLine } from '../../formats/script-source.js';
@@ -14,7 +16,7 @@ import { checkerFor } from '../lab/checker-for.js';
 import { checkSettings, type RunSettings, settingsOf, withPathsFrom } from '../lab/script-options.js';
 import { FailureFolder } from './failure-folder.js';
 import type { Verdict } from './reporters.js';
-import { exists, type LoadedScript, loadScript, updateScript } from './script-files.js';
+import { type LoadedScript, loadScript, updateScript } from './script-files.js';
 import type { TestRequest } from './test-command.js';
 
 /** Tests one script at a time, as the request says. */
@@ -37,29 +39,43 @@ export class Tester {
   async test(script: LoadedScript): Promise<Verdict> {
     const settings = this.#settingsOf(script, []);
     checkSettings(settings);
-    const invalid = script.optionErrors.map(({ line, error }) => failureOf(line, error));
+    const { lines, options, optionErrors } = script;
+    const idle = idleOptions(lines, [...options, ...this.#request.given], settings.cluster);
+    // The command line applies to many scripts, so an option is a mistake only if the script alone makes it idle.
+    const own = idleOptions(lines, options, settingsOf(options, {}).cluster).filter((it) => idle.includes(it));
+    const invalid =
+      optionErrors.length > 0
+        ? optionErrors.map(({ line, error }) => failureOf(line, error))
+        : own.map((it) => mistakeAt(null, it));
     if (this.#request.check === true) return this.#check(script, settings, invalid);
     if (invalid.length > 0) return { status: 'failed', failures: invalid, notes: [] };
+    const verdict = await this.#run(script, settings);
+    return { ...verdict, notes: [...idle, ...idleCompactions(lines, settings.cluster), ...verdict.notes] };
+  }
 
+  async #run(script: LoadedScript, settings: RunSettings): Promise<Verdict> {
     // A second run on real replicas might not fail in the same way. A simulated one does, so it is drawn only if needed.
     const drawing = settings.world === 'processes' ? this.#drawingOf(script, settings) : undefined;
     const played = await this.#play(script.lines, settings, drawing);
-    // Without an `.out` file, the errors that an `.err` file lists would count as failures, and prevent its creation.
-    const failures = judge(
-      script.out === null && script.err !== null ? { ...script, out: played.output } : script,
-      played,
-    );
     const isChecked = hasChecks(script);
+    // A script without checks is judged as if it had its `.out` file, or else a refusal would prevent the file's creation.
+    const mayFail = script.err === null && played.failed.some(({ status }) => status > 0);
+    const failures = judge(isChecked || mayFail ? script : { ...script, out: played.output }, played);
     const isDue = failures.length > 0 || (!isChecked && played.output.length > 0);
     const isUpdatable = failures.every(({ isUpdatable }) => isUpdatable);
     if (this.#request.update === true && isDue && isUpdatable) {
       return { status: 'updated', failures, notes: updateScript(script, played).map((file) => `wrote ${file}`) };
     }
     if (failures.length > 0) {
-      const refusal = 'not updated: a failed command is accepted only by an expect line or an .err file that you write';
+      const refusal = 'not updated: --update accepts neither a failed command nor a broken guarantee';
       const notes = [...played.log.map((line) => `log: ${line}`), ...(this.#request.update === true ? [refusal] : [])];
+      const line = firstLineOf(failures);
       return this.#failed(failures, notes, async () =>
-        this.#save(drawing ?? (await this.#redraw(script, settings)), this.#folder.nameFor(script.path, 'failed')),
+        this.#save(
+          drawing ?? (await this.#redraw(script, settings, line)),
+          this.#folder.nameFor(script.path, 'failed'),
+          line,
+        ),
       );
     }
     if (!isChecked) {
@@ -68,13 +84,7 @@ export class Tester {
       return { status: 'unchecked', failures: [], notes: [`nothing to check: ${advice}`] };
     }
     if (this.#request.explore !== undefined) return this.#explore(script, settings, played, this.#request.explore);
-    const out = besideScript(script.path, '.out');
-    const isIgnored = script.out === null && exists(out);
-    return {
-      status: 'passed',
-      failures: [],
-      notes: isIgnored ? [`${out} is ignored, because the script has expect lines`] : [],
-    };
+    return { status: 'passed', failures: [], notes: [] };
   }
 
   async #check(
@@ -96,11 +106,12 @@ export class Tester {
   }
 
   async #explore(script: LoadedScript, settings: RunSettings, written: Played, count: number): Promise<Verdict> {
-    const failed = new Set(written.failed.map(({ line }) => line));
-    const found = await explore(script, new Schedules(script.lines, failed, settings.cluster), count, (schedule) =>
+    const schedules = new Schedules(script.lines, failedLines(written), settings.cluster);
+    const found = await explore(script, schedules, count, (schedule) =>
       this.#play(withSteps(script.lines, schedule), this.#settingsOf(script, optionsOf(schedule))),
     );
-    if (found === null) return { status: 'passed', failures: [], notes: [], schedules: count };
+    if (found === null)
+      return { status: 'passed', failures: [], notes: schedules.coverage.describe(), schedules: count };
     const added = describeSchedule(found);
     const notes = [
       `It passes as written, but fails under schedule ${found.seed} of ${formatCount(count)}, which adds:`,
@@ -113,15 +124,19 @@ export class Tester {
 
   async #saveReplay(script: LoadedScript, found: Counterexample): Promise<readonly string[]> {
     const options = [...script.options, ...withPathsFrom('.', this.#request.given), ...optionsOf(found.schedule)];
-    const { lines, err } = replayOf(script, found, options);
+    const { lines, err, line } = replayOf(
+      script,
+      found,
+      withoutIdle(options, script.lines, settingsOf(options, {}).cluster),
+    );
     const name = this.#folder.nameFor(script.path, `schedule-${found.seed}`);
     const write = (extension: string, content: readonly string[]): string =>
       this.#folder.write(name + extension, content.map((line) => `${line}\n`).join(''));
     if (script.out !== null) write('.out', script.out);
     if (err !== null) write('.err', err);
     const replay = await loadScript(write('.txt', lines));
-    const drawing = await this.#redraw(replay, settingsOf(replay.options, {}));
-    return [`replay: ${replay.path}`, ...this.#save(drawing, name)];
+    const drawing = await this.#redraw(replay, settingsOf(replay.options, {}), line);
+    return [`replay: ${replay.path}`, ...this.#save(drawing, name, line)];
   }
 
   /** `save` writes the files of the failure, and returns notes on them. The failure is reported even if it cannot. */
@@ -137,19 +152,23 @@ export class Tester {
     }
   }
 
-  #save(drawing: Drawing | undefined, name: string): readonly string[] {
-    return drawing === undefined ? [] : [`picture: ${this.#folder.write(`${name}.html`, drawing.render())}`];
+  #save(drawing: Drawing | undefined, name: string, line: number): readonly string[] {
+    return drawing === undefined ? [] : [`picture: ${this.#folder.write(`${name}.html`, drawing.render(line))}`];
   }
 
-  async #redraw(script: LoadedScript, settings: RunSettings): Promise<Drawing | undefined> {
-    const drawing = this.#drawingOf(script, settings);
+  async #redraw(script: LoadedScript, settings: RunSettings, line: number): Promise<Drawing | undefined> {
+    const drawing = this.#drawingOf(script, settings, rangeAround(line, script.lines.length));
     if (drawing !== undefined) await this.#play(script.lines, settings, drawing);
     return drawing;
   }
 
-  #drawingOf({ path, options }: LoadedScript, { cluster }: RunSettings): Drawing | undefined {
+  #drawingOf(
+    { path, options }: LoadedScript,
+    { cluster }: RunSettings,
+    range: LineRange | null = null,
+  ): Drawing | undefined {
     return this.#request.pictures
-      ? new Drawing('html', { title: `barista test ${path}`, options, range: null, cluster })
+      ? new Drawing('html', { title: `barista test ${path}`, options, range, cluster })
       : undefined;
   }
 

@@ -1,6 +1,8 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { execa } from 'execa';
+import { loadScript } from '../../../src/cli/test/script-files.js';
+import { Tester } from '../../../src/cli/test/tester.js';
 import { CLI } from '../../support/barista.js';
 import { temporaryFolder } from '../picture/draw.js';
 
@@ -32,4 +34,15 @@ export function folderWith(files) {
       return { out: stdout.replace(/ \([\d,]+ ms\)| in [\d.]+ s$|, [\d,]+ ms/gm, ''), error: stderr, status: exitCode };
     },
   };
+}
+
+/** Tests a script in this process, on simulated replicas. `;` also separates its lines. `lines` are those that fail. */
+export async function tested(script, { files = {}, given = [], ...request } = {}) {
+  const { path, read } = folderWith({ 's.txt': `${script.replaceAll(';', '\n')}\n`, ...files });
+  const tester = new Tester(
+    { given: ['--world', 'simulated', ...given], timeLimit: 120_000, pictures: false, failures: path, ...request },
+    new AbortController().signal,
+  );
+  const { status, failures, notes } = await tester.test(await loadScript(join(path, 's.txt')));
+  return { status, lines: failures.map(({ line }) => line), notes: notes.join('\n'), read };
 }

@@ -258,7 +258,7 @@ describe('--explore', () => {
     const folder = folderWith({ 'a.txt': `${TWO}increment x n 1\nincrement y n 2\nstabilize\nget x n\nexpect n:3` });
     expect(await folder.test('--explore', '40', '.')).toMatchObject({
       status: 0,
-      out: 'ok   a.txt (40 schedules)\n\n1 passed',
+      out: expect.stringMatching(/^ok {3}a.txt \(40 schedules\)\n( {2}(not )?varied: .*\n)+\n1 passed$/),
     });
   });
 

@@ -25,9 +25,12 @@ export async function bundleConsole(root, outdir) {
     target: 'es2022',
     logLevel: 'warning',
   });
-  const packages = Object.keys(metafile.inputs).flatMap(
-    (path) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path) ?? [],
-  );
+  return licensesOf(root, Object.keys(metafile.inputs));
+}
+
+/** Returns the licenses of the packages that these files belong to. */
+export function licensesOf(root, paths) {
+  const packages = paths.flatMap((path) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path) ?? []);
   return [...new Set(packages)].map((folder) => {
     const file = readdirSync(join(root, folder)).find((each) => each.startsWith('LICENSE'));
     return `${folder.split('node_modules/').at(-1)}\n\n${readFileSync(join(root, folder, file), 'utf8')}`;

@@ -17,8 +17,10 @@ const root = fileURLToPath(new URL('..', import.meta.url));
 // `../../../package.json`.
 const outdir = join(root, 'dist/src/bin');
 const made = changedAt(join(outdir, 'main-code.cache'));
-const SCRIPTS = ['scripts/bundle.mjs', 'scripts/bundle-browser.mjs', 'scripts/bundle-console.mjs'];
-const isDue = ['src', 'master', 'package-lock.json', ...SCRIPTS].some((path) => lastChange(join(root, path)) > made);
+const SCRIPTS = ['', '-browser', '-console', '-playground'].map((name) => `scripts/bundle${name}.mjs`);
+const isDue = ['src', 'master', 'examples/bayou', 'package-lock.json', ...SCRIPTS].some(
+  (path) => lastChange(join(root, path)) > made,
+);
 if (isDue) {
   const { build } = await import('esbuild');
   rmSync(outdir, { recursive: true, force: true });
@@ -88,6 +90,7 @@ if (isDue) {
   });
   const ofConsole = await (await import('./bundle-console.mjs')).bundleConsole(root, outdir);
   writeFileSync(join(outdir, 'LICENSES.txt'), [...licenses, ...ofConsole].join('\n'));
+  await (await import('./bundle-playground.mjs')).bundlePlayground(root, outdir);
   const loader = 'src/cli/cached.ts';
   await build({
     ...options,

@@ -22,6 +22,10 @@ export const actions: Actions = {
     const { runTests } = await import('./test/test-run.js');
     await runTests(request);
   },
+  async playground(request) {
+    const { runPlayground } = await import('./playground/playground-run.js');
+    await runPlayground(request);
+  },
   async server(options) {
     const { startServer } = await import('../server/start.js');
     await startServer(options);

@@ -49,7 +49,7 @@ const SECTIONS: Readonly<Record<string, readonly string[]>> = {
   'Maintain a cluster:': ['link', 'unlink', 'retire', 'verify', 'compact', 'log', 'repair', 'repair-clock'],
   'Connect many clusters:': ['hub'],
   'Control access:': ['certs', 'user', 'limit'],
-  'Test and simulate:': ['master', 'test', 'sim', 'check'],
+  'Test and simulate:': ['master', 'test', 'playground', 'sim', 'check'],
   'Compatibility with other systems:': ['metadr', 'metadr-server', 'resqlite'],
 };
 

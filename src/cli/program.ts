@@ -19,6 +19,7 @@ import { addSimCommand } from './lab/sim-command.js';
 import type { SimRequest } from './lab/sim-request.js';
 import { withNearestFile } from './nearest-file.js';
 import { addOldOptions, withCurrentName } from './old-names.js';
+import { addPlaygroundCommand, type PlaygroundRequest } from './playground/playground-command.js';
 import { addClusterCommand, type ClusterRequest } from './server/cluster-command.js';
 import type { FileSetting } from './server/config-file.js';
 import { addRepairCommand, type RepairRequest } from './server/repair-command.js';
@@ -39,6 +40,8 @@ export interface Actions {
   repair(request: RepairRequest): Promise<number>;
   /** Runs scripts as tests, and exits the process. */
   test(request: TestRequest): Promise<void>;
+  /** Writes the playground, or resolves once it is served. */
+  playground(request: PlaygroundRequest): Promise<void>;
   /** Runs simulations. Returns the exit status. */
   sim(request: SimRequest): Promise<number>;
   /** Checks a recorded history. Returns the exit status. */
@@ -82,6 +85,7 @@ export async function runProgram(typed: readonly string[], actions: Actions, scr
     });
   const master = addMasterCommand(program, actions.master);
   addTestCommand(program, actions.test);
+  addPlaygroundCommand(program, actions.playground);
   addServerCommand(program, actions.server);
   addClusterCommand(program, actions.cluster);
   addCertsCommand(program, actions.certs);

@@ -110,6 +110,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     ...KV,
     'kv/driver',
   ],
+  playground: ['cli', 'console', 'formats', 'lab', 'master', 'kv/core'],
   cli: [
     'attachments',
     'console',
@@ -296,8 +297,8 @@ describe('the source tree', () => {
   test('every imported package is declared, as Yarn and pnpm require', () => {
     const { dependencies, peerDependencies } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
     const imported = sources
-      // The console's packages are bundled.
-      .filter(({ path }) => !path.startsWith('src/console/page/'))
+      // The packages of the console and the playground are bundled.
+      .filter(({ path }) => !/^src\/(?:console\/page|playground)\//.test(path))
       .flatMap(({ text }) => [
         ...withoutComments(text).matchAll(
           /(?:^(?:import .*|\}) from |\b(?:import|require)\()'((?:@[\w-]+\/)?[\w-]+)['/]/gm,

@@ -67,6 +67,7 @@ test('every shipped module is reachable from an entry point', () => {
       if (shipped.includes(next)) reached.add(next);
   }
   const page = ['html', 'js', 'css', 'svg'].map((type) => `dist/src/bin/console.${type}`);
+  page.push('dist/src/bin/playground.html');
   expect([...reached, ...page, 'dist/src/bin/console-editor.js', 'dist/src/bin/LICENSES.txt'].sort()).toEqual(
     shipped.toSorted(),
   );

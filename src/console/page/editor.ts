@@ -7,9 +7,10 @@ import { Compartment, EditorState, type Extension } from '@codemirror/state';
 import { EditorView, highlightSpecialChars, highlightTrailingWhitespace, keymap, lineNumbers } from '@codemirror/view';
 import { tags } from '@lezer/highlight';
 
-/* The only module that imports CodeMirror. It is a separate file in the package, and shares no code with the page. */
+/* The console's only module that imports CodeMirror. It is a separate file in the package, and shares no code with the page. */
 
 export interface Editor {
+  readonly view: EditorView;
   update(text: string, isJson: boolean): void;
   focus(): void;
   destroy(): void;
@@ -52,6 +53,7 @@ export function createEditor(
   label: string,
   initial: string,
   onInput: (text: string) => void,
+  extension: Extension = [],
 ): Editor {
   // In a shadow root CodeMirror adopts its style sheet. Elsewhere it adds a `style` element, which the policy forbids.
   const root = host.attachShadow({ mode: 'open' });
@@ -65,6 +67,7 @@ export function createEditor(
       // By default, carriage returns would become line feeds.
       initial.includes('\r') ? EditorState.lineSeparator.of('\n') : [],
       language.of([]),
+      extension,
       THEME,
       lineNumbers(),
       history(),
@@ -81,6 +84,7 @@ export function createEditor(
     ],
   });
   return {
+    view,
     update(text, isJson) {
       if (text !== current) view.dispatch({ changes: { from: 0, to: view.state.doc.length, insert: text } });
       if (isJson !== hasJson) view.dispatch({ effects: language.reconfigure(isJson ? JSON_SUPPORT : []) });

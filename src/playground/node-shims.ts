@@ -1,0 +1,58 @@
+import { Buffer } from 'buffer/index.js';
+import { deflateSync, inflateSync } from 'fflate';
+
+/* Replaces, in a browser, the parts of Node.js that the simulated master and its option parser import. */
+
+export { Buffer };
+
+const STRICT = /* @__PURE__ */ new TextDecoder('utf-8', { fatal: true });
+
+export function isUtf8(bytes: Uint8Array): boolean {
+  try {
+    STRICT.decode(bytes);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+const CRC_TABLE = Int32Array.from({ length: 256 }, (_, byte) => {
+  let crc = byte;
+  for (let bit = 0; bit < 8; bit++) crc = (crc >>> 1) ^ (crc & 1 ? 0xedb88320 : 0);
+  return crc;
+});
+
+export function crc32(bytes: Uint8Array): number {
+  let crc = -1;
+  for (const byte of bytes) crc = (CRC_TABLE[(crc ^ byte) & 0xff] as number) ^ (crc >>> 8);
+  return ~crc >>> 0;
+}
+
+export function deflateRawSync(bytes: Uint8Array): Buffer {
+  return Buffer.from(deflateSync(bytes));
+}
+
+/** Returns what Node.js does with the option `info`. */
+export function inflateRawSync(bytes: Uint8Array): object {
+  return { buffer: Buffer.from(inflateSync(bytes)), engine: { bytesWritten: bytes.length } };
+}
+
+/** The worker has nothing else to do during a run, and is stopped from outside, so it need not yield. */
+export async function setImmediate(): Promise<void> {}
+
+export function resolve(_folder: string, path: string): string {
+  return path;
+}
+
+function absent(): never {
+  throw new Error('a page has no files and no processes');
+}
+
+export {
+  absent as pathToFileURL,
+  absent as ProcessWorld,
+  absent as readFile,
+  absent as readFileSync,
+  absent as stat,
+  absent as statSync,
+};

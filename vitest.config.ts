@@ -70,8 +70,8 @@ const compiledModules: Plugin = {
   resolveId(specifier, importer) {
     if (!importer?.startsWith(resolve('tests')) || !specifier.startsWith('.')) return null;
     const path = relative('.', join(dirname(importer), specifier));
-    // The console's page is only bundled, so it has no compiled modules.
-    return /^(?:src(?!\/console\/page\/)|master)\/.*\.js$/.test(path) && !usesMocks(importer)
+    // The console's page and the playground are only bundled, so they have no compiled modules.
+    return /^(?:src(?!\/console\/page\/|\/playground\/)|master)\/.*\.js$/.test(path) && !usesMocks(importer)
       ? resolve('dist', path)
       : null;
   },
@@ -106,7 +106,7 @@ export default defineConfig(({ mode }) => ({
   test: {
     include: FILES.filter((path) => runs(mode, path)),
     server: { deps: { external: [/\/dist\/(?:src|master)\//] } },
-    globalSetup: ['tests/support/fresh-program.ts', 'tests/support/no-orphans.ts'],
+    globalSetup: ['tests/support/missing-tools.ts', 'tests/support/fresh-program.ts', 'tests/support/no-orphans.ts'],
     setupFiles: ['tests/support/same-cases.ts', 'tests/support/equal-bytes.ts'],
     provide: { certificates },
     // These timeouts catch only hangs. They exceed the tests' own timeouts, whose failures name the missing event.

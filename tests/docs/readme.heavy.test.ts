@@ -33,7 +33,7 @@ test('the script prints what the README says', async () => {
 
 test('the scripts of the tutorial pass as the README runs them', async () => {
   const { text } = blocks.find(({ text }) => text.startsWith('npx barista test'));
-  // tests/master/golden.heavy.test.ts runs them on real replicas.
+  // tests/master/golden.test.ts runs them on real replicas.
   const simulated = text.split('\n').find((line) => line.includes('--world simulated'));
   expect(await run('bash', ['-c', simulated], project())).toMatch(/^12 passed in/m);
 });

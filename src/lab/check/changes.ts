@@ -38,9 +38,14 @@ export function checkChanges(recording: Recording, stamps: PossibleStamps, excus
   for (const [key, ofKey] of reads) {
     if (ofKey.length === 0) continue;
     const writes = checks.get(key)?.writes ?? groups.find(({ keys }) => keys.has(key))?.stampedWrites;
-    const timeline = writes === undefined ? null : new Timeline(writes, recording);
+    const timeline = writes === undefined || hasUnknownExpiry(writes) ? null : new Timeline(writes, recording);
     new ChangedReads(key, timeline, recording, excuses, findings).check(ofKey);
   }
+}
+
+/** A time to live counts from the date of its write, which only a log shows. */
+function hasUnknownExpiry(writes: readonly StampedWrite[]): boolean {
+  return writes.some(({ operation }) => operation?.ttl != null) && writes.some(({ date }) => date === null);
 }
 
 interface Bounds {

@@ -78,3 +78,10 @@ test('a read does not show a member that was removed', () => {
 test('a read does not show the putIfAbsent that lost', () => {
   expect(written('putIfAbsent', ['a', 'b', 'c']).read('d', 'k', 'c', B3, [A2, B3]).broken()).toEqual(['changes']);
 });
+
+test('a counter may have expired early if no log shows the date of its put', () => {
+  const counted = story()
+    .write('c', 'k', '1', [100, 'a', 1], { ttl: 50 })
+    .write('c', 'k', '1', [101, 'a', 1], { change: 'increment' });
+  expect(counted.read('d', 'k', null, null, [[101, 'a', 1]], { asOf: [60, 60] }).broken()).toEqual([]);
+});

@@ -35,7 +35,7 @@ test('the scripts of the tutorial pass as the README runs them', async () => {
   const { text } = blocks.find(({ text }) => text.startsWith('npx barista test'));
   // tests/master/golden.test.ts runs them on real replicas.
   const simulated = text.split('\n').find((line) => line.includes('--world simulated'));
-  expect(await run('bash', ['-c', simulated], project())).toMatch(/^12 passed in/m);
+  expect(await run('bash', ['-c', simulated], project())).toMatch(/^13 passed in/m);
 });
 
 test('the program prints what the README says, and ends', async () => {

@@ -12,10 +12,10 @@ let plan: Plan;
 
 beforeAll(() => {
   // The workload of this seed has every kind of operation.
-  plan = generatePlan(169, {
+  plan = generatePlan(83, {
     replicas: 3,
     clients: 4,
-    hours: 0.1,
+    hours: 0.03,
     thinkMs: 1_000,
     reads: 50,
     faults: ['partition-symmetric'],

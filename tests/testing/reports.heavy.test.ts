@@ -129,6 +129,18 @@ describe('on a locked record', () => {
     await expect(first.accepted()).rejects.toThrow('locked');
   });
 
+  test('the retry of a sentence creates the record that its first keystroke would have created', async () => {
+    let reason = 'locked';
+    const { server, ana, sync } = await shop({}, { validate: () => reason });
+    for (let typed = 1; typed <= SENTENCE.length; typed++)
+      await itemsOf(ana).merge('new', { body: SENTENCE.slice(0, typed) }, { create: typed === 1 });
+    await sync();
+    reason = undefined;
+    await ana.problems[0].retry();
+    await sync();
+    expect([await itemsOf(server).get('new'), ana.problems]).toEqual([{ body: SENTENCE }, []]);
+  });
+
   test('a correction replaces the refused text, but a text that is begun after the refusal does not', async () => {
     const { ana, sync } = await locked();
     await type(ana, 'body', SENTENCE.slice(0, 16));

@@ -10,21 +10,34 @@ import type { Store } from './store.js';
 /** A refused write is compared with this many earlier problems of its key. */
 const COMPARED_MAX = 64;
 
+const CREATING = 'json-merge-patch@1';
+
 /**
- * A text field writes each keystroke, and a server refuses each. Returns the problems among the `added` and the listed ones
- * that a later refused write continues, so that one sentence is one problem.
+ * A text field writes each keystroke, and a server refuses each. One sentence must be one problem, so this returns the `added`
+ * problems without the drafts that a later refused write continues, and the IDs of all such drafts.
  */
-export function refusedDrafts(store: Store, added: readonly StoredProblem[]): ReadonlySet<string> {
+export function withoutDrafts(
+  store: Store,
+  added: readonly StoredProblem[],
+): { readonly problems: readonly StoredProblem[]; readonly drafts: readonly string[] } {
   const drafts = new Set<string>();
-  const refused = added.filter(isSingleRefusal);
-  for (const [at, later] of refused.entries()) {
-    const [key] = partOf(later);
+  const refused: StoredProblem[] = [];
+  const problems = added.map((later) => {
+    if (!isSingleRefusal(later)) return later;
+    const [key, operation] = partOf(later);
     const listed = store.problems.on(key).slice(-COMPARED_MAX).filter(isSingleRefusal);
-    for (const draft of listed) if (overwrites(later, draft) && continues(store, later, draft)) drafts.add(draft.id);
-    // The device hears of these refusals only now, so it has shown each of the writes until the next.
-    for (const draft of refused.slice(0, at)) if (overwrites(later, draft)) drafts.add(draft.id);
-  }
-  return drafts;
+    // The device hears of the added refusals only now, so it has shown each of those writes until the next.
+    const replaced = [...listed.filter((it) => continues(store, later, it)), ...refused].filter((it) =>
+      overwrites(later, it),
+    );
+    for (const { id } of replaced) drafts.add(id);
+    // Only the first keystroke creates a new record. A retry of the last one must do so in its place.
+    const creates = replaced.map(partOf).some(([, it]) => it.kind === 'merge' && it.procedure === CREATING);
+    const problem = creates ? { ...later, parts: [[key, { ...operation, procedure: CREATING }] as const] } : later;
+    refused.push(problem);
+    return problem;
+  });
+  return { problems: problems.filter(({ id }) => !drafts.has(id)), drafts: [...drafts] };
 }
 
 function isSingleRefusal({ kind, parts }: StoredProblem): boolean {
@@ -38,7 +51,8 @@ function partOf({ parts }: StoredProblem): readonly [key: string, operation: Wir
 /** True if both are puts, or the later patch sets all fields of the draft again. */
 function overwrites(later: StoredProblem, draft: StoredProblem): boolean {
   if (partOf(later)[0] !== partOf(draft)[0]) return false;
-  const [next, previous] = [fromWire(partOf(later)[1]), fromWire(partOf(draft)[1])];
+  const next = fromWire(partOf(later)[1]);
+  const previous = fromWire(partOf(draft)[1]);
   if (!isPatch(next) || !isPatch(previous)) return next.kind === 'put' && previous.kind === 'put';
   return leavesOf(fieldsOf(previous)).every((field) => valueAt(fieldsOf(next), field) !== undefined);
 }

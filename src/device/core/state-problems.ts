@@ -1,7 +1,7 @@
 import { type ListedLoss, OUT_OF_ORDER, type StateEnd, type Welcome, type WireConflict } from '../protocol/messages.js';
 import { settledOf } from './meta.js';
 import { problemOf, type StoredProblem } from './problem-list.js';
-import { refusedDrafts } from './refused-drafts.js';
+import { withoutDrafts } from './refused-drafts.js';
 import type { Store } from './store.js';
 import { REMEMBERED_MAX, writersOf } from './writers.js';
 
@@ -32,7 +32,8 @@ export function problemChanges(
   added: readonly StoredProblem[],
   ends: readonly StateEnd[],
 ): { readonly problems: readonly StoredProblem[]; readonly dismissed: readonly string[] } {
-  const ended = new Set([...refusedDrafts(store, added), ...ends.flatMap(({ retracted = [] }) => retracted)]);
+  const { problems, drafts } = withoutDrafts(store, added);
+  const ended = new Set([...drafts, ...ends.flatMap(({ retracted = [] }) => retracted)]);
   const revised = ends
     .flatMap(({ revised = [] }) => revised)
     .flatMap(([id, fields]) => {
@@ -40,7 +41,7 @@ export function problemChanges(
       return problem === undefined || `${problem.fields}` === `${fields}` ? [] : [{ ...problem, fields }];
     });
   return {
-    problems: [...added, ...revised].filter(({ id }) => !ended.has(id)),
+    problems: [...problems, ...revised].filter(({ id }) => !ended.has(id)),
     dismissed: [...new Set([...ended, ...revised.map(({ id }) => id)])].filter((id) => store.problems.has(id)),
   };
 }

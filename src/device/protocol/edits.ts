@@ -8,7 +8,8 @@ import type { Edit, PushedWrite } from './messages.js';
 /** The lengths of the beginning and of the end that two texts share. They do not overlap. */
 export function sharedEnds(a: string, b: string): readonly [head: number, tail: number] {
   const shortest = Math.min(a.length, b.length);
-  let [head, tail] = [0, 0];
+  let head = 0;
+  let tail = 0;
   while (head < shortest && a[head] === b[head]) head += 1;
   while (head + tail < shortest && a[a.length - 1 - tail] === b[b.length - 1 - tail]) tail += 1;
   return [head, tail];
@@ -22,7 +23,8 @@ export function textIn({ parts }: Pick<PushedWrite, 'parts'>): string | undefine
 
 /** The edit that turns `previous` into `write`; null if they differ in more than their texts, tags and times. */
 export function editOf(previous: PushedWrite, write: PushedWrite): Edit | null {
-  const [before, after] = [textIn(previous), textIn(write)];
+  const before = textIn(previous);
+  const after = textIn(write);
   if (before === undefined || after === undefined || previous.parts[0]?.[0] !== write.parts[0]?.[0]) return null;
   const [head, tail] = sharedEnds(before, after);
   const at = (write.at ?? 0) - (previous.at ?? 0);

@@ -2200,6 +2200,12 @@ struct PostgresState {
   17: optional WalArchive archive
   /** The folders with former data, which may hold commits that the primary lacks. */
   18: optional list<string> setAside
+  /** Why its PostgreSQL cannot serve clients; absent: it can. */
+  19: optional string fault
+  /** True if the fault is a disk that accepts no writes. */
+  20: optional bool lacksSpace
+  /** At a primary: the end of its flushed WAL, in bytes. */
+  21: optional i64 flushed
 }
 
 enum PostgresAction {
@@ -2305,6 +2311,8 @@ struct GroupState {
   21: optional string awakeReason
   /** The numbers of the members whose permissions are revoked, as far as this replica knows. Absent: none. */
   22: optional list<i64> revoked
+  /** The services that the group uses and the replica was started without: "sql" or "postgres". Absent: none. */
+  23: optional list<string> missingServices
 }
 
 /** Makes the replica a member of a new group, or of one that has added it. */
@@ -2366,6 +2374,8 @@ struct MemberProbe {
   5: optional i32 dialedPort
   /** True if the sender agrees that the group may go quiet. */
   6: optional bool mayQuiesce
+  /** The services that the sender runs: "sql" or "postgres". Absent: its release does not report them. */
+  7: optional list<string> services
 }
 
 /**

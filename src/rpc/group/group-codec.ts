@@ -372,6 +372,7 @@ export const groupState: Codec<GroupStatus> = recordOf<GroupStatus>('GroupState'
   isQuiet: optional(20, bool),
   awakeReason: optional(21, clusterName),
   revoked: optional(22, list(time)),
+  missingServices: optional(23, list(clusterName)),
 });
 
 export const foundRequest: Codec<InitRequest> = recordOf<InitRequest>('FoundRequest', {
@@ -425,12 +426,14 @@ const probe: Codec<Probe> = structOf<Probe>('MemberProbe')
   .optional(4, 'dialedHost', host, (probe) => probe.dialed?.host ?? null)
   .optional(5, 'dialedPort', port, (probe) => probe.dialed?.port ?? null)
   .optional(6, 'mayQuiesce', bool)
-  .build((version, addresses, unreachable, host, port, mayQuiesce) => ({
+  .optional(7, 'services', list(clusterName))
+  .build((version, addresses, unreachable, host, port, mayQuiesce, services) => ({
     version,
     addresses,
     unreachable,
     ...(host === null || port === null ? {} : { dialed: { host, port } }),
     ...(mayQuiesce === null ? {} : { mayQuiesce }),
+    ...(services === null ? {} : { services }),
   }));
 
 export const tellRequest: Codec<RaftRequest> = structOf<RaftRequest>('TellRequest')

@@ -45,6 +45,9 @@ export const postgresState: Codec<MemberState> = structOf<MemberState>('Postgres
       isForeign: optional(16, bool),
       archive: optional(17, walArchive),
       setAside: optional(18, list(message)),
+      fault: optional(19, message),
+      lacksSpace: optional(20, bool),
+      flushed: optional(21, time),
     },
     (port, epoch, role, timeline, lsn, bytes, ms) => ({
       port,

@@ -2078,8 +2078,11 @@ declare class PostgresState {
     public isForeign?: boolean;
     public archive?: WalArchive;
     public setAside?: string[];
+    public fault?: string;
+    public lacksSpace?: boolean;
+    public flushed?: Int64;
 
-      constructor(args?: { port: number; epoch: Int64; role: PostgresRole; followed?: Int64; position?: Int64; behindBytes?: Int64; behindMs?: Int64; version?: number; formerPosition?: WalPosition; hasData?: boolean; directPort?: number; isPaused?: boolean; pendingRestart?: string[]; problem?: string; voters?: Int64[]; isForeign?: boolean; archive?: WalArchive; setAside?: string[]; });
+      constructor(args?: { port: number; epoch: Int64; role: PostgresRole; followed?: Int64; position?: Int64; behindBytes?: Int64; behindMs?: Int64; version?: number; formerPosition?: WalPosition; hasData?: boolean; directPort?: number; isPaused?: boolean; pendingRestart?: string[]; problem?: string; voters?: Int64[]; isForeign?: boolean; archive?: WalArchive; setAside?: string[]; fault?: string; lacksSpace?: boolean; flushed?: Int64; });
   }
 
 declare class PostgresCommand {
@@ -2146,8 +2149,9 @@ declare class GroupState {
     public isQuiet?: boolean;
     public awakeReason?: string;
     public revoked?: Int64[];
+    public missingServices?: string[];
 
-      constructor(args?: { group: string; id?: string; number?: Int64; leader?: Int64; members: GroupMember[]; applied: Int64; progress: MemberProgress[]; last?: Int64; fault?: string; flushMs?: number; postgres?: PostgresState; lastEpoch?: Int64; copying?: string[]; order?: GroupOrder; version?: number; requiredVersion?: number; dormant?: DormantState; lineage?: GroupLineage; fencedBy?: GroupLineage; isQuiet?: boolean; awakeReason?: string; revoked?: Int64[]; });
+      constructor(args?: { group: string; id?: string; number?: Int64; leader?: Int64; members: GroupMember[]; applied: Int64; progress: MemberProgress[]; last?: Int64; fault?: string; flushMs?: number; postgres?: PostgresState; lastEpoch?: Int64; copying?: string[]; order?: GroupOrder; version?: number; requiredVersion?: number; dormant?: DormantState; lineage?: GroupLineage; fencedBy?: GroupLineage; isQuiet?: boolean; awakeReason?: string; revoked?: Int64[]; missingServices?: string[]; });
   }
 
 /**
@@ -2222,8 +2226,9 @@ declare class MemberProbe {
     public dialedHost?: string;
     public dialedPort?: number;
     public mayQuiesce?: boolean;
+    public services?: string[];
 
-      constructor(args?: { version: number; addresses: MemberAddress[]; unreachable: Int64[]; dialedHost?: string; dialedPort?: number; mayQuiesce?: boolean; });
+      constructor(args?: { version: number; addresses: MemberAddress[]; unreachable: Int64[]; dialedHost?: string; dialedPort?: number; mayQuiesce?: boolean; services?: string[]; });
   }
 
 /**

@@ -18500,6 +18500,9 @@ const PostgresState = module.exports.PostgresState = class {
     this.isForeign = null;
     this.archive = null;
     this.setAside = null;
+    this.fault = null;
+    this.lacksSpace = null;
+    this.flushed = null;
     if (args) {
       if (args.port !== undefined && args.port !== null) {
         this.port = args.port;
@@ -18560,6 +18563,15 @@ const PostgresState = module.exports.PostgresState = class {
       }
       if (args.setAside !== undefined && args.setAside !== null) {
         this.setAside = Thrift.copyList(args.setAside, [null]);
+      }
+      if (args.fault !== undefined && args.fault !== null) {
+        this.fault = args.fault;
+      }
+      if (args.lacksSpace !== undefined && args.lacksSpace !== null) {
+        this.lacksSpace = args.lacksSpace;
+      }
+      if (args.flushed !== undefined && args.flushed !== null) {
+        this.flushed = args.flushed;
       }
     }
   }
@@ -18726,6 +18738,27 @@ const PostgresState = module.exports.PostgresState = class {
           input.skip(ftype);
         }
         break;
+        case 19:
+        if (ftype == Thrift.Type.STRING) {
+          this.fault = input.readString();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 20:
+        if (ftype == Thrift.Type.BOOL) {
+          this.lacksSpace = input.readBool();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 21:
+        if (ftype == Thrift.Type.I64) {
+          this.flushed = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -18846,6 +18879,21 @@ const PostgresState = module.exports.PostgresState = class {
         }
       }
       output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    if (this.fault !== null && this.fault !== undefined) {
+      output.writeFieldBegin('fault', Thrift.Type.STRING, 19);
+      output.writeString(this.fault);
+      output.writeFieldEnd();
+    }
+    if (this.lacksSpace !== null && this.lacksSpace !== undefined) {
+      output.writeFieldBegin('lacksSpace', Thrift.Type.BOOL, 20);
+      output.writeBool(this.lacksSpace);
+      output.writeFieldEnd();
+    }
+    if (this.flushed !== null && this.flushed !== undefined) {
+      output.writeFieldBegin('flushed', Thrift.Type.I64, 21);
+      output.writeI64(this.flushed);
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -19307,6 +19355,7 @@ const GroupState = module.exports.GroupState = class {
     this.isQuiet = null;
     this.awakeReason = null;
     this.revoked = null;
+    this.missingServices = null;
     if (args) {
       if (args.group !== undefined && args.group !== null) {
         this.group = args.group;
@@ -19381,6 +19430,9 @@ const GroupState = module.exports.GroupState = class {
       }
       if (args.revoked !== undefined && args.revoked !== null) {
         this.revoked = Thrift.copyList(args.revoked, [null]);
+      }
+      if (args.missingServices !== undefined && args.missingServices !== null) {
+        this.missingServices = Thrift.copyList(args.missingServices, [null]);
       }
     }
   }
@@ -19587,6 +19639,21 @@ const GroupState = module.exports.GroupState = class {
           input.skip(ftype);
         }
         break;
+        case 23:
+        if (ftype == Thrift.Type.LIST) {
+          this.missingServices = [];
+          const _rtmp3612 = input.readListBegin();
+          const _size611 = _rtmp3612.size || 0;
+          for (let _i613 = 0; _i613 < _size611; ++_i613) {
+            let elem614 = null;
+            elem614 = input.readString();
+            this.missingServices.push(elem614);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -19621,10 +19688,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter611 in this.members) {
-        if (this.members.hasOwnProperty(iter611)) {
-          iter611 = this.members[iter611];
-          iter611.write(output);
+      for (let iter615 in this.members) {
+        if (this.members.hasOwnProperty(iter615)) {
+          iter615 = this.members[iter615];
+          iter615.write(output);
         }
       }
       output.writeListEnd();
@@ -19638,10 +19705,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.progress !== null && this.progress !== undefined) {
       output.writeFieldBegin('progress', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.progress.length);
-      for (let iter612 in this.progress) {
-        if (this.progress.hasOwnProperty(iter612)) {
-          iter612 = this.progress[iter612];
-          iter612.write(output);
+      for (let iter616 in this.progress) {
+        if (this.progress.hasOwnProperty(iter616)) {
+          iter616 = this.progress[iter616];
+          iter616.write(output);
         }
       }
       output.writeListEnd();
@@ -19675,10 +19742,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.copying !== null && this.copying !== undefined) {
       output.writeFieldBegin('copying', Thrift.Type.LIST, 13);
       output.writeListBegin(Thrift.Type.STRING, this.copying.length);
-      for (let iter613 in this.copying) {
-        if (this.copying.hasOwnProperty(iter613)) {
-          iter613 = this.copying[iter613];
-          output.writeString(iter613);
+      for (let iter617 in this.copying) {
+        if (this.copying.hasOwnProperty(iter617)) {
+          iter617 = this.copying[iter617];
+          output.writeString(iter617);
         }
       }
       output.writeListEnd();
@@ -19727,10 +19794,22 @@ const GroupState = module.exports.GroupState = class {
     if (this.revoked !== null && this.revoked !== undefined) {
       output.writeFieldBegin('revoked', Thrift.Type.LIST, 22);
       output.writeListBegin(Thrift.Type.I64, this.revoked.length);
-      for (let iter614 in this.revoked) {
-        if (this.revoked.hasOwnProperty(iter614)) {
-          iter614 = this.revoked[iter614];
-          output.writeI64(iter614);
+      for (let iter618 in this.revoked) {
+        if (this.revoked.hasOwnProperty(iter618)) {
+          iter618 = this.revoked[iter618];
+          output.writeI64(iter618);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    if (this.missingServices !== null && this.missingServices !== undefined) {
+      output.writeFieldBegin('missingServices', Thrift.Type.LIST, 23);
+      output.writeListBegin(Thrift.Type.STRING, this.missingServices.length);
+      for (let iter619 in this.missingServices) {
+        if (this.missingServices.hasOwnProperty(iter619)) {
+          iter619 = this.missingServices[iter619];
+          output.writeString(iter619);
         }
       }
       output.writeListEnd();
@@ -19810,13 +19889,13 @@ const FoundRequest = module.exports.FoundRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3616 = input.readListBegin();
-          const _size615 = _rtmp3616.size || 0;
-          for (let _i617 = 0; _i617 < _size615; ++_i617) {
-            let elem618 = null;
-            elem618 = new ttypes.GroupMember();
-            elem618.read(input);
-            this.members.push(elem618);
+          const _rtmp3621 = input.readListBegin();
+          const _size620 = _rtmp3621.size || 0;
+          for (let _i622 = 0; _i622 < _size620; ++_i622) {
+            let elem623 = null;
+            elem623 = new ttypes.GroupMember();
+            elem623.read(input);
+            this.members.push(elem623);
           }
           input.readListEnd();
         } else {
@@ -19859,10 +19938,10 @@ const FoundRequest = module.exports.FoundRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter619 in this.members) {
-        if (this.members.hasOwnProperty(iter619)) {
-          iter619 = this.members[iter619];
-          iter619.write(output);
+      for (let iter624 in this.members) {
+        if (this.members.hasOwnProperty(iter624)) {
+          iter624 = this.members[iter624];
+          iter624.write(output);
         }
       }
       output.writeListEnd();
@@ -19904,13 +19983,13 @@ const MembersRequest = module.exports.MembersRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3621 = input.readListBegin();
-          const _size620 = _rtmp3621.size || 0;
-          for (let _i622 = 0; _i622 < _size620; ++_i622) {
-            let elem623 = null;
-            elem623 = new ttypes.GroupMember();
-            elem623.read(input);
-            this.members.push(elem623);
+          const _rtmp3626 = input.readListBegin();
+          const _size625 = _rtmp3626.size || 0;
+          for (let _i627 = 0; _i627 < _size625; ++_i627) {
+            let elem628 = null;
+            elem628 = new ttypes.GroupMember();
+            elem628.read(input);
+            this.members.push(elem628);
           }
           input.readListEnd();
         } else {
@@ -19934,10 +20013,10 @@ const MembersRequest = module.exports.MembersRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter624 in this.members) {
-        if (this.members.hasOwnProperty(iter624)) {
-          iter624 = this.members[iter624];
-          iter624.write(output);
+      for (let iter629 in this.members) {
+        if (this.members.hasOwnProperty(iter629)) {
+          iter629 = this.members[iter629];
+          iter629.write(output);
         }
       }
       output.writeListEnd();
@@ -20293,6 +20372,7 @@ const MemberProbe = module.exports.MemberProbe = class {
     this.dialedHost = null;
     this.dialedPort = null;
     this.mayQuiesce = null;
+    this.services = null;
     if (args) {
       if (args.version !== undefined && args.version !== null) {
         this.version = args.version;
@@ -20318,6 +20398,9 @@ const MemberProbe = module.exports.MemberProbe = class {
       if (args.mayQuiesce !== undefined && args.mayQuiesce !== null) {
         this.mayQuiesce = args.mayQuiesce;
       }
+      if (args.services !== undefined && args.services !== null) {
+        this.services = Thrift.copyList(args.services, [null]);
+      }
     }
   }
 
@@ -20341,13 +20424,13 @@ const MemberProbe = module.exports.MemberProbe = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.addresses = [];
-          const _rtmp3626 = input.readListBegin();
-          const _size625 = _rtmp3626.size || 0;
-          for (let _i627 = 0; _i627 < _size625; ++_i627) {
-            let elem628 = null;
-            elem628 = new ttypes.MemberAddress();
-            elem628.read(input);
-            this.addresses.push(elem628);
+          const _rtmp3631 = input.readListBegin();
+          const _size630 = _rtmp3631.size || 0;
+          for (let _i632 = 0; _i632 < _size630; ++_i632) {
+            let elem633 = null;
+            elem633 = new ttypes.MemberAddress();
+            elem633.read(input);
+            this.addresses.push(elem633);
           }
           input.readListEnd();
         } else {
@@ -20357,12 +20440,12 @@ const MemberProbe = module.exports.MemberProbe = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.unreachable = [];
-          const _rtmp3630 = input.readListBegin();
-          const _size629 = _rtmp3630.size || 0;
-          for (let _i631 = 0; _i631 < _size629; ++_i631) {
-            let elem632 = null;
-            elem632 = input.readI64();
-            this.unreachable.push(elem632);
+          const _rtmp3635 = input.readListBegin();
+          const _size634 = _rtmp3635.size || 0;
+          for (let _i636 = 0; _i636 < _size634; ++_i636) {
+            let elem637 = null;
+            elem637 = input.readI64();
+            this.unreachable.push(elem637);
           }
           input.readListEnd();
         } else {
@@ -20390,6 +20473,21 @@ const MemberProbe = module.exports.MemberProbe = class {
           input.skip(ftype);
         }
         break;
+        case 7:
+        if (ftype == Thrift.Type.LIST) {
+          this.services = [];
+          const _rtmp3639 = input.readListBegin();
+          const _size638 = _rtmp3639.size || 0;
+          for (let _i640 = 0; _i640 < _size638; ++_i640) {
+            let elem641 = null;
+            elem641 = input.readString();
+            this.services.push(elem641);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -20409,10 +20507,10 @@ const MemberProbe = module.exports.MemberProbe = class {
     if (this.addresses !== null && this.addresses !== undefined) {
       output.writeFieldBegin('addresses', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.addresses.length);
-      for (let iter633 in this.addresses) {
-        if (this.addresses.hasOwnProperty(iter633)) {
-          iter633 = this.addresses[iter633];
-          iter633.write(output);
+      for (let iter642 in this.addresses) {
+        if (this.addresses.hasOwnProperty(iter642)) {
+          iter642 = this.addresses[iter642];
+          iter642.write(output);
         }
       }
       output.writeListEnd();
@@ -20421,10 +20519,10 @@ const MemberProbe = module.exports.MemberProbe = class {
     if (this.unreachable !== null && this.unreachable !== undefined) {
       output.writeFieldBegin('unreachable', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.I64, this.unreachable.length);
-      for (let iter634 in this.unreachable) {
-        if (this.unreachable.hasOwnProperty(iter634)) {
-          iter634 = this.unreachable[iter634];
-          output.writeI64(iter634);
+      for (let iter643 in this.unreachable) {
+        if (this.unreachable.hasOwnProperty(iter643)) {
+          iter643 = this.unreachable[iter643];
+          output.writeI64(iter643);
         }
       }
       output.writeListEnd();
@@ -20443,6 +20541,18 @@ const MemberProbe = module.exports.MemberProbe = class {
     if (this.mayQuiesce !== null && this.mayQuiesce !== undefined) {
       output.writeFieldBegin('mayQuiesce', Thrift.Type.BOOL, 6);
       output.writeBool(this.mayQuiesce);
+      output.writeFieldEnd();
+    }
+    if (this.services !== null && this.services !== undefined) {
+      output.writeFieldBegin('services', Thrift.Type.LIST, 7);
+      output.writeListBegin(Thrift.Type.STRING, this.services.length);
+      for (let iter644 in this.services) {
+        if (this.services.hasOwnProperty(iter644)) {
+          iter644 = this.services[iter644];
+          output.writeString(iter644);
+        }
+      }
+      output.writeListEnd();
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -20549,12 +20659,12 @@ const TellRequest = module.exports.TellRequest = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.ancestors = [];
-          const _rtmp3636 = input.readListBegin();
-          const _size635 = _rtmp3636.size || 0;
-          for (let _i637 = 0; _i637 < _size635; ++_i637) {
-            let elem638 = null;
-            elem638 = input.readString();
-            this.ancestors.push(elem638);
+          const _rtmp3646 = input.readListBegin();
+          const _size645 = _rtmp3646.size || 0;
+          for (let _i647 = 0; _i647 < _size645; ++_i647) {
+            let elem648 = null;
+            elem648 = input.readString();
+            this.ancestors.push(elem648);
           }
           input.readListEnd();
         } else {
@@ -20605,10 +20715,10 @@ const TellRequest = module.exports.TellRequest = class {
     if (this.ancestors !== null && this.ancestors !== undefined) {
       output.writeFieldBegin('ancestors', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRING, this.ancestors.length);
-      for (let iter639 in this.ancestors) {
-        if (this.ancestors.hasOwnProperty(iter639)) {
-          iter639 = this.ancestors[iter639];
-          output.writeString(iter639);
+      for (let iter649 in this.ancestors) {
+        if (this.ancestors.hasOwnProperty(iter649)) {
+          iter649 = this.ancestors[iter649];
+          output.writeString(iter649);
         }
       }
       output.writeListEnd();
@@ -20773,13 +20883,13 @@ const ResumeRequest = module.exports.ResumeRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3641 = input.readListBegin();
-          const _size640 = _rtmp3641.size || 0;
-          for (let _i642 = 0; _i642 < _size640; ++_i642) {
-            let elem643 = null;
-            elem643 = new ttypes.GroupMember();
-            elem643.read(input);
-            this.members.push(elem643);
+          const _rtmp3651 = input.readListBegin();
+          const _size650 = _rtmp3651.size || 0;
+          for (let _i652 = 0; _i652 < _size650; ++_i652) {
+            let elem653 = null;
+            elem653 = new ttypes.GroupMember();
+            elem653.read(input);
+            this.members.push(elem653);
           }
           input.readListEnd();
         } else {
@@ -20822,10 +20932,10 @@ const ResumeRequest = module.exports.ResumeRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter644 in this.members) {
-        if (this.members.hasOwnProperty(iter644)) {
-          iter644 = this.members[iter644];
-          iter644.write(output);
+      for (let iter654 in this.members) {
+        if (this.members.hasOwnProperty(iter654)) {
+          iter654 = this.members[iter654];
+          iter654.write(output);
         }
       }
       output.writeListEnd();
@@ -21672,13 +21782,13 @@ const SqlAnswer = module.exports.SqlAnswer = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.columns = [];
-          const _rtmp3646 = input.readListBegin();
-          const _size645 = _rtmp3646.size || 0;
-          for (let _i647 = 0; _i647 < _size645; ++_i647) {
-            let elem648 = null;
-            elem648 = new ttypes.SqlColumn();
-            elem648.read(input);
-            this.columns.push(elem648);
+          const _rtmp3656 = input.readListBegin();
+          const _size655 = _rtmp3656.size || 0;
+          for (let _i657 = 0; _i657 < _size655; ++_i657) {
+            let elem658 = null;
+            elem658 = new ttypes.SqlColumn();
+            elem658.read(input);
+            this.columns.push(elem658);
           }
           input.readListEnd();
         } else {
@@ -21688,21 +21798,21 @@ const SqlAnswer = module.exports.SqlAnswer = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.rows = [];
-          const _rtmp3650 = input.readListBegin();
-          const _size649 = _rtmp3650.size || 0;
-          for (let _i651 = 0; _i651 < _size649; ++_i651) {
-            let elem652 = null;
-            elem652 = [];
-            const _rtmp3654 = input.readListBegin();
-            const _size653 = _rtmp3654.size || 0;
-            for (let _i655 = 0; _i655 < _size653; ++_i655) {
-              let elem656 = null;
-              elem656 = new ttypes.SqlValue();
-              elem656.read(input);
-              elem652.push(elem656);
+          const _rtmp3660 = input.readListBegin();
+          const _size659 = _rtmp3660.size || 0;
+          for (let _i661 = 0; _i661 < _size659; ++_i661) {
+            let elem662 = null;
+            elem662 = [];
+            const _rtmp3664 = input.readListBegin();
+            const _size663 = _rtmp3664.size || 0;
+            for (let _i665 = 0; _i665 < _size663; ++_i665) {
+              let elem666 = null;
+              elem666 = new ttypes.SqlValue();
+              elem666.read(input);
+              elem662.push(elem666);
             }
             input.readListEnd();
-            this.rows.push(elem652);
+            this.rows.push(elem662);
           }
           input.readListEnd();
         } else {
@@ -21753,10 +21863,10 @@ const SqlAnswer = module.exports.SqlAnswer = class {
     if (this.columns !== null && this.columns !== undefined) {
       output.writeFieldBegin('columns', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.columns.length);
-      for (let iter657 in this.columns) {
-        if (this.columns.hasOwnProperty(iter657)) {
-          iter657 = this.columns[iter657];
-          iter657.write(output);
+      for (let iter667 in this.columns) {
+        if (this.columns.hasOwnProperty(iter667)) {
+          iter667 = this.columns[iter667];
+          iter667.write(output);
         }
       }
       output.writeListEnd();
@@ -21765,14 +21875,14 @@ const SqlAnswer = module.exports.SqlAnswer = class {
     if (this.rows !== null && this.rows !== undefined) {
       output.writeFieldBegin('rows', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.LIST, this.rows.length);
-      for (let iter658 in this.rows) {
-        if (this.rows.hasOwnProperty(iter658)) {
-          iter658 = this.rows[iter658];
-          output.writeListBegin(Thrift.Type.STRUCT, iter658.length);
-          for (let iter659 in iter658) {
-            if (iter658.hasOwnProperty(iter659)) {
-              iter659 = iter658[iter659];
-              iter659.write(output);
+      for (let iter668 in this.rows) {
+        if (this.rows.hasOwnProperty(iter668)) {
+          iter668 = this.rows[iter668];
+          output.writeListBegin(Thrift.Type.STRUCT, iter668.length);
+          for (let iter669 in iter668) {
+            if (iter668.hasOwnProperty(iter669)) {
+              iter669 = iter668[iter669];
+              iter669.write(output);
             }
           }
           output.writeListEnd();
@@ -21931,13 +22041,13 @@ const SqlRequest = module.exports.SqlRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.parameters = [];
-          const _rtmp3661 = input.readListBegin();
-          const _size660 = _rtmp3661.size || 0;
-          for (let _i662 = 0; _i662 < _size660; ++_i662) {
-            let elem663 = null;
-            elem663 = new ttypes.SqlParameter();
-            elem663.read(input);
-            this.parameters.push(elem663);
+          const _rtmp3671 = input.readListBegin();
+          const _size670 = _rtmp3671.size || 0;
+          for (let _i672 = 0; _i672 < _size670; ++_i672) {
+            let elem673 = null;
+            elem673 = new ttypes.SqlParameter();
+            elem673.read(input);
+            this.parameters.push(elem673);
           }
           input.readListEnd();
         } else {
@@ -22065,10 +22175,10 @@ const SqlRequest = module.exports.SqlRequest = class {
     if (this.parameters !== null && this.parameters !== undefined) {
       output.writeFieldBegin('parameters', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.parameters.length);
-      for (let iter664 in this.parameters) {
-        if (this.parameters.hasOwnProperty(iter664)) {
-          iter664 = this.parameters[iter664];
-          iter664.write(output);
+      for (let iter674 in this.parameters) {
+        if (this.parameters.hasOwnProperty(iter674)) {
+          iter674 = this.parameters[iter674];
+          iter674.write(output);
         }
       }
       output.writeListEnd();
@@ -22634,13 +22744,13 @@ const SqlDatabases = module.exports.SqlDatabases = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.databases = [];
-          const _rtmp3666 = input.readListBegin();
-          const _size665 = _rtmp3666.size || 0;
-          for (let _i667 = 0; _i667 < _size665; ++_i667) {
-            let elem668 = null;
-            elem668 = new ttypes.SqlDatabaseState();
-            elem668.read(input);
-            this.databases.push(elem668);
+          const _rtmp3676 = input.readListBegin();
+          const _size675 = _rtmp3676.size || 0;
+          for (let _i677 = 0; _i677 < _size675; ++_i677) {
+            let elem678 = null;
+            elem678 = new ttypes.SqlDatabaseState();
+            elem678.read(input);
+            this.databases.push(elem678);
           }
           input.readListEnd();
         } else {
@@ -22664,10 +22774,10 @@ const SqlDatabases = module.exports.SqlDatabases = class {
     if (this.databases !== null && this.databases !== undefined) {
       output.writeFieldBegin('databases', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.databases.length);
-      for (let iter669 in this.databases) {
-        if (this.databases.hasOwnProperty(iter669)) {
-          iter669 = this.databases[iter669];
-          iter669.write(output);
+      for (let iter679 in this.databases) {
+        if (this.databases.hasOwnProperty(iter679)) {
+          iter679 = this.databases[iter679];
+          iter679.write(output);
         }
       }
       output.writeListEnd();

@@ -192,6 +192,14 @@ groups:
           summary: "The disk of {{ $labels.instance }} is failing or too slow for group {{ $labels.group }}"
           action: Free disk space, or use a faster disk. The member rejoins automatically.
 
+      - alert: BaristaGroupMemberDiffers
+        expr: barista_group_missing_services > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} does not run a service that group {{ $labels.group }} uses"
+          action: Run `barista group status`, and restart the member with the option that it names.
+
       # The clauses are those of BaristaGroupStands.
       - alert: BaristaPostgresNoPrimary
         expr: |-

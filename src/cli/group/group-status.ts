@@ -2,6 +2,7 @@ import { formatAddress } from '../../base/address.js';
 import { printable } from '../../base/printable.js';
 import { endOf, type GroupReport, isReportedRevoked } from '../../client/group/group-report.js';
 import { DORMANT_ADVICE, FENCED_ADVICE, type GroupMember, type GroupStatus } from '../../group/host/calls.js';
+import { optionsOf } from '../../group/host/services.js';
 import { isBehind } from '../../group/raft/entry.js';
 import { describePostgres, postgresJson, postgresNotices } from '../postgres/postgres-status.js';
 
@@ -201,7 +202,7 @@ function noticeOfLeader(
   return [`the group has no quorum and rejects writes: it is waiting for ${waitsFor.join(', ')}.${rescue}`];
 }
 
-/** Reports a running member whose address, version or election policy keeps it out of the group. */
+/** Reports a running member whose address, version, election policy or services do not match the group's. */
 function noticesOfConfiguration(
   { state, answers, elsewhere }: GroupReport,
   { number, replica, address, silentMs }: MemberReport,
@@ -212,6 +213,12 @@ function noticesOfConfiguration(
   if (own?.id === state.id && (ownOrder !== order || (own.version ?? 1) < (state.requiredVersion ?? 1))) {
     const cause = ownOrder === order ? 'is too old to read the log' : `uses --order ${ownOrder}, not ${order}`;
     notices.push(`${replica} ${cause}: upgrade it, or replace it`);
+  }
+  if (own?.id === state.id && own.missingServices !== undefined) {
+    const options = optionsOf(own.missingServices);
+    notices.push(
+      `${replica} was started without ${options}, so it keeps no copy of that data and cannot take over: restart it with ${options}`,
+    );
   }
   const asker = state.members.find((member) => member.number === state.number);
   const isLost = state.leader === null || (state.isQuiet !== true && (silentMs ?? 0) >= LOST_MS);

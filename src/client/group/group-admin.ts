@@ -14,6 +14,7 @@ import {
 } from '../../group/host/calls.js';
 import { joinError } from '../../group/host/joining.js';
 import type { PostgresCommand } from '../../group/host/postgres-command.js';
+import { optionsOf } from '../../group/host/services.js';
 import type { OrderName } from '../../group/raft/election-policy.js';
 import { isBehind } from '../../group/raft/entry.js';
 import type { Status } from '../../kv/core/messages/admin.js';
@@ -158,7 +159,12 @@ export class GroupAdmin {
     refuseRevoked(state, replica);
     const { number } = member;
     // The leader accepts no writes during a transfer, so check first that the target is reachable.
-    await this.#quickStateAt(await this.#finder.addressOf(member, id));
+    const { missingServices = [] } = await this.#quickStateAt(await this.#finder.addressOf(member, id));
+    if (missingServices.length > (state.missingServices?.length ?? 0)) {
+      const options = optionsOf(missingServices);
+      const advice = `Restart it with ${options}.`;
+      throw new BaristaError('ERR_GROUP', `${replica} cannot lead: it was started without ${options}`, { advice });
+    }
     const until = Date.now() + this.#request.timeoutMs;
     for (let asked = 0; ; await pause()) {
       const leader = await this.#leader();

@@ -154,6 +154,8 @@ export interface GroupStatus {
   readonly awakeReason?: string;
   /** The members whose permissions are revoked, as far as this replica knows; absent: none. */
   readonly revoked?: readonly MemberNumber[];
+  /** The services that the group uses and this member was started without, as in `Probe`; absent: none. */
+  readonly missingServices?: readonly string[];
 }
 
 /** Describes group data that was copied, or restored from a backup. It serves no requests until it resumes. */
@@ -245,6 +247,8 @@ export interface Probe {
   readonly dialed?: Address;
   /** True if the sender agrees that the group may go quiet. Absent: it does not, or its release cannot. */
   readonly mayQuiesce?: boolean;
+  /** The services that the sender runs, named as their options: `sql`, `postgres`. Absent: release 0.4.0 or earlier. */
+  readonly services?: readonly string[];
 }
 
 /** Raft messages from one member to another. */

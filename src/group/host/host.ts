@@ -308,7 +308,10 @@ export class GroupHost {
    * an election timeout after a clean shutdown. Returns false if there is no target.
    */
   transferLeadership(to: MemberNumber | null = null): boolean {
-    const matches = [...(this.#member.matches ?? [])].filter(([number]) => this.members.get(number)?.part === 'voter');
+    const matches = [...(this.#member.matches ?? [])].filter(
+      ([number]) =>
+        this.members.get(number)?.part === 'voter' && this.#parts.peers.runsFewerServices?.(number) !== true,
+    );
     const [best] = matches.sort(([, a], [, b]) => b - a);
     const next = to ?? best?.[0];
     if (next !== undefined) this.#step(() => this.#member.transferLeadership(next));

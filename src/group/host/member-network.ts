@@ -33,7 +33,7 @@ export const RAFT_CALL_MS = 2_000;
 export interface MemberNetworkParts
   extends Pick<
     ProberParts,
-    'isJoining' | 'staysAwake' | 'electionMs' | 'timers' | 'log' | 'linkedAt' | 'locate' | 'save'
+    'isJoining' | 'staysAwake' | 'services' | 'electionMs' | 'timers' | 'log' | 'linkedAt' | 'locate' | 'save'
   > {
   readonly identity: Identity;
   readonly reach: (replica: string, address: Address) => GroupConnection;
@@ -84,6 +84,14 @@ export class MemberNetwork implements GroupPeers {
 
   get mayQuiesce(): boolean {
     return this.#prober.mayQuiesce;
+  }
+
+  get missingServices(): readonly string[] {
+    return this.#host === null ? [] : this.#prober.services.missing(this.#host);
+  }
+
+  runsFewerServices(number: MemberNumber): boolean {
+    return this.#host !== null && this.#prober.services.advantageOf(this.#host, number) < 0;
   }
 
   start(host: GroupHost): void {

@@ -165,6 +165,8 @@ export interface GroupPeers {
   versionOf(number: MemberNumber): number | undefined;
   /** True if every member has agreed that the group may go quiet. Absent: it never does. */
   readonly mayQuiesce?: boolean;
+  /** True if a peer would return the leadership, because it runs fewer services than this member. Absent: none does. */
+  runsFewerServices?(number: MemberNumber): boolean;
   /** Forwards a command to the leader. */
   propose(leader: MemberEntry, command: Uint8Array, timeoutMs: number, done: Done<Answer>, since?: number): void;
   /** Asks the leader for the read index: the index that a linearizable read must wait for. */

@@ -9,6 +9,7 @@ import type { Probe } from './calls.js';
 import type { GroupHost } from './host.js';
 import type { Contacts, Locate } from './ports.js';
 import { Reachability } from './reachability.js';
+import { optionsOf, type Service, Services } from './services.js';
 
 const ANY_HOST: readonly string[] = ['0.0.0.0', '::'];
 /** The followers of a quiet group probe each other in one of this many rounds, which keeps their connections open. */
@@ -21,6 +22,7 @@ export interface ProberParts {
   readonly isJoining: boolean;
   /** True if this member never lets the group go quiet. */
   readonly staysAwake: boolean;
+  readonly services: readonly Service[];
   readonly electionMs: number;
   readonly timers: Timers;
   readonly log: Log;
@@ -43,12 +45,13 @@ export interface ProberParts {
 
 /**
  * Probes every other member once per two election timeouts. Probes spread the addresses of members that have moved,
- * the version that each member reads, which members cannot be reached, and whether the group may go quiet. They do not
- * need a leader.
+ * the version that each member reads, its services, which members cannot be reached, and whether the group may go quiet.
+ * They do not need a leader.
  */
 export class Prober {
   readonly addresses: AddressBook;
   readonly reachability: Reachability;
+  readonly services: Services;
   readonly #parts: ProberParts;
   readonly #versions: Map<MemberNumber, number>;
   /** The probes in flight, by member and address. True if the gossip changed after the probe was sent. */
@@ -68,6 +71,7 @@ export class Prober {
     this.#parts = parts;
     this.addresses = new AddressBook(parts.stored?.addresses ?? [], parts.linkedAt, () => this.#changed());
     this.reachability = new Reachability(parts.self);
+    this.services = new Services(parts.services);
     this.#versions = new Map(parts.stored?.versions);
   }
 
@@ -125,19 +129,35 @@ export class Prober {
 
   #round(host: GroupHost): void {
     if (!host.isRunning) return;
-    const { timers, electionMs, log } = this.#parts;
+    const { timers, electionMs } = this.#parts;
     this.#cancelRound = timers.after(2 * electionMs, () => this.#round(host));
     this.reachability.nextRound(host.members);
     this.#locate();
     for (const number of this.#duePeers(host)) this.#probe(number, false);
     this.#save();
-    if (!host.isLeader) return;
+    if (host.isLeader) this.#yieldLeadership(host);
+  }
+
+  /** Transfers leadership to a voter that runs more of the group's services, or that more members can reach. */
+  #yieldLeadership(host: GroupHost): void {
+    const { electionMs, log } = this.#parts;
     const { idleTimes: silences, members } = host;
-    const isResponsive = (number: MemberNumber): boolean => (silences.get(number) ?? electionMs) < electionMs;
-    const successor = this.reachability.takeSuccessor(members, isResponsive);
+    const advantageOf = (number: MemberNumber): number => this.services.advantageOf(host, number);
+    const isEligible = (number: MemberNumber): boolean =>
+      (silences.get(number) ?? electionMs) < electionMs && advantageOf(number) >= 0;
+    // The leader accepts no writes until its successor has caught up.
+    const matchOf = (number: MemberNumber): number => host.matches?.get(number) ?? 0;
+    const [better] = [...members.keys()]
+      .filter((number) => members.get(number)?.part === 'voter' && isEligible(number) && advantageOf(number) > 0)
+      .sort((a, b) => matchOf(b) - matchOf(a));
+    const successor = better ?? this.reachability.takeSuccessor(members, isEligible);
     if (successor === null) return;
     const { replica } = this.addresses.resolve(members.get(successor) as MemberEntry);
-    log.warn({ peer: replica }, `other members cannot connect to this leader: transferring leadership to ${replica}`);
+    const reason =
+      better === undefined
+        ? 'other members cannot connect to this leader'
+        : `this leader was started without ${optionsOf(this.services.missing(host))}`;
+    log.warn({ peer: replica }, `${reason}: transferring leadership to ${replica}`);
     host.transferLeadership(successor);
   }
 
@@ -202,15 +222,17 @@ export class Prober {
 
   #ownProbe(): Probe {
     const addresses = this.#host === null ? [] : this.addresses.gossip(this.#host.members);
-    return { version: GROUP_VERSION, addresses, unreachable: this.reachability.unreachable, mayQuiesce: this.#agrees };
+    const { unreachable } = this.reachability;
+    return { version: GROUP_VERSION, addresses, unreachable, mayQuiesce: this.#agrees, services: this.#parts.services };
   }
 
-  #receive(from: MemberNumber, { version, addresses, unreachable, mayQuiesce }: Probe): void {
+  #receive(from: MemberNumber, { version, addresses, unreachable, mayQuiesce, services }: Probe): void {
     const members = this.#host?.members;
     if (members === undefined) return;
     if (this.addresses.merge(addresses, members, members.get(this.#parts.self))) this.#spread();
     if (!members.has(from)) return;
     this.#setVersion(from, version);
+    this.services.reported(from, services);
     if (mayQuiesce === true) this.#agreeing.add(from);
     else this.#agreeing.delete(from);
     this.reachability.reported(from, unreachable);

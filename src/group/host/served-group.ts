@@ -316,13 +316,15 @@ export class ServedGroup implements GroupService {
     this.#fenced = null;
     this.#storage = storage;
     this.#network?.close();
+    const hasPostgres = this.#parts.controlPostgres !== undefined;
     const network = new MemberNetwork({
       ...this.#parts,
       identity,
       isJoining,
       locate,
       // The failover of PostgreSQL needs a leader, and its clients' queries would not wake the group.
-      staysAwake: this.#parts.controlPostgres !== undefined,
+      staysAwake: hasPostgres,
+      services: [...(databases === undefined ? [] : ['sql' as const]), ...(hasPostgres ? ['postgres' as const] : [])],
       electionMs: limits.electionMs,
       save: (contacts, done) => {
         this.#identity = { ...(this.#identity ?? identity), contacts };
@@ -646,6 +648,7 @@ export class ServedGroup implements GroupService {
     const copying = this.#parts.databases?.copying ?? [];
     const lineage = this.#identity === null ? null : lineageOf(this.#identity);
     const revoked = this.#revokedMembers();
+    const missingServices = host === null ? [] : this.#peers.missingServices;
     const leader = host?.leader ?? null;
     // A member with a failed disk receives no messages, so its leader is stale. So is a leader that it refuses.
     const isLeaderStale = this.#fault !== null || (leader !== null && revoked.includes(leader));
@@ -681,6 +684,7 @@ export class ServedGroup implements GroupService {
         ...(host?.isQuiet === true ? { isQuiet: true } : {}),
         ...(awakeReason === null ? {} : { awakeReason }),
         ...(revoked.length === 0 ? {} : { revoked }),
+        ...(missingServices.length === 0 ? {} : { missingServices }),
       }),
     );
   }

@@ -226,6 +226,9 @@ export const METRICS: readonly MetricKind[] = [
   groupGauge('barista_group_disk_fails', '1 if the member is inactive because of a disk failure', ({ fault }) => [
     [Number(fault !== undefined)],
   ]),
+  groupGauge('barista_group_missing_services', 'Services that the group uses and the member does not run', (group) => [
+    [group.missingServices?.length ?? 0],
+  ]),
   groupGauge('barista_group_flush_seconds', 'Duration of the current or last log flush', (group) =>
     seconds(group.flushMs ?? null),
   ),

@@ -12,6 +12,8 @@ import type { Workspace } from '../server/workspace.js';
 const CONNECT_MS = 2_000;
 const CERTIFICATE_MS = 10 * 365 * 24 * 3_600_000;
 const SCRAM_ITERATIONS = 4_096;
+/** The listening addresses that include `localhost`. */
+const LOCAL_HOSTS: readonly string[] = ['localhost', '127.0.0.1', '::1', '0.0.0.0', '::'];
 
 export interface DirectOptions {
   /** The address that PostgreSQL listens on. */
@@ -37,6 +39,11 @@ export class DirectPort {
 
   get hasClients(): boolean {
     return this.#options.port !== null;
+  }
+
+  /** True if clients can connect to `localhost` under the user's own rules, as on a plain PostgreSQL. */
+  get admitsLocalhost(): boolean {
+    return this.hasClients && !this.#options.isSecure && LOCAL_HOSTS.includes(this.#options.host);
   }
 
   /** Chooses the port before a start. A port that only standbys use is chosen each time, and only without certificates. */

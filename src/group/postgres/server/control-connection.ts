@@ -10,6 +10,13 @@ export const RESPONSE_MS = 10_000;
 /** The SQLSTATE of a server that is starting or shutting down. */
 export const CANNOT_CONNECT_NOW = '57P03';
 
+/** The SQLSTATEs of a database that does not exist, and of one that accepts no connections. */
+const NO_DATABASE = '3D000';
+export const CLOSED_DATABASE = '55000';
+
+/** The databases that Barista connects to, in order. A restore of `pg_dumpall --clean` drops one at a time. */
+export const DATABASES = ['postgres', 'template1'] as const;
+
 /** Overrides the defaults of the server, the database and the role that would change or break Barista's queries. */
 const SESSION_SETTINGS = [
   'default_transaction_isolation=read\\ committed',
@@ -49,15 +56,21 @@ export class QueryError extends BaristaError {
   }
 }
 
+/** A login that failed because of its database. */
+class DatabaseError extends QueryError {}
+
 export type Row = readonly unknown[];
 
 /** Barista's own connection to a server. It connects on demand, and every call has a time limit. */
 export class ControlConnection {
   readonly #config: pg.ClientConfig;
+  /** The database that the next connection tries first. */
+  #database: string;
   #client: { readonly client: pg.Client; readonly connected: Promise<unknown> } | null = null;
 
   constructor(config: pg.ClientConfig & { readonly replication?: 'true' }) {
-    this.#config = { user: OWN_ROLE, database: 'postgres', application_name: 'barista', ssl: false, ...config };
+    this.#config = { user: OWN_ROLE, application_name: 'barista', ssl: false, ...config };
+    this.#database = config.database ?? DATABASES[0];
   }
 
   /** Opens a connection for one statement. */
@@ -76,6 +89,25 @@ export class ControlConnection {
 
   /** Resolves to the first row of a statement. Rejects with a `QueryError`, or with ERR_TIMEOUT. */
   async row(text: string, limitMs = RESPONSE_MS): Promise<Row> {
+    const untried = DATABASES.filter((name) => name !== this.#database);
+    for (;;) {
+      try {
+        return await this.#row(text, limitMs);
+      } catch (thrown) {
+        const next = untried.shift();
+        if (next === undefined || !(thrown instanceof DatabaseError)) throw thrown;
+        this.#database = next;
+      }
+    }
+  }
+
+  /** Ends the session. The next statement connects to this database. */
+  moveTo(database: string): void {
+    this.#database = database;
+    this.close();
+  }
+
+  async #row(text: string, limitMs: number): Promise<Row> {
     const { client, connected } = this.#client ?? this.#connect();
     let timer: NodeJS.Timeout | undefined;
     const limit = new Promise<never>((_, reject) => {
@@ -104,11 +136,15 @@ export class ControlConnection {
   }
 
   #connect(): { readonly client: pg.Client; readonly connected: Promise<unknown> } {
-    const client = new pg.Client(this.#config);
+    const client = new pg.Client({ ...this.#config, database: this.#database });
     client.on('error', () => {
       if (this.#client?.client === client) this.#client = null;
     });
-    this.#client = { client, connected: client.connect() };
+    const connected = client.connect().catch((thrown: unknown) => {
+      const error = new DatabaseError(thrown);
+      throw [NO_DATABASE, CLOSED_DATABASE].includes(error.state) ? error : thrown;
+    });
+    this.#client = { client, connected };
     return this.#client;
   }
 }

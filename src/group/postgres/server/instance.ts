@@ -9,6 +9,7 @@ import { type Configuration, type Pinned, USER_FILES } from './configuration.js'
 import {
   CANNOT_CONNECT_NOW,
   ControlConnection,
+  DATABASES,
   OWN_ROLE,
   QueryError,
   type Row,
@@ -18,7 +19,7 @@ import type { LinkedFiles } from './linked-files.js';
 import type { Postmaster } from './postmaster.js';
 import type { Workspace } from './workspace.js';
 
-/** The milliseconds between two health checks. */
+/** The milliseconds between two health checks. `drop database` waits 5 seconds for Barista's session to leave. */
 const HEALTH_MS = 2_000;
 /** The most milliseconds that a primary may take to start, including its recovery. */
 const START_MS = 600_000;
@@ -31,6 +32,26 @@ const NOT_OPEN = [CANNOT_CONNECT_NOW, 'ENOENT', 'ECONNREFUSED'];
 const HEALTH = `select array(select name from pg_settings where pending_restart order by name),
   (select min(slot_name::text) from pg_replication_slots where not active and
     case when pg_is_in_recovery() then pg_last_wal_replay_lsn() else pg_current_wal_lsn() end - restart_lsn > ${SLOT_BYTES_MAX})`;
+
+/**
+ * Returns the database of the session, and the one that it should use. A statement that drops, renames or copies a
+ * database locks it, and then waits for all sessions in it to end. The owner of a database controls its settings, so
+ * only those of superusers qualify.
+ */
+const BEST_DATABASE = `select current_database()::text, (select datname::text
+  from pg_database d join pg_roles r on r.oid = datdba, array_position('{${DATABASES.join()}}'::name[], datname) rank
+  where datallowconn and datconnlimit <> -2 and (rolsuper or rank is not null) and d.oid not in (select objid from pg_locks
+    where classid = 'pg_database'::regclass and mode in ('ShareLock', 'AccessExclusiveLock'))
+  order by rank, d.oid limit 1)`;
+
+/**
+ * A restore of `pg_dumpall --clean` drops every role that it can. A privilege on `template0`, which no dump covers,
+ * protects Barista's role in an adopted database. In any other, the role owns `template0`.
+ */
+const PROTECT_ROLE = `do $$ begin
+  if exists (select from pg_database where datname = 'template0' and datdba <> '${OWN_ROLE}'::regrole) then
+    grant connect on database template0 to ${OWN_ROLE};
+  end if; end $$`;
 
 export interface InstanceParts {
   readonly workspace: Workspace;
@@ -54,6 +75,8 @@ export class Instance {
   pendingRestart: readonly string[] = [];
   /** An unused replication slot that retains much WAL; null if there is none. */
   staleSlot: string | null = null;
+  /** The password of Barista's role at a primary, as PostgreSQL stores it; null if it needs none. */
+  verifier: string | null = null;
   readonly postmaster: Postmaster;
   readonly archiver: Archiver;
   readonly #linkedFiles: LinkedFiles;
@@ -65,6 +88,7 @@ export class Instance {
   readonly #watcher: FSWatcher | null;
   #pinned: Pinned;
   #checkedAt = 0;
+  #isRoleProtected = false;
 
   constructor(
     role: Instance['role'],
@@ -129,7 +153,8 @@ export class Instance {
       const [pending, slot] = await this.row(HEALTH);
       this.pendingRestart = pending as readonly string[];
       this.staleSlot = slot as string | null;
-      await this.#checkArchiver();
+      await this.#checkAsSuperuser();
+      await this.#leaveLockedDatabase();
       await this.#linkedFiles.refresh();
       return row;
     } catch (thrown) {
@@ -138,10 +163,26 @@ export class Instance {
     }
   }
 
-  async #checkArchiver(): Promise<void> {
+  async #checkAsSuperuser(): Promise<void> {
     const [isSuperuser] = await this.row('select rolsuper from pg_roles where rolname = current_user');
     // A role that was altered is reported on its own, and its connection must stay open for the repair.
-    if (isSuperuser === true && this.archiver.observe(await this.row(ARCHIVE_QUERY))) this.postmaster.reload();
+    if (isSuperuser !== true) return;
+    if (this.archiver.observe(await this.row(ARCHIVE_QUERY))) this.postmaster.reload();
+    if (this.role !== 'primary') return;
+    if (!this.#isRoleProtected) await this.row(PROTECT_ROLE);
+    this.#isRoleProtected = true;
+    if (this.verifier === null) return;
+    // A restored dump brings the password of an earlier epoch. The row stays locked until its transaction ends.
+    const [isChanged] = await this.row(
+      `select true from pg_authid where rolname = current_user and rolpassword is distinct from '${this.verifier}' for update skip locked`,
+    );
+    if (isChanged === true) await this.row(`alter role ${OWN_ROLE} password '${this.verifier}'`);
+  }
+
+  async #leaveLockedDatabase(): Promise<void> {
+    const [current, best] = (await this.row(BEST_DATABASE)) as readonly [string, string | null];
+    this.address.database = best ?? current;
+    if (best !== current) this.#connection.moveTo(best ?? current);
   }
 
   /** A user who has saved access rules may have reloaded before they were copied into the file that the server reads. */

@@ -331,7 +331,9 @@ export class LocalServer implements Server {
 
   /** Writes the configuration files, and returns the settings that name them. */
   #prepare(pinned: Pinned): Readonly<Record<string, string>> {
-    this.#configuration.prepare(this.#direct.tlsDefaults());
+    // Otherwise pg_cron runs its jobs through TCP connections to localhost.
+    const cron = this.#direct.admitsLocalhost ? {} : { 'cron.use_background_workers': 'on' };
+    this.#configuration.prepare({ ...this.#direct.tlsDefaults(), ...cron });
     this.#configuration.pin(pinned);
     return this.#configuration.files;
   }
@@ -569,7 +571,8 @@ export class LocalServer implements Server {
   async #admitStandbys(instance: Instance, { secret, epoch }: PrimaryConfig): Promise<void> {
     const password = secret === undefined || this.#direct.port === undefined ? null : streamingPassword(secret, epoch);
     if (password === null || password === this.#password) return;
-    await instance.row(`alter role ${OWN_ROLE} password '${scramVerifier(password)}'`);
+    instance.verifier = scramVerifier(password);
+    await instance.row(`alter role ${OWN_ROLE} password '${instance.verifier}'`);
     await instance.row(
       `select count(pg_terminate_backend(pid)) from pg_stat_replication where usename = '${OWN_ROLE}' and client_addr is not null`,
     );

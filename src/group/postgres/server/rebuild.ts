@@ -151,7 +151,8 @@ export class Rebuild {
       await workspace.sync();
       renameSync(`${this.#stash}.new`, this.#stash);
     }
-    const source = `--source-server=host=${workspace.sockets} port=${RELAY_PORT} user=${OWN_ROLE} dbname=postgres`;
+    const [database] = await ControlConnection.once(this.primary, 'select current_database()');
+    const source = `--source-server=host=${workspace.sockets} port=${RELAY_PORT} user=${OWN_ROLE} dbname=${database}`;
     const env = { PGOPTIONS: sessionOptions(workspace.installation.version) };
     const tablespaces = readdirSync(join(workspace.data, 'pg_tblspc')).map((oid) => `pg_tblspc/${oid}`);
     // The tool fails if a file is a symbolic link here.

@@ -82,7 +82,10 @@ function noticeOfLostQuorum(report: GroupReport): readonly string[] {
   const voters = report.state.members.filter(({ part }) => part === 'voter');
   const absent = voters.filter(({ number }) => report.answers.get(number)?.id !== report.state.id);
   if (!peers.some(({ hasLeader }) => hasLeader) || 2 * absent.length < voters.length) return [];
+  const hasCopy = peers.some(({ postgres }) => postgres.hasData !== false && postgres.isForeign !== true);
   return absent.map(({ replica, number }) => {
+    if (!hasCopy)
+      return `PostgreSQL cannot commit without ${replica}: start it, because no running member has the database`;
     const start = isReportedRevoked(report, number) ? '' : 'start it, or ';
     return `PostgreSQL cannot commit without ${replica}: ${start}continue without it: barista group remove ${replica}`;
   });

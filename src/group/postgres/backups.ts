@@ -35,10 +35,10 @@ interface BackupParts {
   readonly group: Group;
   readonly secure: SecureDialer | undefined;
   /** The major version of PostgreSQL. */
-  readonly version: number;
+  readonly version: () => number;
 }
 
-type BackupSettings = BaseBackupOptions & Pick<BackupParts, 'version'>;
+type BackupSettings = BaseBackupOptions & { readonly version: number };
 
 /** Streams base backups to `barista backup`, in chunks. Nothing is stored at the member. */
 export class PostgresBackups {
@@ -77,7 +77,7 @@ export class PostgresBackups {
     if (socket === null) return omitted('it has no primary, and does not run at this member');
     // A client must not continue its copy with another one after a restart of this process.
     const copy = randomInt(1, 2 ** 47);
-    const backup = new BaseBackup(copy, socket, { ...options, version }, primary !== null, () =>
+    const backup = new BaseBackup(copy, socket, { ...options, version: version() }, primary !== null, () =>
       this.#running.delete(copy),
     );
     this.#running.set(copy, backup);

@@ -7,6 +7,7 @@ import type { MemberState, Upstream } from './failover/ports.js';
 import type { GateState } from './failover/term.js';
 import type { Peers } from './member-connections.js';
 import type { MemberGroup } from './member-group.js';
+import { PrimaryWatch } from './primary-watch.js';
 import type { DirectOptions } from './proxy/direct-port.js';
 import type { ProxyBackend } from './proxy/proxy.js';
 import type { Primary } from './proxy/wal-relay.js';
@@ -29,6 +30,7 @@ export interface MemberParts {
 /** Runs the failover state machine of this replica on real time, and shows its state to the proxy. */
 export class PostgresMember implements ProxyBackend {
   readonly server: LocalServer;
+  readonly primaryWatch: PrimaryWatch;
   readonly #parts: MemberParts;
   #agent: Agent | null = null;
   #timer: NodeJS.Timeout | undefined;
@@ -38,7 +40,9 @@ export class PostgresMember implements ProxyBackend {
   constructor(parts: MemberParts) {
     this.#parts = parts;
     const locate = (upstream: Upstream): Primary | null => this.#primaryAt(upstream.member, upstream);
-    this.server = new LocalServer({ ...parts, locate, onUnreplicatedCommit: () => this.hold() });
+    this.primaryWatch = new PrimaryWatch(parts.group);
+    const primaryLsn = (): number => this.primaryWatch.state?.flushed ?? 0;
+    this.server = new LocalServer({ ...parts, locate, primaryLsn, onUnreplicatedCommit: () => this.hold() });
   }
 
   /** Starts the state machine. `port` is that of the proxy. */
@@ -87,6 +91,8 @@ export class PostgresMember implements ProxyBackend {
     if (now >= this.#tickedAt + TICK_MS - 1) {
       this.#tickedAt = now;
       this.#agent?.tick();
+      const { record = null, view = null } = this.#agent ?? {};
+      if (record !== null && view !== null) this.primaryWatch.tick(record, view.self);
     } else this.#agent?.poll();
     this.#schedule(now < this.#heldUntil && this.gate === 'held' ? HELD_POLL_MS : this.#tickedAt + TICK_MS - now);
   }
@@ -100,7 +106,8 @@ export class PostgresMember implements ProxyBackend {
     const state = this.#agent?.state();
     if (state === undefined) return null;
     const { pendingRestart, directPort, archive, setAside } = this.server;
-    const problem = [this.server.problem, state.problem].filter((one) => one != null).join('; ');
+    const canCopy = this.primaryWatch.state?.role === 'serves';
+    const problem = [this.server.problem(canCopy), state.problem].filter((one) => one != null).join('; ');
     return {
       ...state,
       ...(problem === '' ? {} : { problem }),

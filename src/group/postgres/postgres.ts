@@ -1,3 +1,4 @@
+import { join } from 'node:path';
 import type { Address } from '../../base/address.js';
 import { toBaristaError } from '../../base/errors.js';
 import type { Log } from '../../base/log.js';
@@ -11,7 +12,7 @@ import { MemberGroup, type MemberGroupParts } from './member-group.js';
 import { PostgresProxy, type ProxySecurity } from './proxy/proxy.js';
 import { PostgresControl } from './server/control.js';
 import { type CertificatePaths, HostCertificate } from './server/host-certificate.js';
-import { findInstallation } from './server/installation.js';
+import { findInstallation, versionOfData } from './server/installation.js';
 import { Workspace } from './server/workspace.js';
 
 export interface PostgresOptions {
@@ -51,7 +52,8 @@ export async function startPostgres(
 ): Promise<RunningPostgres> {
   const { secure, access, log } = parts;
   const certificate = tls === undefined ? undefined : new HostCertificate(tls, log);
-  const workspace = new Workspace(await findInstallation(programs), dataDir, log);
+  const version = dataDir === null ? null : versionOfData(join(dataDir, 'postgres', 'data'));
+  const workspace = new Workspace(await findInstallation(programs, version), dataDir, log);
   const group = new MemberGroup(parts);
   const direct = { host: listen.host, port: directPort, isSecure: secure !== undefined, certificate };
   const member: PostgresMember = new PostgresMember({
@@ -63,7 +65,7 @@ export async function startPostgres(
     endSessions: () => proxy.endSessions(),
   });
   const proxy: PostgresProxy = new PostgresProxy(member, { secure, access, certificate }, log);
-  const backups = new PostgresBackups({ member, group, secure, version: workspace.installation.version });
+  const backups = new PostgresBackups({ member, group, secure, version: () => workspace.installation.version });
   const close = async (): Promise<void> => {
     backups.close();
     await member.stop();

@@ -117,6 +117,7 @@ export class Agent {
       ...(problem === null ? {} : { problem }),
       ...(role === 'serves' && this.#record !== null ? { voters: reportedVoters(this.#record) } : {}),
       ...(isForeign ? { isForeign } : {}),
+      ...(this.#term === null ? {} : { flushed: this.#term.flushed }),
     };
   }
 

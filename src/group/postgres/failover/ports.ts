@@ -36,6 +36,8 @@ export interface MemberState {
   readonly archive?: { readonly waiting: number; readonly isFailing: boolean };
   /** The folders with former data, which may hold commits that the primary lacks. */
   readonly setAside?: readonly string[];
+  /** At a primary: the end of its flushed WAL. */
+  readonly flushed?: Lsn;
 }
 
 /** The group, as this member sees it. */

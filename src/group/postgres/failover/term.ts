@@ -41,6 +41,8 @@ export class Term {
   hasSkippedXids = false;
   /** True once the gate has opened for the running server. */
   hasOpened = false;
+  /** The end of the flushed WAL at the last check. */
+  flushed: Lsn = 0;
   readonly #parts: TermParts;
   readonly #promotion: Promotion;
   #leaseUntil = Number.NEGATIVE_INFINITY;
@@ -113,6 +115,7 @@ export class Term {
     const config = configOf(record, view);
     const flushes = this.#barrier === null && !this.#isReplicated;
     const status = yield* call<PrimaryStatus>((done) => server.primaryStatus(config, flushes, done));
+    this.flushed = status.flushed;
     if (!record.isReady || record.port !== port || record.settings !== settings || record.directPort !== directPort) {
       const address = { port, directPort, directEpoch: epoch };
       return yield* this.#write(record, { isReady: true, isFounded: true, history, system, settings, ...address });

@@ -55,17 +55,14 @@ export async function createDatabase(
 }
 
 /**
- * Returns why the data directory cannot be adopted as it is; null if it can. It changes nothing. `running` is the role of
+ * Returns why the data directory cannot be adopted as it is; null if it can. It changes no data. `running` is the role of
  * the server that Barista runs on it, if any.
  */
-export async function obstacleToAdoption(
-  { data, installation }: Workspace,
-  running: Server['role'],
-): Promise<string | null> {
+export async function obstacleToAdoption(workspace: Workspace, running: Server['role']): Promise<string | null> {
+  const { data } = workspace;
   if (!existsSync(join(data, 'global', 'pg_control'))) return `there is no database to adopt in ${data}`;
-  const version = Number.parseInt(readFileSync(join(data, 'PG_VERSION'), 'utf8'), 10);
-  if (version !== installation.version)
-    return `${data} is from PostgreSQL ${version}, but the binaries are version ${installation.version}: start the replica with --postgres-bin`;
+  const mismatch = await workspace.useVersion();
+  if (mismatch !== null) return mismatch;
   const pid = running === null ? await serverOn(data) : null;
   if (pid !== null) return `process ${pid} still runs on ${data}: stop it`;
   const slot = logicalSlotIn(data);

@@ -85,12 +85,15 @@ export interface LocalServerParts {
   readonly log: Log;
   /** Called when a commit may have become visible without the acknowledgement of the standbys. */
   readonly onUnreplicatedCommit: () => void;
+  /** Returns the end of the WAL that the primary has recently reported; 0 if it has not. */
+  readonly primaryLsn: () => Lsn;
 }
 
 /** Performs the operations of the failover state machine on a real PostgreSQL. */
 export class LocalServer implements Server {
   readonly #workspace: Workspace;
   readonly #log: Log;
+  readonly #primaryLsn: () => Lsn;
   readonly #directory: DataDirectory;
   readonly #configuration: Configuration;
   readonly #timelines: TimelineFiles;
@@ -103,6 +106,8 @@ export class LocalServer implements Server {
   #instance: Instance | null = null;
   /** Why the last server exited unexpectedly; null once another accepts connections. */
   #exit: string | null = null;
+  /** Why the last start found no binaries for the data; null if it did. */
+  #mismatch: string | null = null;
   /** The settings by which the next standby exceeds its configuration, and whether they must be determined first. */
   #limits: Limits = {};
   #areLimitsDue = false;
@@ -113,9 +118,10 @@ export class LocalServer implements Server {
   #replayingSince: number | null = null;
   #closedSince: number | null = null;
 
-  constructor({ workspace, direct, locate, secure, log, onUnreplicatedCommit }: LocalServerParts) {
+  constructor({ workspace, direct, locate, secure, log, onUnreplicatedCommit, primaryLsn }: LocalServerParts) {
     this.#workspace = workspace;
     this.#log = log;
+    this.#primaryLsn = primaryLsn;
     this.#custody = new Custody(workspace);
     this.#directory = new DataDirectory(workspace, this.#custody, log);
     this.#configuration = new Configuration(workspace, direct.isSecure);
@@ -193,13 +199,18 @@ export class LocalServer implements Server {
     return obstacleToAdoption(this.#workspace, this.role);
   }
 
-  /** A condition that needs an operator; null if there is none. */
-  get problem(): string | null {
+  /** Returns a condition that needs an operator; null if there is none. `canCopy`: another member serves as the primary. */
+  problem(canCopy: boolean): string | null {
     const { hasOpened = false, staleSlot = null, isRoleDamaged = false, accessProblem = null } = this.#instance ?? {};
     if (isRoleDamaged)
       return `the role ${OWN_ROLE} was altered: run alter role ${OWN_ROLE} superuser login replication`;
+    if (this.#mismatch !== null && this.hasData) return this.#mismatch;
     if (this.#exit !== null && !hasOpened) {
-      return `PostgreSQL has exited: ${this.#exit}. Fix that, or move ${this.#workspace.data} away to have the database copied`;
+      const { data } = this.#workspace;
+      const advice = canCopy
+        ? `or move ${data} away to have the database copied`
+        : `and keep ${data}, which may be the only current copy`;
+      return `PostgreSQL has exited: ${this.#exit}. Fix that, ${advice}`;
     }
     if (accessProblem !== null) return accessProblem;
     if (this.archive?.isFailing === true) {
@@ -286,6 +297,9 @@ export class LocalServer implements Server {
 
   startStandby(done: Done<void>): void {
     perform(done, async () => {
+      this.#mismatch = await this.#workspace.useVersion();
+      // As with a server that exits, the state machine starts it again after a pause.
+      if (this.#mismatch !== null) return;
       const pinned = this.#pinnedFor(null);
       this.#linkedFiles.restore();
       this.#prepare(pinned);
@@ -459,9 +473,11 @@ export class LocalServer implements Server {
       const instance = this.#instance;
       instance?.pin();
       if (instance !== null) await this.#checkRecovery(instance);
+      // A receiver whose connection has stalled does not know how far the primary is.
+      const end = `greatest(latest_end_lsn, '${formatLsn(this.#primaryLsn())}')`;
       const row =
         await instance?.rowIfOpen(`select pg_last_wal_replay_lsn()::text, pg_get_wal_replay_pause_state() = 'paused',
-          (select greatest(coalesce(latest_end_lsn - pg_last_wal_replay_lsn(), 0), 0)::float8 from pg_stat_wal_receiver where ${IS_STREAMING}),
+          (select greatest(coalesce(${end} - pg_last_wal_replay_lsn(), 0), 0)::float8 from pg_stat_wal_receiver where ${IS_STREAMING}),
           coalesce(extract(epoch from clock_timestamp() - pg_last_xact_replay_timestamp()) * 1000, 0)::float8`);
       const [lsn = '0/0', isPaused, bytes = null, ms] = row ?? [];
       if (instance !== null) {

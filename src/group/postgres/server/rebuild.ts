@@ -21,6 +21,7 @@ import { receiveBackup } from './base-backup.js';
 import { OWN_FILES } from './configuration.js';
 import { ControlConnection, OWN_ROLE, RESPONSE_MS, sessionOptions } from './control-connection.js';
 import { type DataDirectory, STAGED, STAGED_INSIDE } from './data-directory.js';
+import { VERSION_MIN } from './installation.js';
 import { RELAY_PORT, type Workspace } from './workspace.js';
 
 /** The most milliseconds that a rewind waits for the primary's first checkpoint. */
@@ -53,6 +54,7 @@ export class Rebuild {
     const staged = join(workspace.folder, STAGED);
     const wal = join(workspace.data, 'pg_wal');
     const walFolders = existsSync(wal) && lstatSync(wal).isSymbolicLink() ? [realpathSync(wal)] : [];
+    await this.#useVersionOfPrimary();
     const hasTool = workspace.installation.program('pg_basebackup') !== null;
     const tablespaces = await this.#tablespaces();
     await this.#directory.clearStaged([...tablespaces, ...walFolders]);
@@ -80,6 +82,16 @@ export class Rebuild {
     await workspace.sync(externals.map(({ folder }) => folder));
     await this.#directory.swap(dataStatus, externals, keepsOld);
     rmSync(this.#stash, { recursive: true, force: true });
+  }
+
+  /** Rejects if this member could not run a copy of the primary's database. */
+  async #useVersionOfPrimary(): Promise<void> {
+    const [version] = await ControlConnection.once(
+      { ...this.primary, options: sessionOptions(VERSION_MIN) },
+      "select current_setting('server_version_num')::int / 10000",
+    );
+    const mismatch = await this.#workspace.useVersion(Number(version), "the primary's database");
+    if (mismatch !== null) throw new BaristaError('ERR_START', mismatch, { advice: 'The copy is tried again.' });
   }
 
   /** Resolves to the locations of the primary's tablespaces. Rejects if this member would write into the primary's own files. */

@@ -16,7 +16,7 @@ import { basename, join } from 'node:path';
 import type { Readable, Writable } from 'node:stream';
 import { BaristaError, messageOf } from '../../../base/errors.js';
 import type { Log } from '../../../base/log.js';
-import type { Installation } from './installation.js';
+import { findInstallation, type Installation, versionOfData } from './installation.js';
 
 /** The port in the name of the Unix socket at which the relay to the primary listens. */
 export const RELAY_PORT = 1;
@@ -54,7 +54,8 @@ const HIDDEN_FROM_TOOLS: readonly RegExp[] = [...HIDDEN_FROM_SERVER, /^PG/];
 
 /** The directories of a member's PostgreSQL. It also runs PostgreSQL's programs in them. */
 export class Workspace {
-  readonly installation: Installation;
+  /** The binaries in use. Their version follows that of the data. */
+  installation: Installation;
   /** Holds the data directory and Barista's files about it. */
   readonly folder: string;
   /** The same folder, as PostgreSQL's programs must name it. */
@@ -93,6 +94,19 @@ export class Workspace {
 
   get data(): string {
     return join(this.folder, 'data');
+  }
+
+  /** Switches to the binaries of a major version, by default that of the data. Resolves to why it cannot; null if it has. */
+  async useVersion(version = versionOfData(this.data), what = this.data): Promise<string | null> {
+    if (version === null || version === this.installation.version) return null;
+    const { named } = this.installation;
+    const found = await findInstallation(named, version);
+    if (found.version === version) {
+      this.installation = found;
+      return null;
+    }
+    const remedy = `start the replica with --postgres-bin for version ${version}`;
+    return `${what} is from PostgreSQL ${version}, but the binaries are version ${found.version}: ${named === null ? `install PostgreSQL ${version}, or ${remedy}` : remedy}`;
   }
 
   socketOf(port: number): string {

@@ -19,7 +19,9 @@ export function describePostgres(postgres: PostgresState | undefined): string | 
   ].join('; ');
 }
 
-function describeRole({ role, behind }: PostgresState): string {
+function describeRole({ role, behind, fault }: PostgresState): string {
+  if (fault !== undefined && role !== 'prepares')
+    return `PostgreSQL ${role === 'follows' ? 'standby' : 'primary'} cannot serve`;
   if (role === 'serves') return 'PostgreSQL primary';
   if (role !== 'follows') return 'PostgreSQL is not ready';
   if (behind === undefined) return 'PostgreSQL standby';
@@ -36,6 +38,7 @@ export function postgresJson(host: string, postgres: PostgresState | undefined):
     isPaused = false,
     pendingRestart = [],
     problem,
+    fault,
     archive,
     setAside = [],
   } = postgres;
@@ -50,6 +53,7 @@ export function postgresJson(host: string, postgres: PostgresState | undefined):
       pendingRestart: pendingRestart.map(printable),
       archive: archive === undefined ? null : { waiting: archive.waiting, failing: archive.isFailing },
       setAside: setAside.map(printable),
+      fault: fault === undefined ? null : printable(fault),
       problem: problem === undefined ? null : printable(problem),
     },
   };

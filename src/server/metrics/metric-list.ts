@@ -262,6 +262,11 @@ export const METRICS: readonly MetricKind[] = [
   postgresGauge('barista_postgres_archive_failing', '1 while WAL archiving fails or is stalled', ({ archive }) =>
     archive === undefined ? [] : [[Number(archive.isFailing)]],
   ),
+  postgresGauge(
+    'barista_postgres_fault',
+    '1 if the local PostgreSQL lacks disk space or refuses new connections',
+    ({ fault }) => [[Number(fault !== undefined)]],
+  ),
   postgresGauge('barista_postgres_problem', '1 if the local PostgreSQL needs operator attention', ({ problem }) => [
     [Number(problem !== undefined)],
   ]),

@@ -91,8 +91,9 @@ export class Agent {
   state(): MemberState {
     const { server, port } = this.#parts;
     const { position, behind } = this.#standby;
+    const { fault } = server;
     const role =
-      this.#term !== null && this.#admits() && this.#term.hasOpened
+      this.#term !== null && this.#admits() && this.#term.hasOpened && fault === null
         ? 'serves'
         : this.isPrimary
           ? 'leads'
@@ -118,6 +119,7 @@ export class Agent {
       ...(role === 'serves' && this.#record !== null ? { voters: reportedVoters(this.#record) } : {}),
       ...(isForeign ? { isForeign } : {}),
       ...(this.#term === null ? {} : { flushed: this.#term.flushed }),
+      ...(fault === null ? {} : { fault: fault.message, lacksSpace: fault.kind === 'space' }),
     };
   }
 
@@ -132,6 +134,7 @@ export class Agent {
     const failure = this.#failure;
     const isFailing = failure !== null && failure.count > 1 && failure.error.code !== 'ERR_NO_MAJORITY';
     const problems = [
+      this.#parts.server.fault?.message ?? null,
       isForeign && this.#record?.isReady === false ? FOREIGN_DATA : null,
       this.#standby.isRebuildDue ? 'its database must be copied again, which waits for barista postgres resume' : null,
       this.#controller.problem,
@@ -275,7 +278,8 @@ export class Agent {
     if (view.hasFault) return;
     if (!this.#isSynced) return void (yield* this.#confirm(0));
     try {
-      if (record === null) yield* this.#standby.locate(null, view);
+      if (server.fault?.kind === 'socket') yield* this.#restart();
+      else if (record === null) yield* this.#standby.locate(null, view);
       else if (record.adopter === view.self && this.#standby.dataStatusIn(record, view) === null)
         yield* this.#adopt(record, view);
       else if (record.primary !== view.self) yield* this.#standby.step(record, view);

@@ -12,6 +12,7 @@ import {
   survivingVoters,
   vacate,
 } from './record.js';
+import { Takeover } from './takeover.js';
 import { isBehind, type Position } from './timeline.js';
 
 /** The milliseconds between two polls of a member, and the same during an election. */
@@ -26,7 +27,7 @@ const TIMEOUT_TICKS = 30;
 const REFUSALS_MAX = 2;
 /** The milliseconds that a new group waits for all members, before a quorum creates the database. */
 const BOOTSTRAP_MS = 10_000;
-/** The milliseconds that an election waits for the target of a switchover. */
+/** The milliseconds that an election waits for the target of a switchover, or for a member without a fault. */
 const PREFERRED_MS = 5_000;
 
 const CHOOSE = 'choose one with barista postgres adopt ID';
@@ -60,6 +61,7 @@ export class FailoverController {
   problem: string | null = null;
   readonly #parts: ControllerParts;
   readonly #peers = new Map<number, Peer>();
+  readonly #takeover = new Takeover();
   #isWriting = false;
   #leaderSince: number | null = null;
   #election = { epoch: 0, since: 0 };
@@ -75,6 +77,7 @@ export class FailoverController {
     if (!view.isLeader) {
       this.#leaderSince = null;
       this.#peers.clear();
+      this.#takeover.interrupt();
       return;
     }
     const now = clock.now();
@@ -90,8 +93,10 @@ export class FailoverController {
     this.#isWriting = true;
     group.write(record, next, (outcome) => {
       this.#isWriting = false;
-      if (!outcome.ok || !outcome.value || record === null || record.primary === null || next.primary !== null) return;
-      this.#parts.log.warn({ member: record.primary }, 'the PostgreSQL primary is unreachable: starting a failover');
+      if (!outcome.ok || !outcome.value || record === null || record.primary === null) return;
+      if (next.primary !== null && next.switchTo === record.switchTo) return;
+      const cause = this.#stateOf(record.primary)?.fault === undefined ? 'is unreachable' : 'cannot serve clients';
+      this.#parts.log.warn({ member: record.primary }, `the PostgreSQL primary ${cause}: starting a failover`);
     });
   }
 
@@ -180,7 +185,12 @@ export class FailoverController {
     const { primary, isPaused = false } = record;
     if (primary !== null && (!view.voters.includes(primary) || (this.#isLost(primary) && !isPaused)))
       return vacate(record, false);
-    return (primary === null ? this.#elect(view, record, now) : null) ?? this.#renewSecret(view, record);
+    const states = record.voters.flatMap((number) => {
+      const state = view.voters.includes(number) && !this.#isLost(number) ? this.#stateOf(number) : null;
+      return state === null ? [] : [[number, state] as const];
+    });
+    const takeover = this.#takeover.next(record, new Map(states), now);
+    return (primary === null ? this.#elect(view, record, now) : takeover) ?? this.#renewSecret(view, record);
   }
 
   #elect(view: GroupView, record: StoredRecord, now: number): PrimaryRecord | null {
@@ -196,12 +206,16 @@ export class FailoverController {
     const isOwnHistory = record.group === view.id && record.established !== 0;
     const candidates = this.#candidates(fenced).filter(({ position }) => !isOwnHistory || position.timeline < epoch);
     const formers = fenced.flatMap((number) => this.#stateOf(number)?.formerPosition ?? []);
-    const best = bestOf(candidates, preferred);
     const left = voters.filter((number) => view.voters.includes(number) && !this.#lacksDatabase(number));
     // Half of an even number of voters intersects every commit quorum. It suffices only if no more can report, because
     // a winner that is behind the others would make them discard WAL before it could commit anything.
     const isHalfLeft = areVotersSettled(record) && voters === record.voters && 2 * left.length === voters.length;
     const quorum = record.established === 0 ? 1 : isHalfLeft ? left.length : quorumOf(voters);
+    const isFit = ({ number }: Candidate): boolean =>
+      number === preferred || this.#stateOf(number)?.fault === undefined;
+    const fit = candidates.filter(isFit);
+    // Any quorum has all acknowledged commits. Short of one, a member with a fault wins only with more WAL.
+    const best = bestOf(fit.length >= quorum && formers.length === 0 ? fit : [...fit, ...candidates], preferred);
     if (
       best === null ||
       candidates.length + formers.length < quorum ||
@@ -215,6 +229,7 @@ export class FailoverController {
         !candidates.some(({ number }) => number === preferred) && now < this.#election.since + PREFERRED_MS;
       if (isAwaited || record.isPaused === true) return null;
     }
+    if (!isFit(best) && candidates.length < left.length && now < this.#election.since + PREFERRED_MS) return null;
     // An adopted database may be on any timeline.
     if (best.position.timeline >= epoch) return { ...record, epoch: best.position.timeline + 1 };
     const leased = record.leased.filter((number) => !candidates.some((candidate) => candidate.number === number));

@@ -8,7 +8,7 @@ export interface MemberState {
   readonly port: number;
   /** The highest epoch that it has seen. */
   readonly epoch: number;
-  /** `serves`: it is the primary and serves clients. `leads`: it is about to. `follows`: it is a standby that streams. */
+  /** `serves`: it is the primary and serves clients. `leads`: it cannot yet, or has a fault. `follows`: it is a standby that streams. */
   readonly role: 'serves' | 'leads' | 'follows' | 'prepares';
   /** The end of its WAL, after it stopped accepting WAL of earlier epochs. Absent: it cannot be elected now. */
   readonly position?: Position;
@@ -38,6 +38,17 @@ export interface MemberState {
   readonly setAside?: readonly string[];
   /** At a primary: the end of its flushed WAL. */
   readonly flushed?: Lsn;
+  /** Why its server cannot serve clients; absent: it can. */
+  readonly fault?: string;
+  /** True if that fault is a disk that accepts no writes. */
+  readonly lacksSpace?: boolean;
+}
+
+/** Something that a client needs, and that a server cannot give. */
+export interface ServerFault {
+  /** `space`: a disk accepts no writes. `socket`: new connections fail until a restart. `login`: they fail for another reason. */
+  readonly kind: 'space' | 'socket' | 'login';
+  readonly message: string;
 }
 
 /** The group, as this member sees it. */
@@ -160,6 +171,8 @@ export interface Server {
   readonly settings: string;
   /** The TCP port of the server; undefined if it has none. */
   readonly directPort: number | undefined;
+  /** Null while nothing is known to keep the server from serving clients. */
+  readonly fault: ServerFault | null;
   save(dataStatus: DataStatus): void;
   /** Copies the settings of the primary. */
   takeSettings(settings: string): void;

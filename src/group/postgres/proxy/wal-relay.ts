@@ -86,6 +86,7 @@ export class WalRelay {
   }
 
   async listen(path: string): Promise<void> {
+    if (this.#server.listening) this.#server.close();
     rmSync(path, { force: true });
     await new Promise<void>((resolve, reject) => {
       this.#server.once('error', reject).listen(path, resolve);

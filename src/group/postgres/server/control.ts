@@ -99,9 +99,10 @@ export class PostgresControl {
   #switchOver(member: number, record: PrimaryRecord, view: GroupView, states: States): PrimaryRecord | null {
     if (record.isPaused === true) throw refusal('failover is paused: run barista postgres resume first');
     if (record.primary === member) return null;
-    const { role, epoch } = states.get(member) ?? {};
+    const { role, epoch, fault } = states.get(member) ?? {};
     if (!view.voters.includes(member) || role !== 'follows' || epoch !== record.epoch)
       throw refusal(`replica ${this.#nameOf(member)} is not a voter that streams from the primary`);
+    if (fault !== undefined) throw refusal(`replica ${this.#nameOf(member)} cannot serve clients: ${fault}`);
     if (!record.voters.includes(member))
       throw refusal(`replica ${this.#nameOf(member)} is not part of the commit quorum yet: try again`);
     if (record.switchTo !== undefined && record.switchTo !== member)

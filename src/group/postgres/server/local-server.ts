@@ -13,6 +13,7 @@ import type {
   PrimaryStatus,
   Replayed,
   Server,
+  ServerFault,
   StandbyStatus,
   Upstream,
 } from '../failover/ports.js';
@@ -30,6 +31,7 @@ import { LinkedFiles } from './linked-files.js';
 import { Postmaster, stopOrphan } from './postmaster.js';
 import { Rebuild } from './rebuild.js';
 import { ServerLog } from './server-log.js';
+import { ServiceCheck } from './service-check.js';
 import { demandedLimits, type Limits, limitsInLog } from './standby-limits.js';
 import { TimelineFiles } from './timeline-files.js';
 import { type LocatePrimary, STANDBY_PREFIX, WalSource } from './wal-source.js';
@@ -103,6 +105,7 @@ export class LocalServer implements Server {
   readonly #source: WalSource;
   readonly #rebuild: Rebuild;
   readonly #serverLog: ServerLog;
+  readonly #check: ServiceCheck;
   #instance: Instance | null = null;
   /** Why the last server exited unexpectedly; null once another accepts connections. */
   #exit: string | null = null;
@@ -130,6 +133,7 @@ export class LocalServer implements Server {
     this.#direct = new DirectPort(workspace, direct);
     this.#source = new WalSource(workspace, this.#direct, locate, secure, log);
     this.#rebuild = new Rebuild(workspace, this.#directory);
+    this.#check = new ServiceCheck(workspace, () => this.#instance, log);
     this.#serverLog = new ServerLog(join(workspace.folder, 'postgresql.log'), log, {
       onCancelledWait: onUnreplicatedCommit,
       onReload: () => this.#instance?.reviewAccess(),
@@ -141,10 +145,12 @@ export class LocalServer implements Server {
     if (this.dataStatus !== null) await stopOrphan(this.#workspace.data);
     await this.#direct.choose();
     await this.#source.listen();
+    void this.#check.run();
   }
 
   /** Releases everything. The server must be stopped. */
   close(): void {
+    this.#check.close();
     this.#source.close();
     this.#serverLog.close();
     try {
@@ -173,6 +179,10 @@ export class LocalServer implements Server {
 
   get directPort(): number | undefined {
     return this.#direct.port;
+  }
+
+  get fault(): ServerFault | null {
+    return this.#check.fault;
   }
 
   /** The Unix socket of the server. */
@@ -236,6 +246,7 @@ export class LocalServer implements Server {
 
   adopt(dataStatus: DataStatus, done: Done<void>): void {
     perform(done, async () => {
+      await this.#source.listen();
       await adoptDatabase(this.#workspace, this.#linkedFiles, () => this.#prepare(this.#pinnedFor(null)), this.#log);
       // The target of a point-in-time recovery has been reached, and would stop a standby.
       this.takeSettings(this.settings.replaceAll(/^[ \t]*(?:recovery_target|restore_command).*\n?/gim, ''));
@@ -246,7 +257,10 @@ export class LocalServer implements Server {
 
   copy(upstream: Upstream, dataStatus: DataStatus, keepsOld: boolean, done: Done<void>): void {
     this.#source.openForTools(upstream);
-    perform(done, () => this.#rebuild.copy(dataStatus, keepsOld).catch(blamePrimary));
+    perform(done, async () => {
+      await this.#source.listen();
+      await this.#rebuild.copy(dataStatus, keepsOld).catch(blamePrimary);
+    });
   }
 
   isWorthRewinding(done: Done<boolean>): void {
@@ -300,6 +314,7 @@ export class LocalServer implements Server {
       this.#mismatch = await this.#workspace.useVersion();
       // As with a server that exits, the state machine starts it again after a pause.
       if (this.#mismatch !== null) return;
+      await this.#source.listen();
       const pinned = this.#pinnedFor(null);
       this.#linkedFiles.restore();
       this.#prepare(pinned);
@@ -323,6 +338,7 @@ export class LocalServer implements Server {
   }
 
   async #startPrimary(config: PrimaryConfig): Promise<Instance> {
+    await this.#source.listen();
     const pinned = this.#pinnedFor(config);
     this.#prepare(pinned);
     rmSync(join(this.#workspace.data, 'standby.signal'), { force: true });

@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs';
 import type { Log } from '../../../base/log.js';
 import type { SecureDialer } from '../../../net/secure-dialer.js';
 import type { Upstream } from '../failover/ports.js';
@@ -55,8 +56,11 @@ export class WalSource {
     this.#log = log;
   }
 
-  listen(): Promise<void> {
-    return this.#relay.listen(this.#workspace.socketOf(RELAY_PORT));
+  /** Creates the relay's socket and its folder, unless they exist. A cleaner of temporary files may delete them at any time. */
+  async listen(): Promise<void> {
+    const path = this.#workspace.socketOf(RELAY_PORT);
+    this.#workspace.restoreSockets();
+    if (!existsSync(path)) await this.#relay.listen(path);
   }
 
   /** True once a fenced standby has asked the relay for WAL, which it does after it has replayed all that it has. */

@@ -113,6 +113,16 @@ export class Workspace {
     return join(this.sockets, `.s.PGSQL.${port}`);
   }
 
+  /** Creates the folder for sockets again if it was deleted. Its name is known by then, so another user may have taken it. */
+  restoreSockets(): void {
+    if (mkdirSync(this.sockets, { recursive: true, mode: 0o700 }) !== undefined) this.chown(this.sockets);
+    const found = lstatSync(this.sockets);
+    if (found.isDirectory() && found.uid === (this.installation.runsAs?.uid ?? process.getuid?.() ?? found.uid)) return;
+    throw new BaristaError('ERR_START', `${this.sockets} now belongs to another user`, {
+      advice: 'Restart the replica.',
+    });
+  }
+
   /** Makes the user of PostgreSQL the owner of a file. */
   chown(path: string): void {
     const { runsAs } = this.installation;

@@ -74,6 +74,8 @@ export class Machine {
   suspendedUntil = 0;
   /** True while PostgreSQL cannot start. */
   hasBadSetting = false;
+  /** True while the disk of PostgreSQL is full. */
+  isFull = false;
   readonly #world: GroupEnvironment;
   #applied = 0;
 

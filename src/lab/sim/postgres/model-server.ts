@@ -8,6 +8,7 @@ import type {
   PrimaryStatus,
   Replayed,
   Server,
+  ServerFault,
   StandbyStatus,
   Upstream,
 } from '../../../group/postgres/failover/ports.js';
@@ -18,12 +19,14 @@ import { type Database, SEGMENT_RECORDS, type WalRecord } from './wal.js';
 
 const HUNG = new BaristaError('ERR_TIMEOUT', 'PostgreSQL does not respond');
 const FAILED = new BaristaError('ERR_START', 'the operation failed', { advice: 'It is tried again.' });
+const FULL: ServerFault = { kind: 'space', message: 'the disk is full' };
 
 /** The machine that a server runs on: its disk, and the member's process. */
 interface ServerMachine {
   readonly number: number;
   readonly isAwake: boolean;
   readonly hasBadSetting: boolean;
+  readonly isFull: boolean;
   data: Database | null;
   dataStatus: DataStatus | null;
   stamp: number;
@@ -82,6 +85,10 @@ export class ModelServer implements Server {
     return this.#world.isDirect ? 5432 : undefined;
   }
 
+  get fault(): ServerFault | null {
+    return this.#machine.isFull ? FULL : null;
+  }
+
   get #data(): Database {
     assert(this.#machine.data !== null, 'the server runs on data');
     return this.#machine.data;
@@ -113,7 +120,7 @@ export class ModelServer implements Server {
   /** Streams some WAL, if the server is a standby that reaches its source. */
   stream(recordsMax: number): void {
     const running = this.#running;
-    if (running?.role !== 'standby' || running.isHung || running.source === null) return;
+    if (running?.role !== 'standby' || running.isHung || running.source === null || this.#machine.isFull) return;
     if (running.fencedAt !== null && this.#world.now >= running.fencedAt) return;
     const { upstream, member } = running.source;
     const primary = this.#reach(upstream, upstream.directPort !== undefined);
@@ -171,6 +178,7 @@ export class ModelServer implements Server {
 
   save(dataStatus: DataStatus): void {
     if (this.#isDead) return;
+    if (this.#machine.isFull) throw FAILED;
     this.#machine.dataStatus = dataStatus;
     this.#world.mayCrash(this.#machine, 'save');
   }
@@ -193,7 +201,8 @@ export class ModelServer implements Server {
       if (this.hasData) this.#stamped(this.#data).wasStartedByHand = false;
       return this.hasData;
     };
-    this.#perform('adopt', done, [recover, () => void this.save(dataStatus)], () => undefined);
+    const save = (): false | undefined => (this.#machine.isFull ? false : void this.save(dataStatus));
+    this.#perform('adopt', done, [recover, save], () => undefined);
   }
 
   copy(upstream: Upstream, dataStatus: DataStatus, keepsOld: boolean, done: Done<void>): void {
@@ -203,7 +212,7 @@ export class ModelServer implements Server {
     const read = (): boolean => {
       const primary = fences === this.#fences ? this.#reach(upstream) : null;
       copy = primary === null ? null : this.#stamped(primary.#data.clone());
-      return copy !== null;
+      return copy !== null && !this.#machine.isFull;
     };
     const swap = (): undefined => {
       if (!keepsOld) this.#world.checker.discard(this.#machine.data, copy as Database, this.#machine.number);
@@ -252,6 +261,7 @@ export class ModelServer implements Server {
 
   #start(role: Running['role'], config: PrimaryConfig | null): boolean {
     assert(this.#running === null, 'one server runs on the data');
+    if (this.#machine.isFull) return false;
     this.#data.stamp = ++this.#machine.stamp;
     if (this.#data.isDamaged || this.#machine.hasBadSetting) return false;
     Object.assign(this.#data, { hasLeftRecovery: role === 'primary', wasStartedByHand: false });

@@ -9,6 +9,8 @@ import { FailoverWorld } from './world.js';
 /** The virtual milliseconds with faults, and those within which a quorum must serve afterwards. */
 const FAULTS_MS = 30_000;
 const RECOVERY_MS = 180_000;
+/** The virtual milliseconds for which disks stay full. That is time for a takeover even on the slowest clocks. */
+const FULL_MS = 40_000;
 const MACHINES_MAX = 7;
 
 export interface FailoverHistory {
@@ -17,6 +19,8 @@ export interface FailoverHistory {
   readonly epochs: number;
   /** How often commits were acknowledged. */
   readonly acknowledgements: number;
+  /** True if another member replaced a primary whose disk was full. */
+  readonly hasTakeover: boolean;
   /** The steps of operations at which a machine crashed. */
   readonly crashSteps: ReadonlySet<string>;
 }
@@ -100,6 +104,7 @@ function byHand(work: (machine: Machine, random: Random) => void): Fault {
 export function playFailovers(seed: number, onTrace?: (line: string) => void): FailoverHistory {
   const world = new FailoverWorld(seed, onTrace);
   const { random, scheduler, checker, group } = world;
+  let hasTakeover = false;
   try {
     // Each history has its own subset of the faults, so that rare combinations occur often in some.
     const names = ['crash', ...Object.keys(FAULTS).filter(() => random.below(2) === 0)];
@@ -117,11 +122,18 @@ export function playFailovers(seed: number, onTrace?: (line: string) => void): F
       FAULTS[name]?.(world, machine, random.below(5_000));
     }
     if (checker.violation === null) recover(world);
+    if (checker.violation === null && random.below(2) === 0) hasTakeover = fillDisks(world);
   } catch (thrown) {
     checker.fail(`exception: ${messageOf(thrown)}`);
   }
   const epochs = group.committed.record?.epoch ?? 0;
-  return { violation: checker.violation, epochs, acknowledgements: checker.promises, crashSteps: world.crashSteps };
+  return {
+    violation: checker.violation,
+    epochs,
+    acknowledgements: checker.promises,
+    hasTakeover,
+    crashSteps: world.crashSteps,
+  };
 }
 
 /** Ends the faults. A quorum must then acknowledge commits, and afterwards every member must catch up. */
@@ -132,29 +144,61 @@ function recover(world: FailoverWorld): void {
   const absent = absentees(world);
   world.trace(`the faults end; absent: ${absent.map(({ number }) => number).join()}`);
   for (const machine of absent) machine.crash();
-  const isReached = (goal: string, running: readonly Machine[], isDone: () => boolean): boolean => {
-    for (const until = world.now + RECOVERY_MS; checker.violation === null; world.scheduler.runUntil(world.now + 250)) {
-      for (const machine of running) machine.start();
-      const { record } = group.committed;
-      if (record?.isPaused === true) group.change({ record: { ...record, isPaused: undefined } });
-      if (isDone()) return true;
-      if (world.now > until) checker.fail(`${goal} within ${RECOVERY_MS} ms after the faults`);
-    }
-    return false;
-  };
-  const before = checker.promises;
   const present = machines.filter((machine) => !absent.includes(machine));
-  if (
-    !isReached('no commit is acknowledged', present, () => world.serving.length === 1 && checker.promises > before + 2)
-  )
-    return;
+  if (!untilCommits(world, present)) return;
   const caughtUp = new Set<number>();
-  isReached('not every member catches up', machines, () => {
+  isReached(world, 'not every member catches up', machines, () => {
     for (const { number, data, process } of machines) {
       if (checker.isComplete(data) && process?.agent.state().role !== 'prepares') caughtUp.add(number);
     }
     return group.committed.voters.every((number) => caughtUp.has(number));
   });
+}
+
+function untilCommits(world: FailoverWorld, running: readonly Machine[]): boolean {
+  const before = world.checker.promises;
+  const commits = (): boolean => world.serving.length === 1 && world.checker.promises > before + 2;
+  return isReached(world, 'no commit is acknowledged', running, commits);
+}
+
+function isReached(world: FailoverWorld, goal: string, running: readonly Machine[], isDone: () => boolean): boolean {
+  const { group, checker } = world;
+  for (const until = world.now + RECOVERY_MS; checker.violation === null; world.scheduler.runUntil(world.now + 250)) {
+    for (const machine of running) machine.start();
+    const { record } = group.committed;
+    if (record?.isPaused === true) group.change({ record: { ...record, isPaused: undefined } });
+    if (isDone()) return true;
+    if (world.now > until) checker.fail(`${goal} within ${RECOVERY_MS} ms after the faults`);
+  }
+  return false;
+}
+
+/**
+ * Fills the disk of the primary of a healthy group, or all disks. In the first case commits must resume while it is still
+ * full, even if members crash meanwhile. In the second, the primary must stay. Returns true after a takeover.
+ */
+function fillDisks(world: FailoverWorld): boolean {
+  const { group, checker, machines, random, scheduler } = world;
+  // The last faults may still be in effect.
+  scheduler.runUntil(world.now + FULL_MS / 2);
+  const [primary] = world.serving;
+  const { record, voters } = group.committed;
+  if (primary === undefined || !isWhole(world) || record?.switchTo !== undefined) return false;
+  const full = random.below(4) === 0 ? machines : [primary];
+  const hasSuccessor = full.length === 1 && voters.length > 2;
+  world.trace(`full disk at members ${full.map(({ number }) => number).join()}`);
+  for (const machine of full) machine.isFull = true;
+  world.hasFaults = hasSuccessor && random.below(2) === 0;
+  scheduler.runUntil(world.now + FULL_MS);
+  world.hasFaults = false;
+  if (primary.process?.agent.state().role === 'serves')
+    checker.fail('a primary with a full disk reports that it serves');
+  if (!hasSuccessor && group.committed.record?.epoch !== record?.epoch)
+    checker.fail('a primary is replaced, although no other member could commit');
+  if (hasSuccessor) untilCommits(world, machines);
+  for (const machine of full) machine.isFull = false;
+  if (checker.violation === null) recover(world);
+  return hasSuccessor;
 }
 
 /** Draws members that stay down. The others are a quorum, of the group and of the voters that have a database. */

@@ -144,7 +144,8 @@ export class FailoverWorld implements Environment<Machine> {
   }
 
   /** Statements that were sent earlier still execute at a primary whose gate has closed, also while its member is suspended. */
-  #write({ process, isAwake }: Machine): void {
+  #write({ process, isAwake, isFull }: Machine): void {
+    if (isFull) return;
     if (process === null || !process.server.isWritable || !process.server.isAdmitting || this.random.below(2) === 0)
       return;
     const record = process.server.commit();

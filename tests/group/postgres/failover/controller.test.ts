@@ -63,3 +63,13 @@ test.for([
 ])('the survivor of two voters makes the primary %s if %s', ([primary, , settled]) => {
   expect(decision(vacant([1, 2], { settled }), [at(3, 90), EMPTY])?.primary).toBe(primary);
 });
+
+const full = (lsn) => ({ ...at(3, lsn), fault: 'the disk is full', lacksSpace: true });
+
+test.for([
+  [2, 'the others are a quorum', [full(90), at(3, 80), at(3, 70)]],
+  [2, 'another has as much WAL', [full(90), at(3, 90), null]],
+  [1, 'it may have the only reported copy of a commit', [full(90), at(3, 80), null]],
+])('member 1 has a fault, and member %i is elected if %s', ([primary, , states]) => {
+  expect(decision(vacant([1, 2, 3]), states).primary).toBe(primary);
+});

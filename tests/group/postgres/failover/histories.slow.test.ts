@@ -11,18 +11,20 @@ const STEPS = Object.entries({ copy: 4, rewind: 3, promote: 3, initdb: 3, start:
 );
 
 test('no acknowledged commit is lost, one primary serves, and a quorum recovers', { timeout: 3_600_000 }, () => {
-  let [epochs, acknowledgements] = [0, 0];
+  let [epochs, acknowledgements, takeovers] = [0, 0, 0];
   const crashed = new Set();
   for (let seed = FIRST_SEED; seed < FIRST_SEED + COUNT; seed++) {
     const history = playFailovers(seed);
     expect(history.violation, `barista sim --postgres --seed ${seed}`).toBeNull();
     epochs += history.epochs;
+    takeovers += Number(history.hasTakeover);
     acknowledgements += history.acknowledgements;
     for (const step of history.crashSteps) crashed.add(step);
   }
   // The search was not vacuous.
   expect(epochs).toBeGreaterThan(3 * COUNT);
   expect(acknowledgements).toBeGreaterThan(20 * COUNT);
+  expect(takeovers).toBeGreaterThan(COUNT / 10);
   if (COUNT >= 1_000) expect([...crashed]).toEqual(expect.arrayContaining(STEPS));
 });
 

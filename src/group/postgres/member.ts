@@ -2,6 +2,7 @@ import { randomInt } from 'node:crypto';
 import type { Log } from '../../base/log.js';
 import { promised } from '../../base/outcome.js';
 import type { SecureDialer } from '../../net/secure-dialer.js';
+import { AccessComparison } from './access-comparison.js';
 import { Agent, TICK_MS } from './failover/agent.js';
 import type { MemberState, Upstream } from './failover/ports.js';
 import type { GateState } from './failover/term.js';
@@ -32,6 +33,7 @@ export class PostgresMember implements ProxyBackend {
   readonly server: LocalServer;
   readonly primaryWatch: PrimaryWatch;
   readonly #parts: MemberParts;
+  readonly #comparison: AccessComparison;
   #agent: Agent | null = null;
   #timer: NodeJS.Timeout | undefined;
   #tickedAt = 0;
@@ -40,6 +42,7 @@ export class PostgresMember implements ProxyBackend {
   constructor(parts: MemberParts) {
     this.#parts = parts;
     const locate = (upstream: Upstream): Primary | null => this.#primaryAt(upstream.member, upstream);
+    this.#comparison = new AccessComparison(parts.group);
     this.primaryWatch = new PrimaryWatch(parts.group);
     const primaryLsn = (): number => this.primaryWatch.state?.flushed ?? 0;
     this.server = new LocalServer({ ...parts, locate, primaryLsn, onUnreplicatedCommit: () => this.hold() });
@@ -90,11 +93,18 @@ export class PostgresMember implements ProxyBackend {
     const now = performance.now();
     if (now >= this.#tickedAt + TICK_MS - 1) {
       this.#tickedAt = now;
-      this.#agent?.tick();
-      const { record = null, view = null } = this.#agent ?? {};
-      if (record !== null && view !== null) this.primaryWatch.tick(record, view.self);
+      this.#tick();
     } else this.#agent?.poll();
     this.#schedule(now < this.#heldUntil && this.gate === 'held' ? HELD_POLL_MS : this.#tickedAt + TICK_MS - now);
+  }
+
+  #tick(): void {
+    this.#agent?.tick();
+    const { record = null, view = null } = this.#agent ?? {};
+    if (record === null || view === null) return;
+    this.primaryWatch.tick(record, view.self);
+    const summary = this.server.access?.summary ?? null;
+    if (summary !== null) this.#comparison.publish(summary, record, view);
   }
 
   #schedule(ms: number): void {
@@ -107,7 +117,11 @@ export class PostgresMember implements ProxyBackend {
     if (state === undefined) return null;
     const { pendingRestart, directPort, archive, setAside } = this.server;
     const canCopy = this.primaryWatch.state?.role === 'serves';
-    const problem = [this.server.problem(canCopy), state.problem].filter((one) => one != null).join('; ');
+    const { record = null, view = null } = this.#agent ?? {};
+    const difference = record === null || view === null ? null : this.#comparison.problem(record, view);
+    const problem = [this.server.problem(canCopy), state.problem, this.server.access?.loophole, difference]
+      .filter((one) => one != null)
+      .join('; ');
     return {
       ...state,
       ...(problem === '' ? {} : { problem }),

@@ -57,6 +57,16 @@ export interface PrimaryRecord {
   readonly isPaused?: boolean | undefined;
   /** A transaction id that a primary may have assigned without replicating it. */
   readonly xid?: number | undefined;
+  /** By member, the access rules that it last reported. Members of release 0.4.0 or earlier have no entry. */
+  readonly access?: Readonly<Record<number, AccessSummary>> | undefined;
+}
+
+/** Describes a member's `pg_hba.conf`. */
+export interface AccessSummary {
+  /** Equal for equal rules, whatever their layout and comments. */
+  readonly digest: string;
+  /** True if PostgreSQL asks no password of ordinary clients of the proxy. */
+  readonly isOpen: boolean;
 }
 
 /** Marks data that is not a state of the group's database, and is set aside. No adoption draws this generation. */

@@ -3,6 +3,8 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type pg from 'pg';
 import { messageOf } from '../../../base/errors.js';
 import type { Log } from '../../../base/log.js';
+import type { AccessSummary } from '../failover/record.js';
+import { auditRules, type MatchingRule } from './access-audit.js';
 import { type AccessRule, selectHostRules } from './access-rules.js';
 import { type Configuration, RULES_FILE, userRulesOffset } from './configuration.js';
 import { ControlConnection } from './control-connection.js';
@@ -15,6 +17,7 @@ const REPORTED_MS = 1_000;
 /** Returns the rules in their order, and their files in Base64. The view names the file from PostgreSQL 16 on. */
 const RULES_QUERY = `with rules as (
     select coalesce(to_jsonb(r) ->> 'file_name', current_setting('hba_file')) as file, line_number as line, type,
+      database as databases, user_name as users, address, netmask, options,
       auth_method as method, error, row_number() over () as position from pg_hba_file_rules r)
   select (select json_agg(rules order by position) from rules),
     (select json_object_agg(file, encode(pg_read_binary_file(file), 'base64')) from (select distinct file from rules) files)`;
@@ -24,18 +27,23 @@ export interface AccessReviewParts {
   readonly configuration: Configuration;
   /** The data directory, as the user knows it. */
   readonly data: string;
+  readonly hasDirectClients: boolean;
   readonly log: Log;
   /** Puts these rules in force on the TCP port. */
   readonly apply: (hostRules: readonly string[]) => void;
 }
 
 /**
- * Asks one run of the server how it reads the user's access rules. It reports errors in them. If the TCP port requires
- * credentials, it also selects the rules that apply there (configuration.ts).
+ * Asks one run of the server how it reads the user's access rules. It reports errors and loopholes. If the TCP port
+ * requires credentials, it also selects the rules that apply there (configuration.ts).
  */
 export class AccessReview {
   /** Why the user's rules are not in force; null if they are. */
   problem: string | null = null;
+  /** Names the rules that bypass the passwords which other rules require; null if there are none. */
+  loophole: string | null = null;
+  /** Null until valid rules have been reviewed. */
+  summary: AccessSummary | null = null;
   readonly #parts: AccessReviewParts;
   #isDue = false;
   #isRunning = false;
@@ -98,7 +106,7 @@ export class AccessReview {
       this.#isDue = true;
       return;
     }
-    const [all, contents] = row as readonly [readonly AccessRule[], Readonly<Record<string, string>>];
+    const [all, contents] = row as readonly [readonly MatchingRule[], Readonly<Record<string, string>>];
     const offset = userRulesOffset(written);
     const rules = all.filter(({ file, line }) => basename(file) !== RULES_FILE || line > offset);
     const invalid = rules.find(({ type }) => type === null);
@@ -108,6 +116,7 @@ export class AccessReview {
       return;
     }
     this.problem = null;
+    this.#audit(rules, offset);
     if (!configuration.isSecure) return;
     const files = Object.entries(contents).map(([file, text]) => [bytesOf(file), atob(text)] as const);
     const named = rules.map((rule) => ({ ...rule, file: bytesOf(rule.file) }));
@@ -118,6 +127,19 @@ export class AccessReview {
       this.problem = `the direct port ignores ${where} and all later rules: write the method in the rule itself, and reload`;
     }
     this.#logIgnored(ignored.map((rule) => this.#placeOf(rule, offset)).join(', '));
+  }
+
+  #audit(rules: readonly MatchingRule[], offset: number): void {
+    const { configuration, hasDirectClients, log } = this.#parts;
+    const { loopholes, ...summary } = auditRules(rules, { isSecure: configuration.isSecure, hasDirectClients });
+    this.summary = summary;
+    const isReplication = loopholes.every(({ databases }) => databases.join() === 'replication');
+    const who = isReplication ? 'replication connections, such as pg_basebackup,' : 'some clients';
+    const places = loopholes.map((rule) => this.#placeOf(rule, offset)).join(', ');
+    const loophole =
+      places === '' ? null : `${who} need no password: change the method to scram-sha-256 in ${places}, and reload`;
+    if (loophole !== null && loophole !== this.loophole) log.warn({}, `PostgreSQL: ${loophole}`);
+    this.loophole = loophole;
   }
 
   #logIgnored(places: string): void {

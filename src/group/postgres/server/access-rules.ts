@@ -7,7 +7,7 @@ import { dirname, isAbsolute } from 'node:path';
  */
 
 /** The methods that refuse a client, or demand a password, a ticket, a token or a certificate from it. */
-const SAFE_METHODS = [
+export const SAFE_METHODS: readonly string[] = [
   'reject',
   'scram-sha-256',
   'md5',

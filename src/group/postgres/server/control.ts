@@ -103,6 +103,14 @@ export class PostgresControl {
     if (!view.voters.includes(member) || role !== 'follows' || epoch !== record.epoch)
       throw refusal(`replica ${this.#nameOf(member)} is not a voter that streams from the primary`);
     if (fault !== undefined) throw refusal(`replica ${this.#nameOf(member)} cannot serve clients: ${fault}`);
+    if (
+      record.primary !== null &&
+      record.access?.[record.primary]?.isOpen === false &&
+      record.access[member]?.isOpen === true
+    )
+      throw refusal(
+        `replica ${this.#nameOf(member)} would admit clients without a password: give it the primary's pg_hba.conf, and reload it`,
+      );
     if (!record.voters.includes(member))
       throw refusal(`replica ${this.#nameOf(member)} is not part of the commit quorum yet: try again`);
     if (record.switchTo !== undefined && record.switchTo !== member)

@@ -58,6 +58,7 @@ export interface InstanceParts {
   readonly configuration: Configuration;
   readonly linkedFiles: LinkedFiles;
   readonly archiver: Archiver;
+  readonly hasDirectClients: boolean;
   readonly log: Log;
 }
 
@@ -95,7 +96,7 @@ export class Instance {
     postmaster: Postmaster,
     port: number,
     pinned: Pinned,
-    { workspace, configuration, linkedFiles, archiver, log }: InstanceParts,
+    { workspace, configuration, linkedFiles, archiver, hasDirectClients, log }: InstanceParts,
   ) {
     this.archiver = archiver;
     this.#linkedFiles = linkedFiles;
@@ -106,7 +107,14 @@ export class Instance {
     this.#configuration = configuration;
     this.#pinned = pinned;
     const apply = (hostRules: readonly string[]): void => this.pin({ hostRules });
-    this.#review = new AccessReview({ address: this.address, configuration, data: workspace.data, log, apply });
+    this.#review = new AccessReview({
+      address: this.address,
+      configuration,
+      data: workspace.data,
+      hasDirectClients,
+      log,
+      apply,
+    });
     this.#watcher = this.#watch(workspace.data);
     void postmaster.exited.then(() => {
       this.hasExited = true;
@@ -126,9 +134,9 @@ export class Instance {
     if (!this.hasExited && this.#configuration.pin(this.#pinned)) this.postmaster.reload();
   }
 
-  /** Why the user's access rules are not in force; null if they are. */
-  get accessProblem(): string | null {
-    return this.#review.problem;
+  /** The findings about the user's access rules. */
+  get access(): Readonly<Pick<AccessReview, 'problem' | 'loophole' | 'summary'>> {
+    return this.#review;
   }
 
   /** Call it after each reload. A server that has not opened is reviewed when it opens. */

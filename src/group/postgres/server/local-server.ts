@@ -200,6 +200,10 @@ export class LocalServer implements Server {
     return this.#instance?.archiver.health;
   }
 
+  get access(): Instance['access'] | undefined {
+    return this.#instance?.access;
+  }
+
   get setAside(): readonly string[] {
     return this.#directory.setAside;
   }
@@ -211,7 +215,7 @@ export class LocalServer implements Server {
 
   /** Returns a condition that needs an operator; null if there is none. `canCopy`: another member serves as the primary. */
   problem(canCopy: boolean): string | null {
-    const { hasOpened = false, staleSlot = null, isRoleDamaged = false, accessProblem = null } = this.#instance ?? {};
+    const { hasOpened = false, staleSlot = null, isRoleDamaged = false, access } = this.#instance ?? {};
     if (isRoleDamaged)
       return `the role ${OWN_ROLE} was altered: run alter role ${OWN_ROLE} superuser login replication`;
     if (this.#mismatch !== null && this.hasData) return this.#mismatch;
@@ -222,7 +226,7 @@ export class LocalServer implements Server {
         : `and keep ${data}, which may be the only current copy`;
       return `PostgreSQL has exited: ${this.#exit}. Fix that, ${advice}`;
     }
-    if (accessProblem !== null) return accessProblem;
+    if (access?.problem != null) return access.problem;
     if (this.archive?.isFailing === true) {
       const log = join(this.#workspace.folder, 'postgresql.log');
       return `WAL archiving fails, so pg_wal grows: correct archive_command or the archive; ${log} has the cause`;
@@ -385,6 +389,7 @@ export class LocalServer implements Server {
       configuration: this.#configuration,
       linkedFiles: this.#linkedFiles,
       archiver: new Archiver(workspace.data, this.#timelines),
+      hasDirectClients: this.#direct.hasClients,
       log: this.#log,
     });
     this.#instance = instance;

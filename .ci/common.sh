@@ -7,7 +7,7 @@ export CI=${CI:-true}
 
 # Debian packages that the tests and `npm run gen` need.
 test_packages=(postgresql pgbouncer thrift-compiler python3-thrift gcc libc6-dev rsync openssl systemd bsdutils util-linux
-  nginx chromium fonts-dejavu-core fonts-liberation prometheus)
+  nginx chromium fonts-dejavu-core fonts-liberation prometheus haproxy)
 
 # Installs the Debian packages that are missing. Without root or apt-get it names them, and the tests that need them fail.
 install_packages() {
@@ -28,6 +28,13 @@ install_packages() {
     echo 'create_main_cluster = false' >>/etc/postgresql-common/createcluster.conf
   fi
   apt-get install -y -qq --no-install-recommends "${missing[@]}" >/dev/null
+}
+
+# Installs what the tests need. The package of pg_cron is named after the installed version of PostgreSQL.
+install_test_packages() {
+  install_packages "${test_packages[@]}" "$@"
+  [ -d /usr/lib/postgresql ] || return 0
+  install_packages "postgresql-$(ls /usr/lib/postgresql | sort -n | tail -1)-cron"
 }
 
 # Runs two functions concurrently, and prints the output of the first afterwards.

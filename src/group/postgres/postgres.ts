@@ -38,6 +38,8 @@ export interface RunningPostgres {
   readonly address: Address;
   readonly backups: PostgresBackupSource;
   state(): MemberState | null;
+  /** False while the primary does not respond to this standby, whose lag may then be greater than it reports. */
+  knowsLag(): boolean;
   /** Executes a command of `barista postgres`. */
   control(command: PostgresCommand, done: Done<void>): void;
   /** Reloads the host certificate for the direct port. The proxy checks the files at each connection. */
@@ -87,7 +89,8 @@ export async function startPostgres(
     const reloadCertificate = (): void => {
       if (certificate !== undefined) member.server.reloadCertificate();
     };
-    return { address, backups, state: () => member.state(), control, reloadCertificate, close };
+    const knowsLag = (): boolean => member.primaryWatch.state !== null;
+    return { address, backups, state: () => member.state(), knowsLag, control, reloadCertificate, close };
   } catch (thrown) {
     await close();
     throw thrown;

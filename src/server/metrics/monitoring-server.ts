@@ -3,21 +3,24 @@ import { type Address, formatAddress } from '../../base/address.js';
 import { BaristaError, messageOf } from '../../base/errors.js';
 import { systemCodeOf } from '../../base/file-error.js';
 import type { Log } from '../../base/log.js';
-import { promised } from '../../base/outcome.js';
-import type { GroupStatus, PostgresState } from '../../group/host/calls.js';
+import type { PostgresState } from '../../group/host/calls.js';
 import { DESCRIPTORS } from '../../net/descriptors.js';
 import { monotonicMs } from '../../net/system.js';
 import type { RunningReplica } from '../replica.js';
 import { version } from '../version.js';
 import { diskUse } from './disk.js';
 import { Exporter } from './exporter.js';
+import { groupOf, memberFailure, parseLag, roleFailure } from './group-checks.js';
 import { Meter } from './meter.js';
 import type { Readings } from './metric-list.js';
 import { notReadyReason } from './readiness.js';
 
 const CONNECTIONS_MAX = 64;
+/** HAProxy checks with OPTIONS by default. */
+const METHODS: readonly string[] = ['GET', 'HEAD', 'OPTIONS'];
 /** How long a client may take to send its request. */
 const REQUEST_MS_MAX = 10_000;
+const NOT_STARTED = 'it has not started yet';
 
 /** The address of the monitoring endpoint, and the replica that it reports on. */
 export interface MonitoringOptions extends Address {
@@ -33,27 +36,28 @@ interface Page {
 }
 
 /**
- * The HTTP monitoring endpoint: `/metrics` for Prometheus, `/health` for liveness, `/ready` for readiness, and
- * `/primary` and `/replica`, which succeed if the local PostgreSQL has that role.
+ * The HTTP monitoring endpoint: `/metrics` for Prometheus, `/health` for liveness, `/ready` for readiness, `/quorum` for
+ * rolling restarts, and `/primary` and `/replica`, which succeed if the local PostgreSQL has that role.
  */
 export class MonitoringServer {
   readonly meter = new Meter(monotonicMs, (run) => process.nextTick(run));
   readonly #options: MonitoringOptions;
   readonly #exporter = new Exporter();
   readonly #server: Server;
-  readonly #pages: Readonly<Record<string, () => Page | Promise<Page>>> = {
+  readonly #pages: Readonly<Record<string, (lagBytesMax: number | null) => Page | Promise<Page>>> = {
     '/metrics': () => this.#metrics(),
     '/health': () => ({ status: 200, text: 'the process lives\n' }),
     '/ready': () => this.#ready(),
-    '/primary': () => this.#postgres('serves'),
-    '/replica': () => this.#postgres('follows'),
+    '/primary': () => this.#postgres('serves', null),
+    '/replica': (lagBytesMax) => this.#postgres('follows', lagBytesMax),
+    '/quorum': (lagBytesMax) => this.#quorum(lagBytesMax),
   };
   #replica: RunningReplica | null = null;
 
   private constructor(options: MonitoringOptions) {
     this.#options = options;
-    this.#server = createServer({ requestTimeout: REQUEST_MS_MAX }, ({ method, url = '' }, response) => {
-      void this.#answer(method, url.split('?')[0] ?? '', response);
+    this.#server = createServer({ requestTimeout: REQUEST_MS_MAX }, ({ method = '', url = '' }, response) => {
+      void this.#answer(method, url, response);
     });
     this.#server.maxConnections = CONNECTIONS_MAX;
     this.#server.on('connection', (socket) => {
@@ -87,19 +91,29 @@ export class MonitoringServer {
     this.#server.closeAllConnections();
   }
 
-  async #answer(method: string | undefined, path: string, response: ServerResponse): Promise<void> {
-    const { status, text, type = 'text/plain; charset=utf-8' } = await this.#page(method, path);
-    response.writeHead(status, { 'content-type': type, 'content-length': Buffer.byteLength(text) });
-    response.end(method === 'HEAD' ? undefined : text);
+  async #answer(method: string, url: string, response: ServerResponse): Promise<void> {
+    const { status, text, type = 'text/plain; charset=utf-8' } = await this.#page(method, url);
+    const body = method === 'OPTIONS' ? '' : text;
+    response.writeHead(status, {
+      allow: METHODS.join(', '),
+      'content-type': type,
+      'content-length': Buffer.byteLength(body),
+    });
+    response.end(method === 'HEAD' ? undefined : body);
   }
 
-  async #page(method: string | undefined, path: string): Promise<Page> {
-    if (method !== 'GET' && method !== 'HEAD') return { status: 405, text: `${method} is not allowed; use GET\n` };
+  async #page(method: string, url: string): Promise<Page> {
+    if (!METHODS.includes(method)) return { status: 405, text: `${method} is not allowed; use GET\n` };
+    const [path = '', query] = url.split('?');
     const page = Object.hasOwn(this.#pages, path) ? this.#pages[path] : undefined;
     if (page === undefined)
       return { status: 404, text: `not found; available: ${Object.keys(this.#pages).join(', ')}\n` };
+    const lag = new URLSearchParams(query).get('lag');
+    const lagBytesMax = lag === null ? null : parseLag(lag);
+    if (lag !== null && lagBytesMax === null)
+      return { status: 400, text: 'lag must be a number of bytes, such as 1048576 or 16MB\n' };
     try {
-      return await page();
+      return await page(lagBytesMax);
     } catch (thrown) {
       this.#options.log.warn({ path }, `cannot serve ${path}: ${messageOf(thrown)}`);
       return { status: 500, text: `${messageOf(thrown)}\n` };
@@ -114,16 +128,19 @@ export class MonitoringServer {
 
   async #ready(): Promise<Page> {
     const readings = await this.#read();
-    const why = readings === null ? 'it has not started yet' : readings.unready;
-    return why === null ? { status: 200, text: 'ready\n' } : { status: 503, text: `not ready: ${why}\n` };
+    return readinessPage(readings === null ? NOT_STARTED : readings.unready);
   }
 
-  #postgres(wanted: PostgresState['role']): Page {
-    const role = this.#replica?.postgres?.state()?.role;
-    return {
-      status: role === wanted ? 200 : 503,
-      text: role === undefined ? 'no PostgreSQL runs here\n' : `${role}\n`,
-    };
+  #postgres(wanted: PostgresState['role'], lagBytesMax: number | null): Page {
+    const why = roleFailure(this.#replica?.postgres ?? null, wanted, lagBytesMax);
+    return { status: why === null ? 200 : 503, text: `${why ?? wanted}\n` };
+  }
+
+  async #quorum(lagBytesMax: number | null): Promise<Page> {
+    const replica = this.#replica;
+    return readinessPage(
+      replica === null ? NOT_STARTED : await memberFailure(replica.group, replica.postgres ?? null, lagBytesMax),
+    );
   }
 
   async #read(): Promise<Readings | null> {
@@ -142,7 +159,7 @@ export class MonitoringServer {
       disk,
       access: this.#replica.access(),
       backupAgeMs: this.#replica.backupAgeMs(),
-      group: await groupOf(this.#replica),
+      group: await groupOf(this.#replica.group),
       unready: notReadyReason(replica, disk),
       version: version(),
       cluster,
@@ -150,10 +167,8 @@ export class MonitoringServer {
   }
 }
 
-/** Returns the replica's group status; null if it is not a member. */
-async function groupOf({ group }: RunningReplica): Promise<GroupStatus | null> {
-  const state = await promised<GroupStatus>((done) => group.groupState(undefined, done)).catch(() => null);
-  return state === null || state.id === null ? null : state;
+function readinessPage(why: string | null): Page {
+  return why === null ? { status: 200, text: 'ready\n' } : { status: 503, text: `not ready: ${why}\n` };
 }
 
 function startError(address: Address, cause: Error): BaristaError {

@@ -86,7 +86,7 @@ test('a server exports metrics of its activity, but no identities or data', asyn
   expect(await page(metricsPort, '/ready', { method: 'POST' })).toMatchObject({ status: 405 });
   expect(await page(metricsPort, '/constructor')).toEqual({
     status: 404,
-    text: 'not found; available: /metrics, /health, /ready, /primary, /replica\n',
+    text: 'not found; available: /metrics, /health, /ready, /primary, /replica, /quorum\n',
   });
   expect(await isLoaded(watched)).toBe(true);
 });

@@ -1,15 +1,24 @@
-import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { constants } from 'node:os';
+import { BaristaError } from '../../base/errors.js';
 import { printable } from '../../base/printable.js';
+import { untilGone } from '../../client/coordination/queue.js';
+import { remainingMsOf } from '../../client/group/group-session.js';
 import { binary } from '../../client/library.js';
 import type { ClientRequest } from '../kv/client-request.js';
 import { libraryClient } from '../kv/library-client.js';
 import { GracefulShutdown } from '../server/graceful-shutdown.js';
+import { GRACE_MS, Job } from './job.js';
 import type { TreeTask } from './tree-task.js';
 
+/** A job is killed this many milliseconds before the group may expire its session. */
+const MARGIN_MS = 500;
+/** A signal within this many milliseconds of the first is a copy, such as `timeout` and `npm run` send. */
+const REPEAT_MS = 500;
+
 /**
- * Holds an ephemeral node until this command, or its child command, exits. Returns the exit status. Rejects if the node
- * cannot be created, or if the session expires.
+ * Holds an ephemeral node until this command is stopped, or its job has ended. Returns the exit status. Rejects if the
+ * node cannot be created, or is lost.
  */
 export async function holdNode(
   request: ClientRequest,
@@ -21,13 +30,18 @@ export async function holdNode(
   const { timeoutMs } = request;
   await using session = await client.group.session({ timeoutMs });
   let job: Job | null = null;
-  const end = async (): Promise<void> => {
-    // The child command relies on the node, so stop it first.
-    job?.stop();
-    await job?.ended;
-    await session.close();
-  };
-  new GracefulShutdown(end).onSignals();
+  let signalled = null as { readonly status: number; readonly at: number } | null;
+  const shutdown = new GracefulShutdown(() => session.close());
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
+    process.on(signal, () => {
+      const status = 128 + constants.signals[signal];
+      // The job relies on the node, so this process outlives it.
+      if (job === null) void (shutdown.begun ? process.exit(status) : shutdown.exit(status));
+      else if (signalled === null) job.stop();
+      else if (performance.now() > signalled.at + REPEAT_MS) job.kill();
+      signalled ??= { status, at: performance.now() };
+    });
+  }
   const tree = session.tree.withCodec(binary);
   const held = await tree.create(path, value, { timeoutMs, sequential: isSequential, ephemeral: true });
   if (whileRuns === null) {
@@ -38,52 +52,23 @@ export async function holdNode(
     clearInterval(running);
     throw session.signal.reason;
   }
-  job = new Job(whileRuns, { BARISTA_NODE: held.path, BARISTA_FENCE: `${held.index}` });
-  session.signal.addEventListener('abort', () => job?.stop());
+  if (shutdown.begun) return signalled?.status ?? 1;
+  const watching = new AbortController();
+  let removedAt = Number.POSITIVE_INFINITY;
+  untilGone(tree, held.path, { signal: watching.signal }, session.id).then(
+    () => {
+      removedAt = performance.now();
+    },
+    // A user who may not read the node still has its session.
+    () => undefined,
+  );
+  const leftMs = (): number => Math.min(remainingMsOf(session) - MARGIN_MS, removedAt + GRACE_MS - performance.now());
+  job = new Job(whileRuns, { BARISTA_NODE: held.path, BARISTA_FENCE: `${held.index}` }, leftMs);
   const status = await job.ended;
-  if (session.signal.aborted) throw session.signal.reason;
-  return status;
-}
-
-/** A shell command. */
-export class Job {
-  /** Resolves with the exit status. */
-  readonly ended: Promise<number>;
-  readonly #pid: number | undefined;
-  /**
-   * Whether the job gets its own process group. Not at a terminal, which lets only its foreground group read, and sends
-   * Ctrl-C to that whole group.
-   */
-  readonly #hasGroup = process.stdin.isTTY !== true;
-  #isStopped = false;
-
-  constructor(command: string, env: Readonly<Record<string, string>>) {
-    const options = {
-      shell: true,
-      stdio: 'inherit',
-      env: { ...process.env, ...env },
-      detached: this.#hasGroup,
-    } as const;
-    const run = spawn(command, options);
-    this.#pid = run.pid;
-    this.ended = new Promise((resolve) => {
-      run.on('error', () => resolve(1));
-      run.once('exit', (status) => {
-        // A program that was about to start may have missed the signal.
-        if (this.#isStopped) this.stop();
-        resolve(status ?? 1);
-      });
-    });
-  }
-
-  /** Terminates the command and its children. */
-  stop(): void {
-    this.#isStopped = true;
-    if (this.#pid === undefined) return;
-    try {
-      process.kill(this.#hasGroup ? -this.#pid : this.#pid, 'SIGTERM');
-    } catch {
-      // It has already exited.
-    }
-  }
+  watching.abort();
+  if (!job.isOverdue) return signalled?.status ?? status;
+  const cause = Number.isFinite(removedAt) ? 'was removed' : 'could not be renewed';
+  throw new BaristaError('ERR_SESSION', `the lock ${printable(held.path)} ${cause}, so the command was terminated`, {
+    advice: 'Its work may be incomplete. Check barista group status, and run it again.',
+  });
 }

@@ -73,17 +73,7 @@ export class Queue {
 
   /** Resolves when an entry no longer exists. `options.signal` bounds the wait. */
   gone(path: string, options: GroupCallOptions & { readonly signal: AbortSignal }): Promise<void> {
-    return untilAborted(async () => {
-      const watch = this.tree.watch(path, options);
-      try {
-        await watch.begun();
-        // The entry may have been removed before the watch started.
-        if ((await this.tree.get(path, options)) === undefined) return;
-        for await (const { version } of watch) if (version === 0) return;
-      } finally {
-        watch.close();
-      }
-    }, options.signal);
+    return untilGone(this.tree, path, options);
   }
 
   /** Removes the queue's node if it is empty and was created on demand, so that locks per record leave nothing behind. */
@@ -111,6 +101,27 @@ export class Queue {
     }
     if (denial !== null) throw denial;
   }
+}
+
+/** Resolves once a node is removed. With `session`, a node that another session has created in its place does not count. */
+export function untilGone(
+  tree: Tree<Uint8Array>,
+  path: string,
+  options: GroupCallOptions & { readonly signal: AbortSignal },
+  session?: string,
+): Promise<void> {
+  return untilAborted(async () => {
+    const watch = tree.watch(path, options);
+    try {
+      await watch.begun();
+      // The node may have been removed before the watch started.
+      const node = await tree.get(path, options);
+      if (node === undefined || (session !== undefined && node.session !== session)) return;
+      for await (const { version } of watch) if (version === 0) return;
+    } finally {
+      watch.close();
+    }
+  }, options.signal);
 }
 
 /** Repeats a read after temporary failures until `signal` fires. */

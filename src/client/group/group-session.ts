@@ -1,5 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
+import { assert } from '../../base/outcome.js';
 import { checkOptions, Deadline, type OptionNames, startStopwatch } from '../session/arguments.js';
 import { TIMEOUT_MS, TIMEOUT_MS_MAX } from '../session/limits.js';
 import { retrying } from '../session/retrying.js';
@@ -50,6 +51,12 @@ export function openGroup(route: Route): Group {
   };
 }
 
+/** Returns the milliseconds for which a session is certain to last without a further heartbeat. */
+export function remainingMsOf(session: GroupSession): number {
+  assert(session instanceof LiveSession, 'the session comes from a group');
+  return session.remainingMs;
+}
+
 /** A session that keeps itself alive with heartbeats. */
 class LiveSession implements GroupSession {
   readonly id = randomUUID();
@@ -95,6 +102,10 @@ class LiveSession implements GroupSession {
 
   get signal(): AbortSignal {
     return this.#lost.signal;
+  }
+
+  get remainingMs(): number {
+    return this.signal.aborted ? 0 : this.#ttlMs - this.#sinceHeartbeatMs();
   }
 
   close(): Promise<void> {

@@ -13,6 +13,7 @@ import { describePath, finalPathOf, isStream } from '../files/paths.js';
 import { OutputStream, openSpool, readStream, spoolError } from '../files/streams.js';
 import type { Deadline } from '../session/arguments.js';
 import type { Pin, Route } from '../session/route.js';
+import { requoteStrings } from './double-quotes.js';
 import { selectValue } from './select-value.js';
 
 const CHUNK_BYTES = 4 * 1024 * 1024;
@@ -117,7 +118,7 @@ function noDatabase(name: string): BaristaError {
   return new BaristaError('ERR_OPTION', `there is no database ${JSON.stringify(name)}`, { advice });
 }
 
-/** Passes an SQLite file to `take` in chunks, after converting it to the page size that groups use. */
+/** Passes an SQLite file to `take` in chunks, after converting it to the page size and the quotes that groups use. */
 export async function readDatabaseChunks(source: string, take: (piece: Uint8Array) => Promise<unknown>): Promise<void> {
   const folder = await mkdtemp(join(tmpdir(), 'barista-import-'));
   try {
@@ -135,7 +136,7 @@ export async function readDatabaseChunks(source: string, take: (piece: Uint8Arra
       // SQLite would read an empty file as a database without tables, but a failed backup may have left it.
       const { size } = await stat(local);
       if (size === 0) throw new Error('it is empty');
-      const db = new DatabaseSync(local, { readOnly: true });
+      const db = new DatabaseSync(local, { readOnly: true, enableDoubleQuotedStringLiterals: true });
       try {
         const encoding = selectValue(db, 'select encoding from pragma_encoding') as string;
         if (encoding !== 'UTF-8') throw otherEncoding(path, encoding);
@@ -147,6 +148,12 @@ export async function readDatabaseChunks(source: string, take: (piece: Uint8Arra
         db.exec(`vacuum into '${whole.replaceAll("'", "''")}'`);
       } finally {
         db.close();
+      }
+      const copy = new DatabaseSync(whole, { defensive: false, enableDoubleQuotedStringLiterals: true });
+      try {
+        requoteStrings(copy);
+      } finally {
+        copy.close();
       }
     } catch (thrown) {
       if (thrown instanceof BaristaError) throw thrown;

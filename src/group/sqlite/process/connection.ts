@@ -31,6 +31,9 @@ const COLLECT_AFTER = 32;
 
 const TOO_LONG = `the result, or one of its rows, exceeds ${ANSWER_BYTES_MAX} bytes: select fewer columns or rows at a time`;
 const CHANGES = /changes/i;
+/** SQLite's error for a double-quoted string, and the most definitions that are named with it. */
+const DOUBLE_QUOTED = /no such column: (".*") - should this be a string literal/s;
+const NAMED_MAX = 5;
 
 /** Terminates a string in SQLite's C interface, which would drop the rest of a value or statement. */
 const NUL = '\0';
@@ -183,10 +186,24 @@ export class Connection {
     const result = this.#inScope(scope, () => (isScript ? this.#runScript(text) : this.#runOne(statement, onChunk)));
     const isUnended = scope !== 'transaction' && this.isTransaction;
     if (isUnended) this.own('rollback');
-    if (!(result instanceof Uint8Array)) return encodeFailure(result);
+    if (!(result instanceof Uint8Array)) return encodeFailure(this.#withSource(result, text));
     if (!isUnended) return result;
     if (isScript) return encodeFailure(UNENDED);
     return encodeFailure(failureOf('start a transaction with begin() or transaction(), or inside a script of exec()'));
+  }
+
+  /** SQLite does not say that a double-quoted string is in a trigger or a view, such as one that a dump has created. */
+  #withSource(failure: SqlFailure, text: string): SqlFailure {
+    const [, quoted] = DOUBLE_QUOTED.exec(failure.message) ?? [];
+    if (quoted === undefined || text.includes(quoted, failure.offset)) return failure;
+    const query = `select type || ' ' || name as name from main.sqlite_schema where instr(sql, ?) limit ${NAMED_MAX}`;
+    let names: readonly string[] = [];
+    errorOf(() => {
+      names = (this.#db.prepare(query).all(quoted) as { readonly name: string }[]).map(({ name }) => name);
+    });
+    if (names.length === 0) return failure;
+    const advice = 'correct that, or back up the database and restore it, which converts such strings';
+    return { ...failure, message: `${failure.message} It is in ${names.join(', ')}: ${advice}` };
   }
 
   #inScope<T>(scope: Scope, work: () => T): T {

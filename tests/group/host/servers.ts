@@ -91,6 +91,17 @@ export class Servers {
     return promised((done) => connection.call(name, request, ANSWER_MS, done));
   }
 
+  /** Requests a page of a replica that was started with `--metrics-port`. */
+  async page(id, path, method = 'GET') {
+    const url = `http://127.0.0.1:${this.running.get(id).metricsPort}${path}`;
+    const response = await fetch(url, { method, headers: { connection: 'close' } });
+    return { status: response.status, text: await response.text() };
+  }
+
+  async statusOf(id, path, method) {
+    return (await this.page(id, path, method)).status;
+  }
+
   /** Asks one member after the other until one answers. */
   async askAny(name, request) {
     for (let i = 0; ; i++) {

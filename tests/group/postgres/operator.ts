@@ -72,6 +72,12 @@ export class OperatedMembers extends Members {
     return execa(installation.program(name), words, { ...installation.runsAs, cwd: '/' });
   }
 
+  /** Runs a client program through a member's proxy. */
+  client(id, name, words, env = {}) {
+    const login = ['-h', '127.0.0.1', '-p', `${this.running.get(id).postgresPort}`, '-U', 'postgres', '-w'];
+    return execa(installation.program(name), [...login, ...words], { cwd: this.folder, env, reject: false, all: true });
+  }
+
   /** Puts a new database where member `id` adopts it. */
   async initdb(id) {
     const data = join(this.newFolder(), 'data');

@@ -175,6 +175,18 @@ export const FAULTS: readonly Fault[] = [
     },
   },
   {
+    name: 'a member is restarted without --sql',
+    alerts: { BaristaGroupMemberDiffers: 'a' },
+    async record(cluster) {
+      await cluster.startGroup(['--sql']);
+      const healthy = await untilLed(cluster);
+      await cluster.stop('a');
+      await cluster.start('a', ['--group', 'shop']);
+      await cluster.until(has('a', 'barista_group_missing_services'));
+      return { healthy, faulty: await untilLed(cluster) };
+    },
+  },
+  {
     name: "a member's files become unwritable",
     alerts: { BaristaGroupDiskFails: 'a' },
     async record(cluster) {

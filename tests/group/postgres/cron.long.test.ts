@@ -1,0 +1,31 @@
+import { existsSync, readdirSync } from 'node:fs';
+import { expect, test } from 'vitest';
+import { hasTool } from '../../support/tools.js';
+import { HERE, OperatedMembers, SOON } from './operator.js';
+
+/** The PostgreSQL on the PATH may be one without extensions. */
+const DEBIAN = '/usr/lib/postgresql';
+const version = (existsSync(DEBIAN) ? readdirSync(DEBIAN) : []).find((name) =>
+  existsSync(`${DEBIAN}/${name}/lib/pg_cron.so`),
+);
+
+test.runIf(hasTool(version !== undefined, 'pg_cron: apt install postgresql-VERSION-cron'))(
+  'jobs of pg_cron run, also at the next primary',
+  async () => {
+    const members = new OperatedMembers(['a', 'b'], ['--postgres-bin', `${DEBIAN}/${version}/bin`]);
+    await members.begin();
+    const [primary, standby] = await members.roles();
+    await members.query('a', 'alter system set shared_preload_libraries = pg_cron');
+    await expect.poll(() => members.notices(), SOON).toContain(`${standby} needs a restart`);
+    for (const id of [standby, primary]) await members.must('postgres', 'restart', id);
+    await members.query('a', 'create extension pg_cron; create table runs(sockets text)');
+    await members.query(
+      'a',
+      "select cron.schedule('* * * * *', $$insert into runs select current_setting('unix_socket_directories')$$)",
+    );
+    await members.untilAllServe();
+    await members.must('postgres', 'switchover', standby);
+    const [sockets] = await members.query(standby, 'show unix_socket_directories', HERE);
+    await expect.poll(() => members.query('a', 'table runs'), { ...SOON, interval: 1_000 }).toContainEqual(sockets);
+  },
+);

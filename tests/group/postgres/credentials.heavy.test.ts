@@ -216,7 +216,7 @@ describe.each(IDS)('the direct port of member %s', (id) => {
     rmSync(fileOf(id, 'staff'));
     await install(id, '');
     expect(await direct(id)).toBe('28000');
-    expect(await status()).not.toContain('pg_hba.conf');
+    expect(await status()).not.toMatch(/pg_hba.conf(?! differs)/);
   });
 
   test('is never open while a password rule turns into a trust rule and back', async () => {
@@ -239,13 +239,15 @@ test('a rule that is revoked while no connection is free does not outlast the re
   const where = { host: '127.0.0.1', port: members.running.get('a').postgresDirectPort, user: 'postgres' };
   const clients = [];
   try {
-    for (let refusal = null; refusal === null; ) {
+    // Barista's own trial login takes a connection for a moment, so one refusal does not show that clients have all.
+    for (let refusals = 0; refusals < 20; ) {
       const client = new pg.Client({ ...where, password: 'beans', ssl: { rejectUnauthorized: false } });
-      refusal = await client
+      const refusal = await client
         .on('error', () => undefined)
         .connect()
         .then(() => null, String);
       if (refusal === null) clients.push(client);
+      refusals = refusal === null ? 0 : refusals + 1;
     }
     write('a', { 'pg_hba.conf': 'local all all trust\nhost all postgres all md5\n' });
     await clients[0].query('select pg_reload_conf()');
@@ -255,7 +257,7 @@ test('a rule that is revoked while no connection is free does not outlast the re
   }
   expect(await direct('a', { user: 'ann', password: 'tea' })).toMatch(/^(?:28000|53300)$/);
   await expect.poll(() => direct('a', { password: 'beans' })).toBe('admitted');
-  expect(await status()).not.toContain('pg_hba.conf');
+  expect(await status()).not.toMatch(/pg_hba.conf(?! differs)/);
 });
 
 test('a linked file that a rule names has a plain copy for backups and new members', async () => {

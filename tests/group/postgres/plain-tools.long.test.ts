@@ -1,5 +1,4 @@
 import { beforeEach, expect, test } from 'vitest';
-import { hasTool } from '../../support/tools.js';
 import { MISSING } from './installed.js';
 import { HERE, OperatedMembers, SOON } from './operator.js';
 

@@ -214,8 +214,9 @@ export class FailoverController {
     const isFit = ({ number }: Candidate): boolean =>
       number === preferred || this.#stateOf(number)?.fault === undefined;
     const fit = candidates.filter(isFit);
-    // Any quorum has all acknowledged commits. Short of one, a member with a fault wins only with more WAL.
-    const best = bestOf(fit.length >= quorum && formers.length === 0 ? fit : [...fit, ...candidates], preferred);
+    // Any quorum has all acknowledged commits. Short of one, or after a rescue, a member with a fault wins if it has more WAL.
+    const isFitQuorum = fit.length >= quorum && formers.length === 0 && isOwnHistory;
+    const best = bestOf(isFitQuorum ? fit : [...fit, ...candidates], preferred);
     if (
       best === null ||
       candidates.length + formers.length < quorum ||

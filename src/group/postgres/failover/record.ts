@@ -114,6 +114,11 @@ export function timelineOf({ epoch, history }: PrimaryRecord): number {
   return history.length === 0 ? 1 : epoch;
 }
 
+/** True if the primary requires passwords, and this member would not. */
+export function dropsPasswords({ primary, access }: PrimaryRecord, member: number): boolean {
+  return primary !== null && access?.[primary]?.isOpen === false && access[member]?.isOpen === true;
+}
+
 export function quorumOf(voters: readonly number[]): number {
   return Math.floor(voters.length / 2) + 1;
 }

@@ -1,5 +1,5 @@
 import type { MemberState } from './ports.js';
-import { type PrimaryRecord, quorumOf, vacate } from './record.js';
+import { dropsPasswords, type PrimaryRecord, quorumOf, vacate } from './record.js';
 
 /** The milliseconds for which a primary must have had a fault, and its successor none. */
 const PATIENCE_MS = 10_000;
@@ -46,11 +46,8 @@ export class Takeover {
     return isReady ? { ...record, switchTo } : vacate({ ...record, switchTo }, false);
   }
 
-  #successor(
-    { primary, epoch, isReady, voters }: PrimaryRecord,
-    states: ReadonlyMap<number, MemberState>,
-    now: number,
-  ): number | undefined {
+  #successor(record: PrimaryRecord, states: ReadonlyMap<number, MemberState>, now: number): number | undefined {
+    const { primary, epoch, isReady, voters } = record;
     const able = [...states].filter(([number, state]) => {
       const hasDatabase = number === primary || (isReady ? state.role === 'follows' : state.position !== undefined);
       return hasDatabase && state.epoch === epoch && state.lacksSpace !== true;
@@ -58,6 +55,7 @@ export class Takeover {
     // Without a quorum of working disks no successor could commit, and the open sessions would be lost for nothing.
     if (able.length < quorumOf(voters)) return undefined;
     return able
+      .filter(([number]) => !dropsPasswords(record, number))
       .filter(([number]) => now >= (this.#faultyAt.get(number) ?? Number.NEGATIVE_INFINITY) + PATIENCE_MS)
       .sort(([, a], [, b]) => (a.behind?.bytes ?? 0) - (b.behind?.bytes ?? 0))[0]?.[0];
   }

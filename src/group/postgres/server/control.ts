@@ -6,7 +6,7 @@ import { promised } from '../../../base/outcome.js';
 import { checkPostgresVersions, type PostgresCommand } from '../../host/postgres-command.js';
 import { type Agent, TICK_MS } from '../failover/agent.js';
 import type { GroupView, MemberState, PeerReply } from '../failover/ports.js';
-import { adopt, type PrimaryRecord } from '../failover/record.js';
+import { adopt, dropsPasswords, type PrimaryRecord } from '../failover/record.js';
 import type { MemberGroup } from '../member-group.js';
 import type { LocalServer } from './local-server.js';
 
@@ -103,11 +103,7 @@ export class PostgresControl {
     if (!view.voters.includes(member) || role !== 'follows' || epoch !== record.epoch)
       throw refusal(`replica ${this.#nameOf(member)} is not a voter that streams from the primary`);
     if (fault !== undefined) throw refusal(`replica ${this.#nameOf(member)} cannot serve clients: ${fault}`);
-    if (
-      record.primary !== null &&
-      record.access?.[record.primary]?.isOpen === false &&
-      record.access[member]?.isOpen === true
-    )
+    if (dropsPasswords(record, member))
       throw refusal(
         `replica ${this.#nameOf(member)} would admit clients without a password: give it the primary's pg_hba.conf, and reload it`,
       );

@@ -73,3 +73,7 @@ test.for([
 ])('member 1 has a fault, and member %i is elected if %s', ([primary, , states]) => {
   expect(decision(vacant([1, 2, 3]), states).primary).toBe(primary);
 });
+
+test('after a rescue, the most WAL wins despite a fault', () => {
+  expect(decision(vacant([1, 2, 3], { group: 'former' }), [full(90), at(3, 80), at(3, 70)]).primary).toBe(1);
+});

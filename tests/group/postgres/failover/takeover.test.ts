@@ -39,6 +39,12 @@ test.for([
     (second) => [FULL, second <= 100 ? FULL : WELL, second <= 100 ? FULL : WELL],
     [110, 2],
   ],
+  [
+    'requires passwords, as one standby does',
+    () => [FULL, WELL, WELL],
+    [10, 3],
+    { access: { 1: { isOpen: false }, 2: { isOpen: true }, 3: { isOpen: false } } },
+  ],
   ['cannot finish its promotion', () => [FULL, WELL, WELL], [10, 2], { isReady: false }],
 ])('a primary that %s is replaced once', ([, statesAt, replacement, more]) => {
   expect(replacements(statesAt, more)).toEqual([replacement]);
